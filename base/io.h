@@ -87,7 +87,7 @@ enum io_open_flags {
     /* Exclusive access until the descriptor is closed. A killed process may still have writes in
      * flight after all its descriptors are gone, so the call waits until the last of them has
      * completed (I6). */
-    IO_OPEN_OWN = 4,
+    IO_OPEN_EXCL = 4,
 };
 
 enum io_write_flags {
@@ -114,8 +114,8 @@ struct io_ops {
     uint64_t (*now_us)(struct io *io); /* not cached; for measurements */
     uint64_t (*cpu_us)(struct io *io); /* the calling thread's CPU time; costs a system call */
     uint64_t (*wall_ms)(struct io *io);
-    uint64_t (*page_waits)(struct io *io); /* the calling thread's major page faults */
-    uint64_t (*random)(struct io *io);     /* from the system, or the simulator's seed */
+    uint64_t (*page_faults)(struct io *io); /* the calling thread's major page faults */
+    uint64_t (*random)(struct io *io);      /* from the system, or the simulator's seed */
 
     bool (*timer_set)(struct io *io, struct timer *t, uint64_t deadline_ms);
     void (*timer_cancel)(struct io *io, struct timer *t);
@@ -193,7 +193,7 @@ struct io {
 };
 
 /* For implementations without page faults. */
-static inline uint64_t io_no_page_waits(struct io *io)
+static inline uint64_t io_no_page_faults(struct io *io)
 {
     (void)io;
     return 0;

@@ -2,10 +2,10 @@
 
 #include "base/checksum.h"
 
-bool log_limit_passes(struct log_limit *limit, struct slice text, uint64_t now_ms)
+bool log_limit_allows(struct log_limit *limit, struct slice text, uint64_t now_ms)
 {
     uint64_t sum = checksum(text, 0);
-    bool is_same = limit->count > 0 && sum == limit->text_sum;
+    bool is_same = limit->count > 0 && sum == limit->text_hash;
     if (is_same && now_ms - limit->logged_ms < LOG_LIMIT_MS)
         return false;
     if (limit->count == 0 || now_ms - limit->minute_ms >= LOG_LIMIT_MS) {
@@ -15,7 +15,7 @@ bool log_limit_passes(struct log_limit *limit, struct slice text, uint64_t now_m
     if (limit->count == LOG_LIMIT_PER_MINUTE)
         return false;
     limit->count++;
-    limit->text_sum = sum;
+    limit->text_hash = sum;
     limit->logged_ms = now_ms;
     return true;
 }

@@ -12,13 +12,13 @@
 enum { LOG_LIMIT_MS = 60000, LOG_LIMIT_PER_MINUTE = 16 };
 
 struct log_limit {
-    uint64_t text_sum; /* checksum of the last text that was logged */
+    uint64_t text_hash; /* checksum of the last text that was logged */
     uint64_t logged_ms;
     uint64_t minute_ms; /* when the current minute began */
     uint32_t count;     /* lines logged in that minute; 0: none ever */
 };
 
 /* Returns whether to log this text now, and if so, records it as logged. now_ms is monotonic. */
-bool log_limit_passes(struct log_limit *limit, struct slice text, uint64_t now_ms);
+bool log_limit_allows(struct log_limit *limit, struct slice text, uint64_t now_ms);
 
 #endif

@@ -81,8 +81,8 @@ void *map_remove(struct map *m, uint64_t key)
     m->count--;
     /* Backward-shift deletion: move displaced entries into the hole (Knuth, 6.4 Algorithm R). */
     for (size_t i = (hole + 1) & mask; m->slots[i].value; i = (i + 1) & mask) {
-        size_t home = (size_t)hash_u64(m->seed, m->slots[i].key) & mask;
-        if (((i - home) & mask) >= ((i - hole) & mask)) {
+        size_t ideal = (size_t)hash_u64(m->seed, m->slots[i].key) & mask;
+        if (((i - ideal) & mask) >= ((i - hole) & mask)) {
             m->slots[hole] = m->slots[i];
             hole = i;
         }

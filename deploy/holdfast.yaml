@@ -46,8 +46,8 @@ auto-compaction-retention: 24h
 
 # Puts are refused once the keys occupy this much of the disk, since a full disk would stop the member.
 # A member that receives a snapshot, after a long outage or during a repair, needs space for two copies
-# of the keys. If they occupy more than half of the disk, you must then enlarge the disk or replace the
-# member; see HoldfastSnapshotsFail in runbook.md. With 40%, members recover without intervention.
+# of the keys. If two do not fit, snapshots fail until you enlarge the disk or replace the member
+# (HoldfastSnapshotsFail in runbook.md). Set the quota to 40% to ensure that two always fit.
 quota-backend-bytes: 80%
 
 # Continuously archives every change outside the cluster; see recovery.md. Without it, accidentally

@@ -38,14 +38,14 @@ VERDICTS = {0: "valid", 1: "VIOLATED", 3: "inconclusive"}
 class Clients:
     """The clients of one workload, running on the client host. History times are relative to epoch_ns."""
 
-    def __init__(self, lab, name, epoch_ns, seed=1, pace_ms=1, has_go=False):
+    def __init__(self, testbed, name, epoch_ns, seed=1, pace_ms=1, has_go=False):
         self.name = name
-        self.history = os.path.join(lab.directory, f"{name}.edn")
+        self.history = os.path.join(testbed.directory, f"{name}.edn")
         self.is_go = has_go and name in GO_WORKLOADS and os.path.exists(LOAD_GO)
         self.process = subprocess.Popen(
-            [*lab.network.at(lab.client_host), LOAD_GO if self.is_go else LOAD, name,
-             lab.all_endpoints, str(WORKERS), str(CALL_TIMEOUT_MS), str(pace_ms), str(seed),
-             str(epoch_ns), self.history, lab.tls.ca, str(int(lab.operator.has_auth))],
+            [*testbed.network.at(testbed.client_host), LOAD_GO if self.is_go else LOAD, name,
+             testbed.all_endpoints, str(WORKERS), str(CALL_TIMEOUT_MS), str(pace_ms), str(seed),
+             str(epoch_ns), self.history, testbed.tls.ca, str(int(testbed.operator.has_auth))],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def has_started(self):

@@ -6,7 +6,7 @@ import os
 import re
 
 from harness.cluster import HOLDFASTCTL, run, wait_until
-from lab import TIMEOUT_S, Host
+from testbed import TIMEOUT_S, Host
 
 ARCHIVED = "base backup complete"
 
@@ -19,13 +19,14 @@ class DisasterRecovery:
         self.flags = ["--backup-repository", self.url]
         self.standbys = []
 
-    def start_standbys(self, lab):
+    def start_standbys(self, testbed):
         """Starts the standbys, each on its own host."""
-        lab.recovery = self
-        wait_until(lambda: any(ARCHIVED in n.log for n in lab.nodes), "no base backup was archived")
-        self.standbys = [Host(lab, number, directory=lab.directory) for number in lab.standby_hosts]
+        testbed.recovery = self
+        wait_until(lambda: any(ARCHIVED in n.log for n in testbed.nodes), "no base backup was archived")
+        self.standbys = [Host(testbed, number, directory=testbed.directory)
+                         for number in testbed.standby_hosts]
         group = ",".join(f"{s.name}={s.peer_url}" for s in self.standbys)
-        members = ",".join(n.peer_url for n in lab.nodes)
+        members = ",".join(n.peer_url for n in testbed.nodes)
         for standby in self.standbys:  # the first one replicates from the archive only
             source = self.url if standby is self.standbys[0] else members
             standby.flags += ["--standby-of", source, "--initial-cluster", group]
@@ -36,44 +37,44 @@ class DisasterRecovery:
         """Returns the URL of the standby's control socket, which needs no password."""
         return f"unix://{os.path.join(standby.data_dir, 'control.sock')}"
 
-    def check_standbys(self, lab, revision, hashes):
+    def check_standbys(self, testbed, revision, hashes):
         for standby in self.standbys:
             def found():
-                return lab.hash_of(self.socket(standby), revision)  # None: not caught up yet
+                return testbed.hash_of(self.socket(standby), revision)  # None: not caught up yet
             wait_until(found, f"standby {standby.name} did not catch up", TIMEOUT_S)
             if found() not in hashes.values():
                 yield f"standby {standby.name} has diverged: hash {found()} at revision {revision}"
 
-    def check(self, lab, revision, hashes):
+    def check(self, testbed, revision, hashes):
         """Checks the standbys and the archive at this revision, then fails over. Yields the failures."""
-        yield from self.check_standbys(lab, revision, hashes)
+        yield from self.check_standbys(testbed, revision, hashes)
         restored, output = self.drill()
         if restored < revision:
             yield f"the archive does not restore revision {revision}: {output}"
-        yield from self.fail_over(lab)
+        yield from self.fail_over(testbed)
 
     # ---- failover ----
 
     @staticmethod
-    def unleased_keys(lab, endpoints):
+    def unleased_keys(testbed, endpoints):
         """Returns {key: value} for the keys that are not attached to a lease."""
-        out = lab.ctl(endpoints, "get", "", "--prefix", "-w", "json", timeout_s=TIMEOUT_S)
+        out = testbed.ctl(endpoints, "get", "", "--prefix", "-w", "json", timeout_s=TIMEOUT_S)
         found = json.loads(out).get("kvs", []) if out else []
         return {kv["key"]: kv.get("value") for kv in found if not kv.get("lease")}
 
-    def fail_over(self, lab):
+    def fail_over(self, testbed):
         """Kills the cluster and promotes the standbys. Writes have stopped, so no key may be lost."""
-        before = self.unleased_keys(lab, lab.endpoints)
-        for n in lab.nodes:
+        before = self.unleased_keys(testbed, testbed.endpoints)
+        for n in testbed.nodes:
             n.kill()
-        if lab.ctl(self.socket(self.standbys[0]), "standby", "promote", "--force",
-                   timeout_s=TIMEOUT_S) is None:
+        if testbed.ctl(self.socket(self.standbys[0]), "standby", "promote", "--force",
+                       timeout_s=TIMEOUT_S) is None:
             yield "could not promote the standbys"
             return
         for standby in self.standbys:
-            wait_until(lambda s=standby: lab.ctl(s.endpoint, "put", "jepsen/last", ""),
+            wait_until(lambda s=standby: testbed.ctl(s.endpoint, "put", "jepsen/last", ""),
                        f"{standby.name} accepts no writes after promotion", TIMEOUT_S)
-            after = self.unleased_keys(lab, standby.endpoint)
+            after = self.unleased_keys(testbed, standby.endpoint)
             if not before or after != before:
                 yield (f"{standby.name} has {len(after)} keys after promotion, but the primary cluster "
                        f"had {len(before)}")

@@ -79,7 +79,7 @@ def members_draw(picture, members):
         picture.name(name)
         for begin, end in spans["runs"]:
             picture.bar('class="run"', begin, end, f"{name} runs")
-        for term, begin, end in spans["reigns"]:
+        for term, begin, end in spans["leaderships"]:
             picture.bar('class="leads"', begin, end, f"{name} leads in term {term}")
         picture.y += ROW
     picture.y += GAP
@@ -131,6 +131,6 @@ def draw(directory, result):
     for name, path in histories.items():
         workload_draw(picture, name, path)
     for name, path in histories.items():
-        violations_draw(picture, [j for j in result["judged"] if j.workload == name], path)
+        violations_draw(picture, [v for v in result["verdicts"] if v.workload == name], path)
     with open(os.path.join(directory, "timeline.svg"), "w", encoding="utf-8") as file:
         file.write(picture.svg())

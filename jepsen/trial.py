@@ -14,9 +14,9 @@ import users
 from clients import Clients
 from recovery import DisasterRecovery
 from harness.cluster import wait_until
-from lab import TIMEOUT_S, Etcd, Holdfast, Lab, hold_for
+from testbed import TIMEOUT_S, Etcd, Holdfast, Testbed, hold_for
 from nemesis import FAULTS
-from setting import Setting
+from config import Config
 
 RECOVERY_MAX_S = 30  # after the last fault; an idle machine needs less than 5 s
 
@@ -28,17 +28,17 @@ class Trial:
         self.seed = seed
         self.options = options
         self.rng = random.Random(seed)
-        self.setting = setting = Setting(options, seed)
-        self.required = setting.required
+        self.config = config = Config(options, seed)
+        self.required = config.required
         self.epoch_ns = time.monotonic_ns()
         os.makedirs(options.directory, exist_ok=True)
         self.directory = tempfile.mkdtemp(prefix=f"seed-{seed}-", dir=options.directory)
-        self.recovery = DisasterRecovery(self.directory) if setting.has_archive else None
-        self.lab = Lab(self.directory, options.nodes, seed,
-                       has_faulty_disk=setting.has_disk, has_tls=setting.has_secrets,
-                       kind=Etcd(options.etcd) if options.etcd else Holdfast(options.next),
-                       flags=[*(users.FLAGS if setting.has_secrets else []),
-                              *(self.recovery.flags if self.recovery else [])])
+        self.recovery = DisasterRecovery(self.directory) if config.has_archive else None
+        self.testbed = Testbed(self.directory, options.nodes, seed,
+                               has_faulty_disk=config.has_disk, has_tls=config.has_secrets,
+                               kind=Etcd(options.etcd) if options.etcd else Holdfast(options.next),
+                               flags=[*(users.FLAGS if config.has_secrets else []),
+                                      *(self.recovery.flags if self.recovery else [])])
         self.events = []
         self.hashes = {}
         self.result = None
@@ -59,7 +59,7 @@ class Trial:
         begun = []
         with contextlib.ExitStack() as stack:
             for name in names:
-                what = stack.enter_context(FAULTS[name](self.lab, self.rng))
+                what = stack.enter_context(FAULTS[name](self.testbed, self.rng))
                 begun.append((self.now_s(), name, what))
                 self.log(f"{name}: {what}")
             hold_for(self.rng.uniform(2, 6))
@@ -70,24 +70,24 @@ class Trial:
     def heal(self):
         """Measures the recovery time with a write, then checks that every member serves reads."""
         begin = time.monotonic()
-        self.lab.revive()
-        done = self.lab.ctl(self.lab.endpoints, "put", "jepsen/healed", "1", timeout_s=TIMEOUT_S)
+        self.testbed.revive()
+        done = self.testbed.ctl(self.testbed.endpoints, "put", "jepsen/healed", "1", timeout_s=TIMEOUT_S)
         took_s = time.monotonic() - begin
         self.slowest_s = max(self.slowest_s, took_s)
         self.log(f"recovered after {took_s:.2f} s")
         after = self.events[-1].name
         if not done or took_s > RECOVERY_MAX_S:
             self.failures.append(f"recovery from {after} took {took_s:.1f} s")
-        self.lab.settle()
-        for n in self.lab.nodes:
-            if not self.lab.ctl(n.endpoint, "get", "jepsen/healed", timeout_s=TIMEOUT_S):
+        self.testbed.settle()
+        for n in self.testbed.nodes:
+            if not self.testbed.ctl(n.endpoint, "get", "jepsen/healed", timeout_s=TIMEOUT_S):
                 self.failures.append(f"{n.name} did not recover from {after}")
         self.log("all members are serving")
 
     def plan(self):
         """Yields the required faults, then random ones, occasionally two at a time."""
         while True:
-            self.required = self.required or self.rng.sample(self.setting.faults, len(self.setting.faults))
+            self.required = self.required or self.rng.sample(self.config.faults, len(self.config.faults))
             both = self.rng.random() < 0.3 and len(self.required) > 1
             yield "+".join(self.required.pop() for _ in range(2 if both else 1)).split("+")
 
@@ -104,17 +104,17 @@ class Trial:
 
     def compare(self):
         """Checks that all members, the standbys and the archive have the same state."""
-        revision, self.hashes = self.lab.hashes()
+        revision, self.hashes = self.testbed.hashes()
         if not self.hashes or len({None, *self.hashes.values()}) != 2:
             self.failures.append(f"members have diverged: {self.hashes}")
         if self.recovery and revision:
-            self.failures += self.recovery.check(self.lab, revision, self.hashes)
+            self.failures += self.recovery.check(self.testbed, revision, self.hashes)
 
     def check(self, clients):
         checked = [j for c in clients for j in c.check()]
         self.failures += [f"{j.workload}: {j.text}" for j in checked if j.verdict.isupper()]
         self.failures += [f"leaders: {' and '.join(names)} led in term {term}"
-                          for term, names in self.lab.duplicate_leaders().items()]
+                          for term, names in self.testbed.duplicate_leaders().items()]
         return checked
 
     def members(self):
@@ -123,18 +123,18 @@ class Trial:
             span.end()
             return [(at - self.epoch_ns) / 1e9 for at in (span.begin_ns, span.end_ns)]
         return {host.name: {"runs": [seconds(span) for span in host.runs],
-                            "reigns": [[span.what, *seconds(span)] for span in host.leaderships]}
-                for host in self.lab.hosts}
+                            "leaderships": [[span.what, *seconds(span)] for span in host.leaderships]}
+                for host in self.testbed.hosts}
 
     def begin(self):
         """Starts the cluster, its standbys and the clients. Returns the clients."""
-        self.lab.start()
-        if self.setting.has_secrets:
-            users.create(self.lab)
+        self.testbed.start()
+        if self.config.has_secrets:
+            users.create(self.testbed)
         if self.recovery:
-            self.recovery.start_standbys(self.lab)
-        return [Clients(self.lab, name, self.epoch_ns, self.seed, self.options.pace_ms,
-                        self.setting.has_go) for name in self.setting.workloads]
+            self.recovery.start_standbys(self.testbed)
+        return [Clients(self.testbed, name, self.epoch_ns, self.seed, self.options.pace_ms,
+                        self.config.has_go) for name in self.config.workloads]
 
     def run(self):
         """Runs the trial. Returns its results, including any failures, as a dictionary."""
@@ -148,19 +148,19 @@ class Trial:
             c.stop()
         counts = {c.name: c.finish() for c in clients}
         if self.options.next:
-            self.lab.upgrade()
+            self.testbed.upgrade()
         self.compare()
-        self.lab.close()
+        self.testbed.close()
         seconds = round(self.now_s(), 1)
         self.result = {
-            "seed": self.seed, "tls": self.setting.has_secrets, "seconds": seconds,
+            "seed": self.seed, "tls": self.config.has_secrets, "seconds": seconds,
             "go": [c.name for c in clients if c.is_go], "counts": counts, "events": self.events,
             "slowest_s": self.slowest_s, "hashes": self.hashes, "members": self.members(),
-            "judged": self.check(clients), "failures": self.failures}
+            "verdicts": self.check(clients), "failures": self.failures}
         return self.result
 
     def close(self, keep):
-        self.lab.close()
+        self.testbed.close()
         if keep:
             print(f"kept: {self.directory}")
             if self.result:

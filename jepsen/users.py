@@ -3,15 +3,15 @@ rotated (nemesis/maintenance.py)."""
 
 FLAGS = ["--bcrypt-cost", "4"]  # member flags; the clients log in often
 OPERATOR = "root"
-# Most clients run as `load`. `admin` changes the permissions of `guest` (load/permission.c).
+# Most clients run as `load`. `admin` changes the permissions of `limited` (load/permission.c).
 LINES = [
-    *(f"user add {name}:{name}" for name in (OPERATOR, "admin", "load", "guest")),
-    *(f"role add {name}" for name in (OPERATOR, "load", "guest")),
+    *(f"user add {name}:{name}" for name in (OPERATOR, "admin", "load", "limited")),
+    *(f"role add {name}" for name in (OPERATOR, "load", "limited")),
     "role grant-permission --prefix load readwrite ",  # all keys: the prefix is empty
     f"user grant-role {OPERATOR} {OPERATOR}",
     f"user grant-role admin {OPERATOR}",
     "user grant-role load load",
-    "user grant-role guest guest",
+    "user grant-role limited limited",
     "auth enable",
 ]
 
@@ -45,8 +45,8 @@ class Operator:
         return True
 
 
-def create(lab):
+def create(testbed):
     """Creates the users and enables authentication."""
     for line in LINES:
-        assert lab.ctl(lab.endpoints, *line.split(" "), timeout_s=30) is not None, f"users: {line}"
-    lab.operator = Operator()
+        assert testbed.ctl(testbed.endpoints, *line.split(" "), timeout_s=30) is not None, f"users: {line}"
+    testbed.operator = Operator()

@@ -1,4 +1,4 @@
-/* wire: the network between the hosts of a lab.
+/* wire: the network between the hosts of a testbed.
  *
  *   wire HOSTS SEED
  *

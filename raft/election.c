@@ -314,7 +314,7 @@ void raft_on_leader_dead(struct raft *r)
     set_leader(r, 0);
     uint64_t count;
     uint64_t rank = rank_of(r, &count);
-    r->election_deadline_ms = r->now_ms + rank * RAFT_DEAD_APART_MS;
+    r->election_deadline_ms = r->now_ms + rank * RAFT_DEAD_STAGGER_MS;
     if (rank == 0 && raft_is_promotable(r))
         campaign(r);
 }

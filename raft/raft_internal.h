@@ -16,7 +16,7 @@
 enum {
     RAFT_APPENDS_PER_STEP_MAX = 16, /* per member; its next response triggers more */
     RAFT_ROUNDS_INFLIGHT_MAX = 4,   /* further reads share the next round */
-    RAFT_DEAD_APART_MS = 5,         /* stagger of the first pre-votes after a leader dies */
+    RAFT_DEAD_STAGGER_MS = 5,       /* stagger of the first pre-votes after a leader dies */
     RAFT_DEAD_RETRY_MS = 10,        /* retries follow after 1 to 2 times this */
     RAFT_MESSAGES_MAX =
         RAFT_MEMBERS_MAX * (RAFT_APPENDS_PER_STEP_MAX + 5) + RAFT_READS_WAITING_MAX + 8,

@@ -8,7 +8,7 @@
 
 enum { CHANGE_PAUSE_MS = 100 };
 
-static char guest[] = "guest"; /* both the user and the role; see jepsen/users.py */
+static char limited[] = "limited"; /* both the user and the role; see jepsen/users.py */
 
 /* The permission that each worker is toggling; 0: none yet. */
 static atomic_uint_fast64_t permissions[WORKERS_MAX];
@@ -26,7 +26,7 @@ static bool grant(struct worker *w, char *key, struct client_error *ret_error)
     ProtobufCMessage *response = NULL;
     permission.permtype = AUTHPB__PERMISSION__TYPE__READWRITE;
     permission.key = (ProtobufCBinaryData){ strlen(key), (uint8_t *)key };
-    request.name = guest;
+    request.name = limited;
     request.perm = &permission;
     bool is_ok = client_call(w->client, &client_auth_role_grant_permission, &request.base,
                              &response, ret_error);
@@ -39,7 +39,7 @@ static bool revoke(struct worker *w, char *key, struct client_error *ret_error)
     Etcdserverpb__AuthRoleRevokePermissionRequest request =
         ETCDSERVERPB__AUTH_ROLE_REVOKE_PERMISSION_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
-    request.role = guest;
+    request.role = limited;
     request.key = (ProtobufCBinaryData){ strlen(key), (uint8_t *)key };
     bool is_ok = client_call(w->client, &client_auth_role_revoke_permission, &request.base,
                              &response, ret_error);
@@ -64,7 +64,7 @@ static void change(struct worker *w)
     op_invoke(w, grants ? "grant" : "revoke");
     if (grants ? grant(w, key, &error) : revoke(w, key, &error)) {
         op_end(w, OP_OK, 0);
-        w->own = grants ? guest : NULL;
+        w->own = grants ? limited : NULL;
     } else {
         op_end_failed(w, &error);
         atomic_store(&permissions[w->number], 0);
@@ -100,7 +100,7 @@ static void try_one(struct worker *w)
 
 static const char *user(uint32_t worker)
 {
-    return worker % 2 == 0 ? "admin" : guest;
+    return worker % 2 == 0 ? "admin" : limited;
 }
 
 static void step(struct worker *w)

@@ -179,7 +179,7 @@ static void watch_some(struct worker *w, struct watcher *own)
         message_take(w, own, (const Etcdserverpb__WatchResponse *)response);
         response_free(response);
         return;
-    case CLIENT_STREAM_QUIET:
+    case CLIENT_STREAM_TIMEOUT:
         if (below(w, PROGRESS_ONE_IN) == 0)
             stream_close(own); /* this member may be lagging */
         return;

@@ -1,8 +1,8 @@
 """The faults. Each is a context manager that breaks something on entry, yields a short description of what it
 did, and heals it on exit.
 
-After the exit, members again have everything that they need to run. The lab restarts any processes that died
-in the meantime (Lab.settle).
+After the exit, members again have everything that they need to run. The testbed restarts any processes
+that died in the meantime (Testbed.settle).
 """
 
 import contextlib

@@ -7,8 +7,8 @@ STEPS_S = [-86400, -60, -1, 1, 60, 86400]
 
 
 @fault(holdfast_only=True)
-def clock_steps(lab, rng):
-    nodes = some(rng, lab.nodes, rng.randint(1, len(lab.nodes)))
+def clock_steps(testbed, rng):
+    nodes = some(rng, testbed.nodes, rng.randint(1, len(testbed.nodes)))
     for n in nodes:
         n.clock_set(rng.choice(STEPS_S) * 1000)
     yield names(nodes)
@@ -17,9 +17,9 @@ def clock_steps(lab, rng):
 
 
 @fault(holdfast_only=True)
-def clock_frozen(lab, rng):
+def clock_frozen(testbed, rng):
     """Freezes the wall clock at a time far in the past."""
-    nodes = some(rng, lab.nodes)
+    nodes = some(rng, testbed.nodes)
     for n in nodes:
         n.clock_set(None)
     yield names(nodes)
@@ -28,10 +28,10 @@ def clock_frozen(lab, rng):
 
 
 @fault(holdfast_only=True)
-def clock_slow(lab, rng):
+def clock_slow(testbed, rng):
     """Slows the monotonic clock, which stretches all timeouts. Fast clocks are not tested: they would expire
     leases early, and no protocol could prevent that."""
-    nodes = some(rng, lab.nodes)
+    nodes = some(rng, testbed.nodes)
     slowdown = rng.choice([2, 10])
     for n in nodes:
         n.clock_set(slowdown=slowdown)

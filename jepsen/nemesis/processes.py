@@ -12,30 +12,30 @@ MEMORY_SHARE = 0.6  # fraction of the process's resident set
 
 
 @fault
-def kill_one(lab, rng):
-    nodes = some(rng, lab.nodes, 1)
+def kill_one(testbed, rng):
+    nodes = some(rng, testbed.nodes, 1)
     kill(nodes)
     yield names(nodes)
 
 
 @fault
-def kill_some(lab, rng):
-    nodes = some(rng, lab.nodes)
+def kill_some(testbed, rng):
+    nodes = some(rng, testbed.nodes)
     kill(nodes)
     yield names(nodes)
 
 
 @fault
-def kill_leader(lab, rng):
-    nodes = lab.leaders() or some(rng, lab.nodes, 1)
+def kill_leader(testbed, rng):
+    nodes = testbed.leaders() or some(rng, testbed.nodes, 1)
     kill(nodes)
     yield names(nodes)
 
 
 @fault
-def kill_all(lab, _):
-    kill(lab.nodes)
-    yield names(lab.nodes)
+def kill_all(testbed, _):
+    kill(testbed.nodes)
+    yield names(testbed.nodes)
 
 
 def wait_serving(node):
@@ -45,9 +45,9 @@ def wait_serving(node):
 
 
 @fault
-def kill_repeatedly(lab, rng):
+def kill_repeatedly(testbed, rng):
     """Kills each process during startup, or as soon as it is serving."""
-    nodes = some(rng, lab.nodes)
+    nodes = some(rng, testbed.nodes)
     for _ in range(4):
         kill(nodes)
         start(nodes)
@@ -68,24 +68,24 @@ def pause(nodes):
 
 
 @fault
-def pause_some(lab, rng):
-    yield from pause(some(rng, lab.nodes))
+def pause_some(testbed, rng):
+    yield from pause(some(rng, testbed.nodes))
 
 
 @fault
-def pause_leader(lab, _):
-    yield from pause(lab.leaders())
+def pause_leader(testbed, _):
+    yield from pause(testbed.leaders())
 
 
 @fault
-def pause_all(lab, _):
-    yield from pause(lab.nodes)
+def pause_all(testbed, _):
+    yield from pause(testbed.nodes)
 
 
 @fault
-def rolling_restart(lab, rng):
+def rolling_restart(testbed, rng):
     """Restarts the members one at a time with SIGTERM, waiting for each to serve again."""
-    nodes = rng.sample(lab.nodes, len(lab.nodes))
+    nodes = rng.sample(testbed.nodes, len(testbed.nodes))
     for n in nodes:
         n.end(signal.SIGTERM)
         start([n])
@@ -94,15 +94,15 @@ def rolling_restart(lab, rng):
 
 
 @fault(needs="next", holdfast_only=True)
-def rolling_upgrade(lab, rng):
+def rolling_upgrade(testbed, rng):
     """Restarts the members one at a time, each with either the old or the new version."""
-    nodes = rng.sample(lab.nodes, len(lab.nodes))
+    nodes = rng.sample(testbed.nodes, len(testbed.nodes))
     for n in nodes:
         n.end(signal.SIGTERM)
-        n.program = rng.choice([lab.kind.next_program, lab.kind.program])
+        n.program = rng.choice([testbed.kind.next_program, testbed.kind.program])
         start([n])
         wait_serving(n)
-    yield f"new: {names([n for n in nodes if n.program == lab.kind.next_program])}"
+    yield f"new: {names([n for n in nodes if n.program == testbed.kind.next_program])}"
 
 
 def group_enter(group, pid):
@@ -123,10 +123,10 @@ def limit_memory(group, node):
 
 if os.access(f"{CGROUPS}/cgroup.procs", os.W_OK):
     @fault
-    def low_memory(lab, rng):
+    def low_memory(testbed, rng):
         """Limits a member's memory, so that allocations cause page reclaim or an OOM kill."""
-        node, = some(rng, [n for n in lab.nodes if n.process], 1)
-        group = f"{CGROUPS}/hfj-{os.path.basename(lab.directory)}"
+        node, = some(rng, [n for n in testbed.nodes if n.process], 1)
+        group = f"{CGROUPS}/hfj-{os.path.basename(testbed.directory)}"
         try:
             used = limit_memory(group, node)
             yield f"{node.name} {used * MEMORY_SHARE / 2**20:.0f} MiB"

@@ -36,7 +36,7 @@ bool grpc_call_is_inner(const struct grpc_call *call)
 size_t grpc_call_data_step(const struct http2_stream *s)
 {
     const struct grpc_call *call = (const struct grpc_call *)s;
-    if (s->finished || !call->type_is_ours || !call->method || !call->method->client_streams)
+    if (s->finished || !call->type_is_grpc || !call->method || !call->method->client_streams)
         return SIZE_MAX;
     if (call->prefix.count < GRPC_PREFIX_BYTES)
         return (size_t)GRPC_PREFIX_BYTES - call->prefix.count;
@@ -85,16 +85,16 @@ uint64_t grpc_call_deadline_ms(const struct grpc_call *call)
     return call->deadline_ms;
 }
 
-void grpc_call_on_gone(struct grpc_call *call, void (*fn)(void *owner, struct grpc_call *call),
-                       void *owner)
+void grpc_call_on_cancel(struct grpc_call *call, void (*fn)(void *owner, struct grpc_call *call),
+                         void *owner)
 {
-    call->gone_fn = fn;
-    call->gone_owner = owner;
+    call->cancel_fn = fn;
+    call->cancel_owner = owner;
 }
 
 void *grpc_call_owner(const struct grpc_call *call)
 {
-    return call->gone_owner;
+    return call->cancel_owner;
 }
 
 size_t grpc_call_method(const struct grpc_call *call)
@@ -195,7 +195,7 @@ bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
     }
     counters_of(call)->sent++;
     grpc_prefix_put(block, (uint32_t)size);
-    return http2_stream_give(&call->stream, block, GRPC_PREFIX_BYTES + size);
+    return http2_stream_adopt(&call->stream, block, GRPC_PREFIX_BYTES + size);
 }
 
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size)
@@ -239,7 +239,7 @@ void grpc_call_commit(struct grpc_call *call)
 static void call_release(struct grpc_call *call)
 {
     io_timer_cancel(call->server->options.io, &call->timer);
-    call->gone_fn = NULL;
+    call->cancel_fn = NULL;
     call->stream.reports_drained = false;
     list_remove(&call->drained_link);
 }
@@ -263,21 +263,21 @@ void grpc_call_finish_busy(struct grpc_call *call, const char *text)
     grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, text);
 }
 
-void grpc_call_lose(struct grpc_call *call)
+void grpc_call_cancel(struct grpc_call *call)
 {
-    void (*fn)(void *owner, struct grpc_call *call) = call->gone_fn;
+    void (*fn)(void *owner, struct grpc_call *call) = call->cancel_fn;
     call->server->counters.calls_gone++;
     grpc_call_count_end(call, GRPC_CANCELLED);
     call_release(call);
     if (fn)
-        fn(call->gone_owner, call);
+        fn(call->cancel_owner, call);
 }
 
 void grpc_call_reject(struct grpc_call *call, const struct http2_refusal *refusal)
 {
     grpc_call_count_end(call, (enum grpc_status)refusal->status);
-    if (call->gone_fn)
-        grpc_call_lose(call);
+    if (call->cancel_fn)
+        grpc_call_cancel(call);
     call_release(call);
     if (call->stream.headers_submitted)
         http2_stream_finish(&call->stream, refusal->status, refusal->text);
@@ -340,7 +340,7 @@ void grpc_call_on_deadline(void *owner)
         return;
     }
     grpc_call_count_end(call, GRPC_DEADLINE_EXCEEDED);
-    grpc_call_lose(call);
+    grpc_call_cancel(call);
     http2_stream_finish(&call->stream, GRPC_DEADLINE_EXCEEDED,
                         slice_of_text("context deadline exceeded"));
 }

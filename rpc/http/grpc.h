@@ -9,12 +9,12 @@
  * grpc_call_send and grpc_call_finish.
  *
  * Owner:    the server owns the calls. A handler may keep the pointer until it finishes the call or
- *           its on_gone callback runs (cancelled, deadline exceeded, or connection lost). Exactly
+ *           its on_cancel callback runs (cancelled, deadline exceeded, or connection lost). Exactly
  *           one of the two ends each call and invalidates the pointer.
  * Lifetime: a message slice is valid only during the handler, unless copied to the call's arena.
  *           Response bytes are copied before the sending function returns.
  * Thread:   the event loop. Responses are buffered during a turn and sent by grpc_server_flush,
- *           which also closes broken connections. on_gone runs from there, from timers, or during
+ *           which also closes broken connections. on_cancel runs from there, from timers, or during
  *           input processing. Of the functions in this header, only flush and close may call it.
  * Bounds:   grpc_options, divided among principals (budget.h). A connection is charged to the
  *           caller that last presented credentials on it. Every limit has a counter in
@@ -192,7 +192,7 @@ struct grpc_usage grpc_server_usage(const struct grpc_server *s);
 const struct grpc_method_counters *grpc_server_method_counters(const struct grpc_server *s);
 
 /* Resumes reading from this many held connections, oldest first, once there is capacity again. */
-void grpc_server_take_more(struct grpc_server *s, size_t connections);
+void grpc_server_resume(struct grpc_server *s, size_t connections);
 
 /* Returns how many times a connection has stopped being congested (grpc_call_is_congested). */
 uint64_t grpc_server_drains(const struct grpc_server *s);
@@ -247,10 +247,10 @@ uint64_t grpc_call_deadline_ms(const struct grpc_call *call);
 enum { GRPC_DEADLINE_GRACE_MS = 250 };
 
 /* Registers a cancellation callback. Required if a handler keeps the call beyond on_message. */
-void grpc_call_on_gone(struct grpc_call *call, void (*fn)(void *owner, struct grpc_call *call),
-                       void *owner);
+void grpc_call_on_cancel(struct grpc_call *call, void (*fn)(void *owner, struct grpc_call *call),
+                         void *owner);
 
-/* Returns the owner registered with grpc_call_on_gone, or NULL. A streaming handler uses this to
+/* Returns the owner registered with grpc_call_on_cancel, or NULL. A streaming handler uses this to
  * find its state when the next message arrives. */
 void *grpc_call_owner(const struct grpc_call *call);
 
@@ -295,7 +295,7 @@ void grpc_call_on_drained(struct grpc_call *call, void (*fn)(void *owner, struct
  * on the wire), or NULL with GRPC_OK. */
 void grpc_call_finish(struct grpc_call *call, enum grpc_status status, const char *text);
 
-/* Stops reading from the call's connection until grpc_server_take_more, or for half a second. */
+/* Stops reading from the call's connection until grpc_server_resume, or for half a second. */
 void grpc_call_hold(struct grpc_call *call);
 
 /* Ends the call with RESOURCE_EXHAUSTED and holds its connection. Without the hold, a client that

@@ -63,7 +63,7 @@ size_t grpc_percent_encode(struct slice text, uint8_t *to, size_t capacity)
     return out.size;
 }
 
-bool grpc_content_type_is_ours(struct slice value)
+bool grpc_content_type_is_grpc(struct slice value)
 {
     static const char type[] = "application/grpc";
     size_t size = sizeof type - 1;

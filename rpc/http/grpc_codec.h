@@ -22,7 +22,7 @@ bool grpc_timeout_parse(struct slice text, uint64_t *ret_ms);
 size_t grpc_percent_encode(struct slice text, uint8_t *to, size_t capacity);
 
 /* Accepts "application/grpc", optionally followed by "+proto" or parameters. */
-bool grpc_content_type_is_ours(struct slice value);
+bool grpc_content_type_is_grpc(struct slice value);
 
 /* Splits "/package.Service/Method". Returns false if the path has another form. */
 bool grpc_path_split(struct slice path, struct slice *ret_service, struct slice *ret_method);

@@ -42,8 +42,8 @@ struct grpc_call {
     uint64_t deadline_ms;
     uint64_t anonymous_until_ms; /* 0: the caller is identified */
     struct timer timer;
-    void (*gone_fn)(void *owner, struct grpc_call *call);
-    void *gone_owner;
+    void (*cancel_fn)(void *owner, struct grpc_call *call);
+    void *cancel_owner;
     void (*drained_fn)(void *owner, struct grpc_call *call);
     void *drained_owner;
     struct list drained_link; /* server->drained */
@@ -53,9 +53,9 @@ struct grpc_call {
     struct slice encoding;     /* if it is not identity */
     struct slice http_method;  /* if it is not POST */
     bool headers_ended;
-    bool type_is_ours;
+    bool type_is_grpc;
     bool timeout_is_bad;
-    bool token_is_exact; /* from "token", which overrides "authorization" */
+    bool has_token_header; /* from "token", which overrides "authorization" */
 
     uint64_t header_bytes;   /* charged as BUDGET_HEADER_BYTES */
     struct list upload_link; /* server->uploads, while the client has more to send */
@@ -66,7 +66,7 @@ struct grpc_call {
     struct grpc_in in;
     struct slice message; /* of a unary call, kept until the request has ended */
     bool message_seen;
-    bool message_borrowed; /* the message is in the receive buffer, until on_settle */
+    bool message_borrowed; /* the message is in the receive buffer, until on_batch_end */
 };
 
 struct grpc_listener {
@@ -88,7 +88,7 @@ struct grpc_server {
     struct grpc_listener listeners[GRPC_LISTENERS_MAX];
     size_t listener_count;
 
-    struct list fresh;        /* calls that started or got input since the last on_settle */
+    struct list in_batch;     /* calls that started or got input since the last on_batch_end */
     struct list drained;      /* calls whose drained_fn is due */
     struct list ready_locals; /* struct grpc_local whose on_response is due */
     struct list spare;        /* free list of closed calls */
@@ -115,8 +115,8 @@ size_t grpc_call_data_step(const struct http2_stream *s);
 void grpc_call_count_begin(struct grpc_call *call);
 void grpc_call_count_end(struct grpc_call *call, enum grpc_status status);
 
-/* Takes the call away from its handler, and runs the handler's on_gone. */
-void grpc_call_lose(struct grpc_call *call);
+/* Takes the call away from its handler, and runs the handler's on_cancel. */
+void grpc_call_cancel(struct grpc_call *call);
 
 static inline struct budget_account *grpc_account_of(const struct grpc_call *call)
 {

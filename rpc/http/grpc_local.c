@@ -53,7 +53,7 @@ bool grpc_local_header(struct grpc_local *l, const char *name, struct slice valu
 void grpc_local_start(struct grpc_local *l)
 {
     events_of(l)->headers_end(l->stream);
-    events_of(l)->settle(l->session.env->options.owner);
+    events_of(l)->batch_end(l->session.env->options.owner);
 }
 
 void grpc_local_send(struct grpc_local *l, struct slice message)
@@ -69,7 +69,7 @@ void grpc_local_half_close(struct grpc_local *l)
 {
     l->stream->request_ended = true;
     events_of(l)->request_end(l->stream);
-    events_of(l)->settle(l->session.env->options.owner);
+    events_of(l)->batch_end(l->session.env->options.owner);
 }
 
 enum grpc_caller grpc_local_identify(struct grpc_server *server, struct conn *c, struct slice token)
@@ -105,7 +105,7 @@ static size_t left_bytes(const struct http2_out *out, size_t tail_bytes)
 
 static void taken_done(struct grpc_local *l)
 {
-    http2_count_sent(&l->session, l->taken.size - l->taken.sent, l->is_given);
+    http2_count_sent(&l->session, l->taken.size - l->taken.sent, l->is_adopted);
     http2_out_free(&l->session, &l->taken);
     l->tail_bytes = 0;
 }
@@ -117,10 +117,10 @@ static void take(struct grpc_local *l)
     struct http2_stream *s = l->stream;
     taken_done(l);
     l->taken = s->out;
-    l->is_given = s->is_given;
+    l->is_adopted = s->is_adopted;
     l->tail_bytes = s->tail_bytes;
     s->out = (struct http2_out){ 0 };
-    s->is_given = false;
+    s->is_adopted = false;
     s->tail_bytes = 0;
     http2_stream_drained(s);
 }
@@ -128,7 +128,7 @@ static void take(struct grpc_local *l)
 bool grpc_local_next(struct grpc_local *l, struct slice *ret_message)
 {
     l->taken.sent += l->message_bytes;
-    http2_count_sent(&l->session, l->message_bytes, l->is_given);
+    http2_count_sent(&l->session, l->message_bytes, l->is_adopted);
     l->message_bytes = 0;
     if (left_bytes(&l->taken, l->tail_bytes) == 0) {
         if (l->tail_bytes == 0 && l->taken.data)

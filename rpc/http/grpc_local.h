@@ -19,7 +19,7 @@ struct grpc_local {
     struct http2 session; /* must be first: a private session, without nghttp2 */
     struct http2_stream *stream;
     struct http2_out taken; /* the responses being read; the stream has a new buffer */
-    bool is_given;          /* `taken` is a block from the handler */
+    bool is_adopted;        /* `taken` is a block from the handler */
     size_t tail_bytes;      /* size of the status text at the end of `taken` */
     size_t message_bytes;   /* size of the current response, with its prefix; 0: none */
     void (*on_response)(void *owner);

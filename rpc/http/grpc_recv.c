@@ -85,7 +85,7 @@ static struct http2_stream *on_open(void *owner, struct conn *c)
         return NULL;
     }
     call->deadline_ms = UINT64_MAX;
-    list_push_back(&server->fresh, &call->link);
+    list_push_back(&server->in_batch, &call->link);
     server->counters.calls_started++;
     server->counters.calls_open++;
     return &call->stream;
@@ -159,7 +159,7 @@ static void on_closed(struct http2_stream *s)
     struct grpc_server *server = call->server;
     server->counters.calls_open--;
     if (!s->finished)
-        grpc_call_lose(call);
+        grpc_call_cancel(call);
     list_remove(&call->link);
     list_remove(&call->upload_link);
     call_clear(call);
@@ -209,15 +209,15 @@ static bool on_path(struct grpc_call *call, struct slice path)
 
 static bool on_content_type(struct grpc_call *call, struct slice value)
 {
-    call->type_is_ours = grpc_content_type_is_ours(value);
-    return call->type_is_ours || quote(call, value, &call->content_type);
+    call->type_is_grpc = grpc_content_type_is_grpc(value);
+    return call->type_is_grpc || quote(call, value, &call->content_type);
 }
 
 static bool on_token(struct grpc_call *call, struct slice value, bool exact)
 {
-    if (call->token_is_exact && !exact)
+    if (call->has_token_header && !exact)
         return true;
-    call->token_is_exact = exact;
+    call->has_token_header = exact;
     return arena_copy(&call->arena, value, &call->metadata.authorization);
 }
 
@@ -362,10 +362,10 @@ static void on_headers_end(struct http2_stream *s)
     if (call->method)
         grpc_call_count_begin(call);
     if (list_is_empty(&call->link))
-        list_push_back(&call->server->fresh, &call->link);
+        list_push_back(&call->server->in_batch, &call->link);
     if (!grpc_call_identify(call) || !headers_count(call))
         headers_refuse(call);
-    else if (!call->type_is_ours)
+    else if (!call->type_is_grpc)
         return; /* not gRPC: gets an HTTP response once the request ends */
     else if (call->timeout_is_bad)
         call_refuse(call, "400", GRPC_INTERNAL, "malformed grpc-timeout");
@@ -519,7 +519,7 @@ static void on_complete_message(struct grpc_call *call, struct slice message, bo
     call->message_borrowed = borrowed;
     call->message = message;
     if (borrowed && list_is_empty(&call->link))
-        list_push_back(&call->server->fresh, &call->link);
+        list_push_back(&call->server->in_batch, &call->link);
 }
 
 /* Consumes the next part of the message from *bytes. Returns false if the call was rejected. */
@@ -560,7 +560,7 @@ static void on_data(struct http2_stream *s, struct slice bytes)
 {
     struct grpc_call *call = call_of(s);
     call->upload_bytes += bytes.size;
-    while (bytes.size > 0 && !s->finished && call->type_is_ours) {
+    while (bytes.size > 0 && !s->finished && call->type_is_grpc) {
         bool begun = call->prefix.count == GRPC_PREFIX_BYTES;
         if (!begun && !on_prefix_bytes(call, &bytes))
             return;
@@ -569,7 +569,7 @@ static void on_data(struct http2_stream *s, struct slice bytes)
             return;
     }
     if (list_is_empty(&call->link))
-        list_push_back(&call->server->fresh, &call->link);
+        list_push_back(&call->server->in_batch, &call->link);
 }
 
 static void on_request_end(struct http2_stream *s)
@@ -577,7 +577,7 @@ static void on_request_end(struct http2_stream *s)
     struct grpc_call *call = call_of(s);
     if (s->finished)
         return;
-    if (!call->type_is_ours) {
+    if (!call->type_is_grpc) {
         refuse_type(call);
     } else if (call->prefix.count > 0) {
         call_refuse(call, "200", GRPC_INTERNAL, "unexpected EOF");
@@ -589,7 +589,7 @@ static void on_request_end(struct http2_stream *s)
                     "cardinality violation: received no request message from "
                     "non-client-streaming RPC");
     } else {
-        /* A handler that starts an inner call triggers on_settle, which would otherwise copy the
+        /* A handler that starts an inner call triggers on_batch_end, which would otherwise copy the
          * message or reject this call as over budget. */
         struct slice message = call->message;
         call->message = slice_of(NULL, 0);
@@ -624,7 +624,7 @@ static void message_keep(struct grpc_call *call)
 /* Returns whether the client has yet to send part of a message. */
 static bool is_uploading(const struct grpc_call *call)
 {
-    bool is_stream = call->method && call->method->client_streams && call->type_is_ours;
+    bool is_stream = call->method && call->method->client_streams && call->type_is_grpc;
     bool has_more = !is_stream && !call->stream.request_ended;
     return !call->stream.finished && (has_more || call->prefix.count > 0);
 }
@@ -668,11 +668,11 @@ void grpc_server_on_upload_time(void *owner)
 }
 
 /* Most calls have finished by now. Prepares the others to outlive this input batch. */
-static void on_settle(void *owner)
+static void on_batch_end(void *owner)
 {
     struct grpc_server *server = owner;
     struct list *node;
-    while ((node = list_pop_front(&server->fresh))) {
+    while ((node = list_pop_front(&server->in_batch))) {
         struct grpc_call *call = LIST_ENTRY(node, struct grpc_call, link);
         if (call->message_borrowed)
             message_keep(call);
@@ -692,7 +692,7 @@ const struct http2_events grpc_stream_events = {
     .data_step = grpc_call_data_step,
     .request_end = on_request_end,
     .dropped = on_dropped,
-    .settle = on_settle,
+    .batch_end = on_batch_end,
     .drained = on_drained,
     .closed = on_closed,
 };

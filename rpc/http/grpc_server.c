@@ -222,7 +222,7 @@ enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_opt
     if (!s)
         return GRPC_SERVER_E_NOMEM;
     s->options = *options;
-    list_init(&s->fresh);
+    list_init(&s->in_batch);
     list_init(&s->drained);
     list_init(&s->uploads);
     timer_init(&s->upload_timer, grpc_server_on_upload_time, s);
@@ -370,7 +370,7 @@ static bool listeners_are_closed(struct grpc_server *s)
     return closed;
 }
 
-void grpc_server_take_more(struct grpc_server *s, size_t connections)
+void grpc_server_resume(struct grpc_server *s, size_t connections)
 {
     conn_set_release(&s->conns, connections);
 }

@@ -45,7 +45,7 @@ static int on_begin(llhttp_t *parser)
 {
     struct http1 *h = http1_of(parser);
     h->since_ms = conn_now_ms(h->conn);
-    conn_wake_by(h->conn, h->since_ms + HTTP1_SILENCE_MS);
+    conn_wake_by(h->conn, h->since_ms + HTTP1_STALL_MS);
     return 0;
 }
 
@@ -186,7 +186,7 @@ static int on_head_end(llhttp_t *parser)
     struct slice expect = http1_header(h, "expect");
     h->expects_continue = expect.data != NULL;
     h->is_open = true;
-    conn_settle(h->conn);
+    conn_establish(h->conn);
     h->env->on_request(h);
     return h->websocket ? SKIP_BODY : on_length(parser);
 }
@@ -449,9 +449,9 @@ uint64_t http1_time(struct http1 *h, uint64_t now_ms)
     bool receives = h->head.size > 0 && !h->request_ended;
     if (h->status != 0 || h->request_ended || h->websocket)
         return UINT64_MAX;
-    uint64_t end_ms = h->since_ms + (receives ? HTTP1_SILENCE_MS : HTTP1_IDLE_MS);
+    uint64_t end_ms = h->since_ms + (receives ? HTTP1_STALL_MS : HTTP1_IDLE_MS);
     if (now_ms < end_ms)
         return end_ms;
-    conn_fail(h->conn, receives ? CONN_END_SILENT : CONN_END_CLOSED);
+    conn_fail(h->conn, receives ? CONN_END_TIMEOUT : CONN_END_CLOSED);
     return UINT64_MAX;
 }

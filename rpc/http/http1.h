@@ -16,7 +16,7 @@
  * Thread:   the event loop.
  * Bounds:   a head over HTTP1_HEAD_BYTES_MAX gets a 431. Pipelined requests wait in the
  *           connection's backlog. A response block is charged to the budget, and the connection is
- *           closed if it does not fit. It is also closed after HTTP1_SILENCE_MS without progress
+ *           closed if it does not fit. It is also closed after HTTP1_STALL_MS without progress
  *           during a request, or HTTP1_IDLE_MS between requests. conn.h handles clients that stop
  *           reading.
  * Errors:   invalid HTTP gets a 400 and closes the connection. So does anything that a proxy might
@@ -31,7 +31,7 @@
 enum {
     HTTP1_HEAD_BYTES_MAX = 16 * 1024,
     HTTP1_FILL_BYTES = 16 * 1024, /* the capacity of http1_handler.fill's buffer */
-    HTTP1_SILENCE_MS = 30 * 1000,
+    HTTP1_STALL_MS = 30 * 1000,
     HTTP1_STEP_BYTES = 8 * 1024, /* fewer body bytes do not count as progress */
     HTTP1_IDLE_MS = 5 * 60 * 1000,
 };
@@ -48,7 +48,7 @@ struct http1_handler {
     /* A WebSocket message has ended. The body continues with the next one. */
     void (*message_end)(struct http1 *h);
     /* Polls for a response: the connection was marked, and the request has none yet. */
-    void (*look)(struct http1 *h);
+    void (*poll)(struct http1 *h);
     /* After http1_respond_streamed, appends the available body bytes, if any, to `out`. Calls
      * http1_finish with the last of them. */
     void (*fill)(struct http1 *h, struct buffer *out);

@@ -165,8 +165,8 @@ static bool response_put(struct http1 *h)
         h->finished = true;
         return true;
     }
-    if (h->status == 0 && h->handler && h->handler->look)
-        h->handler->look(h);
+    if (h->status == 0 && h->handler && h->handler->poll)
+        h->handler->poll(h);
     if (h->status == 0)
         return h->expects_continue && continue_put(h);
     if (h->is_streamed)
@@ -205,7 +205,7 @@ static void response_begin(struct http1 *h, uint16_t status, const char *type, c
     h->status = status;
     h->type = type;
     h->headers = headers;
-    conn_mark(h->conn);
+    conn_mark_dirty(h->conn);
 }
 
 void http1_respond(struct http1 *h, uint16_t status, const char *type, const char *headers,
@@ -242,7 +242,7 @@ void http1_respond_streamed(struct http1 *h, uint16_t status, const char *type, 
 
 void http1_wake(struct http1 *h)
 {
-    conn_mark(h->conn);
+    conn_mark_dirty(h->conn);
 }
 
 void http1_finish(struct http1 *h)

@@ -181,7 +181,7 @@ static void on_settings(struct http2 *h, const nghttp2_settings *settings)
     for (size_t i = 0; h->settings_seen && i < settings->niv; i++)
         h->trailers_indexed |= settings->iv[i].settings_id == NGHTTP2_SETTINGS_HEADER_TABLE_SIZE;
     h->settings_seen = true;
-    conn_settle(h->conn);
+    conn_establish(h->conn);
 }
 
 static int on_request_part(struct http2 *h, const nghttp2_frame *frame)
@@ -407,7 +407,7 @@ size_t http2_recv(struct http2 *h, struct slice bytes)
         if (bytes.size > 0 && conn_must_yield(h->conn))
             break;
     }
-    h->env->options.events->settle(h->env->options.owner);
+    h->env->options.events->batch_end(h->env->options.owner);
     if (taken < 0)
         conn_fail(h->conn, taken == NGHTTP2_ERR_NOMEM ? CONN_END_NOMEM : CONN_END_BROKEN);
     else
@@ -423,7 +423,7 @@ void http2_shutdown(struct http2 *h)
     int32_t last_id = nghttp2_session_get_last_proc_stream_id(h->ng);
     if (nghttp2_submit_goaway(h->ng, NGHTTP2_FLAG_NONE, last_id, NGHTTP2_NO_ERROR, NULL, 0) != 0)
         conn_fail(h->conn, CONN_END_NOMEM);
-    conn_mark(h->conn);
+    conn_mark_dirty(h->conn);
 }
 
 bool http2_close_stream(struct http2 *h)
@@ -452,25 +452,25 @@ void http2_close(struct http2 *h)
 static uint64_t keepalive_time(struct http2 *h, uint64_t now_ms)
 {
     const struct http2_options *o = &h->env->options;
-    uint64_t heard_ms = h->conn->received_ms;
-    if (h->ping_ms != 0 && heard_ms >= h->ping_ms)
+    uint64_t received_ms = h->conn->received_ms;
+    if (h->ping_ms != 0 && received_ms >= h->ping_ms)
         h->ping_ms = 0;
     if (h->ping_ms != 0) {
         if (now_ms < h->ping_ms + o->keepalive_timeout_ms)
             return h->ping_ms + o->keepalive_timeout_ms;
-        conn_fail(h->conn, CONN_END_SILENT);
+        conn_fail(h->conn, CONN_END_TIMEOUT);
         return UINT64_MAX;
     }
     if (o->keepalive_interval_ms == 0)
         return UINT64_MAX;
-    if (now_ms < heard_ms + o->keepalive_interval_ms)
-        return heard_ms + o->keepalive_interval_ms;
+    if (now_ms < received_ms + o->keepalive_interval_ms)
+        return received_ms + o->keepalive_interval_ms;
     if (nghttp2_submit_ping(h->ng, NGHTTP2_FLAG_NONE, NULL) != 0) {
         conn_fail(h->conn, CONN_END_NOMEM);
         return UINT64_MAX;
     }
     h->ping_ms = now_ms;
-    conn_mark(h->conn);
+    conn_mark_dirty(h->conn);
     return now_ms + o->keepalive_timeout_ms;
 }
 

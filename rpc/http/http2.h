@@ -12,7 +12,7 @@
  * Bounds:   header lists are limited by HTTP2_HEADER_BYTES_MAX, and streams, windows and control
  *           frames by SETTINGS and nghttp2's flood limits. When a connection's queued output
  *           exceeds waiting_bytes_max, new streams are refused, and a client that reads nothing for
- *           write_stall_ms is disconnected. Blocks from http2_stream_give count only toward the
+ *           write_stall_ms is disconnected. Blocks from http2_stream_adopt count only toward the
  *           second rule, so that a large response does not make small ones fail; callers check
  *           http2_is_full before giving one. Buffers above HTTP2_OUT_KEPT_BYTES are charged to the
  *           connection's account by capacity. So is nghttp2's own memory above
@@ -64,7 +64,7 @@ struct http2_stream {
     bool headers_submitted; /* response headers were submitted */
     bool finished;          /* the status was submitted too */
     bool deferred;          /* nghttp2 must be resumed when there is new output */
-    bool is_given;          /* `out` is a block from http2_stream_give */
+    bool is_adopted;        /* `out` is a block from http2_stream_adopt */
     bool is_interleaved;    /* interleaved with other streams, frame by frame */
     bool reports_drained;   /* call events->drained once all output is sent */
     bool closed;
@@ -99,7 +99,7 @@ struct http2_events {
     void (*dropped)(struct http2_stream *s);
     /* The current input batch has been processed, and its data slices are about to become
      * invalid. */
-    void (*settle)(void *owner);
+    void (*batch_end)(void *owner);
     /* The stream's output has drained and reports_drained was set. This runs while frames are being
      * generated, so the owner may only record the fact. */
     void (*drained)(struct http2_stream *s);
@@ -142,7 +142,7 @@ struct http2 {
     struct list streams;
     struct http2_stream *current; /* lookup cache: the stream of the last frame */
     uint64_t waiting_bytes;       /* output queued in the streams */
-    uint64_t given_bytes;         /* the part of that in blocks from http2_stream_give */
+    uint64_t adopted_bytes;       /* the part of that in blocks from http2_stream_adopt */
     uint64_t progress_ms;         /* when output was last sent, or was first queued */
     uint64_t ping_ms;             /* when our outstanding ping was sent; 0: none */
     uint64_t client_ping_ms;      /* when the client's last ping arrived */
@@ -180,7 +180,7 @@ uint64_t http2_unsent_bytes(const struct http2 *h);
 /* Returns the queued bytes that are not in blocks. */
 static inline uint64_t http2_copied_bytes(const struct http2 *h)
 {
-    return h->waiting_bytes - h->given_bytes;
+    return h->waiting_bytes - h->adopted_bytes;
 }
 
 /* ---- streams ---- */
@@ -194,7 +194,7 @@ void http2_stream_commit(struct http2_stream *s);
 
 /* Queues a malloc'ed block as output, taking ownership of it. The stream must have no other output
  * queued. If it is over budget or too large, frees the block and returns false. */
-bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size) MUST_USE;
+bool http2_stream_adopt(struct http2_stream *s, uint8_t *block, size_t size) MUST_USE;
 
 /* Ends the stream with a status and its unencoded text. */
 void http2_stream_finish(struct http2_stream *s, uint32_t status, struct slice text);

@@ -102,8 +102,8 @@ static uint8_t *out_reserve(struct http2_stream *s, size_t size)
 {
     if (size > s->out.capacity - s->out.size && !out_grow(s->session, &s->out, size))
         return NULL;
-    if (s->is_given)
-        s->session->given_bytes += size;
+    if (s->is_adopted)
+        s->session->adopted_bytes += size;
     if (s->held_bytes > 0)
         s->held_bytes += size;
     out_count(s->session, size);
@@ -112,12 +112,12 @@ static uint8_t *out_reserve(struct http2_stream *s, size_t size)
     return space;
 }
 
-void http2_count_sent(struct http2 *h, size_t size, bool is_given)
+void http2_count_sent(struct http2 *h, size_t size, bool is_adopted)
 {
     bool was_full = http2_is_full(h);
     h->waiting_bytes -= size;
-    if (is_given)
-        h->given_bytes -= size;
+    if (is_adopted)
+        h->adopted_bytes -= size;
     if (was_full && !http2_is_full(h))
         h->env->drains++;
 }
@@ -133,7 +133,7 @@ void http2_stream_drained(struct http2_stream *s)
 static void out_sent(struct http2_stream *s, size_t size)
 {
     s->out.sent += size;
-    http2_count_sent(s->session, size, s->is_given);
+    http2_count_sent(s->session, size, s->is_adopted);
     if (s->out.sent == s->out.size && s->out.capacity > HTTP2_OUT_KEPT_BYTES)
         http2_out_free(s->session, &s->out);
     http2_stream_drained(s);
@@ -370,7 +370,7 @@ static bool stream_interleave(struct http2_stream *s)
 /* Notifies nghttp2 that there is new output. */
 static bool stream_wake(struct http2_stream *s)
 {
-    conn_mark(s->session->conn);
+    conn_mark_dirty(s->session->conn);
     if (!s->session->ng) { /* a local call polls for responses when its connection is marked */
         if (s->session->woken)
             s->session->woken(s->session);
@@ -402,7 +402,7 @@ void http2_stream_commit(struct http2_stream *s)
     IGNORE(stream_wake_or_fail(s), "on failure it closes the connection");
 }
 
-bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size)
+bool http2_stream_adopt(struct http2_stream *s, uint8_t *block, size_t size)
 {
     ASSERT(!s->finished);
     ASSERT(!s->closed);
@@ -414,8 +414,8 @@ bool http2_stream_give(struct http2_stream *s, uint8_t *block, size_t size)
     }
     http2_out_free(s->session, &s->out);
     s->out = (struct http2_out){ .data = block, .size = size, .capacity = size };
-    s->is_given = true;
-    s->session->given_bytes += size;
+    s->is_adopted = true;
+    s->session->adopted_bytes += size;
     out_count(s->session, size);
     return stream_wake_or_fail(s);
 }
@@ -426,7 +426,7 @@ static void stream_end(struct http2_stream *s, uint32_t status, struct slice tex
 {
     if (s->held_bytes > 0) { /* drop uncommitted messages */
         s->out.size -= s->held_bytes;
-        http2_count_sent(s->session, s->held_bytes, s->is_given);
+        http2_count_sent(s->session, s->held_bytes, s->is_adopted);
         s->held_bytes = 0;
     }
     uint8_t *space = text.size > 0 ? out_reserve(s, text.size) : NULL;
@@ -467,7 +467,7 @@ void http2_stream_refuse(struct http2_stream *s, const struct http2_refusal *ref
         fields[count++] = field_encodings;
     s->headers_submitted = true;
     s->finished = true;
-    conn_mark(s->session->conn);
+    conn_mark_dirty(s->session->conn);
     if (nghttp2_submit_response(s->session->ng, s->id, fields, count, body ? &provider : NULL) != 0)
         conn_fail(s->session->conn, CONN_END_NOMEM);
 }

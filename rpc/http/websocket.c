@@ -110,7 +110,7 @@ void websocket_recv(struct websocket *w, struct slice bytes)
     else if (wslay_event_get_queued_msg_count(w->wslay) > WEBSOCKET_PONGS_MAX)
         conn_fail(conn, CONN_END_BROKEN);
     if (wslay_event_want_write(w->wslay) || websocket_has_ended(w))
-        conn_mark(conn);
+        conn_mark_dirty(conn);
 }
 
 /* ---- sending ---- */
@@ -203,7 +203,7 @@ struct websocket *websocket_open(struct http1 *h)
     wslay_event_config_set_no_buffering(w->wslay, 1);
     w->http1 = h;
     accept_make(key, w->accept);
-    conn_mark(h->conn);
+    conn_mark_dirty(h->conn);
     return w;
 }
 

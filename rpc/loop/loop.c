@@ -74,7 +74,7 @@ static void loop_wake_at(struct io *io, uint64_t deadline_ms)
     timer_heap_wake_at(&loop_of(io)->timers, deadline_ms);
 }
 
-static uint64_t loop_page_waits(struct io *io)
+static uint64_t loop_page_faults(struct io *io)
 {
     (void)io;
     struct rusage usage;
@@ -85,7 +85,7 @@ static const struct io_ops loop_ops = {
     .now_ms = loop_now_ms,
     .now_us = loop_now_us,
     .cpu_us = loop_cpu_us,
-    .page_waits = loop_page_waits,
+    .page_faults = loop_page_faults,
     .wall_ms = loop_wall_ms,
     .random = loop_random,
     .timer_set = loop_timer_set,

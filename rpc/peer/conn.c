@@ -24,13 +24,13 @@ static bool is_to_source(const struct peer_conn *c)
 }
 
 /* Returns true if the connection has timed out. */
-static bool conn_tick_is_silent(struct peer_conn *c)
+static bool conn_tick_timed_out(struct peer_conn *c)
 {
     if (c->sending && ++c->send_ticks > PEER_SEND_TICKS_MAX)
         return true;
     if (is_to_source(c)) { /* no pings here: a member responds promptly to each query */
-        c->quiet_ticks = c->heard || !c->awaits_log ? 0 : c->quiet_ticks + 1;
-        c->bad_why = c->quiet_ticks >= PEER_PING_TICKS_MAX ? "the member is not responding" : NULL;
+        c->idle_ticks = c->has_input || !c->awaits_log ? 0 : c->idle_ticks + 1;
+        c->bad_why = c->idle_ticks >= PEER_PING_TICKS_MAX ? "the member is not responding" : NULL;
         return c->bad_why;
     }
     /* This connection's pings may be stuck behind a large frame, so rely on those of the urgent
@@ -40,8 +40,8 @@ static bool conn_tick_is_silent(struct peer_conn *c)
         return false;
     if (c->is_dialled)
         return c->ping_sent && ++c->ping_ticks >= PEER_PING_TICKS_MAX;
-    c->quiet_ticks = c->heard ? 0 : c->quiet_ticks + 1;
-    return c->quiet_ticks >= PEER_QUIET_TICKS_MAX;
+    c->idle_ticks = c->has_input ? 0 : c->idle_ticks + 1;
+    return c->idle_ticks >= PEER_IDLE_TICKS_MAX;
 }
 
 /* Marks the connection as having output for the next flush. */
@@ -66,20 +66,20 @@ static void conn_ping(struct peer_conn *c)
 
 static void conn_tick(struct peer_conn *c)
 {
-    if (conn_tick_is_silent(c)) {
+    if (conn_tick_timed_out(c)) {
         c->net->counters.connections_silent++;
-        bool is_link_silent = c->is_urgent && c->is_dialled;
-        peer_conn_lose(is_link_silent ? c->member->dial.conn : c);
+        bool link_timed_out = c->is_urgent && c->is_dialled;
+        peer_conn_fail(link_timed_out ? c->member->dial.conn : c);
         return;
     }
     bool is_link = c->is_dialled && !is_to_source(c);
     if (is_link && !c->is_urgent)
         peer_urgent_dial(c->member);
-    c->heard = false;
+    c->has_input = false;
     if (is_link && !c->ping_waiting)
         conn_ping(c);
     if (!conn_timer_set(c, PEER_TICK_MS))
-        peer_conn_lose(c);
+        peer_conn_fail(c);
 }
 
 static void conn_on_timer(void *owner)
@@ -90,10 +90,10 @@ static void conn_on_timer(void *owner)
     switch (c->state) {
     case PEER_CONN_HELLO:
         net->counters.connections_silent++;
-        peer_conn_lose(c);
+        peer_conn_fail(c);
         break;
     case PEER_CONN_CLOSING:
-        peer_conn_lose(c);
+        peer_conn_fail(c);
         break;
     case PEER_CONN_UP:
         conn_tick(c);
@@ -208,7 +208,7 @@ void peer_conn_close(struct peer_conn *c)
     }
 }
 
-void peer_conn_lose(struct peer_conn *c)
+void peer_conn_fail(struct peer_conn *c)
 {
     struct peer_member *m = c->member;
     bool was_up = c->state == PEER_CONN_UP;
@@ -240,7 +240,7 @@ void peer_conn_up(struct peer_conn *c)
     if (!c->is_dialled)
         peer_accept_on_up(c);
     if (!conn_timer_set(c, PEER_TICK_MS))
-        peer_conn_lose(c);
+        peer_conn_fail(c);
 }
 
 /* ---- sending ---- */
@@ -344,7 +344,7 @@ static void final_frame_sent(struct peer_conn *c)
     struct io *io = c->net->options.io;
     bool is_queued = io->ops->queued && io->ops->queued(io, c->stream.fd).bytes[IO_SEND] > 0;
     if (!is_queued || !conn_timer_set(c, LINGER_MS))
-        peer_conn_lose(c);
+        peer_conn_fail(c);
 }
 
 /* Continues with any backlog now, since client load determines how late the turn ends. */
@@ -352,7 +352,7 @@ static void out_sent(struct peer_conn *c, size_t size)
 {
     c->net->counters.sent_bytes += size;
     c->send_ticks = 0;
-    c->heard |= c->reader != 0; /* a reader is silent while it receives a response */
+    c->has_input |= c->reader != 0; /* a reader is silent while it receives a response */
     if (size < c->out.size) {
         c->out = slice_of(c->out.data + size, c->out.size - size);
         peer_conn_flush(c);
@@ -376,7 +376,7 @@ static void conn_on_sent(void *owner, int32_t result)
     c->sending = false;
     if (c->state != PEER_CONN_CLOSED) {
         if (result < 0)
-            peer_conn_lose(c);
+            peer_conn_fail(c);
         else
             out_sent(c, (size_t)result);
     }
@@ -402,7 +402,7 @@ void peer_conn_flush(struct peer_conn *c)
     else if (rc == -EAGAIN)
         conn_dirty(c); /* no free operation slot: retry at the next flush */
     else
-        peer_conn_lose(c);
+        peer_conn_fail(c);
 }
 
 static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const char *text,
@@ -417,7 +417,7 @@ static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const c
 void peer_conn_send_hello(struct peer_conn *c, uint64_t to)
 {
     if (!peer_conn_queue(c, hello_to(c, to, NULL, PEER_REJECTION_TEMPORARY)))
-        peer_conn_lose(c);
+        peer_conn_fail(c);
 }
 
 void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum peer_rejection why)
@@ -435,7 +435,7 @@ void peer_conn_end_with(struct peer_conn *c, struct peer_out *out)
     c->state = PEER_CONN_CLOSING;
     bool has_timer = conn_timer_set(c, c->net->options.handshake_timeout_ms);
     if (!peer_conn_queue(c, out) || !has_timer)
-        peer_conn_lose(c);
+        peer_conn_fail(c);
 }
 
 /* ---- receiving ---- */
@@ -577,7 +577,7 @@ static void conn_on_protocol_error(struct peer_conn *c)
                           c->bad_why ? c->bad_why : "malformed or unexpected message");
     /* Everything from this process is now suspect, so close both of its connections. */
     bool is_accepted_urgent = c->is_urgent && c->member && !c->is_dialled;
-    peer_conn_lose(is_accepted_urgent ? c->member->accepted : c);
+    peer_conn_fail(is_accepted_urgent ? c->member->accepted : c);
 }
 
 static void conn_on_recv(void *owner, struct slice bytes, int32_t result)
@@ -589,10 +589,10 @@ static void conn_on_recv(void *owner, struct slice bytes, int32_t result)
     if (bytes.size == 0) {
         c->receiving = false;
         if (c->state != PEER_CONN_CLOSED)
-            peer_conn_lose(c);
+            peer_conn_fail(c);
     } else if (c->state != PEER_CONN_CLOSED) {
         net->counters.received_bytes += bytes.size;
-        c->heard = true;
+        c->has_input = true;
         if (!conn_feed(c, bytes))
             conn_on_protocol_error(c);
     }

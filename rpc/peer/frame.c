@@ -10,8 +10,8 @@ enum {
     AT_ZERO = 6,
     AT_HEAD_BYTES = 8,
     AT_ATTACHMENT_BYTES = 12,
-    AT_HEADER_SUM = 16,
-    AT_BODY_SUM = 24,
+    AT_HEADER_CHECKSUM = 16,
+    AT_BODY_CHECKSUM = 24,
 };
 
 static const uint8_t magic[4] = { 'H', 'F', 'P', 'F' };
@@ -25,11 +25,11 @@ void peer_frame_seal(uint8_t *frame, uint32_t head_bytes, uint32_t attachment_by
     put_le16(frame + AT_ZERO, 0);
     put_le32(frame + AT_HEAD_BYTES, head_bytes);
     put_le32(frame + AT_ATTACHMENT_BYTES, attachment_bytes);
-    uint64_t header_sum = checksum(slice_of(frame, AT_HEADER_SUM), 0);
+    uint64_t header_checksum = checksum(slice_of(frame, AT_HEADER_CHECKSUM), 0);
     size_t body_bytes = (size_t)head_bytes + attachment_bytes;
     struct slice body = slice_of(frame + PEER_FRAME_HEADER_BYTES, body_bytes);
-    put_le64(frame + AT_HEADER_SUM, header_sum);
-    put_le64(frame + AT_BODY_SUM, checksum(body, header_sum));
+    put_le64(frame + AT_HEADER_CHECKSUM, header_checksum);
+    put_le64(frame + AT_BODY_CHECKSUM, checksum(body, header_checksum));
 }
 
 enum peer_frame_err peer_frame_decode(const uint8_t *header, uint32_t frame_bytes_max,
@@ -37,11 +37,11 @@ enum peer_frame_err peer_frame_decode(const uint8_t *header, uint32_t frame_byte
 {
     if (memcmp(header + AT_MAGIC, magic, sizeof magic) != 0)
         return PEER_FRAME_E_MAGIC;
-    uint64_t header_sum = get_le64(header + AT_HEADER_SUM);
+    uint64_t header_checksum = get_le64(header + AT_HEADER_CHECKSUM);
     /* The version field is at the same offset in every version; the fields after it may not be. */
     if (get_le16(header + AT_VERSION) != PEER_PROTOCOL_VERSION)
         return PEER_FRAME_E_VERSION;
-    if (checksum(slice_of(header, AT_HEADER_SUM), 0) != header_sum)
+    if (checksum(slice_of(header, AT_HEADER_CHECKSUM), 0) != header_checksum)
         return PEER_FRAME_E_CHECKSUM;
     uint32_t head_bytes = get_le32(header + AT_HEAD_BYTES);
     uint32_t attachment_bytes = get_le32(header + AT_ATTACHMENT_BYTES);
@@ -53,13 +53,13 @@ enum peer_frame_err peer_frame_decode(const uint8_t *header, uint32_t frame_byte
     *ret_frame = (struct peer_frame){
         .head_bytes = head_bytes,
         .attachment_bytes = attachment_bytes,
-        .body_sum = get_le64(header + AT_BODY_SUM),
-        .header_sum = header_sum,
+        .body_checksum = get_le64(header + AT_BODY_CHECKSUM),
+        .header_checksum = header_checksum,
     };
     return PEER_FRAME_OK;
 }
 
 bool peer_frame_body_is_intact(const struct peer_frame *frame, struct slice body)
 {
-    return checksum(body, frame->header_sum) == frame->body_sum;
+    return checksum(body, frame->header_checksum) == frame->body_checksum;
 }

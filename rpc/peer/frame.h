@@ -27,8 +27,8 @@ enum { PEER_FRAME_HEADER_BYTES = 32, PEER_FRAME_HEAD_BYTES_MAX = 1 << 16 };
 struct peer_frame {
     uint32_t head_bytes;
     uint32_t attachment_bytes;
-    uint64_t body_sum;
-    uint64_t header_sum;
+    uint64_t body_checksum;
+    uint64_t header_checksum;
 };
 
 #define PEER_FRAME_ERRORS(X)                                                   \

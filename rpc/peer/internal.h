@@ -23,7 +23,7 @@
 enum {
     PEER_TICK_MS = 1000,
     PEER_PING_TICKS_MAX = 3,     /* ticks without a ping reply */
-    PEER_QUIET_TICKS_MAX = 5,    /* ticks without input on an accepted connection */
+    PEER_IDLE_TICKS_MAX = 5,     /* ticks without input on an accepted connection */
     PEER_SEND_TICKS_MAX = 10,    /* ticks that one send may take */
     PEER_GATHER_BYTES = 1 << 17, /* small frames are coalesced up to this size */
     PEER_LISTENERS_MAX = 16,
@@ -126,12 +126,12 @@ struct peer_conn {
     struct slice out;
     uint32_t out_frames;
 
-    bool heard;        /* input has arrived since the last tick */
+    bool has_input;    /* input has arrived since the last tick */
     bool ping_waiting; /* queued, or sent and awaiting a reply */
     bool ping_sent;
     uint64_t ping_us; /* when the ping was sent */
     uint32_t ping_ticks;
-    uint32_t quiet_ticks;
+    uint32_t idle_ticks;
     uint32_t send_ticks;
 };
 
@@ -302,7 +302,7 @@ void peer_conn_end_with(struct peer_conn *c, struct peer_out *out);
 void peer_conn_close(struct peer_conn *c);
 
 /* Closes the connection, and notifies the link that dialled it, if any. */
-void peer_conn_lose(struct peer_conn *c);
+void peer_conn_fail(struct peer_conn *c);
 
 void peer_conn_free(struct peer_conn *c);
 

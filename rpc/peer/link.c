@@ -265,7 +265,7 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
         text.size = text.size < PEER_REFUSAL_BYTES_MAX ? text.size : PEER_REFUSAL_BYTES_MAX;
         uint64_t id = m->id;
         enum peer_rejection kind = peer_refusal_kind(c, pb);
-        peer_conn_lose(c);
+        peer_conn_fail(c);
         h->on_refused(h->owner, id, text, kind);
         return true;
     }

@@ -74,7 +74,7 @@ static struct peer_log_channel *channel_of(const struct peer_member *source)
     return &source->net->log.channels[source->channel];
 }
 
-void peer_log_hang_up(struct peer_net *net, uint32_t channel)
+void peer_log_close(struct peer_net *net, uint32_t channel)
 {
     struct peer_member *source = net->log.channels[channel].source;
     net->log.channels[channel].source = NULL;
@@ -106,7 +106,7 @@ void peer_log_on_lost(struct peer_member *source, const char *why)
 static bool query_send(struct peer_conn *c, const struct peer_log_query *query)
 {
     c->awaits_log = true;
-    c->quiet_ticks = 0;
+    c->idle_ticks = 0;
     return peer_conn_queue(c, peer_encode_log_query(query));
 }
 
@@ -114,7 +114,7 @@ void peer_log_on_connected(struct peer_conn *c)
 {
     peer_conn_up(c);
     if (c->state == PEER_CONN_UP && !query_send(c, &channel_of(c->member)->request->query))
-        peer_conn_lose(c);
+        peer_conn_fail(c);
 }
 
 bool peer_log_on_response(struct peer_conn *c, const Holdfastpb__LogResponse *pb,
@@ -160,7 +160,7 @@ enum peer_err peer_log_request(struct peer_net *net, struct peer_log_request *re
     struct peer_log_channel *channel = &net->log.channels[request->channel];
     ASSERT(!channel->request);
     if (strcmp(channel->url, request->url) != 0)
-        peer_log_hang_up(net, request->channel);
+        peer_log_close(net, request->channel);
     enum peer_err err = PEER_OK;
     request->query.peer_url = net->own_urls[0];
     if (!channel->source)
@@ -170,6 +170,6 @@ enum peer_err peer_log_request(struct peer_net *net, struct peer_log_request *re
     if (err == PEER_OK)
         channel->request = request;
     else
-        peer_log_hang_up(net, request->channel);
+        peer_log_close(net, request->channel);
     return err;
 }

@@ -61,10 +61,10 @@ struct peer_log_request {
 };
 
 /* Sends a query; only one may be pending per channel. `request` must stay valid until `done`,
- * peer_log_hang_up or peer_net_close. If this returns an error, `done` is not called. */
+ * peer_log_close or peer_net_close. If this returns an error, `done` is not called. */
 enum peer_err peer_log_request(struct peer_net *net, struct peer_log_request *request) MUST_USE;
 
 /* Closes the channel's connection, if any, and drops its pending request. */
-void peer_log_hang_up(struct peer_net *net, uint32_t channel);
+void peer_log_close(struct peer_net *net, uint32_t channel);
 
 #endif

@@ -171,7 +171,7 @@ void peer_net_close(struct peer_net *net, void (*fn)(void *owner), void *owner)
     net->on_closed = fn;
     net->on_closed_owner = owner;
     for (uint32_t channel = 0; channel < PEER_LOG_CHANNELS; channel++)
-        peer_log_hang_up(net, channel);
+        peer_log_close(net, channel);
     while (!list_is_empty(&net->members))
         peer_member_remove(LIST_ENTRY(net->members.next, struct peer_member, link));
     for (struct list *at = net->conns.next; at != &net->conns; at = at->next)
@@ -295,7 +295,7 @@ void peer_member_on_hello(struct peer_member *m, struct peer_conn *c)
     if (m->accepted && !process_equal(m->accepted->process, c->process))
         peer_conn_close(m->accepted);
     if (peer_link_is_up(m) && !process_equal(m->dial.conn->process, c->process))
-        peer_conn_lose(m->dial.conn);
+        peer_conn_fail(m->dial.conn);
 }
 
 /* ---- receiving ---- */
@@ -308,7 +308,7 @@ void peer_report_error(struct peer_net *net, uint64_t member, const char *why)
      * unknown senders share one rate limit. */
     struct slice text = m ? slice_of_text(why) : (struct slice){ 0 };
     struct log_limit *limit = m ? &m->warning_limit : &net->warning_limit;
-    if (log_limit_passes(limit, text, io_now_ms(net->options.io)))
+    if (log_limit_allows(limit, text, io_now_ms(net->options.io)))
         h->on_link_error(h->owner, m ? member : 0, why);
 }
 

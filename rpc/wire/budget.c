@@ -3,18 +3,18 @@
 #include <stdlib.h>
 
 enum {
-    /* A holder must leave one unit free for every PARTS_* units that it holds. */
-    PARTS_HALF = 1,
-    PARTS_MOST = 8,
+    /* A holder must leave one unit free for every RATIO_* units that it holds. */
+    RATIO_HALF = 1,
+    RATIO_MOST = 8,
     VICTIM_SAMPLE = 16,
 };
 
-/* Returns how much of `available` a holder of `held` may take while leaving 1/`parts` of its new
+/* Returns how much of `available` a holder of `held` may take while leaving 1/`ratio` of its new
  * total free. That fraction is rounded down, so small limits can be used in full. */
-static uint64_t threshold(uint64_t available, uint64_t held, uint64_t parts)
+static uint64_t threshold(uint64_t available, uint64_t held, uint64_t ratio)
 {
-    uint64_t scaled = available * parts + parts - 1;
-    return scaled > held ? (scaled - held) / (parts + 1) : 0;
+    uint64_t scaled = available * ratio + ratio - 1;
+    return scaled > held ? (scaled - held) / (ratio + 1) : 0;
 }
 
 /* Divides a principal's share among its connections. */
@@ -25,7 +25,7 @@ static uint64_t connection_share(enum budget_resource r, uint64_t available, uin
     case BUDGET_HEADER_BYTES:
     case BUDGET_REQUEST_BYTES:
     case BUDGET_LONG_READ_WAITS:
-        return threshold(available, held, PARTS_HALF);
+        return threshold(available, held, RATIO_HALF);
     /* There are too few threads to halve the share again, so just leave one free. */
     case BUDGET_LONG_READS:
         return available > 0 ? available - 1 : 0;
@@ -37,7 +37,7 @@ static uint64_t connection_share(enum budget_resource r, uint64_t available, uin
     case BUDGET_WATCHES:
     case BUDGET_WATCH_KEY_BYTES:
     case BUDGET_AUDIT_BYTES:
-        return threshold(available, held, PARTS_MOST);
+        return threshold(available, held, RATIO_MOST);
     /* Flow control already limits these per connection. */
     case BUDGET_CONNECTIONS:
     case BUDGET_HANDSHAKES:
@@ -100,8 +100,8 @@ void budget_done(struct budget *b)
 
 void budget_set_limit(struct budget *b, enum budget_resource r, struct budget_limit limit)
 {
-    ASSERT(limit.max < UINT64_MAX / (2 * PARTS_MOST));
-    ASSERT(limit.anonymous_max < UINT64_MAX / (2 * PARTS_MOST));
+    ASSERT(limit.max < UINT64_MAX / (2 * RATIO_MOST));
+    ASSERT(limit.anonymous_max < UINT64_MAX / (2 * RATIO_MOST));
     b->ceilings[BUDGET_ANONYMOUS][r] = limit.anonymous_max;
     /* There are too few threads to reserve a fraction: root and the control socket get one each. */
     bool is_threads = r == BUDGET_LONG_READS;
@@ -186,9 +186,9 @@ static uint64_t principal_available(const struct budget_principal *p, enum budge
         return 0;
     uint64_t unused = ceiling - used;
     if (r != BUDGET_LONG_READS)
-        return threshold(unused, p->held[r], PARTS_MOST);
+        return threshold(unused, p->held[r], RATIO_MOST);
     /* A thread may be held for minutes, so the last ones go to principals that have none. */
-    return unused == 1 && p->held[r] == 0 ? 1 : threshold(unused, p->held[r], PARTS_HALF);
+    return unused == 1 && p->held[r] == 0 ? 1 : threshold(unused, p->held[r], RATIO_HALF);
 }
 
 static void principal_charge(struct budget_principal *p, enum budget_resource r, uint64_t amount)

@@ -203,7 +203,7 @@ bool budget_resize(struct budget_account *a, enum budget_resource r, uint64_t *c
                    uint64_t amount) MUST_USE;
 
 /* Like budget_resize, but ignores the limit, for memory that is already allocated. The caller must
- * bound the overdraft, which does not reduce the reserves of higher tiers. */
+ * bound the overcommit, which does not reduce the reserves of higher tiers. */
 void budget_adjust(struct budget_account *a, enum budget_resource r, uint64_t *charged,
                    uint64_t amount);
 

@@ -86,7 +86,7 @@ static void conn_count(struct conn_counters *counters, enum conn_end end)
     case CONN_END_STALLED:
         counters->stalled++;
         break;
-    case CONN_END_SILENT:
+    case CONN_END_TIMEOUT:
         counters->silent++;
         break;
     case CONN_END_EVICTED:
@@ -193,7 +193,7 @@ static void on_sent(void *owner, int32_t result)
     if (result < 0)
         conn_fail(c, CONN_END_CLOSED);
     else
-        conn_mark(c);
+        conn_mark_dirty(c);
 }
 
 static void conn_send(struct conn *c)
@@ -231,7 +231,7 @@ static void conn_linger(struct conn *c)
 }
 
 /* A connection whose principal has exhausted its share must still drain, but in small steps, which
- * bounds its contribution to the overdraft. */
+ * bounds its contribution to the overcommit. */
 static size_t out_bytes_max(struct conn *c)
 {
     bool is_short = budget_available(conn_account(c), BUDGET_RESPONSE_BYTES) < 4 * CONN_OUT_BYTES;
@@ -259,7 +259,7 @@ static void conn_flush(struct conn *c)
         conn_linger(c);
 }
 
-void conn_mark(struct conn *c)
+void conn_mark_dirty(struct conn *c)
 {
     if (!c->ending && list_is_empty(&c->dirty_link))
         list_push_back(&c->set->dirty, &c->dirty_link);
@@ -270,7 +270,7 @@ void conn_close_flushed(struct conn *c)
     if (c->close_when_sent)
         return; /* otherwise each flush would trigger another */
     c->close_when_sent = true;
-    conn_mark(c);
+    conn_mark_dirty(c);
 }
 
 static bool is_anonymous_excess(const struct conn_set *set, enum budget_resource r)
@@ -358,11 +358,11 @@ void conn_set_flush(struct conn_set *set)
 
 /* ---- timeouts ---- */
 
-void conn_settle(struct conn *c)
+void conn_establish(struct conn *c)
 {
-    if (c->settled)
+    if (c->established)
         return;
-    c->settled = true;
+    c->established = true;
     conn_wake_by(c, conn_now_ms(c)); /* start the session's own timeouts */
 }
 
@@ -403,7 +403,7 @@ static void on_timer(void *owner)
         return;
     uint64_t next_ms = conn_socket_check(c, now_ms);
     uint64_t handshake_ms = c->accepted_ms + CONN_HANDSHAKE_MS;
-    if (!c->settled && conn_check_deadline(c, now_ms, handshake_ms, CONN_END_SILENT, &next_ms))
+    if (!c->established && conn_check_deadline(c, now_ms, handshake_ms, CONN_END_TIMEOUT, &next_ms))
         return;
     uint64_t stall_ms = c->sending_ms + o->write_stall_ms;
     if (c->sending && conn_check_deadline(c, now_ms, stall_ms, CONN_END_STALLED, &next_ms))

@@ -76,7 +76,7 @@ enum conn_kind {
 };
 enum { CONN_CONTROL_MAX = 8 };
 
-enum conn_protocol { CONN_UNDECIDED, CONN_HTTP2, CONN_HTTP1, CONN_FOREIGN };
+enum conn_protocol { CONN_UNDECIDED, CONN_HTTP2, CONN_HTTP1, CONN_UNKNOWN };
 
 /* Detects the protocol from a client's first bytes. Returns CONN_UNDECIDED if it needs more. */
 enum conn_protocol conn_protocol_detect(struct slice first);
@@ -86,7 +86,7 @@ enum conn_end {
     CONN_END_CLOSED,  /* by the client, or by us after the last response */
     CONN_END_BROKEN,  /* protocol error */
     CONN_END_STALLED, /* the client stopped reading */
-    CONN_END_SILENT,  /* handshake or ping timeout */
+    CONN_END_TIMEOUT, /* handshake or ping timeout */
     CONN_END_EVICTED, /* it used too many resources */
     CONN_END_NOMEM,
 };
@@ -177,7 +177,7 @@ struct conn {
     struct wire_stream stream;
     unsigned kind; /* bits of enum conn_kind */
     enum conn_protocol protocol;
-    bool settled;         /* the handshake is complete */
+    bool established;     /* the handshake is complete */
     bool reading;         /* a receive is in flight */
     bool paused;          /* do not receive */
     bool is_full;         /* the session accepts no input until conn_resume_input */
@@ -272,10 +272,10 @@ static inline struct budget_account *conn_account(struct conn *c)
 }
 
 /* Marks the connection as having output to write. */
-void conn_mark(struct conn *c);
+void conn_mark_dirty(struct conn *c);
 
 /* Marks the handshake complete. From now on, only the session's own timeouts apply. */
-void conn_settle(struct conn *c);
+void conn_establish(struct conn *c);
 
 /* Closes the connection once all output has been sent. */
 void conn_close_flushed(struct conn *c);

@@ -38,7 +38,7 @@ enum conn_protocol conn_protocol_detect(struct slice first)
         if (prefixes_match(first, method))
             return first.size < method.size ? CONN_UNDECIDED : CONN_HTTP1;
     }
-    return CONN_FOREIGN;
+    return CONN_UNKNOWN;
 }
 
 /* ---- receiving ---- */
@@ -124,7 +124,7 @@ static void conn_detect(struct conn *c, struct slice bytes)
 
     c->protocol = conn_protocol_detect(slice_of(c->first, c->first_size));
     if ((c->kind & CONN_MONITORING_ONLY) && c->protocol == CONN_HTTP2)
-        c->protocol = CONN_FOREIGN;
+        c->protocol = CONN_UNKNOWN;
     switch (c->protocol) {
     case CONN_UNDECIDED:
         break;
@@ -137,7 +137,7 @@ static void conn_detect(struct conn *c, struct slice bytes)
         else
             conn_reject_http1(c);
         break;
-    case CONN_FOREIGN:
+    case CONN_UNKNOWN:
         conn_fail(c, CONN_END_BROKEN);
         break;
     }
@@ -273,7 +273,7 @@ static size_t process_chunk(struct conn *c, struct slice bytes, uint64_t until_u
         taken = c->set->options.events->bytes(c, bytes);
     c->processed_bytes += taken;
     time_charge(c, payer, io->ops->now_us(io) - start_us);
-    conn_mark(c);
+    conn_mark_dirty(c);
     return taken;
 }
 
@@ -331,9 +331,9 @@ static void backlog_add(struct conn *c, struct slice bytes)
  * process it. */
 static bool backlog_decrypt(struct conn *c, uint64_t until_us)
 {
-    enum { RECORD_PIECES = 16 * 1024 / WIRE_DECRYPT_BYTES + 1 };
+    enum { RECORD_CHUNKS = 16 * 1024 / WIRE_DECRYPT_BYTES + 1 };
     enum budget_pool_id pool = pool_of(c);
-    for (int i = 0; i < RECORD_PIECES && c->backlog.size == 0 && has_backlog(c); i++) {
+    for (int i = 0; i < RECORD_CHUNKS && c->backlog.size == 0 && has_backlog(c); i++) {
         wire_decrypt(&c->stream);
         if (!takes_input(c) || pool_of(c) != pool || !has_time(c->set, pool, until_us) ||
             is_throttled(c))

@@ -32,7 +32,7 @@ static void refund(const struct handshake_queue *q, struct handshake_source *s,
                    const struct handshake_step *step)
 {
     uint64_t used_us = recent_time_us(s->used, q->epoch);
-    uint64_t refund_us = recent_time_us(step->deposit, q->epoch);
+    uint64_t refund_us = recent_time_us(step->penalty, q->epoch);
     s->used = (struct recent_time){ used_us > refund_us ? used_us - refund_us : 0, q->epoch };
 }
 
@@ -146,8 +146,8 @@ bool handshake_queue_add(struct handshake_queue *q, struct handshake_step *step,
     unsigned level = level_of(q, s);
     bool had_begun = stage_of(s) == HANDSHAKE_BEGUN;
     if (stage == HANDSHAKE_NEW) {
-        step->deposit = (struct recent_time){ HANDSHAKE_DEPOSIT_US, q->epoch };
-        recent_time_add(&s->used, q->epoch, step->deposit.us);
+        step->penalty = (struct recent_time){ HANDSHAKE_PENALTY_US, q->epoch };
+        recent_time_add(&s->used, q->epoch, step->penalty.us);
         list_push_front(&s->steps[stage], &step->link);
     } else {
         list_push_back(&s->steps[stage], &step->link);

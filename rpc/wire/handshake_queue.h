@@ -5,7 +5,7 @@
  * sources never wait for heavier ones, whatever those send. Within a level and within a source,
  * handshakes in progress run before new ones.
  *
- * A new handshake is also charged a deposit, which is refunded on success. A source that piles up,
+ * A new handshake is also charged a penalty, which is refunded on success. A source that piles up,
  * fails or abandons handshakes therefore loses priority even if they never run.
  *
  * Each queue runs at most HANDSHAKE_RUNNING_MAX steps as jobs at a time, so queues share the
@@ -29,8 +29,8 @@
 enum {
     HANDSHAKE_RUNNING_MAX = 4, /* twice the thread count, so threads never wait for the loop */
     HANDSHAKE_HALF_LIFE_MS = 10 * 1000,
-    HANDSHAKE_DEPOSIT_US = 16 * 1000,
-    HANDSHAKE_LIGHT_US = 24 * 1000, /* level 0: one deposit and a few ordinary handshakes */
+    HANDSHAKE_PENALTY_US = 16 * 1000,
+    HANDSHAKE_LIGHT_US = 24 * 1000, /* level 0: one penalty and a few ordinary handshakes */
     HANDSHAKE_STEP_US_MIN = 100,    /* the event loop's overhead per step */
     HANDSHAKE_IDLE_SOURCES_MAX = 8192,
 };
@@ -42,7 +42,7 @@ struct handshake_source;
 struct handshake_step {
     void (*start)(struct handshake_step *step); /* must lead to handshake_queue_finish */
     struct handshake_source *source;
-    struct recent_time deposit; /* all steps of a handshake use the same struct */
+    struct recent_time penalty; /* all steps of a handshake use the same struct */
     struct list link;
 };
 

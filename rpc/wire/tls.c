@@ -12,7 +12,7 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "rpc/wire/tls_internal.h"
-#include "rpc/wire/tls_screen.h"
+#include "rpc/wire/tls_limits.h"
 
 enum {
     REASON_BYTES = 200,
@@ -72,8 +72,8 @@ static int bio_read(BIO *bio, char *to, int size)
     size_t taken = in_read(s, to, (size_t)size);
     s->handshake_bytes += s->is_established ? 0 : taken;
     if (!s->is_established && SSL_is_server(s->ssl))
-        s->refusal = tls_screen_framing(&s->framing, slice_of(to, taken),
-                                        SSL_version(s->ssl) == TLS1_3_VERSION);
+        s->refusal = tls_check_framing(&s->framing, slice_of(to, taken),
+                                       SSL_version(s->ssl) == TLS1_3_VERSION);
     if (s->refusal)
         return -1;
     if (taken > 0)
@@ -128,7 +128,7 @@ static bool expect_host(SSL *ssl, const char *host)
 
 /* TLS 1.3 disguises post-handshake messages as application data, so a handshake record on an
  * established connection means renegotiation. */
-static const char *record_screen(struct tls_state *s, uint8_t type)
+static const char *record_check(struct tls_state *s, uint8_t type)
 {
     if (s->is_established)
         return type == SSL3_RT_HANDSHAKE ? "renegotiation is not supported" : NULL;
@@ -149,12 +149,12 @@ static void on_tls_message(int is_sent, int version, int type, const void *bytes
     if (is_sent || size == 0)
         return;
     if (type == SSL3_RT_HEADER && !s->refusal)
-        s->refusal = record_screen(s, *(const uint8_t *)bytes);
-    /* An SSLv2-format ClientHello has no record type, and would bypass screening. */
+        s->refusal = record_check(s, *(const uint8_t *)bytes);
+    /* An SSLv2-format ClientHello has no record type, and would bypass the checks. */
     if (type == 0)
         s->refusal = "SSL 2 is not supported";
     if (type == SSL3_RT_HANDSHAKE && !s->refusal)
-        s->refusal = tls_screen(slice_of(bytes, size), SSL_version(ssl) == TLS1_3_VERSION);
+        s->refusal = tls_check_message(slice_of(bytes, size), SSL_version(ssl) == TLS1_3_VERSION);
     if (s->refusal && (type == SSL3_RT_HANDSHAKE || type == 0))
         memset((void *)(uintptr_t)bytes, 0xff, size);
 }
@@ -281,7 +281,7 @@ static void state_handshake_done(void *state, bool is_ok)
     t->counters.handshakes += is_ok;
     t->counters.handshakes_resumed += is_ok && SSL_session_reused(s->ssl);
     t->counters.handshakes_failed += !is_ok;
-    if (!is_ok && log_limit_passes(&t->warning_limit, slice_of_text(s->reason), io_now_ms(t->io)))
+    if (!is_ok && log_limit_allows(&t->warning_limit, slice_of_text(s->reason), io_now_ms(t->io)))
         LOG_WARNF("TLS handshake failed", log_text("with", t->settings.name),
                   log_text("reason", s->reason));
 }
@@ -385,7 +385,7 @@ static bool is_revoked(const struct tls_state *s)
 {
     if (!tls_contexts_revoke(&s->tls->contexts, s->ssl))
         return false;
-    if (log_limit_passes(&s->tls->warning_limit, slice_of_text("revoked"), io_now_ms(s->tls->io)))
+    if (log_limit_allows(&s->tls->warning_limit, slice_of_text("revoked"), io_now_ms(s->tls->io)))
         LOG_WARNF("closing a connection whose certificate was revoked",
                   log_text("with", s->tls->settings.name), log_text("common-name", s->user));
     return true;

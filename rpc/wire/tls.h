@@ -32,9 +32,9 @@ struct tls_settings {
     const char *cipher_suites;     /* comma-separated IANA names, for TLS 1.2 */
     const char *version_min;       /* "TLS1.2", "TLS1.3" */
     const char *version_max;
-    bool trusts_all;  /* when dialling, accept any certificate, even self-signed */
+    bool skip_verify; /* when dialling, accept any certificate, even self-signed */
     bool any_host;    /* wire_proves_host is true for every valid certificate */
-    bool speaks_http; /* ALPN: accept h2 and http/1.1, and dial with h2 */
+    bool http_alpn;   /* ALPN: accept h2 and http/1.1, and dial with h2 */
 };
 
 struct tls;

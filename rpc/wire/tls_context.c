@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "rpc/wire/tls_internal.h"
-#include "rpc/wire/tls_screen.h"
+#include "rpc/wire/tls_limits.h"
 
 /* Checks on the peer's certificate in addition to CA verification. Each SSL_CTX owns its rules. */
 struct rules {
@@ -392,7 +392,7 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct erro
         return openssl_error(error, "cannot initialize", "TLS");
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_max_cert_list(ctx, TLS_CHAIN_BYTES_MAX);
-    if (s->speaks_http)
+    if (s->http_alpn)
         SSL_CTX_set_alpn_select_cb(ctx, choose_protocol, NULL);
     if (is_configured(s->ca_file) || s->requires_cert)
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
@@ -406,9 +406,9 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct erro
 static bool dialled_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *error)
 {
     static const unsigned char h2[] = "\x02h2";
-    if (s->speaks_http && SSL_CTX_set_alpn_protos(ctx, h2, sizeof h2 - 1) != 0)
+    if (s->http_alpn && SSL_CTX_set_alpn_protos(ctx, h2, sizeof h2 - 1) != 0)
         return openssl_error(error, "cannot initialize", "TLS");
-    if (!s->trusts_all)
+    if (!s->skip_verify)
         SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER, NULL);
     if (is_configured(s->dial_cert_file))
         return cert_set(ctx, s->dial_cert_file, s->dial_key_file, error);

@@ -53,7 +53,7 @@ static void on_auth_known(struct read *read, enum etcd_error error)
     struct deferred *d = LIST_ENTRY(read, struct deferred, read);
     struct api *api = d->call->api;
     api_wait_end(d->call);
-    api_call_on_gone(d->call, NULL, NULL);
+    api_call_on_cancel(d->call, NULL, NULL);
     if (error == ETCD_OK) {
         sessions_see_keys(&api->sessions, api_auth(api)); /* api_turn_end comes too late */
         if (grpc_call_identify_again(d->call->grpc))
@@ -67,7 +67,7 @@ static void on_auth_known(struct read *read, enum etcd_error error)
     }
 }
 
-static void await_gone(void *owner, struct api_call *call)
+static void await_on_cancel(void *owner, struct api_call *call)
 {
     struct deferred *d = owner;
     node_cancel_await_auth(call->api->options.node, &d->read);
@@ -82,7 +82,7 @@ static void await_auth(struct api_call *call, const ProtobufCMessage *request)
     struct deferred *d = defer(call, request, on_auth_known);
     if (!d)
         return;
-    api_call_on_gone(call, await_gone, d);
+    api_call_on_cancel(call, await_on_cancel, d);
     slow_wait_begin(call);
     node_await_auth(call->api->options.node, &d->read);
 }
@@ -97,8 +97,8 @@ static bool is_serializable(const ProtobufCMessage *request)
 
 /* Whether the denial could be caused by this member's lag. A standby has no leader to confirm
  * it. */
-static bool denial_is_in_doubt(const struct api_call *call, const ProtobufCMessage *request,
-                               enum etcd_error error)
+static bool denial_may_be_stale(const struct api_call *call, const ProtobufCMessage *request,
+                                enum etcd_error error)
 {
     if (error != ETCD_E_PERMISSION_DENIED &&
         !(error == ETCD_E_INVALID_AUTH_TOKEN && caller_token_is_ahead(call)))
@@ -118,7 +118,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
         api_call_abort(d->call, error);
 }
 
-static void confirm_gone(void *owner, struct api_call *call)
+static void confirm_on_cancel(void *owner, struct api_call *call)
 {
     struct deferred *d = owner;
     node_cancel_read(call->api->options.node, &d->read);
@@ -129,7 +129,7 @@ static void confirm_denial(struct api_call *call, const ProtobufCMessage *reques
     struct deferred *d = defer(call, request, on_confirmed);
     if (!d)
         return;
-    api_call_on_gone(call, confirm_gone, d);
+    api_call_on_cancel(call, confirm_on_cancel, d);
     api_read(call, &d->read);
 }
 
@@ -160,7 +160,7 @@ void api_admit(struct api_call *call, const ProtobufCMessage *request)
         api_audit_request(call, request, error); /* the caller is known now */
     if (error == ETCD_OK)
         serve(call, request);
-    else if (denial_is_in_doubt(call, request, error))
+    else if (denial_may_be_stale(call, request, error))
         confirm_denial(call, request);
     else
         api_call_abort(call, error);

@@ -147,9 +147,9 @@ void api_set_limits(const struct api *api, struct budget *budget)
     budget_set_limit(budget, BUDGET_WATCHES, (struct budget_limit){ .max = o->watches_max });
     budget_set_limit(budget, BUDGET_WATCH_KEY_BYTES,
                      (struct budget_limit){ .max = HUB_KEYS_BYTES_MAX });
-    budget_set_limit(
-        budget, BUDGET_AUDIT_BYTES,
-        (struct budget_limit){ .max = AUDIT_LATE_BYTES, .anonymous_max = AUDIT_LATE_BYTES / 64 });
+    budget_set_limit(budget, BUDGET_AUDIT_BYTES,
+                     (struct budget_limit){ .max = AUDIT_RESERVE_BYTES,
+                                            .anonymous_max = AUDIT_RESERVE_BYTES / 64 });
 }
 
 /* Returns how many more requests can be queued before the queue is half full. Logins and probes are
@@ -165,14 +165,14 @@ static uint64_t capacity_left(const struct api *api, const struct budget *budget
 }
 
 /* Resumes paused connections a few at a time; together they would fill the remaining capacity. */
-static void take_more(struct api *api, struct grpc_server *grpc)
+static void resume_input(struct api *api, struct grpc_server *grpc)
 {
     enum { REQUESTS_EACH = 32 }; /* small requests that one receive buffer may hold */
     uint64_t writes = capacity_left(api, grpc_server_budget(grpc), BUDGET_WRITES);
     uint64_t reads = capacity_left(api, grpc_server_budget(grpc), BUDGET_READS);
     uint64_t left = writes < reads ? writes : reads;
     if (left > 0)
-        grpc_server_take_more(grpc, 1 + left / REQUESTS_EACH);
+        grpc_server_resume(grpc, 1 + left / REQUESTS_EACH);
 }
 
 /* A connection is charged to a user name, not to a login, so assume that its login predates the
@@ -207,9 +207,9 @@ void api_turn_end(struct api *api, struct grpc_server *grpc)
         sessions_see_keys(&api->sessions, api_auth(api));
     enforce_auth_changes(api, grpc);
     streams_check(api);
-    take_more(api, grpc);
+    resume_input(api, grpc);
     long_reads_turn_end(api, grpc_server_drains(grpc));
-    cold_on_turn(&api->cold, node_page_waits(api->options.node));
+    cold_on_turn(&api->cold, node_page_faults(api->options.node));
     short_reads_turn_end(&api->short_reads);
 }
 
@@ -263,14 +263,14 @@ void api_read(struct api_call *call, struct read *read)
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 
-static void read_on_gone(void *read, struct api_call *call)
+static void read_on_cancel(void *read, struct api_call *call)
 {
     node_cancel_read(call->api->options.node, read);
 }
 
 void api_read_cancellable(struct api_call *call, struct read *read)
 {
-    api_call_on_gone(call, read_on_gone, read);
+    api_call_on_cancel(call, read_on_cancel, read);
     api_read(call, read);
 }
 

@@ -1,8 +1,8 @@
 /* api.h: per-node state and helpers shared by all handlers (server/services).
  *
  * A handler validates its request, then either responds directly or submits it to the node and
- * responds when the result arrives. It keeps its state in the call's arena. If the call is lost
- * first, it withdraws its request from the node.
+ * responds when the result arrives. It keeps its state in the call's arena. If the call is
+ * cancelled first, it withdraws its request from the node.
  *
  * Owner:    struct services.
  * Thread:   the event loop; long reads run as jobs on views.
@@ -74,7 +74,7 @@ struct api {
     bool has_job_ended;     /* since the last turn */
     struct list read_waits; /* struct long_read, in scheduling order */
     uint32_t read_wait_count;
-    atomic_bool overdraft_is_taken; /* see job.h */
+    atomic_bool burst_is_taken; /* see job.h */
     struct short_reads short_reads;
     struct cold cold;
     uint64_t cold_reads;
@@ -126,7 +126,7 @@ void api_submit(struct api_call *call, struct request *request);
 /* api_wait_begin, then node_read. The caller is authorised again before read->done runs. */
 void api_read(struct api_call *call, struct read *read);
 
-/* api_read for a call with nothing else to clean up: if the call is lost, the read is cancelled. */
+/* api_read for a call with nothing else to clean up: cancelling the call cancels the read. */
 void api_read_cancellable(struct api_call *call, struct read *read);
 
 /* api_wait_begin, then node_read_after_delete. */

@@ -22,13 +22,13 @@ static void call_release(struct api_call *call)
 
 /* ---- from the client ---- */
 
-static void on_gone(void *owner, struct grpc_call *grpc)
+static void on_cancel(void *owner, struct grpc_call *grpc)
 {
     struct api_call *call = owner;
     (void)grpc;
     call_release(call);
-    if (call->gone)
-        call->gone(call->owner, call);
+    if (call->cancelled)
+        call->cancelled(call->owner, call);
 }
 
 /* Sets up a call on its first message, or when an empty stream is half-closed. Returns NULL if the
@@ -49,7 +49,7 @@ static struct api_call *call_begin(struct api *api, struct grpc_call *grpc)
     call->arena = arena;
     list_init(&call->link);
     list_init(&call->jobs);
-    grpc_call_on_gone(grpc, on_gone, call);
+    grpc_call_on_cancel(grpc, on_cancel, call);
     if (api_method_is_stream(call->method))
         api_add_stream(api, call);
     return call;
@@ -165,10 +165,10 @@ void *api_call_zalloc(struct api_call *call, size_t size)
     return state;
 }
 
-void api_call_on_gone(struct api_call *call, void (*fn)(void *owner, struct api_call *call),
-                      void *owner)
+void api_call_on_cancel(struct api_call *call, void (*fn)(void *owner, struct api_call *call),
+                        void *owner)
 {
-    call->gone = fn;
+    call->cancelled = fn;
     call->owner = owner;
 }
 
@@ -252,15 +252,15 @@ void api_call_finish(struct api_call *call, enum etcd_error error)
 
 void api_call_abort(struct api_call *call, enum etcd_error error)
 {
-    if (call->gone)
-        call->gone(call->owner, call);
+    if (call->cancelled)
+        call->cancelled(call->owner, call);
     api_call_finish(call, error);
 }
 
 void api_call_abort_unknown(struct api_call *call, const char *text)
 {
-    if (call->gone)
-        call->gone(call->owner, call);
+    if (call->cancelled)
+        call->cancelled(call->owner, call);
     call_release(call);
     grpc_call_finish(call->grpc, GRPC_UNKNOWN, text);
 }

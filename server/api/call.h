@@ -5,11 +5,11 @@
  *
  * A handler finishes each call exactly once, immediately or later, with api_call_reply,
  * api_call_reply_block or api_call_finish. A handler that retains the call must register with
- * api_call_on_gone.
+ * api_call_on_cancel.
  *
  * Owner:    the struct is allocated in the call's arena.
  * Thread:   the event loop.
- * Lifetime: until the handler finishes the call or on_gone runs (client cancelled, deadline
+ * Lifetime: until the handler finishes the call or on_cancel runs (client cancelled, deadline
  *           exceeded, connection lost, shutdown). The pointer is invalid afterwards.
  * Bounds:   see grpc.h. A stream checks api_call_waiting_bytes before it sends, and resumes from
  *           the api_call_on_drained callback. */
@@ -71,7 +71,7 @@ struct api_call {
     } audit;
 
     void *owner; /* handler state, kept between the messages of a stream */
-    void (*gone)(void *owner, struct api_call *call);
+    void (*cancelled)(void *owner, struct api_call *call);
     void (*drained)(void *owner, struct api_call *call);
 };
 
@@ -87,9 +87,10 @@ struct slice api_call_user(const struct api_call *call);
  * NULL. */
 void *api_call_zalloc(struct api_call *call, size_t size);
 
-/* Registers fn, which runs when the call is lost. The handler must not use the call after that. */
-void api_call_on_gone(struct api_call *call, void (*fn)(void *owner, struct api_call *call),
-                      void *owner);
+/* Registers fn, which runs when the call is cancelled. The handler must not use the call after
+ * that. */
+void api_call_on_cancel(struct api_call *call, void (*fn)(void *owner, struct api_call *call),
+                        void *owner);
 
 /* Sends a single response and finishes the call. */
 void api_call_reply(struct api_call *call, const ProtobufCMessage *response);
@@ -117,7 +118,7 @@ uint8_t *api_call_reserve(struct api_call *call, size_t size);
  * reading from the client's connection. */
 void api_call_finish(struct api_call *call, enum etcd_error error);
 
-/* Aborts a call that its handler has retained: runs on_gone and sends the error. */
+/* Aborts a call that its handler has retained: runs on_cancel and sends the error. */
 void api_call_abort(struct api_call *call, enum etcd_error error);
 
 /* Like api_call_abort with status UNKNOWN, for errors that have no code in etcd's handlers. */
@@ -126,8 +127,8 @@ void api_call_abort_unknown(struct api_call *call, const char *text);
 /* Returns the number of bytes queued for the client. */
 size_t api_call_waiting_bytes(const struct api_call *call);
 
-/* Runs fn once, with the owner from api_call_on_gone, when everything now queued has been sent. The
- * queue must not be empty. This lets a stream send up to a limit and resume once the client has
+/* Runs fn once, with the owner from api_call_on_cancel, when everything now queued has been sent.
+ * The queue must not be empty. This lets a stream send up to a limit and resume once the client has
  * caught up. */
 void api_call_on_drained(struct api_call *call, void (*fn)(void *owner, struct api_call *call));
 

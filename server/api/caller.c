@@ -39,7 +39,7 @@ static struct slice token_of(const struct api_call *call)
 }
 
 /* Caches the verdict in the call, so that a client cannot evict it by sending other tokens. */
-static void token_screen(struct api *api, struct grpc_metadata *metadata)
+static void token_precheck(struct api *api, struct grpc_metadata *metadata)
 {
     struct slice token = without_scheme(metadata->authorization);
     if (token.size > 0 && !metadata->is_token_rejected)
@@ -110,7 +110,7 @@ enum budget_tier caller_tier(void *owner, struct grpc_metadata *metadata, const 
     struct api *api = owner;
     if (!can_identify(api)) {
         /* Verify now, charged to the connection: the waiting calls will all resume in one turn. */
-        token_screen(api, metadata);
+        token_precheck(api, metadata);
         return cert_name ? BUDGET_USER : BUDGET_ANONYMOUS;
     }
     const struct auth_status *auth = api_auth(api);
@@ -118,7 +118,7 @@ enum budget_tier caller_tier(void *owner, struct grpc_metadata *metadata, const 
         return BUDGET_USER;
     const struct session *session = session_of(api, auth, metadata);
     if (!session)
-        token_screen(api, metadata);
+        token_precheck(api, metadata);
     if (!session && !cert_name)
         return BUDGET_ANONYMOUS;
     *ret_name = session ? session->user : slice_of_text(cert_name);
@@ -214,7 +214,7 @@ bool caller_token_is_ahead(const struct api_call *call)
                    : token_key_id(token_of(call)) > auth->token_keys[0].id;
 }
 
-void caller_note(struct api_call *call)
+void caller_set_user(struct api_call *call)
 {
     const struct auth_status *auth = users_auth(users_of(call));
     struct access_identity who;
@@ -230,7 +230,7 @@ enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessag
     };
     bool checks_itself = call->method->traits & API_CHECKS_ITSELF;
     if (checks_itself && node_auth_is_known(call->api->options.node))
-        caller_note(call);
+        caller_set_user(call);
     return caller_check(call, checks_itself ? ACCESS_NONE : needs[call->method->access], request);
 }
 

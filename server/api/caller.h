@@ -37,7 +37,7 @@ bool caller_is_refused(const struct api_call *call);
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request);
 
 /* Sets call->user if the caller can be identified. For methods whose inner calls do the checks. */
-void caller_note(struct api_call *call);
+void caller_set_user(struct api_call *call);
 
 /* Validates the token, if any, on a call to an open method, so that clients find out there when it
  * has expired. */

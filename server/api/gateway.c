@@ -294,7 +294,7 @@ static void stream_on_end(struct http1 *h)
 /* ---- responses ---- */
 
 /* The first response, or the error that replaces it, determines the HTTP status. */
-static void on_look(struct http1 *h)
+static void on_poll(struct http1 *h)
 {
     struct gateway_call *g = h->request;
     struct slice message;
@@ -373,18 +373,18 @@ static void on_closed(struct http1 *h)
 static const struct http1_handler unary = { .body = unary_on_body,
                                             .request_end = unary_on_end,
                                             .message_end = unary_on_end,
-                                            .look = on_look,
+                                            .poll = on_poll,
                                             .fill = unary_fill,
                                             .closed = on_closed };
 static const struct http1_handler streams_out = { .body = unary_on_body,
                                                   .request_end = unary_on_end,
                                                   .message_end = unary_on_end,
-                                                  .look = on_look,
+                                                  .poll = on_poll,
                                                   .fill = stream_fill,
                                                   .closed = on_closed };
 static const struct http1_handler streams_both = { .body = stream_on_body,
                                                    .request_end = stream_on_end,
-                                                   .look = on_look,
+                                                   .poll = on_poll,
                                                    .fill = stream_fill,
                                                    .closed = on_closed,
                                                    .message_bytes_min = sizeof "{}" - 1 };

@@ -12,11 +12,11 @@ enum { ALLOWANCE_PARTS = 8 };
 
 static bool memory_admits(struct api_job *job, size_t total_bytes)
 {
-    if (total_bytes <= job->allowance_bytes || job->has_overdraft)
+    if (total_bytes <= job->allowance_bytes || job->has_burst)
         return true;
-    job->has_overdraft = !atomic_exchange(&job->api->overdraft_is_taken, true);
-    job->needs_overdraft |= !job->has_overdraft;
-    return job->has_overdraft;
+    job->has_burst = !atomic_exchange(&job->api->burst_is_taken, true);
+    job->needs_burst |= !job->has_burst;
+    return job->has_burst;
 }
 
 static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
@@ -24,11 +24,11 @@ static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
     return memory_admits(LIST_ENTRY(meter, struct api_job, meter), total_bytes);
 }
 
-void api_job_limit_memory(struct api_job *job, bool takes_overdraft)
+void api_job_limit_memory(struct api_job *job, bool takes_burst)
 {
     if (api_call_account(job->call)->principal->identity.tier < BUDGET_ROOT)
         job->allowance_bytes = job->api->options.response_bytes_max / ALLOWANCE_PARTS;
-    job->has_overdraft = takes_overdraft && !atomic_exchange(&job->api->overdraft_is_taken, true);
+    job->has_burst = takes_burst && !atomic_exchange(&job->api->burst_is_taken, true);
     job->arena.meter = &job->meter;
 }
 
@@ -67,9 +67,9 @@ static void job_run(struct io_job *io_job)
     struct api_job *job = LIST_ENTRY(io_job, struct api_job, io);
     struct io *io = job->api->options.io;
     bool is_cold = job->type->lane == IO_LANE_COLD;
-    uint64_t waits = is_cold ? io->ops->page_waits(io) : 0;
+    uint64_t waits = is_cold ? io->ops->page_faults(io) : 0;
     job->type->run(job);
-    job->has_waited = is_cold && io->ops->page_waits(io) != waits;
+    job->has_waited = is_cold && io->ops->page_faults(io) != waits;
     if (!job->type->keeps_data)
         arena_done(&job->arena); /* off the loop, since freeing many pages is slow (I10) */
 }
@@ -92,7 +92,7 @@ static void job_done(struct io_job *io_job)
         permit_release(job);
     if (job->type->lane == IO_LANE_COLD)
         cold_on_reads(&api->cold, 1, job->has_waited);
-    api->has_job_ended |= job->type->lane == IO_LANE_READ || job->has_overdraft;
+    api->has_job_ended |= job->type->lane == IO_LANE_READ || job->has_burst;
     if (!job->type->keeps_data) {
         kv_view_close(job->view);
         job->view = NULL;
@@ -129,8 +129,8 @@ void api_job_free(struct api_job *job)
     caller_keys_drop(&job->keys);
     arena_done(&job->arena);
     free(job->response);
-    if (job->has_overdraft)
-        atomic_store(&job->api->overdraft_is_taken, false);
+    if (job->has_burst)
+        atomic_store(&job->api->burst_is_taken, false);
     free(job);
 }
 

@@ -7,7 +7,7 @@
  *
  * A response cannot be charged until it is built, so api_job_limit_memory bounds it in the
  * meantime. Each job has an allowance of one eighth of response_bytes_max, and one job at a time
- * may overdraw it. Root and the control socket are exempt.
+ * may exceed it by taking the burst permit. Root and the control socket are exempt.
  *
  * Owner:    the handler, from api_job_new until api_job_start or api_job_free. A started job frees
  *           itself after `done`. A handler's job struct embeds struct api_job as its first field.
@@ -54,7 +54,7 @@ struct api_job {
     enum etcd_error error;
     uint8_t *response; /* malloc'd; packed after GRPC_BLOCK_BYTES_BEFORE bytes of headroom */
     size_t response_bytes;
-    bool needs_overdraft; /* failed because another job held the overdraft */
+    bool needs_burst; /* failed because another job held the burst permit */
 
     /* Internal, except for io.is_first. */
     struct io_job io;
@@ -64,7 +64,7 @@ struct api_job {
     struct budget_detached permit; /* holds the charge after cancellation */
     struct arena_meter meter;
     uint64_t allowance_bytes;
-    bool has_overdraft;
+    bool has_burst;
     bool has_waited; /* had a major page fault; measured in IO_LANE_COLD */
 };
 
@@ -79,9 +79,9 @@ void api_job_free(struct api_job *job);
  * keyspace_read_must_wait before creating the job. */
 bool api_job_open_view(struct api_job *job) MUST_USE;
 
-/* Applies the allowance to the arena and the response. A job that is known to need the overdraft
+/* Applies the allowance to the arena and the response. A job that needs the burst permit
  * takes it now, if it is free. */
-void api_job_limit_memory(struct api_job *job, bool takes_overdraft);
+void api_job_limit_memory(struct api_job *job, bool takes_burst);
 
 void api_job_start(struct api_job *job);
 

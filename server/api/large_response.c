@@ -35,7 +35,7 @@ bool api_reply_large(struct api_call *call, const ProtobufCMessage *response,
     job->response = response;
     job->arena_bytes = arena->total_bytes;
     api->packing_bytes += job->arena_bytes;
-    api_call_on_gone(call, NULL, NULL);
+    api_call_on_cancel(call, NULL, NULL);
     api_job_start(&job->base);
     return true;
 }

@@ -5,7 +5,7 @@
  * principal more than half of the rest. A read without a permit waits here and pins nothing. Free
  * permits are granted round-robin, first by principal and then by connection.
  *
- * Owner:    the call, in its arena. Its on_gone must call long_read_cancel.
+ * Owner:    the call, in its arena. Its on_cancel must call long_read_cancel.
  * Thread:   the event loop.
  * Bounds:   jobs_max and read_waits_max (api.h).
  * Errors:   a read that is rejected or no longer authorised is ended with api_call_abort. */
@@ -21,8 +21,8 @@ struct long_read {
     /* Called once the read has a permit. Returns the job to start, or NULL if the call has ended or
      * is waiting for something else. */
     struct api_job *(*prepare)(struct long_read *read);
-    bool is_applied;      /* completes the response to a write, which must not appear rejected */
-    bool needs_overdraft; /* also wait until the overdraft is free (job.h) */
+    bool is_applied;  /* completes the response to a write, which must not appear rejected */
+    bool needs_burst; /* also wait for the burst permit (job.h) */
     /* Internal; initially zero. */
     bool is_waiting;
     struct list link; /* in api->read_waits */

@@ -48,8 +48,8 @@ static void job_done(struct api_job *job)
     struct lookup_call *l = job->owner;
     if (err != KEYSPACE_OK)
         job->error = node_read_error(job->api->options.node, job->kv, kv_err_of_keyspace(err));
-    if (job->call && err == KEYSPACE_OK && job->needs_overdraft) {
-        l->long_read.needs_overdraft = true;
+    if (job->call && err == KEYSPACE_OK && job->needs_burst) {
+        l->long_read.needs_burst = true;
         long_read_begin(&l->long_read);
     } else {
         api_job_reply(job);
@@ -82,7 +82,7 @@ static struct api_job *job_prepare(struct long_read *read)
         api_call_finish(l->call, error);
         return NULL;
     }
-    api_job_limit_memory(job, read->needs_overdraft);
+    api_job_limit_memory(job, read->needs_burst);
     return job;
 }
 
@@ -96,7 +96,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
         long_read_begin(&l->long_read);
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct lookup_call *l = owner;
     node_cancel_read(call->api->options.node, &l->read);
@@ -114,6 +114,6 @@ void api_lookup(struct api_call *call, lookup_fn *build, const void *query, size
     l->build = build;
     l->read.done = on_confirmed;
     l->long_read = (struct long_read){ .call = call, .prepare = job_prepare };
-    api_call_on_gone(call, on_gone, l);
+    api_call_on_cancel(call, on_cancel, l);
     api_read(call, &l->read);
 }

@@ -11,7 +11,7 @@ struct proposal {
     void (*respond)(struct api_call *call, const struct command_reply *reply);
 };
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct proposal *p = owner;
     ASSERT(p->call == call);
@@ -42,6 +42,6 @@ void api_propose(struct api_call *call, const Holdfastpb__Command *command,
     p->request.cost = keyspace_command_cost(command);
     p->request.reply.arena = call->arena;
     p->request.done = on_done;
-    api_call_on_gone(call, on_gone, p);
+    api_call_on_cancel(call, on_cancel, p);
     api_submit(call, &p->request);
 }

@@ -42,7 +42,7 @@ static void poll_cold(struct short_reads *set, uint64_t steps)
     if (set->steps_since_poll < SHORT_READS_POLL_STEPS)
         return;
     set->steps_since_poll = 0;
-    cold_on_turn(set->cold, set->io->ops->page_waits(set->io));
+    cold_on_turn(set->cold, set->io->ops->page_faults(set->io));
 }
 
 /* Charges the steps that the read reports or the microseconds that it took, whichever is greater,

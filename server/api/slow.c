@@ -66,7 +66,7 @@ static void log_call(struct api *api, const struct api_call *call, const struct 
 {
     const char *method = call->method->grpc_path;
     uint64_t began_us = api->options.io->ops->now_us(api->options.io) - slow->took_us;
-    if (!log_limit_passes(&api->slow_log_limit, slice_of_text(method), slow->at_ms))
+    if (!log_limit_allows(&api->slow_log_limit, slice_of_text(method), slow->at_ms))
         return;
     LOG_WARNF("slow request", log_text("method", method), log_bytes("user", api_call_user(call)),
               log_bytes("key", key_of(call->request)), log_number("took_ms", slow->took_us / 1000),

@@ -124,7 +124,7 @@ static void run(struct io_job *job)
 
 /* ---- event loop side ---- */
 
-static void note_result(struct audit *a)
+static void record_result(struct audit *a)
 {
     bool was_failing = a->counters.is_failing;
     a->counters.is_failing = a->error != 0;
@@ -160,7 +160,7 @@ static void done(struct io_job *job)
     a->is_writing = false;
     a->counters.lines += a->written_lines;
     a->waiting_bytes -= a->written_bytes;
-    note_result(a);
+    record_result(a);
     if (a->error == 0)
         write_more(a);
     else if (a->is_draining)
@@ -314,13 +314,13 @@ bool audit_admits(struct audit *a, const struct audit_call *call, size_t share_b
     size_t bytes = 0;
     if (a->counters.is_failing && !a->options.refuses_writes)
         return true;
-    size_t late_bytes =
+    size_t excess_bytes =
         a->waiting_bytes > AUDIT_WAITING_BYTES ? a->waiting_bytes - AUDIT_WAITING_BYTES : 0;
-    bool is_stuck = a->counters.is_failing || (a->options.refuses_writes && late_bytes > 0);
+    bool is_stuck = a->counters.is_failing || (a->options.refuses_writes && excess_bytes > 0);
     if (!is_stuck)
         audit_lines_of_call(call, on_measured, &bytes);
     if (is_stuck || bytes > share_bytes ||
-        late_bytes + a->reserved_bytes + bytes > AUDIT_LATE_BYTES) {
+        excess_bytes + a->reserved_bytes + bytes > AUDIT_RESERVE_BYTES) {
         a->counters.refused++;
         return false;
     }

@@ -16,7 +16,7 @@
  * Owner:    the daemon.
  * Lifetime: from audit_open until its component is freed.
  * Thread:   the event loop; only audit_open blocks.
- * Bounds:   AUDIT_WAITING_BYTES, plus AUDIT_LATE_BYTES for the records of mutating calls. */
+ * Bounds:   AUDIT_WAITING_BYTES, plus AUDIT_RESERVE_BYTES for the records of mutating calls. */
 #ifndef SERVER_AUDIT_AUDIT_H
 #define SERVER_AUDIT_AUDIT_H
 
@@ -27,7 +27,7 @@
 
 enum {
     AUDIT_WAITING_BYTES = 4 << 20,
-    AUDIT_LATE_BYTES = 32 << 20,
+    AUDIT_RESERVE_BYTES = 32 << 20,
     AUDIT_RETRY_MS = 1000,
     /* Per class: a burst of thousands of refusals, then about 300 per second. The bursts of all
      * classes together stay below AUDIT_WAITING_BYTES. */

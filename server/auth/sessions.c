@@ -86,7 +86,7 @@ void sessions_done(struct sessions *s)
 static uint64_t arrival_age_ms(const struct sessions *s, const struct auth_token_key *key)
 {
     uint64_t wall_ms = s->io->ops->wall_ms(s->io);
-    uint64_t age_ms = wall_ms > key->made_ms ? wall_ms - key->made_ms : 0;
+    uint64_t age_ms = wall_ms > key->created_ms ? wall_ms - key->created_ms : 0;
     uint64_t skew_ms = s->ttl_ms / 2 < SESSIONS_SKEW_MS_MAX ? s->ttl_ms / 2 : SESSIONS_SKEW_MS_MAX;
     if (!s->has_seen_keys)
         return age_ms;
@@ -127,8 +127,8 @@ uint32_t sessions_key_age_s(const struct sessions *s, const struct auth_token_ke
     uint64_t age_ms = key_age_ms(s, key->id);
     if (age_ms == UINT64_MAX)
         age_ms = 0; /* it was applied in this turn */
-    if (wall_ms > key->made_ms && wall_ms - key->made_ms > age_ms)
-        age_ms = wall_ms - key->made_ms;
+    if (wall_ms > key->created_ms && wall_ms - key->created_ms > age_ms)
+        age_ms = wall_ms - key->created_ms;
     uint64_t age_s = age_ms / 1000 + (age_ms % 1000 != 0);
     return age_s < UINT32_MAX ? (uint32_t)age_s : UINT32_MAX;
 }

@@ -13,7 +13,7 @@ enum { RPC_BYTES_MAX = 64 << 10 };
 
 /* Only one leader RPC is in flight at a time. Other joining processes have to retry. */
 struct node_admit {
-    struct node_invitation invitation;
+    struct node_promotion_request promotion;
     struct node_rpc rpc;
     struct arena arena;
     uint64_t id;         /* ID that the new member will have */
@@ -95,7 +95,7 @@ static void add(struct node *node, const struct peer_join_query *query, uint64_t
     Holdfastpb__ChangeMembers all = HOLDFASTPB__CHANGE_MEMBERS__INIT;
     Holdfastpb__LeaderRequest request = HOLDFASTPB__LEADER_REQUEST__INIT;
     change.type = MEMBER_ADD_LEARNER;
-    change.aim = MEMBER_AIM_AS_VOTER;
+    change.auto_promote = AUTO_PROMOTE_HIDDEN;
     change.id = id;
     change.n_peer_urls = query->peer_url_count;
     change.peer_urls = (char **)(uintptr_t)query->peer_urls; /* packing only reads them */
@@ -156,11 +156,11 @@ static void handle_unknown_peer(struct node *node, const struct peer_join_query 
         add(node, query, id);
 }
 
-/* Handles an invitation from a promoted standby in the same group (--initial-cluster). If this node
+/* Handles a request from a promoted standby in the same group (--initial-cluster). If this node
  * is already a member, it responds with the sender's member ID, which may belong to a different
  * cluster from the one that the sender is trying to form. */
-static void handle_invitation(struct node *node, const struct peer_join_query *query,
-                              struct peer_join_response *response)
+static void handle_promotion(struct node *node, const struct peer_join_query *query,
+                             struct peer_join_response *response)
 {
     const struct membership_member *member = member_of(&node->membership, query);
     if (may_confirm_member(node) && member && !member->has_incarnation)
@@ -168,18 +168,18 @@ static void handle_invitation(struct node *node, const struct peer_join_query *q
     bool is_initial_member = node->is_forced && node_promoted_group(node);
     if (!(node->options.start.kind == START_STANDBY || is_initial_member) ||
         !member_of(node->options.initial, query) ||
-        query->first_term <= node->admit->invitation.first_term)
+        query->first_term <= node->admit->promotion.first_term)
         return;
-    node->admit->invitation =
-        (struct node_invitation){ .first_term = query->first_term,
-                                  .point = query->point,
-                                  .raises = query->kind == PEER_JOIN_PROMOTE_BUMP };
+    node->admit->promotion =
+        (struct node_promotion_request){ .first_term = query->first_term,
+                                         .point = query->point,
+                                         .bumps = query->kind == PEER_JOIN_PROMOTE_BUMP };
     node_want_turn(node);
 }
 
-const struct node_invitation *node_invitation(const struct node *node)
+const struct node_promotion_request *node_promotion_request(const struct node *node)
 {
-    return &node->admit->invitation;
+    return &node->admit->promotion;
 }
 
 void node_on_join(void *owner, const struct peer_join_query *query,
@@ -188,10 +188,10 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     struct node *node = owner;
     ret_response->cluster_id = node->identity.cluster_id;
     if (query->kind >= PEER_JOIN_PROMOTE) {
-        handle_invitation(node, query, ret_response);
+        handle_promotion(node, query, ret_response);
         return;
     }
-    if (!node->is_serving || node->is_leaving)
+    if (!node->is_serving || node->is_draining)
         return; /* the joining process retries */
     const struct membership_member *member = member_of(&node->membership, query);
     if (member && member->has_incarnation)

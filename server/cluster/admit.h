@@ -10,13 +10,13 @@
 void node_on_join(void *owner, const struct peer_join_query *query,
                   struct peer_join_response *ret_response);
 
-/* An invitation from another standby in this group to join the cluster that it is forming. */
-struct node_invitation {
-    uint64_t first_term; /* 0: no invitation */
+/* A request from a promoted standby in this group to join the cluster that it is forming. */
+struct node_promotion_request {
+    uint64_t first_term; /* 0: no request */
     struct promotion_point point;
-    bool raises; /* the new cluster bumps its revision */
+    bool bumps; /* the new cluster bumps its revision */
 };
-const struct node_invitation *node_invitation(
+const struct node_promotion_request *node_promotion_request(
     const struct node *node); /* the one with the highest term */
 
 extern const struct node_module node_admit_module;

@@ -24,7 +24,7 @@ enum change_state {
     CHANGE_NONE,
     CHANGE_WAITS, /* waiting for the whole log to be applied */
     CHANGE_PROPOSED,
-    CHANGE_LEAVES, /* the joint configuration has been applied */
+    CHANGE_JOINT, /* the joint configuration has been applied */
 };
 
 /* The change in progress, and the queue behind it. */
@@ -186,7 +186,7 @@ void node_change_members(struct node *node, struct member_change_request *reques
     enum etcd_error error = ETCD_OK;
     list_init(&request->link);
     request->deadline_ms = io_now_ms(node->io) + node->requests.timeout_ms;
-    if (node->has_failed || node->is_leaving)
+    if (node->has_failed || node->is_draining)
         error = ETCD_E_STOPPED;
     else if (node->status.role != RAFT_LEADER)
         error = ETCD_E_NOT_LEADER;
@@ -249,7 +249,7 @@ static void propose_change(struct node *node)
         change_fail(node, error);
 }
 
-static void propose_leaving(struct node *node)
+static void propose_leave_joint(struct node *node)
 {
     struct membership next;
     membership_init(&next);
@@ -276,7 +276,7 @@ static bool change_advance(struct node *node)
         machine_newest(node->machine)->applied.index != raft_last_pos(node->raft).index)
         return true;
     if (node->leave_joint_due)
-        propose_leaving(node);
+        propose_leave_joint(node);
     else
         propose_change(node);
     return false;
@@ -302,9 +302,9 @@ static void change_on_config(struct node *node, struct raft_pos pos)
             finish(node, ETCD_E_LEADER_CHANGED); /* another entry replaced it */
             return;
         }
-        change->state = CHANGE_LEAVES;
+        change->state = CHANGE_JOINT;
     }
-    if (change->state == CHANGE_LEAVES && !membership_is_joint(&node->membership))
+    if (change->state == CHANGE_JOINT && !membership_is_joint(&node->membership))
         finish(node, ETCD_OK);
 }
 
@@ -324,13 +324,13 @@ static void change_on_turn(struct node *node)
         node_want_turn(node);
 }
 
-static void change_on_replaced(struct node *node, struct raft_pos pos)
+static void change_on_snapshot_installed(struct node *node, struct raft_pos pos)
 {
     (void)pos;
     change_fail(node, ETCD_E_TIMEOUT);
 }
 
-static void change_leave(struct node *node)
+static void change_drain(struct node *node)
 {
     queue_fail(node, ETCD_E_STOPPED);
     change_fail(node, ETCD_E_STOPPED);
@@ -357,9 +357,9 @@ const struct node_module node_change_module = {
     .open = change_open,
     .on_status = change_on_status,
     .on_config = change_on_config,
-    .on_replaced = change_on_replaced,
+    .on_snapshot_installed = change_on_snapshot_installed,
     .on_turn = change_on_turn,
-    .leave = change_leave,
+    .drain = change_drain,
     .before_proposals = change_advance,
     .done = change_done,
 };

@@ -42,7 +42,7 @@ static bool member_to_pb(const struct node *node, const struct membership_member
     pb->replaces = member->replaces;
     pb->is_in_maintenance = member->is_in_maintenance;
     pb->level_max = node_level_supported_by(node, member->id);
-    pb->auto_promote = member->aim != MEMBER_AIM_NONE;
+    pb->auto_promote = member->auto_promote != AUTO_PROMOTE_NO;
     progress_to_pb(node, pb);
     return pb->peer_urls && pb->client_urls;
 }

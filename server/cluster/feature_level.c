@@ -27,7 +27,7 @@ struct node_level {
         uint32_t level_max;
     } seen[NODE_LINKS_MAX]; /* from each member's Hello */
     uint32_t seen_count;
-    uint64_t settled_term; /* term in which this leader finished its initial check */
+    uint64_t checked_term; /* term in which this leader finished its initial check */
     uint64_t upgraded_ms;  /* since when all members support a newer level, or 0 */
     bool is_upgrade_finished;
 };
@@ -128,7 +128,7 @@ static bool level_advance(struct node *node)
     const struct machine_state *state = machine_state(node->machine);
     if (node->status.role != RAFT_LEADER)
         return false;
-    if (l->settled_term == node->status.term) {
+    if (l->checked_term == node->status.term) {
         if (state->feature_level < machine_level_max())
             upgrade_advance(node);
         return false;
@@ -136,7 +136,7 @@ static bool level_advance(struct node *node)
     if (!node_propose_has_begun(node))
         return true;
     if (state->revision > 1 || state->feature_level >= common_level(node, true)) {
-        l->settled_term = node->status.term;
+        l->checked_term = node->status.term;
         return false;
     }
     /* We only know that no key was written once the whole log is applied. The new level must also
@@ -151,9 +151,9 @@ static bool level_advance(struct node *node)
     return true;
 }
 
-bool node_level_is_settled(const struct node *node)
+bool node_level_is_checked(const struct node *node)
 {
-    return node->level->settled_term == node->status.term;
+    return node->level->checked_term == node->status.term;
 }
 
 bool node_level_allows_downgrade(const struct node *node)

@@ -5,7 +5,7 @@
 #include "server/node/replica/module.h"
 
 /* Whether this leader has finished the feature level check that starts its term. */
-bool node_level_is_settled(const struct node *node);
+bool node_level_is_checked(const struct node *node);
 
 /* Returns the highest level that a member supports, or 0 if it has not sent us a Hello yet. */
 uint32_t node_level_supported_by(const struct node *node, uint64_t member);

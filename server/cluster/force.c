@@ -51,7 +51,7 @@ struct node_force {
  * node can acknowledge anything. */
 static enum exit_code unverified_data_mark(struct node *node, struct error *error)
 {
-    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNVERIFIED };
+    const struct repair_marker mark = { REPAIR_QUARANTINE, REPAIR_CAUSE_UNVERIFIED };
     struct role role = role_load_at(node->io, node->dir_fd);
     if (role.kind != ROLE_INITIAL_MEMBER)
         return node_error_set(error, EXIT_CODE_IO, "cannot read the file \"role\" in",
@@ -59,14 +59,14 @@ static enum exit_code unverified_data_mark(struct node *node, struct error *erro
     if (!role.discards)
         return EXIT_CODE_OK;
     role.discards = false;
-    enum repair_mark_err marked = repair_mark_save(node->io, node->dir_fd, &mark);
-    int err = marked == REPAIR_MARK_OK ? role_save_at(node->io, node->dir_fd, &role) : 0;
-    if (marked == REPAIR_MARK_OK && err == 0)
+    enum repair_marker_err marked = repair_marker_save(node->io, node->dir_fd, &mark);
+    int err = marked == REPAIR_MARKER_OK ? role_save_at(node->io, node->dir_fd, &role) : 0;
+    if (marked == REPAIR_MARKER_OK && err == 0)
         return EXIT_CODE_OK;
-    bool is_full = marked == REPAIR_MARK_E_NOSPACE || err == -ENOSPC;
+    bool is_full = marked == REPAIR_MARKER_E_NOSPACE || err == -ENOSPC;
     return node_error_set(error, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
                           "cannot set aside the data in", node->options.data_dir,
-                          err != 0 ? strerror(-err) : repair_mark_strerror(marked));
+                          err != 0 ? strerror(-err) : repair_marker_strerror(marked));
 }
 
 /* Decides whether to force a new cluster, at most once per data directory. Runs before Raft is
@@ -190,7 +190,7 @@ static bool sole_member_of(const struct node *node, struct membership *next)
     for (uint32_t i = 0; err == MEMBERSHIP_OK && i < m->member_count; i++) {
         struct membership_member member = m->members[i];
         member.roles = RAFT_VOTER;
-        member.aim = MEMBER_AIM_NONE;
+        member.auto_promote = AUTO_PROMOTE_NO;
         member.replaces = 0;
         if (member.id == node->identity.member_id)
             err = membership_put(next, &member);
@@ -241,7 +241,7 @@ static void propose(struct node *node)
     if (f->raised_term != node->status.term) {
         const struct start_mode *start = &node->options.start;
         uint64_t bump = start->kind == START_PROMOTED ? start->promoted.revision_bump : 0;
-        if (node_propose_raise(node, bump))
+        if (node_propose_bump(node, bump))
             f->raised_term = node->status.term;
         return;
     }
@@ -289,7 +289,7 @@ static void force_on_turn(struct node *node)
     struct node_force *f = node->force;
     if (!node->is_forced) {
         if (needs_auth_range(node) && is_idle_leader(node))
-            IGNORE(!node_propose_raise(node, 0), "retried in the next turn");
+            IGNORE(!node_propose_bump(node, 0), "retried in the next turn");
         return;
     }
     if (!is_recorded(node)) {

@@ -209,7 +209,7 @@ static void forming_on_link(struct node *node, uint64_t member, bool is_up)
 }
 
 /* Tracks the applied membership, which records each member's incarnation. */
-static void forming_review(struct node *node)
+static void forming_on_members(struct node *node)
 {
     struct formation_effects effects;
     if (node_is_read_only(node))
@@ -229,7 +229,7 @@ static void forming_on_peers_open(struct node *node)
 {
     run_effects(node, &node->forming->at_start);
     /* The process may have crashed before saving the record, so check it again. */
-    forming_review(node);
+    forming_on_members(node);
 }
 
 static bool forming_open(struct node *node)
@@ -249,7 +249,7 @@ static void forming_done(struct node *node)
 const struct node_module node_forming_module = {
     .open = forming_open,
     .on_link = forming_on_link,
-    .on_members = forming_review,
+    .on_members = forming_on_members,
     .after_recovery = forming_begin,
     .configure_peers = forming_configure_peers,
     .on_peers_open = forming_on_peers_open,

@@ -94,7 +94,7 @@ static void record_begin(struct node *node, struct seen *seen)
 static void join_on_turn(struct node *node)
 {
     struct node_join *j = node->join;
-    if (node->is_leaving || node->status.role != RAFT_LEADER || !node->may_vote || j->is_recording)
+    if (node->is_draining || node->status.role != RAFT_LEADER || !node->may_vote || j->is_recording)
         return;
     for (uint32_t i = 0; i < j->seen_count; i++) {
         if (!unrecorded_member(node, j->seen[i].member))

@@ -76,7 +76,7 @@ static bool rpc_begin(struct node *node, struct node_rpc *rpc)
     struct node_rpcs *rpcs = node->rpcs;
     rpc->node = NULL;
     timer_init(&rpc->timer, on_timeout, rpc);
-    if (node->has_failed || node->is_leaving || node_is_read_only(node)) {
+    if (node->has_failed || node->is_draining || node_is_read_only(node)) {
         rpc->done(rpc,
                   node->options.start.kind == START_FORK ? ETCD_E_FORK
                   : node_is_read_only(node)              ? ETCD_E_STANDBY
@@ -241,14 +241,14 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
 
 static bool change_of_pb(const Holdfastpb__MemberChange *pb, struct member_change *ret_change)
 {
-    if (pb->type > MEMBER_SET_MAINTENANCE || pb->aim > MEMBER_AIM_AS_VOTER || pb->id == 0 ||
-        pb->n_peer_urls > MEMBERSHIP_URLS_MAX)
+    if (pb->type > MEMBER_SET_MAINTENANCE || pb->auto_promote > AUTO_PROMOTE_HIDDEN ||
+        pb->id == 0 || pb->n_peer_urls > MEMBERSHIP_URLS_MAX)
         return false;
     *ret_change = (struct member_change){
         .type = (enum member_change_type)pb->type,
         .id = pb->id,
         .peer.count = (uint32_t)pb->n_peer_urls,
-        .aim = (enum member_aim)pb->aim,
+        .auto_promote = (enum auto_promote)pb->auto_promote,
         .replaces = pb->replaces,
         .is_in_maintenance = pb->in_maintenance,
     };
@@ -381,7 +381,7 @@ void node_on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_req
  * arrived, and a follower can apply and acknowledge a change before the leader has applied it. */
 static bool may_begin(const struct node *node, const struct incoming *in)
 {
-    if (!node_level_is_settled(node))
+    if (!node_level_is_checked(node))
         return false;
     return !in->request->caller ||
            (node_auth_is_known(node) && node_leads(node) &&
@@ -425,11 +425,11 @@ void node_set_stats_handler(struct node *node, node_stats_fn *fn, void *owner)
 
 /* ---- module hooks ---- */
 
-static void rpcs_leave(struct node *node)
+static void rpcs_drain(struct node *node)
 {
     while (!list_is_empty(&node->rpcs->incoming)) {
         struct incoming *in = LIST_ENTRY(node->rpcs->incoming.next, struct incoming, link);
-        ASSERT(!in->is_started); /* change_leave has already failed those (change.c) */
+        ASSERT(!in->is_started); /* change_drain has already failed those (change.c) */
         respond(in, ETCD_E_STOPPED, 0, (struct slice){ 0 });
     }
     while (node->rpcs->outgoing_count > 0)
@@ -469,7 +469,7 @@ static void set_handlers(struct node *node, struct peer_options *options)
 const struct node_module node_rpc_module = {
     .open = rpcs_open,
     .on_turn = rpcs_on_turn,
-    .leave = rpcs_leave,
+    .drain = rpcs_drain,
     .configure_peers = set_handlers,
     .done = rpcs_done,
 };

@@ -1,4 +1,4 @@
-/* A member that is added as a voter or as a replacement starts as a learner (enum member_aim in
+/* A member that is added as a voter or as a replacement starts as a learner (enum auto_promote in
  * membership.h). It has no vote while it receives the data, so adding it never weakens the quorum.
  * Once it has caught up, the leader promotes it and removes any member that it replaces in a single
  * joint change. */
@@ -25,7 +25,7 @@ struct node_promote {
 
 static bool is_candidate(const struct membership_member *member)
 {
-    return (member->roles & RAFT_LEARNER) && member->aim != MEMBER_AIM_NONE;
+    return (member->roles & RAFT_LEARNER) && member->auto_promote != AUTO_PROMOTE_NO;
 }
 
 static const struct membership_member *first_candidate(const struct node *node, bool must_be_ready)
@@ -47,7 +47,7 @@ static const struct membership_member *first_candidate(const struct node *node, 
 static void schedule_check(struct node *node)
 {
     struct node_promote *p = node->promote;
-    if (node->status.role != RAFT_LEADER || node->is_leaving || p->is_changing ||
+    if (node->status.role != RAFT_LEADER || node->is_draining || p->is_changing ||
         !first_candidate(node, false))
         return;
     if (!io_timer_set(node->io, &p->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
@@ -68,7 +68,7 @@ static void on_timer(void *owner)
     struct node *node = owner;
     struct node_promote *p = node->promote;
     const struct membership_member *ready =
-        node->status.role == RAFT_LEADER && !node->is_leaving ? first_candidate(node, true) : NULL;
+        node->status.role == RAFT_LEADER && !node->is_draining ? first_candidate(node, true) : NULL;
     if (!ready) {
         schedule_check(node);
         return;

@@ -12,7 +12,7 @@ enum { PUBLISH_BYTES_MAX = 16 << 10 };
 
 struct node_publish {
     bool is_due; /* not published yet, or the last attempt failed */
-    bool is_settled;
+    bool is_published;
     struct request request;
     struct arena arena;
 };
@@ -34,9 +34,9 @@ static bool attributes_are_known(const struct node *node)
 }
 
 /* Whether the name and URLs have been published at least once, or cannot be published. */
-static bool publish_is_settled(const struct node *node)
+static bool publish_is_ready(const struct node *node)
 {
-    return node_is_read_only(node) || node->publish->is_settled;
+    return node_is_read_only(node) || node->publish->is_published;
 }
 
 static void on_published(struct request *request)
@@ -45,18 +45,18 @@ static void on_published(struct request *request)
     arena_done(&p->arena);
     /* Do not retry from here: if the request queue is full, this runs inside node_submit. */
     p->is_due |= request->reply.error != ETCD_OK;
-    p->is_settled |= request->reply.error == ETCD_OK;
+    p->is_published |= request->reply.error == ETCD_OK;
 }
 
 static void publish_on_turn(struct node *node)
 {
     struct node_publish *p = node->publish;
-    if (!p->is_due || node_is_read_only(node) || !node->is_serving || node->is_leaving ||
+    if (!p->is_due || node_is_read_only(node) || !node->is_serving || node->is_draining ||
         p->request.state != REQUEST_IDLE)
         return; /* if a request is in flight, we get here again when it completes */
     p->is_due = false;
     if (attributes_are_known(node)) {
-        p->is_settled = true;
+        p->is_published = true;
         return;
     }
     Holdfastpb__MemberAttributes attributes = HOLDFASTPB__MEMBER_ATTRIBUTES__INIT;
@@ -72,7 +72,7 @@ static void publish_on_turn(struct node *node)
     p->request.reply.arena = &p->arena;
     if (!pb_arena_pack(&p->arena, &command.base, &p->request.command)) {
         LOG_WARNF("cannot publish the client URLs to the other members: they are too long");
-        p->is_settled = true;
+        p->is_published = true;
         return;
     }
     node_submit(node, &p->request);
@@ -104,6 +104,6 @@ const struct node_module node_publish_module = {
     .open = publish_open,
     .on_members = publish_on_members,
     .on_turn = publish_on_turn,
-    .is_ready = publish_is_settled,
+    .is_ready = publish_is_ready,
     .done = publish_done,
 };

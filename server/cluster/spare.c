@@ -14,7 +14,7 @@
 
 enum {
     CHECK_INTERVAL_MS = 1000,
-    SPARE_SILENT_MS = 10000, /* an offer expires after this long */
+    OFFER_TTL_MS = 10000, /* an offer expires after this long */
 };
 
 struct node_spare {
@@ -37,10 +37,10 @@ struct node_spare {
 
 /* ---- available spares ---- */
 
-static void forget_silent(struct node_spare *s, uint64_t now_ms)
+static void expire_offers(struct node_spare *s, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
-        if (s->heard[i].id == 0 || now_ms - s->heard[i].heard_ms < SPARE_SILENT_MS)
+        if (s->heard[i].id == 0 || now_ms - s->heard[i].heard_ms < OFFER_TTL_MS)
             continue;
         IGNORE(!membership_remove(&s->offered, s->heard[i].id), "it is always present");
         s->heard[i].id = 0;
@@ -52,7 +52,7 @@ void node_spare_offer(struct node *node, const struct membership_member *spare)
     struct node_spare *s = node->spare;
     uint32_t at = RAFT_MEMBERS_MAX;
     uint64_t now_ms = io_now_ms(node->io);
-    forget_silent(s, now_ms);
+    expire_offers(s, now_ms);
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
         if (s->heard[i].id == spare->id || (s->heard[i].id == 0 && at == RAFT_MEMBERS_MAX))
             at = i;
@@ -95,7 +95,7 @@ static uint64_t lost_since(struct node_spare *s, uint64_t id, bool is_lost, uint
 }
 
 /* Frees the slots of removed members, which will never be heard from again. */
-static void forget_gone(struct node *node)
+static void forget_removed(struct node *node)
 {
     struct node_spare *s = node->spare;
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
@@ -110,12 +110,12 @@ static const struct membership_member *to_replace(struct node *node, uint64_t no
 {
     const struct membership_member *found = NULL;
     bool is_adding = false;
-    forget_gone(node);
+    forget_removed(node);
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
         const struct membership_member *member = &node->membership.members[i];
         bool is_lost = (member->roles & RAFT_VOTER) && !is_heard(node, member->id);
         uint64_t since_ms = lost_since(node->spare, member->id, is_lost, now_ms);
-        is_adding |= member->aim != MEMBER_AIM_NONE;
+        is_adding |= member->auto_promote != AUTO_PROMOTE_NO;
         if (since_ms != UINT64_MAX && now_ms - since_ms >= node->options.replace_after_ms &&
             !member->is_in_maintenance && !found)
             found = member;
@@ -180,7 +180,7 @@ static void replace(struct node *node, const struct membership_member *lost,
         .type = MEMBER_ADD_LEARNER,
         .id = spare->id,
         .peer = s->chosen.members[0].peer,
-        .aim = MEMBER_AIM_VOTER,
+        .auto_promote = AUTO_PROMOTE_YES,
         .replaces = lost->id,
     };
     s->request = (struct member_change_request){
@@ -195,7 +195,8 @@ static void replace(struct node *node, const struct membership_member *lost,
 
 static void schedule_check(struct node *node)
 {
-    if (node->status.role != RAFT_LEADER || node->is_leaving || node->options.replace_after_ms == 0)
+    if (node->status.role != RAFT_LEADER || node->is_draining ||
+        node->options.replace_after_ms == 0)
         return;
     if (!io_timer_set(node->io, &node->spare->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
@@ -205,7 +206,7 @@ static void on_timer(void *owner)
 {
     struct node *node = owner;
     uint64_t now_ms = io_now_ms(node->io);
-    forget_silent(node->spare, now_ms);
+    expire_offers(node->spare, now_ms);
     const struct membership_member *lost =
         node->status.role == RAFT_LEADER && !node->spare->is_changing ? to_replace(node, now_ms)
                                                                       : NULL;

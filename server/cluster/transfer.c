@@ -33,7 +33,7 @@ static void on_timeout(void *owner)
 /* Returns the same errors as etcd's MoveLeader, checked in the same order. */
 static enum etcd_error refusal(const struct node *node, uint64_t to)
 {
-    if (node->has_failed || node->is_leaving)
+    if (node->has_failed || node->is_draining)
         return ETCD_E_STOPPED;
     if (node->status.role != RAFT_LEADER)
         return ETCD_E_NOT_LEADER;
@@ -100,7 +100,7 @@ static void transfer_on_status(struct node *node, const struct raft_status *befo
     uint64_t leader = node->status.leader;
     if (leader == 0 || leader == before->leader || leader == node->identity.member_id)
         return;
-    if (node->transfers->count > 0 || node->is_leaving)
+    if (node->transfers->count > 0 || node->is_draining)
         node->counters.transfers++;
     finish_all(node, leader, ETCD_OK);
 }

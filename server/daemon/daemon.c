@@ -3,7 +3,7 @@
 #include "server/audit/peer.h"
 #include "server/backup/archiver/archives.h"
 #include "server/backup/standby/log_sender.h"
-#include "server/backup/standby/role_driver.h"
+#include "server/backup/standby/role_manager.h"
 #include "server/daemon/alarms.h"
 #include "server/daemon/auth_token.h"
 #include "server/daemon/auto_compaction.h"
@@ -40,7 +40,7 @@ enum component_id {
     COMPONENT_NODE,
     COMPONENT_ARCHIVES,
     COMPONENT_LOG_SENDER,
-    COMPONENT_ROLE_DRIVER,
+    COMPONENT_ROLE_MANAGER,
     COMPONENT_DISK_SPACE,
     COMPONENT_ALARMS,
     COMPONENT_SERVER,
@@ -209,9 +209,9 @@ static struct node_options node_options_of(const struct daemon *d)
         .map_bytes = sizes->map_bytes,
         .log_retain_entries_max = sizes->log_retain_factor * o->snapshot_count,
         .log_retain_bytes_max = sizes->log_retain_bytes_max,
-        .log_slots = archives_slots,
-        .log_slot_count = o->backup_repositories.count,
-        .log_slot_bytes_max = sizes->log_archive_bytes_max,
+        .repl_slots = archives_slots,
+        .repl_slot_count = o->backup_repositories.count,
+        .repl_slot_bytes_max = sizes->log_archive_bytes_max,
         .snapshot_bytes_per_s = sizes->snapshot_bytes_per_s,
         .snapshot_chunk_bytes = sizes->snapshot_chunk_bytes,
         .views_max = sizes->views_max,
@@ -384,7 +384,7 @@ static bool open_archive(struct daemon *d)
     return add(d, COMPONENT_LOG_SENDER, &log_sender_component, d->log_sender);
 }
 
-static bool open_role_driver(struct daemon *d)
+static bool open_role_manager(struct daemon *d)
 {
     const struct options *flags = d->options.flags;
     const struct role_config config = {
@@ -405,10 +405,10 @@ static bool open_role_driver(struct daemon *d)
         .copy = d->options.copy,
         .owner = d->options.owner,
     };
-    struct role_driver *driver = role_driver_open(&config, d->start.kind, &d->role);
-    if (!add(d, COMPONENT_ROLE_DRIVER, &role_driver_component, driver))
+    struct role_manager *manager = role_manager_open(&config, d->start.kind, &d->role);
+    if (!add(d, COMPONENT_ROLE_MANAGER, &role_manager_component, manager))
         return false;
-    d->services.api.options.standby = role_driver_standby(driver);
+    d->services.api.options.standby = role_manager_standby(manager);
     d->monitor.standby = d->services.api.options.standby;
     return true;
 }
@@ -520,7 +520,7 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         d->monitor.old_data_bytes = &d->disk_space.old_bytes;
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
-        if (open_archive(d) && open_role_driver(d) && open_auto_compaction(d))
+        if (open_archive(d) && open_role_manager(d) && open_auto_compaction(d))
             return listeners_open(&d->listeners, flags, d->grpc, d->tls_setup.clients,
                                   d->options.control_socket, error);
     }

@@ -67,7 +67,7 @@ struct daemon_options {
     const struct options *flags;            /* as parsed */
     const char *store_path;                 /* NULL: "store" below --data-dir */
     const char *control_socket;             /* path of the control socket; NULL: none */
-    const struct keyring_owner *encryption; /* at rest; used only during open; NULL: none */
+    const struct operator_keys *encryption; /* at rest; used only during open; NULL: none */
     const struct daemon_join *join;         /* if set, replaces --initial-cluster */
     struct daemon_sizes sizes;
     const struct loop_counters *loop; /* for metrics; may be NULL */

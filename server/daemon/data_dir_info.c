@@ -7,7 +7,7 @@
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "storage/disk/identity.h"
-#include "storage/disk/repair_mark.h"
+#include "storage/disk/repair_marker.h"
 #include "storage/journal/journal.h"
 #include "storage/store/peek.h"
 
@@ -25,14 +25,14 @@ static void refuse(struct data_dir_info *s, const char *what, const char *why)
 
 /* ---- the log ---- */
 
-static void note_key(struct data_dir_info *s, ProtobufCBinaryData key)
+static void track_key(struct data_dir_info *s, ProtobufCBinaryData key)
 {
     if (s->key_count < DATA_DIR_INFO_KEYS_MAX &&
         arena_copy(&s->arena, slice_of(key.data, key.len), &s->keys[s->key_count]))
         s->key_count++;
 }
 
-static void note_command(struct data_dir_info *s, struct slice payload)
+static void track_command(struct data_dir_info *s, struct slice payload)
 {
     ProtobufCMessage *message;
     if (pb_arena_decode(&s->arena, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX,
@@ -40,17 +40,17 @@ static void note_command(struct data_dir_info *s, struct slice payload)
         return;
     const Holdfastpb__Command *command = (const Holdfastpb__Command *)message;
     if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_PUT)
-        note_key(s, command->put->key);
+        track_key(s, command->put->key);
     else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE)
-        note_key(s, command->delete_range->key);
+        track_key(s, command->delete_range->key);
     else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_TXN)
         for (size_t i = 0; i < command->txn->n_success; i++)
             if (command->txn->success[i]->request_case ==
                 ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
-                note_key(s, command->txn->success[i]->request_put->key);
+                track_key(s, command->txn->success[i]->request_put->key);
 }
 
-static void note_entries(struct data_dir_info *s, const struct journal_recovery *recovery)
+static void track_entries(struct data_dir_info *s, const struct journal_recovery *recovery)
 {
     size_t first =
         recovery->entry_count > ENTRIES_SCANNED ? recovery->entry_count - ENTRIES_SCANNED : 0;
@@ -63,7 +63,7 @@ static void note_entries(struct data_dir_info *s, const struct journal_recovery 
         if (s->last_ms == 0)
             s->last_ms = header.wall_ms;
         if (header.type == RAFT_ENTRY_COMMAND)
-            note_command(s, payload);
+            track_command(s, payload);
     }
 }
 
@@ -91,7 +91,7 @@ static void read_journal(struct data_dir_info *s, struct io *io, int fd,
         s->last = recovery.entries[recovery.entry_count - 1].pos;
     if (recovery.hard.commit > s->commit)
         s->commit = recovery.hard.commit;
-    note_entries(s, &recovery);
+    track_entries(s, &recovery);
     journal_recovery_done(&recovery);
 }
 
@@ -120,7 +120,7 @@ static void read_store(struct data_dir_info *s)
 
 /* Returns false if the directory is encrypted and its keys cannot be read. */
 static bool read_keys(struct data_dir_info *s, struct io *io, int fd,
-                      const struct keyring_owner *owner, uint32_t keys_id,
+                      const struct operator_keys *owner, uint32_t keys_id,
                       struct cipher_keys *ret_keys)
 {
     bool is_outdated;
@@ -135,10 +135,10 @@ static bool read_keys(struct data_dir_info *s, struct io *io, int fd,
 }
 
 static void read_directory(struct data_dir_info *s, struct io *io, int fd,
-                           struct identity *identity, const struct keyring_owner *owner)
+                           struct identity *identity, const struct operator_keys *owner)
 {
     struct cipher_keys keys = { 0 };
-    struct repair_mark mark;
+    struct repair_marker mark;
     enum identity_err err = identity_load(io, fd, identity);
     if (err != IDENTITY_OK) {
         refuse(s, identity_strerror(err), "");
@@ -146,7 +146,7 @@ static void read_directory(struct data_dir_info *s, struct io *io, int fd,
     }
     s->cluster_id = identity->cluster_id;
     s->member_id = identity->member_id;
-    if (repair_mark_load(io, fd, &mark) != REPAIR_MARK_OK || mark.state != REPAIR_NONE) {
+    if (repair_marker_load(io, fd, &mark) != REPAIR_MARKER_OK || mark.state != REPAIR_NONE) {
         refuse(s, "it is damaged and awaiting repair from other members", "");
         return;
     }
@@ -158,7 +158,7 @@ static void read_directory(struct data_dir_info *s, struct io *io, int fd,
 }
 
 void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
-                      const struct keyring_owner *owner)
+                      const struct operator_keys *owner)
 {
     static struct identity identity; /* 64 KiB */
     *s = (struct data_dir_info){ .dir = dir };

@@ -1,7 +1,7 @@
 /* data_dir_info.h: inspects offline data directories, and picks the best one to recover from after
  * a loss of quorum. Does not modify them.
  *
- * Thread:   any; blocking. A survey's strings live in its arena until data_dir_info_done. */
+ * Thread:   any; blocking. Strings live in the arena until data_dir_info_done. */
 #ifndef SERVER_DAEMON_DATA_DIR_INFO_H
 #define SERVER_DAEMON_DATA_DIR_INFO_H
 
@@ -30,10 +30,10 @@ struct data_dir_info {
 
 /* `owner` holds the keys for encrypted directories, and may be empty. */
 void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
-                      const struct keyring_owner *owner);
+                      const struct operator_keys *owner);
 void data_dir_info_done(struct data_dir_info *s);
 
-/* Returns the survey with the most up-to-date log, as an election would decide. Returns NULL if
+/* Returns the one with the most up-to-date log, as an election would decide. Returns NULL if
  * none is usable, or if they belong to different clusters (*ret_mixed). */
 const struct data_dir_info *data_dir_info_best(const struct data_dir_info *all, size_t count,
                                                bool *ret_mixed);

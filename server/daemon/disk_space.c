@@ -63,7 +63,7 @@ static void update_alarm(struct disk_space *r)
         return;
     if (r->is_low)
         LOG_WARNF("the disk is nearly full", log_number("free-bytes", (uint64_t)r->measured_bytes),
-                  log_number("reserved-bytes", node_flush_owed_bytes(r->node)));
+                  log_number("reserved-bytes", node_reserved_bytes(r->node)));
     alarm_submit(r->node, &r->alarm, self, MACHINE_ALARM_DISK, r->is_low);
 }
 
@@ -95,7 +95,7 @@ static void measure_done(struct io_job *job)
     if (!r->node)
         return; /* stopped */
     r->free_bytes = r->measured_bytes;
-    r->spare_bytes = r->measured_bytes - (int64_t)node_flush_owed_bytes(r->node);
+    r->spare_bytes = r->measured_bytes - (int64_t)node_reserved_bytes(r->node);
     r->is_low = r->spare_bytes < (r->is_low ? RECOVERED_BYTES : LOW_BYTES);
     if (r->measured_bytes >= 0)
         node_flush_on_disk_space(r->node, r->measured_bytes > KEPT_FREE_BYTES
@@ -108,7 +108,7 @@ static void measure_done(struct io_job *job)
 
 static uint64_t claimed_bytes(const struct disk_space *r)
 {
-    return node_used_bytes(r->node) + node_flush_owed_bytes(r->node);
+    return node_used_bytes(r->node) + node_reserved_bytes(r->node);
 }
 
 static void on_check(void *owner)

@@ -1,7 +1,7 @@
 /* disk_space.h: monitors free disk space and reacts when it runs low.
  *
  * Deletes and lease expiries are never refused, but consume space until a compaction. The space
- * that they and the next flushes may need (node_flush_owed_bytes) therefore does not count as free.
+ * that they and the next flushes may need (node_reserved_bytes) therefore does not count as free.
  *
  * A member whose disk runs low reports this through the log (MACHINE_ALARM_DISK). Once a majority
  * has done so, the leader raises NOSPACE (alarms.h), before a write can fail. A single full disk
@@ -35,8 +35,8 @@ struct disk_space {
     uint64_t (*measure_old)(const char *data_dir); /* see old_data.h; NULL: not measured */
     uint64_t old_bytes_found;
     uint64_t old_bytes;     /* last measurement, for the event loop */
-    uint64_t claimed_bytes; /* used or owed when the last measurement started */
-    int64_t spare_bytes;    /* free and not owed, as of the last measurement */
+    uint64_t claimed_bytes; /* used or reserved when the last measurement started */
+    int64_t spare_bytes;    /* free and not reserved, as of the last measurement */
     bool is_low;
     bool has_aborted_views; /* since the disk became low */
     uint64_t flushes;       /* the node's flush count when views were last aborted */

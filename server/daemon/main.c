@@ -34,7 +34,7 @@
 #include "server/monitor/metrics.h"
 #include "server/node/flow/read_ahead_window.h"
 #include "server/services/services.h"
-#include "storage/disk/keyring_owner.h"
+#include "storage/disk/operator_keys.h"
 #include "storage/store/fault_handler.h"
 
 enum {
@@ -65,7 +65,7 @@ struct main {
     struct loop *loop;
     struct join join;
     struct standby_copy copy;
-    struct keyring_owner encryption;
+    struct operator_keys encryption;
     struct daemon *daemon; /* NULL: not open yet, or closed */
     struct notify notify;
     struct memory memory;
@@ -368,7 +368,7 @@ static void install_fault_handler(struct main *m)
     if (m->data_dir_fd < 0)
         return;
     struct store_fault_handler_options options = { .dir_fd = m->data_dir_fd,
-                                                   .then = on_store_fault };
+                                                   .on_fault = on_store_fault };
     if (!store_fault_handler_install(&options))
         LOG_WARNF("cannot install the store's fault handler; damage in the store will crash the "
                   "process instead of starting a repair");
@@ -535,7 +535,7 @@ static enum exit_code open_daemon(struct main *m)
     if (code != EXIT_CODE_OK || m->is_stopping)
         return code;
     const char *key = m->options.encryption_key;
-    if (key[0] != '\0' && !keyring_owner_read(key, &m->encryption, &error)) {
+    if (key[0] != '\0' && !operator_keys_read(key, &m->encryption, &error)) {
         fail(error.message);
         return EXIT_CODE_USAGE;
     }
@@ -648,7 +648,7 @@ int main(int argc, char **argv)
     static struct main m = { .data_dir_fd = -1 };
     struct error error;
     memory_init();
-    reexec_note("/proc/self/exe", argv);
+    reexec_init("/proc/self/exe", argv);
     if (!options_parse(&m.options, argc, argv, environ, &error)) {
         fail(error.message);
         return EXIT_CODE_USAGE;

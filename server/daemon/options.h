@@ -107,7 +107,7 @@ struct options {
     const char *tls_min_version;
     const char *tls_max_version;
     bool no_sandbox;
-    const char *encryption_key; /* the key's source (storage/disk/keyring_owner.h); "": none */
+    const char *encryption_key; /* the key's source (storage/disk/operator_keys.h); "": none */
     const char *audit_log;      /* "": none */
     const char *audit_level_text;
     enum audit_level audit_level;

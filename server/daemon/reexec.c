@@ -21,7 +21,7 @@ static struct {
     bool has_files;
 } initial;
 
-void reexec_note(const char *program, char **arguments)
+void reexec_init(const char *program, char **arguments)
 {
     initial.program = program;
     initial.arguments = arguments;

@@ -42,7 +42,7 @@ struct start_mode role_options_start_mode(const struct role *role, const struct 
         .promoted = { .group = force ? NULL : group,
                       .first_term = role->first_term,
                       .point = role->point.pos,
-                      .revision_bump = role->raises ? REVISION_BUMP : 0 },
+                      .revision_bump = role->bumps ? REVISION_BUMP : 0 },
     };
 }
 

@@ -45,14 +45,14 @@ static const char *url_with_tls(const struct options_urls *urls)
 
 static bool dir_make(char *path, const char *data_dir, const char *name, struct error *error)
 {
-    int n = snprintf(path, TLS_SELF_PATH_BYTES, "%s%s", data_dir, name);
-    if (n > 0 && n < TLS_SELF_PATH_BYTES && (mkdir(path, 0700) == 0 || errno == EEXIST))
+    int n = snprintf(path, TLS_AUTO_PATH_BYTES, "%s%s", data_dir, name);
+    if (n > 0 && n < TLS_AUTO_PATH_BYTES && (mkdir(path, 0700) == 0 || errno == EEXIST))
         return true;
     return error_set(error, "cannot create the directory %.300s: %s", path, strerror(errno));
 }
 
 static enum exit_code create_self_signed(const struct side *side, const struct options *o,
-                                         struct tls_self *self, struct error *error)
+                                         struct tls_auto *self, struct error *error)
 {
     struct addr_url parsed[OPTIONS_URLS_MAX];
     const char *hosts[OPTIONS_URLS_MAX];
@@ -65,13 +65,13 @@ static enum exit_code create_self_signed(const struct side *side, const struct o
             count++;
         }
     }
-    char dir[TLS_SELF_PATH_BYTES];
+    char dir[TLS_AUTO_PATH_BYTES];
     if (!dir_make(dir, o->data_dir, "", error) || !dir_make(dir, o->data_dir, "/fixtures", error))
         return EXIT_CODE_FAILURE;
     int n = snprintf(dir, sizeof dir, "%s/fixtures/%s", o->data_dir, side->fixtures_dir);
     struct error why = { "the path is too long" };
     if (n < 0 || (size_t)n >= sizeof dir ||
-        !tls_self_make(self, dir, hosts, count, (uint32_t)o->self_signed_years, &why))
+        !tls_auto_make(self, dir, hosts, count, (uint32_t)o->self_signed_years, &why))
         return FAIL(error, EXIT_CODE_FAILURE, "--%sauto-tls: %.400s", side->prefix, why.message);
     return EXIT_CODE_OK;
 }
@@ -96,12 +96,12 @@ static struct tls_settings settings_of(const struct side *side, const struct opt
         .version_min = o->tls_min_version,
         .version_max = o->tls_max_version,
         .any_host = !side->is_members || o->peer_skip_san,
-        .speaks_http = !side->is_members,
+        .http_alpn = !side->is_members,
     };
 }
 
 static enum exit_code open_side(const struct side *side, struct io *io, const struct options *o,
-                                struct tls_self *self, struct tls **ret_tls, struct error *error)
+                                struct tls_auto *self, struct tls **ret_tls, struct error *error)
 {
     const struct options_tls *flags = side->flags;
     const char *url = url_with_tls(side->listen_urls);
@@ -121,7 +121,7 @@ static enum exit_code open_side(const struct side *side, struct io *io, const st
             return code;
         settings.cert_file = self->cert_file;
         settings.key_file = self->key_file;
-        settings.trusts_all = true;
+        settings.skip_verify = true;
     }
     if (!url && io)
         LOG_WARNF("a certificate is set, but no listen URL uses TLS", log_text("for", side->name));

@@ -6,15 +6,15 @@
 #define SERVER_DAEMON_TLS_SETUP_H
 
 #include "base/error.h"
-#include "rpc/wire/tls_self.h"
+#include "rpc/wire/tls_auto.h"
 #include "server/daemon/options.h"
 #include "server/node/exit_code.h"
 
 struct tls_setup {
     struct tls *clients; /* NULL: no certificate is set, and no URL uses TLS */
     struct tls *members;
-    struct tls_self client_self; /* for --auto-tls */
-    struct tls_self member_self; /* for --peer-auto-tls */
+    struct tls_auto client_self; /* for --auto-tls */
+    struct tls_auto member_self; /* for --peer-auto-tls */
 };
 
 enum exit_code tls_setup_open(struct tls_setup *s, struct io *io, const struct options *options,

@@ -42,8 +42,8 @@ struct keyspace_write {
     bool has_no_space;       /* a NOSPACE alarm is active */
     bool allows_background;  /* a large delete may become a background delete */
     /* Internal; the caller zeroes them. */
-    bool is_copy;       /* the change is replayed from another cluster */
-    bool is_background; /* background delete: changes go to the lower memtable */
+    bool is_replayed;   /* the change is replayed from another cluster */
+    bool is_background; /* background delete: changes go to the older memtable */
     bool is_counted;    /* hash the number of changes instead of each change */
     uint32_t sub;       /* key changes so far */
     int64_t revision;   /* of these changes: the previous revision plus 1 */
@@ -86,8 +86,8 @@ keyspace_apply_fn keyspace_apply_delete_range;
 keyspace_apply_fn keyspace_apply_txn;
 keyspace_apply_fn keyspace_apply_replay;
 keyspace_apply_fn keyspace_apply_compaction;
-keyspace_apply_fn keyspace_apply_raise_revision; /* keyspace.c */
-keyspace_apply_fn keyspace_apply_lease_grant;    /* lease.c */
+keyspace_apply_fn keyspace_apply_bump_revision; /* keyspace.c */
+keyspace_apply_fn keyspace_apply_lease_grant;   /* lease.c */
 keyspace_apply_fn keyspace_apply_lease_revoke;
 keyspace_apply_fn keyspace_apply_lease_checkpoint;
 keyspace_apply_fn keyspace_apply_auth; /* auth.c */

@@ -9,7 +9,7 @@
 /* KEYSPACE_TABLE_AUTH has two rows: this one (1 byte) and AUTH_REVISION_KEY. */
 #define ENABLED_KEY "authEnabled"
 
-/* A row of KEYSPACE_TABLE_TOKEN_KEYS: key id (8, BE); row made_ms (8) | secret. */
+/* A row of KEYSPACE_TABLE_TOKEN_KEYS: key id (8, BE); row created_ms (8) | secret. */
 enum { TOKEN_KEY_BYTES = 8, AT_SECRET = 8, TOKEN_ROW_BYTES = AT_SECRET + AUTH_SECRET_BYTES };
 
 /* Users scanned per slice of a role deletion; well under a millisecond (I10). */
@@ -108,7 +108,7 @@ bool keyspace_token_key_load(void *owner, struct slice key, struct slice row)
     if (key.size != TOKEN_KEY_BYTES || row.size != TOKEN_ROW_BYTES)
         return false;
     token_key.id = get_be64(key.data);
-    token_key.made_ms = get_le64(row.data);
+    token_key.created_ms = get_le64(row.data);
     memcpy(token_key.secret, row.data + AT_SECRET, AUTH_SECRET_BYTES);
     token_key_add(ks, &token_key);
     return true;
@@ -371,16 +371,16 @@ static enum keyspace_err role_add(struct auth_run *run, const Holdfastpb__AuthCh
 static enum keyspace_err role_revoke_from_all(struct auth_run *run, const char *name)
 {
     struct keyspace *ks = run->w->ks;
-    struct keyspace_rows walk;
+    struct keyspace_rows scan;
     uint64_t steps_left = DELETE_SLICE_STEPS;
-    enum keyspace_err err = keyspace_rows_open(&walk, ks->view, KEYSPACE_TABLE_USERS,
+    enum keyspace_err err = keyspace_rows_open(&scan, ks->view, KEYSPACE_TABLE_USERS,
                                                ks->role_delete.resume, &steps_left);
     while (err == KEYSPACE_OK) {
         struct slice key;
         struct slice row;
         bool found;
         Authpb__User *user;
-        err = keyspace_rows_next(&walk, &key, &row, &found);
+        err = keyspace_rows_next(&scan, &key, &row, &found);
         if (err == KEYSPACE_MORE)
             err = keyspace_resume_at(&ks->resume, key, &ks->role_delete.resume);
         if (err != KEYSPACE_OK || !found)
@@ -394,7 +394,7 @@ static enum keyspace_err role_revoke_from_all(struct auth_run *run, const char *
         }
         auth_reader_done(&run->reader);
     }
-    keyspace_rows_close(&walk);
+    keyspace_rows_close(&scan);
     return err;
 }
 
@@ -534,7 +534,7 @@ enum keyspace_err keyspace_apply_token_key(struct keyspace_write *w,
 {
     const Holdfastpb__TokenKey *r = command->token_key;
     struct auth_token_key old = w->ks->auth.token_keys[AUTH_TOKEN_KEYS - 1];
-    struct auth_token_key key = { .id = r->id, .made_ms = r->made_ms };
+    struct auth_token_key key = { .id = r->id, .created_ms = r->created_ms };
     uint8_t row_key[TOKEN_KEY_BYTES];
     uint8_t row[TOKEN_ROW_BYTES];
     (void)reply;
@@ -543,7 +543,7 @@ enum keyspace_err keyspace_apply_token_key(struct keyspace_write *w,
     memcpy(key.secret, r->secret.data, AUTH_SECRET_BYTES);
     token_key_add(w->ks, &key);
     put_be64(row_key, key.id);
-    put_le64(row, key.made_ms);
+    put_le64(row, key.created_ms);
     memcpy(row + AT_SECRET, key.secret, AUTH_SECRET_BYTES);
     enum keyspace_err err = keyspace_row_put(
         w, KEYSPACE_TABLE_TOKEN_KEYS, slice_of(row_key, sizeof row_key), slice_of(row, sizeof row));

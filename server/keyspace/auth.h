@@ -29,7 +29,7 @@ enum {
 
 struct auth_token_key {
     uint64_t id; /* 0: none */
-    uint64_t made_ms;
+    uint64_t created_ms;
     uint8_t secret[AUTH_SECRET_BYTES];
 };
 

@@ -88,7 +88,7 @@ bool keyspace_background_start(struct keyspace *ks, struct raft_pos pos)
     struct arena resume = d->resume;
     d->resume = ks->resume;
     ks->resume = resume;
-    ks->is_copy = false;
+    ks->is_replayed = false;
     ks->slice = (struct keyspace_delete){ 0 };
     ks->access = (struct keyspace_access){ 0 };
     return true;
@@ -117,7 +117,7 @@ enum keyspace_err keyspace_background_continue(struct keyspace *ks, struct comma
         return err;
     if (reply)
         keyspace_delete_reply(&d->slice, reply);
-    kv_end_lower(ks->kv);
+    kv_end_older_memtable(ks->kv);
     return KEYSPACE_OK;
 }
 
@@ -208,7 +208,7 @@ static bool command_may_overtake(const struct keyspace *ks, const Holdfastpb__Co
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT:
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE: /* see background_delete_covers */
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT:
-    case HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT:
+    case HOLDFASTPB__COMMAND__COMMAND_REPLICATION_SLOT:
     case HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES:
     case HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL:
     case HOLDFASTPB__COMMAND__COMMAND_ALARM:
@@ -216,7 +216,7 @@ static bool command_may_overtake(const struct keyspace *ks, const Holdfastpb__Co
     case HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY:
         return true;
     case HOLDFASTPB__COMMAND__COMMAND_REPLAY:
-    case HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION:
+    case HOLDFASTPB__COMMAND__COMMAND_BUMP_REVISION:
     case HOLDFASTPB__COMMAND__COMMAND__NOT_SET:
     case _HOLDFASTPB__COMMAND__COMMAND__CASE_IS_INT_SIZE:
         break;

@@ -6,7 +6,7 @@
  * its keys blocks the rest of the log until the delete finishes. Everything else proceeds,
  * including elections, changes to members and users, and lease grants and revocations.
  *
- * Its changes go to the lower memtable (storage/kv/kv.h), which is flushed first. The state hash
+ * Its changes go to the older memtable (storage/kv/kv.h), which is flushed first. The state hash
  * covers the number of keys that it deletes, which is counted in advance. The state machine's
  * interface is in apply.h.
  *

@@ -305,40 +305,40 @@ static bool changes_collide(struct changes *c)
 
 /* ---- overlapping ranges ---- */
 
-static bool collect_walk(struct changes *c, ProtobufCBinaryData key, ProtobufCBinaryData range_end)
+static bool collect_scan(struct changes *c, ProtobufCBinaryData key, ProtobufCBinaryData range_end)
 {
     struct key_range range = key_range_of(key, range_end);
     return range.is_point || collect_range(c, &range, NODE_NONE);
 }
 
-static bool collect_walks(struct changes *c, const Etcdserverpb__TxnRequest *r);
+static bool collect_scans(struct changes *c, const Etcdserverpb__TxnRequest *r);
 
-static bool collect_branch_walks(struct changes *c, Etcdserverpb__RequestOp **ops, size_t count)
+static bool collect_branch_scans(struct changes *c, Etcdserverpb__RequestOp **ops, size_t count)
 {
     bool added = true;
     for (size_t i = 0; i < count && added; i++) {
         const Etcdserverpb__RequestOp *op = ops[i];
         if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
             added =
-                collect_walk(c, op->request_delete_range->key, op->request_delete_range->range_end);
+                collect_scan(c, op->request_delete_range->key, op->request_delete_range->range_end);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
-            added = collect_walks(c, op->request_txn);
+            added = collect_scans(c, op->request_txn);
     }
     return added;
 }
 
 /* Collects the ranges that apply may have to scan in full. Returns false if the arena is full. */
-static bool collect_walks(struct changes *c, const Etcdserverpb__TxnRequest *r)
+static bool collect_scans(struct changes *c, const Etcdserverpb__TxnRequest *r)
 {
     for (size_t i = 0; i < r->n_compare; i++) {
-        if (!collect_walk(c, r->compare[i]->key, r->compare[i]->range_end))
+        if (!collect_scan(c, r->compare[i]->key, r->compare[i]->range_end))
             return false;
     }
-    return collect_branch_walks(c, r->success, r->n_success) &&
-           collect_branch_walks(c, r->failure, r->n_failure);
+    return collect_branch_scans(c, r->success, r->n_success) &&
+           collect_branch_scans(c, r->failure, r->n_failure);
 }
 
-static bool walks_overlap_too_much(struct changes *c)
+static bool scans_overlap_too_much(struct changes *c)
 {
     if (c->edge_count <= CHECK_TXN_OVERLAP_MAX)
         return false;
@@ -363,9 +363,9 @@ enum etcd_error check_txn(const Etcdserverpb__TxnRequest *r, uint32_t txn_ops_ma
     if (txn_is_read_only(r))
         return ETCD_OK;
     changes.edge_count = 0;
-    if (!collect_walks(&changes, r))
+    if (!collect_scans(&changes, r))
         return ETCD_E_REQUEST_TOO_LARGE;
-    return walks_overlap_too_much(&changes) ? ETCD_E_TXN_OVERLAP : ETCD_OK;
+    return scans_overlap_too_much(&changes) ? ETCD_E_TXN_OVERLAP : ETCD_OK;
 }
 
 enum etcd_error check_lease_grant(int64_t id, int64_t ttl_s)
@@ -451,13 +451,13 @@ enum etcd_error check_command(const Holdfastpb__Command *command, struct arena *
         return check_lease_grant(command->lease_grant->id, command->lease_grant->ttl_s);
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE:
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT:
-    case HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT:
+    case HOLDFASTPB__COMMAND__COMMAND_REPLICATION_SLOT:
     case HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY:
         return ETCD_OK;
     case HOLDFASTPB__COMMAND__COMMAND_AUTH:
         return check_auth(command->auth);
     case HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL: /* only the leader itself proposes these */
-    case HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION:
+    case HOLDFASTPB__COMMAND__COMMAND_BUMP_REVISION:
     case HOLDFASTPB__COMMAND__COMMAND__NOT_SET:
     case _HOLDFASTPB__COMMAND__COMMAND__CASE_IS_INT_SIZE:
         break;

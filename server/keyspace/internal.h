@@ -38,7 +38,7 @@ struct keyspace {
     struct keyspace_state state; /* committed */
     struct keyspace_state next;  /* with the changes of the entry being applied */
     bool is_compacted_at_0;
-    bool is_copy; /* keyspace_is_copy */
+    bool is_replayed; /* keyspace_is_migrating */
     struct auth_status auth;
     struct users *users;
     struct lease_writers *lease_writers;

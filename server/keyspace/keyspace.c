@@ -129,9 +129,9 @@ const struct keyspace_counts *keyspace_counts(const struct keyspace *ks)
     return &ks->counts;
 }
 
-bool keyspace_is_copy(const struct keyspace *ks)
+bool keyspace_is_migrating(const struct keyspace *ks)
 {
-    return ks->is_copy;
+    return ks->is_replayed;
 }
 
 /* ---- entries ---- */
@@ -163,7 +163,7 @@ void keyspace_write_end(struct keyspace_write *w, bool is_last)
     ks->access = (struct keyspace_access){ 0 };
     if (w->sub > 0) {
         ks->next.revision = w->revision;
-        ks->is_copy = w->is_copy;
+        ks->is_replayed = w->is_replayed;
     }
 }
 
@@ -211,11 +211,11 @@ static enum keyspace_err revision_raise(struct keyspace_state *state, uint64_t b
     return KEYSPACE_OK;
 }
 
-enum keyspace_err keyspace_apply_raise_revision(struct keyspace_write *w,
-                                                const Holdfastpb__Command *command,
-                                                struct command_reply *reply)
+enum keyspace_err keyspace_apply_bump_revision(struct keyspace_write *w,
+                                               const Holdfastpb__Command *command,
+                                               struct command_reply *reply)
 {
-    const Holdfastpb__RaiseRevision *r = command->raise_revision;
+    const Holdfastpb__BumpRevision *r = command->bump_revision;
     (void)reply;
     enum keyspace_err err = revision_raise(&w->ks->next, r->by);
     return err == KEYSPACE_OK ? keyspace_auth_range_begin(w, r->auth_random) : err;

@@ -22,12 +22,12 @@ enum keyspace_err keyspace_write_record(struct keyspace_write *w, struct kv_reco
     record->mod = (struct kv_revision){ .main = w->revision, .sub = w->sub };
     record->value_bytes = (uint32_t)record->value.size;
     enum kv_err err =
-        w->is_background ? kv_insert_lower(w->ks->kv, record) : kv_insert(w->ks->kv, record);
+        w->is_background ? kv_insert_older(w->ks->kv, record) : kv_insert(w->ks->kv, record);
     if (err != KV_OK)
         return keyspace_err_of_kv(err);
     w->sub++;
     if (!w->is_counted)
-        w->ks->next.hash = checksum_u64(w->ks->next.hash, record->sum);
+        w->ks->next.hash = checksum_u64(w->ks->next.hash, record->checksum);
     return KEYSPACE_OK;
 }
 
@@ -178,7 +178,7 @@ static enum keyspace_err delete_point(struct keyspace_write *w, struct slice key
     return delete_one(w, NULL, &record, slice, keep);
 }
 
-static enum keyspace_err delete_walk(struct keyspace_write *w, struct kv_cursor *cursor,
+static enum keyspace_err delete_scan(struct keyspace_write *w, struct kv_cursor *cursor,
                                      uint64_t keys_max, struct keyspace_delete *slice,
                                      struct arena *keep)
 {
@@ -223,7 +223,7 @@ static enum keyspace_err delete_keys(struct keyspace_write *w, const struct key_
     enum kv_err err = kv_cursor_open(w->ks->view, &range, &w->ks->scratch, &cursor);
     if (err != KV_OK)
         return keyspace_err_of_kv(err);
-    enum keyspace_err result = delete_walk(w, cursor, keys_max, slice, keep);
+    enum keyspace_err result = delete_scan(w, cursor, keys_max, slice, keep);
     kv_cursor_close(cursor);
     return result;
 }
@@ -354,7 +354,7 @@ enum keyspace_err keyspace_apply_replay(struct keyspace_write *w,
                                         struct command_reply *reply)
 {
     const Holdfastpb__Replay *replay = command->replay;
-    w->is_copy = true;
+    w->is_replayed = true;
     if (replay->revision == w->revision && replay->txn)
         return apply_txn(w, replay->txn, reply);
     if (reply)

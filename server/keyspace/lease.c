@@ -26,17 +26,17 @@ enum keyspace_err keyspace_lease_find(struct kv_view *view, int64_t id,
     return lease_row_decode(key, row, ret_lease) ? KEYSPACE_OK : KEYSPACE_E_CORRUPT;
 }
 
-enum keyspace_err keyspace_leases_open(struct keyspace_rows *walk, struct kv_view *view)
+enum keyspace_err keyspace_leases_open(struct keyspace_rows *scan, struct kv_view *view)
 {
-    return keyspace_rows_open(walk, view, KEYSPACE_TABLE_LEASES, slice_of(NULL, 0), NULL);
+    return keyspace_rows_open(scan, view, KEYSPACE_TABLE_LEASES, slice_of(NULL, 0), NULL);
 }
 
-enum keyspace_err keyspace_leases_next(struct keyspace_rows *walk, struct keyspace_lease *ret_lease,
+enum keyspace_err keyspace_leases_next(struct keyspace_rows *scan, struct keyspace_lease *ret_lease,
                                        bool *ret_found)
 {
     struct slice key;
     struct slice row;
-    enum keyspace_err err = keyspace_rows_next(walk, &key, &row, ret_found);
+    enum keyspace_err err = keyspace_rows_next(scan, &key, &row, ret_found);
     if (err != KEYSPACE_OK || !*ret_found)
         return err;
     return lease_row_decode(key, row, ret_lease) ? KEYSPACE_OK : KEYSPACE_E_CORRUPT;
@@ -82,7 +82,7 @@ enum keyspace_err keyspace_lease_move(struct keyspace_write *w, struct slice key
     return err;
 }
 
-enum keyspace_err keyspace_lease_keys_open(struct keyspace_rows *walk, struct kv_view *view,
+enum keyspace_err keyspace_lease_keys_open(struct keyspace_rows *scan, struct kv_view *view,
                                            int64_t lease, struct slice from, uint64_t *steps_left)
 {
     uint8_t start[KEYSPACE_ROW_KEY_BYTES_MAX];
@@ -90,20 +90,20 @@ enum keyspace_err keyspace_lease_keys_open(struct keyspace_rows *walk, struct kv
     put_be64(start, (uint64_t)lease);
     slice_copy(start + LEASE_KEY_BYTES, from);
     enum keyspace_err err =
-        keyspace_rows_open(walk, view, KEYSPACE_TABLE_LEASE_KEYS,
+        keyspace_rows_open(scan, view, KEYSPACE_TABLE_LEASE_KEYS,
                            slice_of(start, LEASE_KEY_BYTES + from.size), steps_left);
     if (err != KEYSPACE_OK)
         return err;
-    keyspace_rows_within(walk, slice_of(start, LEASE_KEY_BYTES));
+    keyspace_rows_within(scan, slice_of(start, LEASE_KEY_BYTES));
     return KEYSPACE_OK;
 }
 
-enum keyspace_err keyspace_lease_keys_next(struct keyspace_rows *walk,
+enum keyspace_err keyspace_lease_keys_next(struct keyspace_rows *scan,
                                            struct keyspace_lease_key *ret_key, bool *ret_found)
 {
     struct slice key;
     struct slice row;
-    enum keyspace_err err = keyspace_rows_next(walk, &key, &row, ret_found);
+    enum keyspace_err err = keyspace_rows_next(scan, &key, &row, ret_found);
     if (err != KEYSPACE_MORE && (err != KEYSPACE_OK || !*ret_found))
         return err;
     ret_key->position = slice_of(key.data + LEASE_KEY_BYTES, key.size - LEASE_KEY_BYTES);
@@ -164,13 +164,13 @@ static enum keyspace_err attached_delete(struct keyspace_write *w, int64_t lease
 static enum keyspace_err attached_delete_all(struct keyspace_write *w, int64_t lease,
                                              uint64_t *steps_left, struct keyspace_revoke *slice)
 {
-    struct keyspace_rows walk;
+    struct keyspace_rows scan;
     struct keyspace_lease_key attached;
     bool found = true;
     enum keyspace_err err =
-        keyspace_lease_keys_open(&walk, w->ks->view, lease, slice->resume, steps_left);
+        keyspace_lease_keys_open(&scan, w->ks->view, lease, slice->resume, steps_left);
     while (err == KEYSPACE_OK) {
-        err = keyspace_lease_keys_next(&walk, &attached, &found);
+        err = keyspace_lease_keys_next(&scan, &attached, &found);
         if (err == KEYSPACE_MORE)
             err = keyspace_resume_at(&w->ks->resume, attached.position, &slice->resume);
         if (err != KEYSPACE_OK || !found)
@@ -178,7 +178,7 @@ static enum keyspace_err attached_delete_all(struct keyspace_write *w, int64_t l
         if (!background_delete_covers(w->ks, attached.key))
             err = attached_delete(w, lease, attached.key);
     }
-    keyspace_rows_close(&walk);
+    keyspace_rows_close(&scan);
     return err;
 }
 

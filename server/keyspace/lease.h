@@ -37,8 +37,8 @@ enum keyspace_err keyspace_lease_find(struct kv_view *view, int64_t id,
                                       struct keyspace_lease *ret_lease, bool *ret_found) MUST_USE;
 
 /* Scans all leases in order of their unsigned IDs. The scan never pauses, so run it in a job. */
-enum keyspace_err keyspace_leases_open(struct keyspace_rows *walk, struct kv_view *view) MUST_USE;
-enum keyspace_err keyspace_leases_next(struct keyspace_rows *walk, struct keyspace_lease *ret_lease,
+enum keyspace_err keyspace_leases_open(struct keyspace_rows *scan, struct kv_view *view) MUST_USE;
+enum keyspace_err keyspace_leases_next(struct keyspace_rows *scan, struct keyspace_lease *ret_lease,
                                        bool *ret_found) MUST_USE;
 
 /* Scans the keys attached to a lease, starting at `from`, which is a key's `position` or empty for
@@ -49,10 +49,10 @@ struct keyspace_lease_key {
     struct slice key;      /* valid until the next call */
     struct slice position; /* lives as long as the view */
 };
-enum keyspace_err keyspace_lease_keys_open(struct keyspace_rows *walk, struct kv_view *view,
+enum keyspace_err keyspace_lease_keys_open(struct keyspace_rows *scan, struct kv_view *view,
                                            int64_t lease, struct slice from, uint64_t *steps_left)
     MUST_USE;
-enum keyspace_err keyspace_lease_keys_next(struct keyspace_rows *walk,
+enum keyspace_err keyspace_lease_keys_next(struct keyspace_rows *scan,
                                            struct keyspace_lease_key *ret_key, bool *ret_found)
     MUST_USE;
 

@@ -8,7 +8,8 @@ enum { SEEK_STEPS = 8 };
 /* Rows are ordered only by a key prefix, so seeking is safe only for bounds that fit in it. */
 static bool can_skip(const struct permission_span *span)
 {
-    return span->start.size <= ATTACHED_KEY_HEAD_BYTES && span->end.size <= ATTACHED_KEY_HEAD_BYTES;
+    return span->start.size <= ATTACHED_KEY_PREFIX_BYTES &&
+           span->end.size <= ATTACHED_KEY_PREFIX_BYTES;
 }
 
 static void charge_seek(uint64_t *steps_left)
@@ -20,13 +21,13 @@ static void charge_seek(uint64_t *steps_left)
 enum keyspace_err lease_access_check(struct lease_access *a, struct kv_view *view, int64_t lease,
                                      uint64_t *steps_left, bool *ret_is_allowed)
 {
-    struct keyspace_rows walk;
-    enum keyspace_err err = keyspace_lease_keys_open(&walk, view, lease, a->next, steps_left);
+    struct keyspace_rows scan;
+    enum keyspace_err err = keyspace_lease_keys_open(&scan, view, lease, a->next, steps_left);
     *ret_is_allowed = true;
     while (err == KEYSPACE_OK && *ret_is_allowed) {
         struct keyspace_lease_key attached;
         bool found;
-        err = keyspace_lease_keys_next(&walk, &attached, &found);
+        err = keyspace_lease_keys_next(&scan, &attached, &found);
         if (err == KEYSPACE_MORE)
             a->next = attached.position;
         if (err != KEYSPACE_OK || !found)
@@ -42,10 +43,10 @@ enum keyspace_err lease_access_check(struct lease_access *a, struct kv_view *vie
             continue;
         if (span->is_open)
             break;
-        keyspace_rows_close(&walk);
+        keyspace_rows_close(&scan);
         charge_seek(steps_left);
-        err = keyspace_lease_keys_open(&walk, view, lease, span->end, steps_left);
+        err = keyspace_lease_keys_open(&scan, view, lease, span->end, steps_left);
     }
-    keyspace_rows_close(&walk);
+    keyspace_rows_close(&scan);
     return err;
 }

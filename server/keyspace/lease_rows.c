@@ -16,7 +16,7 @@ enum { AT_TTL = 0, AT_REMAINING = 8, AT_GRANTED = 16, AT_OWNER = 24 };
  * The hash must be collision-resistant: clients choose the keys, and if two shared a row, one would
  * outlive the lease. */
 enum { KEY_BYTES_MAX = KEYSPACE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES };
-_Static_assert(ATTACHED_KEY_HEAD_BYTES + SHA256_DIGEST_LENGTH == KEY_BYTES_MAX,
+_Static_assert(ATTACHED_KEY_PREFIX_BYTES + SHA256_DIGEST_LENGTH == KEY_BYTES_MAX,
                "a truncated key fills the row key");
 
 struct slice lease_row_encode(const struct keyspace_lease *lease, uint8_t key[LEASE_KEY_BYTES],
@@ -51,7 +51,7 @@ struct slice attached_key_make(struct attached_key *to, int64_t lease, struct sl
 {
     put_be64(to->bytes, (uint64_t)lease);
     to->is_truncated = key.size >= KEY_BYTES_MAX;
-    size_t head_bytes = to->is_truncated ? ATTACHED_KEY_HEAD_BYTES : key.size;
+    size_t head_bytes = to->is_truncated ? ATTACHED_KEY_PREFIX_BYTES : key.size;
     if (head_bytes > 0)
         memcpy(to->bytes + LEASE_KEY_BYTES, key.data, head_bytes);
     to->size = LEASE_KEY_BYTES + head_bytes;

@@ -17,7 +17,7 @@ bool lease_row_decode(struct slice key, struct slice row, struct keyspace_lease 
     MUST_USE;
 
 /* A lease's rows are ordered by at least this many leading bytes of their keys. */
-enum { ATTACHED_KEY_HEAD_BYTES = KEYSPACE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES - 32 };
+enum { ATTACHED_KEY_PREFIX_BYTES = KEYSPACE_ROW_KEY_BYTES_MAX - LEASE_KEY_BYTES - 32 };
 
 /* The key of a row of KEYSPACE_TABLE_LEASE_KEYS. */
 struct attached_key {

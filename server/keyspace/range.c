@@ -96,7 +96,7 @@ static bool request_has_filters(const Etcdserverpb__RangeRequest *r)
 }
 
 /* Whether the requested order is that of a scan: ascending by key (etcd: IsDefaultOrdering). */
-static bool request_is_in_walk_order(const Etcdserverpb__RangeRequest *r)
+static bool request_is_in_scan_order(const Etcdserverpb__RangeRequest *r)
 {
     if (r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE)
         return r->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY;
@@ -106,11 +106,11 @@ static bool request_is_in_walk_order(const Etcdserverpb__RangeRequest *r)
 
 /* Whether the limit can be applied during the scan. That includes any request with no sort order,
  * whatever its sort target: only the first limit + 1 keys are then sorted (etcd: rangeLimit). */
-static bool request_limits_walk(const Etcdserverpb__RangeRequest *r)
+static bool request_limits_scan(const Etcdserverpb__RangeRequest *r)
 {
     return !request_has_filters(r) &&
            (r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE ||
-            request_is_in_walk_order(r));
+            request_is_in_scan_order(r));
 }
 
 static bool request_matches(const Etcdserverpb__RangeRequest *r, const struct kv_record *record)
@@ -308,7 +308,7 @@ static inline enum range_outcome gather_record(struct range_context *c, struct s
     return g->batch->count == KV_BATCH_MAX ? batch_take(c, g, ret_kv_err) : RANGE_DONE;
 }
 
-static enum range_outcome walk(struct range_context *c, struct scan_result *g,
+static enum range_outcome scan(struct range_context *c, struct scan_result *g,
                                struct kv_cursor *cursor, enum kv_err *ret_kv_err)
 {
     for (;;) {
@@ -341,8 +341,8 @@ static enum range_outcome walk(struct range_context *c, struct scan_result *g,
 static enum range_outcome count_range(struct range_context *c, struct scan_result *g,
                                       const struct kv_range *range, enum kv_err *ret_kv_err)
 {
-    if (c->count_ahead) {
-        g->total = *c->count_ahead;
+    if (c->precount) {
+        g->total = *c->precount;
         return RANGE_DONE;
     }
     uint64_t steps_max = c->steps_max == UINT64_MAX ? UINT64_MAX : COUNT_STEPS_MAX;
@@ -386,7 +386,7 @@ static enum range_outcome gather_range(struct range_context *c, struct scan_resu
     enum kv_err err = kv_cursor_open(c->view, &range, c->arena, &cursor);
     if (err != KV_OK)
         return fail(err, ret_kv_err);
-    enum range_outcome outcome = walk(c, g, cursor, ret_kv_err);
+    enum range_outcome outcome = scan(c, g, cursor, ret_kv_err);
     kv_cursor_close(cursor);
     return outcome == RANGE_DONE && g->has_more ? count_range(c, g, &range, ret_kv_err) : outcome;
 }
@@ -408,9 +408,9 @@ static enum kv_err revision_of_key(struct range_context *c, struct slice key, in
 }
 
 /* Counts the keys that must be read at the cursor's revision, and collects the first of them. */
-static enum range_outcome walk_midway(struct range_context *c, struct scan_result *g,
-                                      struct kv_cursor *cursor, int64_t revision,
-                                      enum kv_err *ret_kv_err)
+static enum range_outcome scan_mid_txn(struct range_context *c, struct scan_result *g,
+                                       struct kv_cursor *cursor, int64_t revision,
+                                       enum kv_err *ret_kv_err)
 {
     size_t taken = 0;
     while (range_step_take(c)) {
@@ -437,8 +437,8 @@ static enum range_outcome walk_midway(struct range_context *c, struct scan_resul
     return RANGE_TOO_LONG;
 }
 
-static enum range_outcome gather_midway(struct range_context *c, struct scan_result *g,
-                                        enum kv_err *ret_kv_err)
+static enum range_outcome gather_mid_txn(struct range_context *c, struct scan_result *g,
+                                         enum kv_err *ret_kv_err)
 {
     struct key_range keys = key_range_of(g->request->key, g->request->range_end);
     int64_t revision = c->revision - 1;
@@ -455,7 +455,7 @@ static enum range_outcome gather_midway(struct range_context *c, struct scan_res
         if (err != KV_OK)
             return fail(err, ret_kv_err);
         g->batch = &batch;
-        enum range_outcome outcome = walk_midway(c, g, cursor, revision, ret_kv_err);
+        enum range_outcome outcome = scan_mid_txn(c, g, cursor, revision, ret_kv_err);
         g->batch = NULL;
         kv_cursor_close(cursor);
         if (outcome != RANGE_DONE)
@@ -482,7 +482,7 @@ static enum etcd_error revision_check(const struct range_context *c, int64_t *re
     return *revision < c->compact_revision ? ETCD_E_COMPACTED : ETCD_OK;
 }
 
-int64_t range_count_ahead(struct range_context *c, const Etcdserverpb__RangeRequest *r)
+int64_t range_precount(struct range_context *c, const Etcdserverpb__RangeRequest *r)
 {
     struct key_range keys = key_range_of(r->key, r->range_end);
     int64_t revision = r->revision;
@@ -522,23 +522,23 @@ enum range_outcome range_execute(struct range_context *context,
                                  Etcdserverpb__RangeResponse **ret_response,
                                  enum etcd_error *ret_error, enum kv_err *ret_kv_err)
 {
-    bool is_midway = context->first_changes > 0 && request->revision <= 0;
-    int64_t revision = is_midway ? context->revision - 1 : request->revision;
+    bool is_mid_txn = context->first_changes > 0 && request->revision <= 0;
+    int64_t revision = is_mid_txn ? context->revision - 1 : request->revision;
     *ret_error = revision_check(context, &revision);
     if (*ret_error != ETCD_OK)
         return RANGE_REFUSED;
     struct scan_result g = { .request = request, .wanted = SIZE_MAX };
-    if (request->limit > 0 && request_limits_walk(request))
+    if (request->limit > 0 && request_limits_scan(request))
         g.wanted =
             /* sorted, then truncated */
-            (size_t)request->limit + !request_is_in_walk_order(request);
-    enum range_outcome outcome = is_midway ? gather_midway(context, &g, ret_kv_err)
+            (size_t)request->limit + !request_is_in_scan_order(request);
+    enum range_outcome outcome = is_mid_txn ? gather_mid_txn(context, &g, ret_kv_err)
                                  : request->range_end.len == 0
                                      ? gather_point(context, &g, revision, ret_kv_err)
                                      : gather_range(context, &g, revision, ret_kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
-    if (!request_is_in_walk_order(request) && !result_sort(context, &g))
+    if (!request_is_in_scan_order(request) && !result_sort(context, &g))
         return RANGE_TOO_LONG;
     *ret_response = assemble(context, &g);
     return *ret_response ? RANGE_DONE : RANGE_TOO_LARGE;

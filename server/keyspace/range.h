@@ -36,13 +36,13 @@ struct range_context {
     const atomic_bool *is_cancelled; /* optional; set when the job is cancelled */
     bool on_loop;           /* runs on the event loop, where counting is faster (storage/kv/kv.h) */
     uint32_t first_changes; /* only this many changes of `revision` are visible; 0: all */
-    const int64_t *count_ahead; /* result of range_count_ahead for the range, or NULL */
+    const int64_t *precount; /* result of range_precount for the range, or NULL */
 };
 
 /* Counts the whole range of a paginated request before it goes to a job, which cannot use the
  * memtables' counts as the loop can. Returns -1 if the count is not needed or would be slow on the
  * loop too. Call it on the loop while the view has no open cursor. */
-int64_t range_count_ahead(struct range_context *context, const Etcdserverpb__RangeRequest *request);
+int64_t range_precount(struct range_context *context, const Etcdserverpb__RangeRequest *request);
 
 /* Converts a key range to the form that cursors and counts take. */
 struct key_range;

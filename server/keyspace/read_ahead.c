@@ -112,17 +112,17 @@ static void read_ahead_txn(struct read_ahead *t, const Etcdserverpb__TxnRequest 
 /* Reads the keys that revoking the lease will delete. */
 static void read_ahead_attached(struct read_ahead *t, int64_t lease)
 {
-    struct keyspace_rows walk;
+    struct keyspace_rows scan;
     struct keyspace_lease_key attached;
     if (t->keys_left == 0)
         return;
-    bool found = keyspace_lease_keys_open(&walk, t->view, lease, slice_of(NULL, 0),
+    bool found = keyspace_lease_keys_open(&scan, t->view, lease, slice_of(NULL, 0),
                                           &t->keys_left) == KEYSPACE_OK;
-    while (found && keyspace_lease_keys_next(&walk, &attached, &found) == KEYSPACE_OK && found) {
+    while (found && keyspace_lease_keys_next(&scan, &attached, &found) == KEYSPACE_OK && found) {
         struct slice key = attached.key;
         read_ahead_key(t, pb_of_slice(key), false);
     }
-    keyspace_rows_close(&walk);
+    keyspace_rows_close(&scan);
 }
 
 static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *command)
@@ -159,8 +159,8 @@ static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *
     case HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES:
     case HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL:
     case HOLDFASTPB__COMMAND__COMMAND_ALARM:
-    case HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT:
-    case HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION:
+    case HOLDFASTPB__COMMAND__COMMAND_REPLICATION_SLOT:
+    case HOLDFASTPB__COMMAND__COMMAND_BUMP_REVISION:
     case HOLDFASTPB__COMMAND__COMMAND_AUTH: /* rare */
     case HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY:
     case HOLDFASTPB__COMMAND__COMMAND__NOT_SET:

@@ -27,9 +27,9 @@ enum keyspace_err keyspace_row_write(struct keyspace_write *w, uint32_t table, s
     row.key = row_key_make(&row_key, table, key);
     row.mod.main = (int64_t)w->pos.index;
     enum kv_err err =
-        w->is_background ? kv_insert_row_lower(w->ks->kv, &row) : kv_insert_row(w->ks->kv, &row);
+        w->is_background ? kv_insert_row_older(w->ks->kv, &row) : kv_insert_row(w->ks->kv, &row);
     if (!w->is_counted)
-        *hash = checksum_u64(*hash, row.sum);
+        *hash = checksum_u64(*hash, row.checksum);
     return keyspace_err_of_kv(err);
 }
 
@@ -56,39 +56,39 @@ enum keyspace_err keyspace_row_get(struct kv_view *view, enum keyspace_table tab
         kv_view_row(view, row_key_make(&row_key, table, key), ret_row, ret_found));
 }
 
-enum keyspace_err keyspace_rows_open(struct keyspace_rows *walk, struct kv_view *view,
+enum keyspace_err keyspace_rows_open(struct keyspace_rows *scan, struct kv_view *view,
                                      uint32_t table, struct slice start, uint64_t *steps_left)
 {
     struct row_key row_key;
-    walk->table = table;
+    scan->table = table;
     enum kv_err err =
-        kv_rows_open(&walk->rows, view, row_key_make(&row_key, table, start), steps_left);
+        kv_rows_open(&scan->rows, view, row_key_make(&row_key, table, start), steps_left);
     if (err == KV_OK)
-        keyspace_rows_within(walk, slice_of(NULL, 0));
+        keyspace_rows_within(scan, slice_of(NULL, 0));
     return keyspace_err_of_kv(err);
 }
 
-void keyspace_rows_within(struct keyspace_rows *walk, struct slice prefix)
+void keyspace_rows_within(struct keyspace_rows *scan, struct slice prefix)
 {
     struct row_key row_key;
-    kv_rows_within(&walk->rows, row_key_make(&row_key, walk->table, prefix));
+    kv_rows_within(&scan->rows, row_key_make(&row_key, scan->table, prefix));
 }
 
-enum keyspace_err keyspace_rows_next(struct keyspace_rows *walk, struct slice *ret_key,
+enum keyspace_err keyspace_rows_next(struct keyspace_rows *scan, struct slice *ret_key,
                                      struct slice *ret_row, bool *ret_found)
 {
     struct slice key;
-    enum kv_err err = kv_rows_next(&walk->rows, &key, ret_row, ret_found);
+    enum kv_err err = kv_rows_next(&scan->rows, &key, ret_row, ret_found);
     if (err != KV_OK)
         return keyspace_err_of_kv(err);
-    if (*ret_found || walk->rows.is_paused)
+    if (*ret_found || scan->rows.is_paused)
         *ret_key = slice_of(key.data + 1, key.size - 1);
-    return walk->rows.is_paused ? KEYSPACE_MORE : KEYSPACE_OK;
+    return scan->rows.is_paused ? KEYSPACE_MORE : KEYSPACE_OK;
 }
 
-void keyspace_rows_close(struct keyspace_rows *walk)
+void keyspace_rows_close(struct keyspace_rows *scan)
 {
-    kv_rows_close(&walk->rows);
+    kv_rows_close(&scan->rows);
 }
 
 /* ---- loading at startup ---- */
@@ -96,18 +96,18 @@ void keyspace_rows_close(struct keyspace_rows *walk)
 static enum keyspace_err table_load(struct kv_view *view, const struct keyspace_loader *loader,
                                     void *owner)
 {
-    struct keyspace_rows walk;
-    enum keyspace_err err = keyspace_rows_open(&walk, view, loader->table, slice_of(NULL, 0), NULL);
+    struct keyspace_rows scan;
+    enum keyspace_err err = keyspace_rows_open(&scan, view, loader->table, slice_of(NULL, 0), NULL);
     bool found = err == KEYSPACE_OK;
     while (found) {
         struct slice key;
         struct slice row;
-        err = keyspace_rows_next(&walk, &key, &row, &found);
+        err = keyspace_rows_next(&scan, &key, &row, &found);
         if (err == KEYSPACE_OK && found && !loader->load(owner, key, row))
             err = KEYSPACE_E_CORRUPT;
         found = found && err == KEYSPACE_OK;
     }
-    keyspace_rows_close(&walk);
+    keyspace_rows_close(&scan);
     return err;
 }
 

@@ -58,14 +58,14 @@ struct keyspace_rows {
     struct kv_rows rows;
     uint32_t table;
 };
-enum keyspace_err keyspace_rows_open(struct keyspace_rows *walk, struct kv_view *view,
+enum keyspace_err keyspace_rows_open(struct keyspace_rows *scan, struct kv_view *view,
                                      uint32_t table, struct slice start, uint64_t *steps_left)
     MUST_USE;
 /* Limits the scan to keys with this prefix (kv_rows_within). */
-void keyspace_rows_within(struct keyspace_rows *walk, struct slice prefix);
-enum keyspace_err keyspace_rows_next(struct keyspace_rows *walk, struct slice *ret_key,
+void keyspace_rows_within(struct keyspace_rows *scan, struct slice prefix);
+enum keyspace_err keyspace_rows_next(struct keyspace_rows *scan, struct slice *ret_key,
                                      struct slice *ret_row, bool *ret_found) MUST_USE;
-void keyspace_rows_close(struct keyspace_rows *walk);
+void keyspace_rows_close(struct keyspace_rows *scan);
 
 /* Loads one row of a small table. Returns false if the row is malformed. */
 typedef bool keyspace_load_fn(void *owner, struct slice key, struct slice row);

@@ -44,8 +44,8 @@ struct txn_run {
     bool is_too_long;      /* range.steps_max is exhausted */
     /* Progress, for the next slice. */
     size_t compare;         /* next compare of the first transaction not yet on the path */
-    struct slice walk_from; /* the next key of the range being compared or counted */
-    bool compare_found;     /* that range had live keys before walk_from */
+    struct slice scan_from; /* the next key of the range being compared or counted */
+    bool compare_found;     /* that range had live keys before scan_from */
     bool is_checked;
     size_t ops_checked;
     size_t ops_done;
@@ -109,14 +109,14 @@ static enum kv_err compare_point(struct txn_run *run, const Etcdserverpb__Compar
 }
 
 /* Opens a cursor at the start of the range, or where the previous slice paused. */
-static enum kv_err walk_open(struct txn_run *run, const struct key_range *keys,
+static enum kv_err scan_open(struct txn_run *run, const struct key_range *keys,
                              struct kv_cursor **ret_cursor)
 {
     struct kv_range range = range_of_keys(keys, run->range.revision);
-    bool resumes = run->walk_from.size > 0;
+    bool resumes = run->scan_from.size > 0;
     if (resumes)
-        range.start = run->walk_from;
-    run->walk_from = (struct slice){ 0 };
+        range.start = run->scan_from;
+    run->scan_from = (struct slice){ 0 };
     enum kv_err err = kv_cursor_open(run->range.view, &range, run->range.arena, ret_cursor);
     /* Do not charge the seek on resuming, or a long key could use up every slice's steps. */
     if (err == KV_OK && resumes)
@@ -126,7 +126,7 @@ static enum kv_err walk_open(struct txn_run *run, const struct key_range *keys,
 
 /* Sets *ret_found to false at the end of the range or of the slice (is_too_long). The work is
  * charged after that decision, so every slice advances by at least one key, however long. */
-static enum kv_err walk_next(struct txn_run *run, struct kv_cursor *cursor,
+static enum kv_err scan_next(struct txn_run *run, struct kv_cursor *cursor,
                              struct kv_record *ret_record, bool *ret_found)
 {
     enum kv_err err = kv_cursor_next(cursor, ret_record, ret_found);
@@ -137,7 +137,7 @@ static enum kv_err walk_next(struct txn_run *run, struct kv_cursor *cursor,
     if (!run->is_too_long || !run->write)
         return KV_OK;
     struct arena *keep = &run->write->ks->resume;
-    return keyspace_resume_at(keep, ret_record->key, &run->walk_from) == KEYSPACE_MORE ? KV_OK
+    return keyspace_resume_at(keep, ret_record->key, &run->scan_from) == KEYSPACE_MORE ? KV_OK
                                                                                        : KV_E_NOMEM;
 }
 
@@ -160,13 +160,13 @@ static bool compares_are_too_many(struct txn_run *run)
 
 /* `values` is reset for each record. Otherwise comparing a large range would accumulate all of its
  * values in memory, on every member at the same time. */
-static enum kv_err compare_walk(struct txn_run *run, const Etcdserverpb__Compare *c,
+static enum kv_err compare_scan(struct txn_run *run, const Etcdserverpb__Compare *c,
                                 struct kv_cursor *cursor, struct arena *values, bool *ret_holds)
 {
     for (;;) {
         struct kv_record record;
         bool found;
-        enum kv_err err = walk_next(run, cursor, &record, &found);
+        enum kv_err err = scan_next(run, cursor, &record, &found);
         if (err != KV_OK || run->is_too_long)
             return err;
         if (!found) {
@@ -202,12 +202,12 @@ static enum kv_err compare_range(struct txn_run *run, const Etcdserverpb__Compar
         return KV_OK;
     }
     struct kv_cursor *cursor;
-    enum kv_err err = walk_open(run, &keys, &cursor);
+    enum kv_err err = scan_open(run, &keys, &cursor);
     if (err != KV_OK)
         return err;
     struct arena values;
     arena_init(&values, run->range.arena->bytes_max);
-    err = compare_walk(run, c, cursor, &values, ret_holds);
+    err = compare_scan(run, c, cursor, &values, ret_holds);
     arena_done(&values);
     kv_cursor_close(cursor);
     if (!run->is_too_long)
@@ -285,12 +285,12 @@ static enum etcd_error check_range_revision(const struct txn_run *run, int64_t r
 }
 
 /* Counts the keys and their bytes, until the slice ends or a limit is exceeded. */
-static enum kv_err deletes_walk(struct txn_run *run, struct kv_cursor *cursor)
+static enum kv_err deletes_scan(struct txn_run *run, struct kv_cursor *cursor)
 {
     while (run->error == ETCD_OK) {
         struct kv_record record;
         bool found;
-        enum kv_err err = walk_next(run, cursor, &record, &found);
+        enum kv_err err = scan_next(run, cursor, &record, &found);
         if (err != KV_OK || !found)
             return err;
         run->deletes += !record.tombstone;
@@ -310,10 +310,10 @@ static enum keyspace_err check_delete(struct txn_run *run,
     if (keys.is_point || key_range_is_empty(&keys))
         return KEYSPACE_OK;
     struct kv_cursor *cursor;
-    enum kv_err err = walk_open(run, &keys, &cursor);
+    enum kv_err err = scan_open(run, &keys, &cursor);
     if (err != KV_OK)
         return keyspace_err_of_kv(err);
-    err = deletes_walk(run, cursor);
+    err = deletes_scan(run, cursor);
     kv_cursor_close(cursor);
     return err == KV_OK && run->is_too_long ? KEYSPACE_MORE : keyspace_err_of_kv(err);
 }

@@ -15,7 +15,7 @@
  * applied index, so that they do not affect a later lease with the same ID. Each batch is shared
  * equally among the owners of the queued leases.
  *
- * While another cluster is being copied into this one (`holdfastctl migrate`), only the copier
+ * While another cluster is being copied into this one (`holdfastctl migrate`), only that command
  * renews leases. If it pauses, the clock renews them for a while: a lease that expired only here
  * would make the clusters diverge and invalidate the copy. */
 #include "server/lease/expiry.h"
@@ -35,7 +35,7 @@ enum {
     BATCH_MAX = 250,
     EXPIRY_RETRY_MS = 10,
     STEPS_PER_TURN = 2000, /* leases checked per turn: well under a millisecond */
-    COPIER_PAUSE_MS = 60 * 60 * 1000,
+    MIGRATION_PAUSE_MS = 60 * 60 * 1000,
     MS_PER_S = 1000,
 };
 
@@ -243,21 +243,21 @@ static const struct keyspace_lease_events events = { .granted = on_granted,
 static void load_run(struct io_job *job)
 {
     struct lease_load *load = LIST_ENTRY(job, struct lease_load, job);
-    struct keyspace_rows walk;
+    struct keyspace_rows scan;
     struct keyspace_lease lease;
     bool found = true;
     load->table = lease_table_new(load->seed, load->now_ms);
-    load->err = load->table ? keyspace_leases_open(&walk, load->view) : KEYSPACE_E_NOMEM;
+    load->err = load->table ? keyspace_leases_open(&scan, load->view) : KEYSPACE_E_NOMEM;
     if (load->err != KEYSPACE_OK)
         return;
     while (found) {
-        load->err = keyspace_leases_next(&walk, &lease, &found);
+        load->err = keyspace_leases_next(&scan, &lease, &found);
         found = found && load->err == KEYSPACE_OK;
         if (found && !table_insert(load->table, &lease, load->now_ms, load->extra_ms,
                                    load->checkpoint_interval_ms))
             load->err = KEYSPACE_E_NOMEM;
     }
-    keyspace_rows_close(&walk);
+    keyspace_rows_close(&scan);
 }
 
 /* A checkpoint only changes during the load when a renewal clears it. That renewal is served from
@@ -461,24 +461,24 @@ static void checkpoint_process(struct node *node, struct lease_entry *e, uint64_
 }
 
 /* Whether leases must be kept alive on behalf of a migration. */
-static bool waits_for_copier(struct node *node)
+static bool waits_for_migration(struct node *node)
 {
     uint64_t now_ms = io_now_ms(node->io);
     struct node_lease_clock *l = node->lease_clock;
     int64_t revision = keyspace_history(node->keyspace)->revision;
-    if (!keyspace_is_copy(node->keyspace))
+    if (!keyspace_is_migrating(node->keyspace))
         return false;
     if (l->copied_revision != revision) {
         l->copied_revision = revision;
         l->copied_ms = now_ms;
     }
-    return now_ms - l->copied_ms < COPIER_PAUSE_MS;
+    return now_ms - l->copied_ms < MIGRATION_PAUSE_MS;
 }
 
 static void expired_process(struct node *node, struct lease_entry *e)
 {
     struct node_lease_clock *l = node->lease_clock;
-    if (!waits_for_copier(node)) {
+    if (!waits_for_migration(node)) {
         batch_add(&l->expired, e->id, 0);
         return;
     }
@@ -537,7 +537,7 @@ static void clock_on_turn(struct node *node)
     struct node_lease_clock *l = node->lease_clock;
     uint64_t term = node->status.term;
     bool leads = node->status.role == RAFT_LEADER &&
-                 machine_newest(node->machine)->applied.term == term && !node->is_leaving;
+                 machine_newest(node->machine)->applied.term == term && !node->is_draining;
     bool has_clock = l->table || l->is_loading;
     if (has_clock && (!leads || l->term != term))
         clock_stop(node);

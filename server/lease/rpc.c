@@ -183,7 +183,7 @@ static void round_end(struct node *node)
     struct node_lease_rpcs *a = node->lease_rpcs;
     a->is_reading = false;
     list_splice_back(&a->gathered, &a->confirming);
-    bool is_stopping = node->is_leaving || node->is_closing || node->has_failed;
+    bool is_stopping = node->is_draining || node->is_closing || node->has_failed;
     if (!is_stopping && !list_is_empty(&a->gathered))
         node_want_turn_in(node, 1);
 }
@@ -429,7 +429,7 @@ static void on_peer_request(void *owner, uint64_t member, const struct peer_leas
 {
     struct node *node = owner;
     struct node_lease_rpcs *a = node->lease_rpcs;
-    bool is_admitted = node->status.role == RAFT_LEADER && !node->is_leaving &&
+    bool is_admitted = node->status.role == RAFT_LEADER && !node->is_draining &&
                        a->remote_count < (size_t)RAFT_MEMBERS_MAX * node->options.requests_max;
     struct remote_rpc *remote = is_admitted ? calloc(1, sizeof *remote) : NULL;
     if (!remote) {
@@ -454,7 +454,7 @@ void node_lease_rpc(struct node *node, struct lease_rpc *rpc)
     rpc->result = (struct lease_result){ 0 };
     rpc->context = a->next_context++;
     rpc->index = 0;
-    if (node->has_failed || node->is_leaving)
+    if (node->has_failed || node->is_draining)
         error = ETCD_E_STOPPED;
     else if (node_is_read_only(node))
         error = node->options.start.kind == START_FORK ? ETCD_E_FORK : ETCD_E_STANDBY;

@@ -121,7 +121,7 @@ enum machine_err machine_apply_alarm(struct machine_write *w, const Holdfastpb__
     return err;
 }
 
-enum machine_err machine_alarms_review(struct machine_write *w, bool is_new_cluster)
+enum machine_err machine_alarms_prune(struct machine_write *w, bool is_new_cluster)
 {
     struct machine_alarms *alarms = &w->m->alarms;
     enum machine_err err = MACHINE_OK;

@@ -6,7 +6,7 @@
 #include "server/machine/machine.h"
 
 /* Cluster-wide tables. They share their numbers with enum keyspace_table. */
-enum machine_table { MACHINE_TABLE_ALARMS = 1, MACHINE_TABLE_LOG_SLOTS = 4 };
+enum machine_table { MACHINE_TABLE_ALARMS = 1, MACHINE_TABLE_REPL_SLOTS = 4 };
 
 /* An entry that has spilled goes through SPILLED, COMPLETE and PUBLISHING. A background delete
  * starts as RUNNING, and then either does the same, or completes without spilling and becomes
@@ -39,7 +39,7 @@ struct machine {
     uint64_t membership_changes;
     struct machine_state state; /* machine_newest; includes a copy of the keyspace's state */
     struct machine_alarms alarms;
-    struct machine_log_slots log_slots;
+    struct replication_slots repl_slots;
     /* The entry being applied. It is decoded once, however many slices it takes. */
     const Holdfastpb__Command *command;
     struct arena command_arena;
@@ -66,11 +66,11 @@ typedef enum machine_err machine_apply_fn(struct machine_write *w,
 
 machine_apply_fn machine_apply_member_attributes; /* members.c */
 machine_apply_fn machine_apply_feature_level;
-machine_apply_fn machine_apply_alarm;    /* alarm.c */
-machine_apply_fn machine_apply_log_slot; /* log_slot.c */
+machine_apply_fn machine_apply_alarm;     /* alarm.c */
+machine_apply_fn machine_apply_repl_slot; /* slot.c */
 
 keyspace_load_fn machine_alarm_load;
-keyspace_load_fn machine_log_slot_load;
+keyspace_load_fn replication_slot_load;
 
 /* Applies a RAFT_ENTRY_CONFIG. */
 enum machine_err machine_apply_config(struct machine_write *w, uint64_t index) MUST_USE;
@@ -79,14 +79,14 @@ enum machine_err machine_alarms_clear(struct machine_write *w) MUST_USE;
 
 /* Marks the timelines of all slots as ended. `restored_index` is the entry up to which this cluster
  * was restored from them, or 0 if it is a promoted standby. */
-enum machine_err machine_log_slots_end(struct machine_write *w, uint64_t restored_index) MUST_USE;
+enum machine_err replication_slots_end(struct machine_write *w, uint64_t restored_index) MUST_USE;
 
 /* Call after each entry that may start a new history: a leader's first entry, or a configuration.
  * `wall_ms` is when it was proposed. */
-enum machine_err machine_history_review(struct machine_write *w, uint64_t wall_ms) MUST_USE;
+enum machine_err machine_history_update(struct machine_write *w, uint64_t wall_ms) MUST_USE;
 
 /* Clears the alarms of removed members, or all alarms if this entry starts a new cluster. */
-enum machine_err machine_alarms_review(struct machine_write *w, bool is_new_cluster) MUST_USE;
+enum machine_err machine_alarms_prune(struct machine_write *w, bool is_new_cluster) MUST_USE;
 
 /* Whether the payload of an entry holds this command, without decoding it. */
 bool machine_payload_is(struct slice payload, Holdfastpb__Command__CommandCase command);

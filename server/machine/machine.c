@@ -31,7 +31,7 @@ enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct memb
 {
     static const struct keyspace_loader loaders[] = {
         { MACHINE_TABLE_ALARMS, machine_alarm_load },
-        { MACHINE_TABLE_LOG_SLOTS, machine_log_slot_load },
+        { MACHINE_TABLE_REPL_SLOTS, replication_slot_load },
         { 0 },
     };
     struct machine *m = calloc(1, sizeof *m);
@@ -124,9 +124,9 @@ const struct machine_alarms *machine_alarms(const struct machine *m)
     return &m->alarms;
 }
 
-const struct machine_log_slots *machine_log_slots(const struct machine *m)
+const struct replication_slots *replication_slots(const struct machine *m)
 {
-    return &m->log_slots;
+    return &m->repl_slots;
 }
 
 uint64_t machine_membership_changes(const struct machine *m)
@@ -186,11 +186,11 @@ bool machine_has_partial_entry(const struct machine *m)
     return m->resumes.index != 0 || pending_is_invisible(&m->pending);
 }
 
-/* While there is a lower memtable, a flush writes only that, so an entry that overtakes a
+/* While there is an older memtable, a flush writes only that, so an entry that overtakes a
  * background delete never spills. */
 bool machine_may_spill(const struct machine *m)
 {
-    if (kv_has_lower(m->kv))
+    if (kv_has_older_memtable(m->kv))
         return pending_is_incomplete(&m->pending);
     return keyspace_may_spill(m->keyspace);
 }
@@ -232,8 +232,8 @@ void machine_flush_prepare(const struct machine *m, struct store_flush *flush)
 
 bool machine_flush_membership(const struct machine *m, struct arena *a, struct slice *ret_bytes)
 {
-    return kv_has_lower(m->kv) ? arena_copy(a, m->pending.membership, ret_bytes)
-                               : membership_encode(m->membership, a, ret_bytes);
+    return kv_has_older_memtable(m->kv) ? arena_copy(a, m->pending.membership, ret_bytes)
+                                        : membership_encode(m->membership, a, ret_bytes);
 }
 
 void machine_on_flush_begun(struct machine *m)
@@ -351,12 +351,12 @@ static const struct {
                                                     true },
     [HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT] = { ACCESS_ADMIN,
                                                         keyspace_apply_lease_checkpoint },
-    [HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT] = { ACCESS_ADMIN,
-                                                .apply_cluster = machine_apply_log_slot },
+    [HOLDFASTPB__COMMAND__COMMAND_REPLICATION_SLOT] = { ACCESS_ADMIN,
+                                                        .apply_cluster = machine_apply_repl_slot },
     [HOLDFASTPB__COMMAND__COMMAND_AUTH] = { ACCESS_ADMIN, keyspace_apply_auth, true },
     [HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY] = { ACCESS_ADMIN, keyspace_apply_token_key },
     [HOLDFASTPB__COMMAND__COMMAND_REPLAY] = { ACCESS_ADMIN, keyspace_apply_replay, true },
-    [HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION] = { ACCESS_ADMIN, keyspace_apply_raise_revision },
+    [HOLDFASTPB__COMMAND__COMMAND_BUMP_REVISION] = { ACCESS_ADMIN, keyspace_apply_bump_revision },
 };
 
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
@@ -480,7 +480,7 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
     keyspace_write_begin(&w.entry);
     enum machine_err err = apply_entry(&w, header, reply);
     if (err == MACHINE_OK && header->type != RAFT_ENTRY_COMMAND)
-        err = machine_history_review(&w, header->wall_ms);
+        err = machine_history_update(&w, header->wall_ms);
     keyspace_write_end(&w.entry, err == MACHINE_OK);
     if (err == MACHINE_MORE)
         m->resumes = header->pos;
@@ -505,7 +505,7 @@ enum machine_err machine_reset(struct machine *m, uint64_t bump_revisions)
     keyspace_write_begin(&w.entry);
     enum machine_err err = machine_alarms_clear(&w);
     if (err == MACHINE_OK)
-        err = machine_log_slots_end(&w, m->state.applied.index); /* restored up to here */
+        err = replication_slots_end(&w, m->state.applied.index); /* restored up to here */
     if (err == MACHINE_OK)
         err = err_of(keyspace_reset(&w.entry, bump_revisions));
     keyspace_write_end(&w.entry, err == MACHINE_OK);

@@ -81,8 +81,8 @@ enum machine_err machine_apply_config(struct machine_write *w, uint64_t index)
     /* The entry carries this flag because members that joined later do not know the previous
      * membership. */
     bool is_new_cluster = m->membership->begins_cluster;
-    enum machine_err failed = machine_alarms_review(w, is_new_cluster);
+    enum machine_err failed = machine_alarms_prune(w, is_new_cluster);
     /* The archive must not continue the old cluster's timeline, even if no member remembers the
      * promotion. */
-    return failed == MACHINE_OK && is_new_cluster ? machine_log_slots_end(w, 0) : failed;
+    return failed == MACHINE_OK && is_new_cluster ? replication_slots_end(w, 0) : failed;
 }

@@ -1,6 +1,6 @@
 #include "server/members/agreement.h"
 
-void agreement_note(struct agreement *a, uint64_t member, uint64_t index, bool differs)
+void agreement_record(struct agreement *a, uint64_t member, uint64_t index, bool differs)
 {
     uint32_t i = 0;
     while (i < a->count && a->items[i].member != member)

@@ -23,7 +23,7 @@ struct agreement {
 };
 
 /* Records whether another member's hash at this index differs from the leader's. */
-void agreement_note(struct agreement *a, uint64_t member, uint64_t index, bool differs);
+void agreement_record(struct agreement *a, uint64_t member, uint64_t index, bool differs);
 
 /* Returns a member that a majority of the voters contradicts, which may be `self`, the leader.
  * Returns 0 if there is none or it cannot be determined yet. */

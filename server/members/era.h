@@ -35,36 +35,36 @@ static inline uint64_t era_next(uint64_t term)
 /* Two clusters may fork from the same parent without knowing of each other, e.g. a standby promoted
  * without the archive and a member started with --force-new-cluster. Their eras therefore depend on
  * their initial member. */
-#define ERAS_APART ((uint64_t)1000000)
+#define ERA_STRIDE ((uint64_t)1000000)
 
-/* Multiples of ERAS_APART are reserved for clusters that won a promotion claim before they started
+/* Multiples of ERA_STRIDE are reserved for clusters that won a promotion claim before they started
  * (server/backup/archiver/claim.h). Every entry of such a cluster thus records the claim, and write
  * access to the repository is not enough to undo it. */
 static inline bool era_is_claimed(uint64_t term)
 {
-    return era_of(term) > 0 && era_of(term) % ERAS_APART == 0;
+    return era_of(term) > 0 && era_of(term) % ERA_STRIDE == 0;
 }
 
 static inline uint64_t era_next_claimed(uint64_t term)
 {
-    return (era_of(term) / ERAS_APART + 1) * ERAS_APART * ERA_TERMS;
+    return (era_of(term) / ERA_STRIDE + 1) * ERA_STRIDE * ERA_TERMS;
 }
 
 /* Whether the promotion at `term` prevails over the one at `other`, regardless of the repository's
  * contents. */
-static inline bool era_overrules(uint64_t term, uint64_t other)
+static inline bool era_supersedes(uint64_t term, uint64_t other)
 {
     return era_is_claimed(term) && era_of(term) > era_of(other);
 }
 
-static inline uint64_t era_alone(uint64_t term, uint64_t initial_member)
+static inline uint64_t era_unilateral(uint64_t term, uint64_t initial_member)
 {
-    uint64_t first = (era_of(term) + 1 + initial_member % ERAS_APART) * ERA_TERMS;
+    uint64_t first = (era_of(term) + 1 + initial_member % ERA_STRIDE) * ERA_TERMS;
     return era_is_claimed(first) ? era_next(first) : first;
 }
 
-/* Returns a term above any era_alone, for a cluster that others know about. */
-static inline uint64_t era_agreed(uint64_t term)
+/* Returns a term above any era_unilateral, for a cluster that others know about. */
+static inline uint64_t era_coordinated(uint64_t term)
 {
     return era_next_claimed(era_next_claimed(term));
 }

@@ -77,7 +77,8 @@ static bool disks_equal(const struct formation_record *a, const struct formation
     if (a->count != b->count)
         return false;
     for (uint32_t i = 0; i < a->count; i++) {
-        if (a->disks[i].member != b->disks[i].member || !a->disks[i].met || !b->disks[i].met ||
+        if (a->disks[i].member != b->disks[i].member || !a->disks[i].is_known ||
+            !b->disks[i].is_known ||
             !incarnation_equal(a->disks[i].incarnation, b->disks[i].incarnation))
             return false;
     }
@@ -113,7 +114,7 @@ static bool members_equal(const struct formation_record *a, const struct formati
 static bool record_is_complete(const struct formation_record *r)
 {
     for (uint32_t i = 0; i < r->count; i++) {
-        if (!r->disks[i].met)
+        if (!r->disks[i].is_known)
             return false;
     }
     return r->count > 0;
@@ -157,7 +158,7 @@ struct slice formation_of_one(uint64_t member,
                               uint8_t bytes[FORMATION_BYTES_MAX])
 {
     struct formation_record alone = { .formed = true, .count = 1 };
-    alone.disks[0] = (struct formation_disk){ .member = member, .met = true };
+    alone.disks[0] = (struct formation_disk){ .member = member, .is_known = true };
     memcpy(alone.disks[0].incarnation, incarnation, MEMBERSHIP_INCARNATION_BYTES);
     return record_encode(&alone, bytes);
 }
@@ -176,7 +177,7 @@ static bool record_of_pb(const Holdfastpb__Formation *pb, struct formation_recor
         if (member->id <= before || member->incarnation.len != MEMBERSHIP_INCARNATION_BYTES)
             return false;
         disk->member = member->id;
-        disk->met = true;
+        disk->is_known = true;
         disk->is_learner = member->roles == RAFT_LEARNER;
         memcpy(disk->incarnation, member->incarnation.data, MEMBERSHIP_INCARNATION_BYTES);
         before = member->id;
@@ -314,7 +315,7 @@ enum formation_err formation_open(struct formation *f, const struct formation_op
     uint32_t own = record_find(&f->wanted, options->own_id);
     if (own == RAFT_MEMBERS_MAX)
         return FORMATION_E_OWN;
-    f->wanted.disks[own].met = true;
+    f->wanted.disks[own].is_known = true;
     memcpy(f->wanted.disks[own].incarnation, options->incarnation, MEMBERSHIP_INCARNATION_BYTES);
     if (!f->joins)
         initial_hash(options, f->initial_cluster_hash);
@@ -358,7 +359,7 @@ const char *formation_on_hello(struct formation *f, uint64_t member, const uint8
                    ? NULL
                    : refuse(f, member, "not listed in the peer's --initial-cluster");
     struct formation_disk *disk = &f->wanted.disks[i];
-    bool is_same = disk->met && incarnation_equal(disk->incarnation, incarnation);
+    bool is_same = disk->is_known && incarnation_equal(disk->incarnation, incarnation);
     if (f->wanted.formed) {
         /* This also applies while `formed` is still being written, since it may already be on
          * disk. */
@@ -373,9 +374,9 @@ const char *formation_on_hello(struct formation *f, uint64_t member, const uint8
             "--initial-cluster-token, and if restoring a snapshot, restore the same one on "
             "each member with the same flags");
     if (!is_same) {
-        disk->met = true;
+        disk->is_known = true;
         memcpy(disk->incarnation, incarnation, MEMBERSHIP_INCARNATION_BYTES);
-        f->heard[i] = (struct formation_heard){ 0 };
+        f->heard[i] = (struct formation_announcement){ 0 };
         formation_advance(f, ret_effects);
     }
     return NULL;
@@ -436,14 +437,14 @@ bool formation_on_announce(struct formation *f, uint64_t member, struct slice by
         return false;
     /* Ignore an announcement from a disk other than the one in the member's last Hello (step 4). */
     const struct formation_disk *disk = &f->wanted.disks[i];
-    if (their_i == RAFT_MEMBERS_MAX || !disk->met ||
+    if (their_i == RAFT_MEMBERS_MAX || !disk->is_known ||
         !incarnation_equal(theirs.disks[their_i].incarnation, disk->incarnation))
         return true;
     if (theirs.formed) {
         on_formed_member(f, &theirs, ret_effects);
         return true;
     }
-    f->heard[i] = (struct formation_heard){ .any = true, .record = theirs };
+    f->heard[i] = (struct formation_announcement){ .any = true, .record = theirs };
     formation_advance(f, ret_effects);
     return true;
 }
@@ -472,7 +473,7 @@ void formation_on_members(struct formation *f, const struct membership *members,
         if (!is_own && !member->has_incarnation)
             continue;
         struct formation_disk *disk = &record.disks[record.count++];
-        *disk = (struct formation_disk){ .member = member->id, .met = true };
+        *disk = (struct formation_disk){ .member = member->id, .is_known = true };
         disk->is_learner = !(member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING));
         const uint8_t *incarnation = member->incarnation;
         if (is_own)

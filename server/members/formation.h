@@ -46,7 +46,7 @@ const char *formation_strerror(enum formation_err err);
 
 struct formation_disk {
     uint64_t member;
-    bool met;        /* false: its incarnation is not known yet */
+    bool is_known;   /* false: its incarnation is not known yet */
     bool is_learner; /* from the log, once formed; a learner alone cannot restore lost data */
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
 };
@@ -60,7 +60,7 @@ struct formation_record {
 };
 
 /* What a member last announced. */
-struct formation_heard {
+struct formation_announcement {
     bool any;
     struct formation_record record;
 };
@@ -74,7 +74,7 @@ struct formation {
     struct formation_record saving;                              /* being written to disk */
     struct formation_record durable;
     bool save_in_flight;
-    struct formation_heard heard[RAFT_MEMBERS_MAX]; /* parallel to wanted.disks */
+    struct formation_announcement heard[RAFT_MEMBERS_MAX]; /* parallel to wanted.disks */
     uint8_t save_bytes[FORMATION_BYTES_MAX];
     uint8_t announce_bytes[FORMATION_BYTES_MAX];
     char text[FORMATION_TEXT_BYTES];

@@ -198,7 +198,7 @@ bool membership_is_joint(const struct membership *m)
 
 bool membership_is_shown_as_learner(const struct membership_member *member)
 {
-    return (member->roles & RAFT_LEARNER) && member->aim != MEMBER_AIM_AS_VOTER;
+    return (member->roles & RAFT_LEARNER) && member->auto_promote != AUTO_PROMOTE_HIDDEN;
 }
 
 struct raft_config membership_to_raft_config(const struct membership *m)
@@ -263,7 +263,7 @@ static Holdfastpb__MemberRecord *member_to_pb(const struct membership_member *fr
     pb->n_client_urls = from->client.count;
     pb->client_urls = pb_urls(&from->client, a);
     pb->roles = from->roles;
-    pb->aim = from->aim;
+    pb->auto_promote = from->auto_promote;
     pb->replaces = from->replaces;
     pb->zone = pb_string(from->zone);
     pb->leader_priority = from->leader_priority;
@@ -314,13 +314,13 @@ static bool member_of_pb(const Holdfastpb__MemberRecord *pb, uint64_t id_before,
         return false;
     if (pb->incarnation.len != 0 && pb->incarnation.len != MEMBERSHIP_INCARNATION_BYTES)
         return false;
-    if (pb->aim > MEMBER_AIM_AS_VOTER || pb->leader_priority > MEMBERSHIP_PRIORITY_MAX)
+    if (pb->auto_promote > AUTO_PROMOTE_HIDDEN || pb->leader_priority > MEMBERSHIP_PRIORITY_MAX)
         return false;
     *ret_member = (struct membership_member){
         .id = pb->id,
         .name = pb->name,
         .roles = pb->roles,
-        .aim = (enum member_aim)pb->aim,
+        .auto_promote = (enum auto_promote)pb->auto_promote,
         .replaces = pb->replaces,
         .zone = pb->zone,
         .leader_priority = pb->leader_priority,

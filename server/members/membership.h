@@ -46,10 +46,10 @@ struct membership_urls {
 };
 
 /* What happens to a learner once it has caught up. */
-enum member_aim {
-    MEMBER_AIM_NONE,
-    MEMBER_AIM_VOTER,    /* the leader promotes it */
-    MEMBER_AIM_AS_VOTER, /* as above, but it was added as a voter and is shown as one */
+enum auto_promote {
+    AUTO_PROMOTE_NO,
+    AUTO_PROMOTE_YES,    /* the leader promotes it */
+    AUTO_PROMOTE_HIDDEN, /* as above, but it was added as a voter and is shown as one */
 };
 
 struct membership_member {
@@ -60,7 +60,7 @@ struct membership_member {
     bool has_incarnation;
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES]; /* incarnation of its data directory (I7a) */
     unsigned roles;                                    /* bits of enum raft_member_role; not 0 */
-    enum member_aim aim;                               /* for a learner */
+    enum auto_promote auto_promote;                    /* for a learner */
     uint64_t replaces; /* removed in the step that promotes this member; 0: none */
     const char *zone;  /* NULL and "": none */
     uint32_t leader_priority;

@@ -66,7 +66,7 @@ static enum etcd_error member_add(struct membership *m, const struct member_chan
         .name = "",
         .peer = change->peer,
         .roles = role,
-        .aim = change->aim,
+        .auto_promote = change->auto_promote,
         .replaces = change->replaces,
     };
     return error_of(membership_put(m, &member));
@@ -82,7 +82,7 @@ static enum etcd_error role_set(struct membership *m, uint64_t id, unsigned from
         return otherwise;
     struct membership_member member = *known;
     member.roles = to;
-    member.aim = MEMBER_AIM_NONE;
+    member.auto_promote = AUTO_PROMOTE_NO;
     member.replaces = 0;
     return error_of(membership_put(m, &member));
 }
@@ -140,7 +140,7 @@ static unsigned roles_of(const struct membership *m, uint64_t id)
 }
 
 /* Counts the voters of `a` that are not voters in `b`. */
-static uint32_t voters_beyond(const struct membership *a, const struct membership *b)
+static uint32_t voters_not_in(const struct membership *a, const struct membership *b)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < a->member_count; i++)
@@ -160,7 +160,7 @@ static uint32_t count_of(const struct membership *m, unsigned roles)
 /* Whether clients see the member as a voter. This includes members that do not vote yet. */
 static bool is_voter_shown(const struct membership_member *member)
 {
-    return (member->roles & RAFT_VOTER) || member->aim == MEMBER_AIM_AS_VOTER;
+    return (member->roles & RAFT_VOTER) || member->auto_promote == AUTO_PROMOTE_HIDDEN;
 }
 
 static uint32_t learners_shown(const struct membership *m)
@@ -185,7 +185,7 @@ static void forget_removed(struct membership *m, uint64_t id)
 
 /* Makes the target the new half of a joint membership. Current voters keep their vote until the
  * joint membership is left. */
-static enum etcd_error join_halves(const struct membership *present, struct membership *target)
+static enum etcd_error make_joint(const struct membership *present, struct membership *target)
 {
     for (uint32_t i = 0; i < present->member_count; i++) {
         const struct membership_member *old = &present->members[i];
@@ -216,9 +216,9 @@ static enum etcd_error change_all(const struct membership *present,
         return ETCD_E_TOO_MANY_LEARNERS;
     if (count_of(target, RAFT_VOTER) == 0)
         return ETCD_E_NOT_ENOUGH_STARTED;
-    if (voters_beyond(present, target) + voters_beyond(target, present) <= 1)
+    if (voters_not_in(present, target) + voters_not_in(target, present) <= 1)
         return ETCD_OK;
-    return join_halves(present, target);
+    return make_joint(present, target);
 }
 
 enum etcd_error membership_change(const struct membership *present,
@@ -299,12 +299,12 @@ enum etcd_error membership_change_is_safe(const struct membership *present,
         started += member->has_incarnation;
         active += member->has_incarnation && is_active(owner, member->id);
     }
-    uint32_t added = shown_beyond(next, present) + voters_beyond(next, present);
-    if (added + shown_beyond(present, next) + voters_beyond(present, next) == 0)
+    uint32_t added = shown_beyond(next, present) + voters_not_in(next, present);
+    if (added + shown_beyond(present, next) + voters_not_in(present, next) == 0)
         return ETCD_OK; /* the voters are unchanged */
     /* etcd allows a single-member cluster to add a second voter. Here that is safe, because the new
      * member votes only once it has caught up. */
-    if (shown_count(present) == 1 && voters == 2 && voters_beyond(next, present) == 0)
+    if (shown_count(present) == 1 && voters == 2 && voters_not_in(next, present) == 0)
         return ETCD_OK;
     if (started < voters / 2 + 1)
         return ETCD_E_NOT_ENOUGH_STARTED;

@@ -30,11 +30,11 @@ enum member_change_type {
 
 struct member_change {
     enum member_change_type type;
-    uint64_t id;                 /* not 0 */
-    struct membership_urls peer; /* for adds and MEMBER_SET_PEER_URLS */
-    enum member_aim aim;         /* for MEMBER_ADD_LEARNER */
-    uint64_t replaces;           /* for MEMBER_ADD_LEARNER with an aim; 0: none */
-    bool is_in_maintenance;      /* for MEMBER_SET_MAINTENANCE */
+    uint64_t id;                    /* not 0 */
+    struct membership_urls peer;    /* for adds and MEMBER_SET_PEER_URLS */
+    enum auto_promote auto_promote; /* for MEMBER_ADD_LEARNER */
+    uint64_t replaces;              /* for a learner with auto_promote; 0: none */
+    bool is_in_maintenance;         /* for MEMBER_SET_MAINTENANCE */
 };
 
 /* Applies the changes in order to `present`, which must not be joint. *ret_next must be

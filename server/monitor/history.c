@@ -14,7 +14,7 @@ struct totals {
     uint64_t cpu_us;
     struct histogram calls;
     struct histogram syncs;
-    struct histogram trips;
+    struct histogram rtts;
     struct histogram turns;
 };
 
@@ -72,7 +72,7 @@ static void add_sample(struct history *h, const struct services *s, const struct
         .now_us = now_us,
         .watch_events = hub_counters(s->watches.hub).events,
         .syncs = node.journal_times,
-        .trips = node.peers.round_trips,
+        .rtts = node.peers.round_trips,
         .cpu_us = process_cpu_us(),
     };
     const struct totals *last = &h->last;
@@ -89,7 +89,7 @@ static void add_sample(struct history *h, const struct services *s, const struct
     sample->call_p50_us = (uint32_t)histogram_quantile_us(&now.calls, &last->calls, 0.5);
     sample->call_p99_us = (uint32_t)histogram_quantile_us(&now.calls, &last->calls, 0.99);
     sample->sync_p99_us = (uint32_t)histogram_quantile_us(&now.syncs, &last->syncs, 0.99);
-    sample->rtt_p99_us = (uint32_t)histogram_quantile_us(&now.trips, &last->trips, 0.99);
+    sample->rtt_p99_us = (uint32_t)histogram_quantile_us(&now.rtts, &last->rtts, 0.99);
     sample->pause_us = (uint32_t)histogram_quantile_us(&now.turns, &last->turns, 1);
     sample->cpu_us = (uint32_t)(now.cpu_us - last->cpu_us);
     sample->store_bytes = node_status(s->api.options.node).db_in_use_bytes;

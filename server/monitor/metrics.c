@@ -509,7 +509,7 @@ static void write_value(FILE *out, const struct metric *m, const struct values *
 
 /* ---- Prometheus text format ---- */
 
-void metrics_write_head(FILE *out, const char *name, const char *type, const char *help)
+void metrics_write_help(FILE *out, const char *name, const char *type, const char *help)
 {
     fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
@@ -541,7 +541,7 @@ static void write_metric(FILE *out, const struct metric *m, const struct values 
                                          [SECONDS] = "counter",
                                          [AGE] = "gauge",
                                          [TIMES] = "histogram" };
-    metrics_write_head(out, m->name, types[m->type], m->help);
+    metrics_write_help(out, m->name, types[m->type], m->help);
     if (m->type == TIMES) {
         metrics_write_times(out, m->name, "", times_of(v, m));
         return;
@@ -553,15 +553,15 @@ static void write_metric(FILE *out, const struct metric *m, const struct values 
 
 static void write_identity(FILE *out, const struct monitor *p, const struct values *v)
 {
-    metrics_write_head(out, "etcd_server_id", "gauge", "Always 1; the label has this member's ID.");
+    metrics_write_help(out, "etcd_server_id", "gauge", "Always 1; the label has this member's ID.");
     fprintf(out, "etcd_server_id{server_id=\"%" PRIx64 "\"} 1\n", v->status.member_id);
-    metrics_write_head(out, "etcd_server_version", "gauge",
+    metrics_write_help(out, "etcd_server_version", "gauge",
                        "Always 1; the label has the API version.");
     fprintf(out, "etcd_server_version{server_version=\"%s\"} 1\n", p->api->options.version);
-    metrics_write_head(out, "etcd_cluster_version", "gauge",
+    metrics_write_help(out, "etcd_cluster_version", "gauge",
                        "Always 1; the label has the cluster version.");
     fprintf(out, "etcd_cluster_version{cluster_version=\"%.3s\"} 1\n", SERVICE_STORAGE_VERSION);
-    metrics_write_head(out, "holdfast_version", "gauge",
+    metrics_write_help(out, "holdfast_version", "gauge",
                        "Always 1; the label has Holdfast's version.");
     fprintf(out, "holdfast_version{version=\"%s\"} 1\n", HOLDFAST_VERSION);
 }
@@ -571,7 +571,7 @@ static void write_tls(FILE *out, const struct monitor *p)
     static const char name[] = "holdfast_tls_certificate_days_left";
     if (!p->tls_clients && !p->tls_members)
         return;
-    metrics_write_head(out, name, "gauge",
+    metrics_write_help(out, name, "gauge",
                        "Days until the certificate in use expires; negative if it has expired.");
     if (p->tls_clients)
         fprintf(out, "%s{of=\"clients\"} %" PRId64 "\n", name, tls_days_left(p->tls_clients));
@@ -624,7 +624,7 @@ bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberSt
     enum { ROWS = sizeof metrics / sizeof metrics[0] };
     struct values *v = arena_alloc(a, sizeof *v); /* the response points into it */
     Holdfastpb__Statistic *stats = arena_alloc(a, ROWS * sizeof *stats);
-    Holdfastpb__Times *times = arena_alloc(a, ROWS * sizeof *times);
+    Holdfastpb__Histogram *times = arena_alloc(a, ROWS * sizeof *times);
     to->stats = arena_alloc(a, ROWS * sizeof *to->stats);
     to->times = arena_alloc(a, ROWS * sizeof *to->times);
     if (!v || !stats || !times || !to->stats || !to->times)
@@ -633,7 +633,7 @@ bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberSt
     for (size_t i = 0; i < ROWS; i++) {
         char *name = (char *)(uintptr_t)metrics[i].name; /* packing only reads it */
         if (metrics[i].type == TIMES) {
-            Holdfastpb__Times *entry = &times[to->n_times];
+            Holdfastpb__Histogram *entry = &times[to->n_times];
             metrics_fill_times(entry, times_of(v, &metrics[i]));
             entry->name = name;
             to->times[to->n_times++] = entry;
@@ -648,9 +648,9 @@ bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberSt
     return true;
 }
 
-void metrics_fill_times(Holdfastpb__Times *to, const struct histogram *from)
+void metrics_fill_times(Holdfastpb__Histogram *to, const struct histogram *from)
 {
-    holdfastpb__times__init(to);
+    holdfastpb__histogram__init(to);
     to->counts = (uint64_t *)(uintptr_t)from->counts; /* packing only reads them */
     to->n_counts = HISTOGRAM_BOUNDS + 1;
     to->sum_us = from->sum_us;

@@ -27,7 +27,7 @@ static uint64_t calls_open(const struct grpc_method_counters *calls)
     return open;
 }
 
-static uint64_t times_past(const struct histogram *h, uint64_t bound_ns)
+static uint64_t count_above(const struct histogram *h, uint64_t bound_ns)
 {
     uint64_t count = 0;
     for (size_t i = 0; i <= HISTOGRAM_BOUNDS; i++)
@@ -54,7 +54,7 @@ static uint64_t keys_live(struct node *node)
 
 static void write_checks(FILE *out, const struct probes *p)
 {
-    metrics_write_head(out, "etcd_server_healthcheck", "gauge",
+    metrics_write_help(out, "etcd_server_healthcheck", "gauge",
                        "Result of the most recent health check (1 or 0).");
     for (enum probe_endpoint endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
         for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
@@ -64,7 +64,7 @@ static void write_checks(FILE *out, const struct probes *p)
                         probe_check_name(check), probe_endpoint_name(endpoint), t->last_passed);
         }
     }
-    metrics_write_head(out, "etcd_server_healthchecks_total", "counter",
+    metrics_write_help(out, "etcd_server_healthchecks_total", "counter",
                        "Health checks, by result.");
     for (enum probe_endpoint endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
         for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
@@ -123,7 +123,7 @@ void metrics_write_etcd(const struct monitor *p, FILE *out)
         { "etcd_debugging_server_lease_expired_total", "counter",
           "Leases that this member expired while it was the leader.", counters.leases_expired },
         { "etcd_server_slow_apply_total", "counter", "Applies that took longer than 128 ms.",
-          times_past(&counters.apply_times, SLOW_APPLY_NS) },
+          count_above(&counters.apply_times, SLOW_APPLY_NS) },
         { "etcd_server_slow_read_indexes_total", "counter",
           "Linearizable reads that timed out waiting for the leader's confirmation.",
           counters.reads_timed_out },
@@ -137,7 +137,7 @@ void metrics_write_etcd(const struct monitor *p, FILE *out)
         { "os_fd_limit", "gauge", "Maximum number of open file descriptors.", process.fds_max },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        metrics_write_head(out, rows[i].name, rows[i].type, rows[i].help);
+        metrics_write_help(out, rows[i].name, rows[i].type, rows[i].help);
         fprintf(out, "%s %" PRIu64 "\n", rows[i].name, rows[i].value);
     }
 }

@@ -8,7 +8,7 @@
 #include "rpc/http/grpc.h"
 #include "server/monitor/endpoints.h"
 
-void metrics_write_head(FILE *out, const char *name, const char *type, const char *help);
+void metrics_write_help(FILE *out, const char *name, const char *type, const char *help);
 
 /* `labels` is empty, or a list in which each label is followed by a comma. */
 void metrics_write_times(FILE *out, const char *name, const char *labels,

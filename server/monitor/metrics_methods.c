@@ -40,7 +40,7 @@ static void write_method_counter(FILE *out, const struct method_metric *m,
 {
     size_t count;
     const struct api_method *methods = service_methods(&count);
-    metrics_write_head(out, m->name, "counter", m->help);
+    metrics_write_help(out, m->name, "counter", m->help);
     for (size_t i = 0; i < count; i++) {
         uint64_t value;
         memcpy(&value, (const uint8_t *)&counters[i] + m->offset, sizeof value);
@@ -65,7 +65,7 @@ void metrics_write_methods(FILE *out, const struct grpc_method_counters *counter
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         write_method_counter(out, &rows[i], counters);
 
-    metrics_write_head(out, "grpc_server_handled_total", "counter", "RPCs completed, by status.");
+    metrics_write_help(out, "grpc_server_handled_total", "counter", "RPCs completed, by status.");
     for (size_t i = 0; i < count; i++) {
         for (size_t status = 0; status < GRPC_STATUS_COUNT; status++)
             if (status == GRPC_OK || counters[i].finished[status] > 0)
@@ -74,7 +74,7 @@ void metrics_write_methods(FILE *out, const struct grpc_method_counters *counter
                         (int)strlen(labels_of(&methods[i]).text) - 1, labels_of(&methods[i]).text,
                         counters[i].finished[status]);
     }
-    metrics_write_head(out, "grpc_server_handling_seconds", "histogram",
+    metrics_write_help(out, "grpc_server_handling_seconds", "histogram",
                        "Latency of RPCs, from start to completion.");
     for (size_t i = 0; i < count; i++) {
         if (counters[i].started > 0)

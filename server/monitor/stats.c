@@ -23,7 +23,7 @@ static bool fill_methods(const struct monitor *p, struct arena *a,
     const struct grpc_method_counters *counters = grpc_server_method_counters(p->gateway.grpc);
     size_t count = p->gateway.method_count;
     Holdfastpb__MethodStats *methods = arena_alloc(a, count * sizeof *methods);
-    Holdfastpb__Times *times = arena_alloc(a, count * sizeof *times);
+    Holdfastpb__Histogram *times = arena_alloc(a, count * sizeof *times);
     to->methods = arena_alloc(a, count * sizeof *to->methods);
     if (!methods || !times || !to->methods)
         return false;

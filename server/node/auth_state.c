@@ -90,7 +90,7 @@ static enum auth_state current_state(const struct node *node)
         return AUTH_STATE_REPAIRING;
     if (node->auth_state->is_superseded)
         return AUTH_STATE_SUPERSEDED;
-    if (node_auth_is_known(node) && (node_has_corrupt_alarm(node) || node_apply_is_disputed(node)))
+    if (node_auth_is_known(node) && (node_has_corrupt_alarm(node) || node_has_hash_mismatch(node)))
         return AUTH_STATE_CORRUPT;
     bool lacks_auth = node_requires_auth(node) && node_auth_is_known(node) &&
                       !users_auth(keyspace_users(node->keyspace))->is_enabled;
@@ -120,7 +120,7 @@ void node_auth_state_on_caught_up(struct node *node)
     a->is_superseded = false;
     if (a->state != AUTH_STATE_CAUGHT_UP)
         state_enter(a, AUTH_STATE_CAUGHT_UP);
-    if (a->has_file || node->is_leaving || node->has_failed)
+    if (a->has_file || node->is_draining || node->has_failed)
         return;
     a->has_file = a->is_saving = true;
     node_job_begin(node, &a->save, save_run, save_done);
@@ -221,7 +221,7 @@ bool node_auth_state_has_ever_caught_up(const struct node *node)
     return node->auth_state->has_file;
 }
 
-bool node_auth_state_is_settled(const struct node *node)
+bool node_auth_state_is_stable(const struct node *node)
 {
     return (node_auth_refusal(node) == ETCD_OK || current_state(node) == AUTH_STATE_CORRUPT) &&
            !node->auth_state->is_saving;
@@ -246,7 +246,7 @@ bool node_requires_auth(const struct node *node)
 
 void node_await_auth(struct node *node, struct read *read)
 {
-    if (node->has_failed || node->is_leaving)
+    if (node->has_failed || node->is_draining)
         read->done(read, ETCD_E_STOPPED);
     else if (!reads_hold(&node->auth_state->deferred, read, 0))
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
@@ -297,7 +297,7 @@ static void auth_state_on_turn(struct node *node)
     }
 }
 
-static void auth_state_leave(struct node *node)
+static void auth_state_drain(struct node *node)
 {
     io_timer_cancel(node->io, &node->auth_state->leader_wait);
     reads_fail_all(&node->auth_state->deferred, ETCD_E_STOPPED);
@@ -329,6 +329,6 @@ const struct node_module node_auth_state_module = {
     .open = auth_state_open,
     .on_status = auth_state_on_status,
     .on_turn = auth_state_on_turn,
-    .leave = auth_state_leave,
+    .drain = auth_state_drain,
     .done = auth_state_done,
 };

@@ -5,23 +5,23 @@
  * The state becomes known in one of three cases, and stays known until the process exits:
  *   1. The node catches up: a member completes a ReadIndex, or a standby reaches the end of its
  *      source. The file `caught-up` records that this data directory has done so in its current
- *      role. What a standby has read from a repository never counts for a member.
+ *      role. A standby that becomes a member must therefore catch up again.
  *   2. The node has no leader or source one election timeout after starting, but its data directory
  *      has caught up before, is not being repaired, and holds no unapplied change to users or
  *      roles. It then enforces what it enforced before the restart, like a partitioned follower.
- *   3. The node is a fork, whose state is complete before the process opens it.
+ *   3. The node is a fork (--fork-of): a read-only copy that is fully restored before it starts.
  * In the first two cases, a standby must also have reached its minimum recovery point (min_point.h)
  * and probed its configured members (server/backup/standby/probe.h). If that point is invalidated,
  * it rejects clients as if it had lost data.
  *
- * Disabled authentication is just an absence of data, which anyone who can write to a repository
- * can cause without a key. With start_mode.read_only.requires_auth, a standby or fork therefore
+ * An attacker who can write to a repository needs no key to disable authentication: deleting the
+ * files that enabled it is enough. With requires_auth (start_mode.h), a standby or fork therefore
  * rejects clients while its applied state has authentication disabled (node_auth_refusal), even
  * though that state is known.
  *
- * A known state can also become untrusted. A member that has the CORRUPT alarm, or whose state hash
- * is disputed (server/node/replica/apply.h), authorises no requests, not even to disarm that alarm.
- * The same applies to a standby that has learned of a later history, or of newer users or roles.
+ * A known state can become untrusted. A member with the CORRUPT alarm or a state hash mismatch
+ * (replica/apply.h) authorises no requests, not even to disarm that alarm. Nor does a standby that
+ * learns that the cluster was restored or failed over, or has newer users or roles.
  *
  * Thread:   the event loop; node_auth_state_begin blocks.
  * Errors:   a missing, unreadable or foreign `caught-up` file only rules out case 2. */
@@ -35,15 +35,15 @@
 /* The lifecycle states that control admission: the constant, its name in log messages, and the
  * error returned to clients. tests/e2e/test_authorisation_matrix.py reads this table, and fails
  * unless it can drive a process into each state and has expected responses for it. */
-#define AUTH_STATES(X)                                                                         \
-    X(AUTH_STATE_NEW, "new", ETCD_E_AUTH_UNKNOWN)               /* has never caught up */      \
-    X(AUTH_STATE_REPAIRING, "repairing", ETCD_E_AUTH_UNKNOWN)   /* has lost data */            \
-    X(AUTH_STATE_RESTARTED, "restarted", ETCD_E_AUTH_UNKNOWN)   /* awaits case 1 or 2 */       \
-    X(AUTH_STATE_CAUGHT_UP, "caught-up", ETCD_OK)               /* case 1 */                   \
-    X(AUTH_STATE_LOCAL, "local", ETCD_OK)                       /* case 2 */                   \
-    X(AUTH_STATE_FORK, "fork", ETCD_OK)                         /* case 3 */                   \
-    X(AUTH_STATE_NO_AUTH, "no-auth", ETCD_E_NO_AUTH)            /* overrides the last three */ \
-    X(AUTH_STATE_CORRUPT, "corrupt", ETCD_E_CORRUPT)            /* likewise */                 \
+#define AUTH_STATES(X)                                                                       \
+    X(AUTH_STATE_NEW, "new", ETCD_E_AUTH_UNKNOWN)               /* has never caught up */    \
+    X(AUTH_STATE_REPAIRING, "repairing", ETCD_E_AUTH_UNKNOWN)   /* has lost data */          \
+    X(AUTH_STATE_RESTARTED, "restarted", ETCD_E_AUTH_UNKNOWN)   /* awaits case 1 or 2 */     \
+    X(AUTH_STATE_CAUGHT_UP, "caught-up", ETCD_OK)               /* case 1 */                 \
+    X(AUTH_STATE_LOCAL, "local", ETCD_OK)                       /* case 2 */                 \
+    X(AUTH_STATE_FORK, "fork", ETCD_OK)                         /* case 3 */                 \
+    X(AUTH_STATE_NO_AUTH, "no-auth", ETCD_E_NO_AUTH)            /* overrides cases 1 to 3 */ \
+    X(AUTH_STATE_CORRUPT, "corrupt", ETCD_E_CORRUPT)            /* likewise */               \
     X(AUTH_STATE_SUPERSEDED, "superseded", ETCD_E_AUTH_UNKNOWN) /* overrides all until case 1 */
 
 #define AUTH_STATE_CONSTANT(constant, name, refusal) constant,
@@ -77,6 +77,6 @@ bool node_auth_state_has_ever_caught_up(const struct node *node);
 
 /* Whether clients are served (or rejected as "corrupt") and no write of the `caught-up` file is in
  * progress. */
-bool node_auth_state_is_settled(const struct node *node);
+bool node_auth_state_is_stable(const struct node *node);
 
 #endif

@@ -41,10 +41,10 @@ static void on_peers_closed(void *owner)
 }
 
 /* A node that failed to start may be only partly initialised. */
-static bool is_quiet(const struct node *node)
+static bool is_idle(const struct node *node)
 {
     bool is_writing = node->journal && journal_is_writing(node->journal);
-    return !is_writing && gate_is_quiet(&node->gate);
+    return !is_writing && gate_is_idle(&node->gate);
 }
 
 static bool has_readers(const struct node *node)
@@ -59,7 +59,7 @@ static void poll_in(struct node *node, uint64_t ms)
 }
 
 /* Polls, because jobs and journal writes complete through the event loop. */
-static void close_when_quiet(void *owner)
+static void close_when_idle(void *owner)
 {
     struct node *node = owner;
     if (!node->has_failed && journal_usage(node->journal).is_stuck)
@@ -67,13 +67,13 @@ static void close_when_quiet(void *owner)
     node_flush_pace(node);
     if (node->has_failed && node->journal)
         journal_stop(node->journal);
-    if (!node->has_failed && is_quiet(node))
+    if (!node->has_failed && is_idle(node))
         node_flush_last(node);
     /* The store must stay open while a job may still be reading it:
      *   1. a long read runs as a job;
      *   2. its request times out, and the last connection closes;
      *   3. this node closes. */
-    if (is_quiet(node) && !has_readers(node))
+    if (is_idle(node) && !has_readers(node))
         journal_close(node->journal, on_journal_closed, node);
     else
         poll_in(node, CLOSE_POLL_MS);
@@ -96,7 +96,7 @@ static void close_parts(void *owner)
     else
         on_part_closed(node);
     io_timer_cancel(node->io, &node->close_timer);
-    timer_init(&node->close_timer, close_when_quiet, node);
+    timer_init(&node->close_timer, close_when_idle, node);
     poll_in(node, 0);
 }
 
@@ -117,7 +117,7 @@ static void transfer_leadership(struct node *node)
 static void close_on_status(struct node *node, const struct raft_status *before)
 {
     uint64_t leader = node->status.leader;
-    if (node->is_leaving && !node->is_closing && leader != 0 && leader != before->leader &&
+    if (node->is_draining && !node->is_closing && leader != 0 && leader != before->leader &&
         leader != node->identity.member_id)
         poll_in(node, 0);
 }
@@ -126,12 +126,12 @@ const struct node_module node_close_module = { .on_status = close_on_status };
 
 void node_close(struct node *node, void (*fn)(void *owner), void *owner)
 {
-    ASSERT(!node->is_leaving);
-    node->is_leaving = true;
+    ASSERT(!node->is_draining);
+    node->is_draining = true;
     node->closed = fn;
     node->closed_owner = owner;
     timer_init(&node->close_timer, close_parts, node);
-    node_modules_leave(node);
+    node_modules_drain(node);
     if (node->has_failed)
         close_parts(node);
     else

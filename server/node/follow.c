@@ -155,7 +155,7 @@ enum peer_err node_log_request(struct node *node, struct peer_log_request *reque
     return peer_log_request(node->peers, request);
 }
 
-void node_log_hang_up(struct node *node, uint32_t channel)
+void node_log_close(struct node *node, uint32_t channel)
 {
-    peer_log_hang_up(node->peers, channel);
+    peer_log_close(node->peers, channel);
 }

@@ -35,7 +35,7 @@ void node_follow_on_caught_up(struct node *node);
 void node_log_serve(struct node *node, peer_log_query_fn *fn, void *owner);
 void node_log_respond(struct node *node, uint64_t reader, const struct peer_log_response *response);
 enum peer_err node_log_request(struct node *node, struct peer_log_request *request) MUST_USE;
-void node_log_hang_up(struct node *node, uint32_t channel);
+void node_log_close(struct node *node, uint32_t channel);
 
 /* Returns the term of the last log entry, which may be uncommitted. */
 uint64_t node_follow_last_term(const struct node *node);

@@ -9,8 +9,7 @@
 static enum node_snapshot_stage snapshot_stage(const struct node *node)
 {
     if (gate_is_busy(&node->gate, GATE_INSTALL))
-        return node_snapshot_install_switches(node) ? NODE_SNAPSHOT_SWITCHING
-                                                    : NODE_SNAPSHOT_RESETTING;
+        return node_snapshot_is_switching(node) ? NODE_SNAPSHOT_SWITCHING : NODE_SNAPSHOT_RESETTING;
     if (gate_is_busy(&node->gate, GATE_INSTALL_WAITS))
         return NODE_SNAPSHOT_COMPLETE;
     return node_snapshot_receive_chunks(node) > 0 ? NODE_SNAPSHOT_RECEIVING : NODE_SNAPSHOT_NONE;

@@ -45,7 +45,7 @@ struct node_window {
     bool is_serving;
     bool is_corrupt;
     bool is_marked;        /* marked for repair */
-    bool mark_is_changing; /* a job is writing or removing the mark */
+    bool mark_is_changing; /* a job is writing or removing the marker */
     bool has_failed;
 };
 

@@ -11,7 +11,7 @@ struct log_reader {
     size_t lent_count;         /* 0: no batch is lent */
     struct node_log_read read; /* of older entries */
     bool is_reading;
-    bool is_gone;
+    bool is_trimmed;
     bool is_closed;    /* freed when the job is done */
     size_t read_count; /* entries read but not yet lent, starting at next_index */
     struct raft_entry entries[LOG_READER_ENTRIES_MAX];
@@ -68,7 +68,7 @@ static void on_read(struct node_log_read *read)
         entries_drop(reader, read->count);
     else
         reader->read_count = read->count;
-    reader->is_gone = read->count == 0;
+    reader->is_trimmed = read->count == 0;
     if (reader->is_closed)
         free(reader);
 }
@@ -108,15 +108,15 @@ enum log_reader_outcome log_reader_borrow(struct log_reader *reader, uint32_t by
 {
     ASSERT(reader->lent_count == 0);
     if (reader->is_reading || reader->next_index > node_machine_state(reader->node)->applied.index)
-        return LOG_READER_LATER;
-    if (reader->is_gone)
-        return LOG_READER_GONE;
+        return LOG_READER_AGAIN;
+    if (reader->is_trimmed)
+        return LOG_READER_TRIMMED;
     reader->lent_count =
         reader->read_count > 0 ? reader->read_count : recent_take(reader, bytes_max);
     reader->read_count = 0;
     if (reader->lent_count == 0) {
         read_begin(reader, bytes_max);
-        return LOG_READER_LATER;
+        return LOG_READER_AGAIN;
     }
     *ret_batch =
         (struct log_reader_batch){ .entries = reader->entries, .count = reader->lent_count };

@@ -11,7 +11,7 @@
  * Lifetime: log_reader_open .. log_reader_close. Only the latter may follow the node's close.
  * Thread:   the event loop. A job may read the entries of the lent batch.
  * Bounds:   one batch: LOG_READER_ENTRIES_MAX, and bytes_max or a single entry. The node retains
- *           unconsumed entries (server/machine/log_slot.h), but not indefinitely. */
+ *           unconsumed entries (server/machine/slot.h), but not indefinitely. */
 #ifndef SERVER_NODE_LOG_READER_H
 #define SERVER_NODE_LOG_READER_H
 
@@ -43,9 +43,9 @@ struct log_reader_batch {
 };
 
 enum log_reader_outcome {
-    LOG_READER_BATCH, /* lent until log_reader_return or _close */
-    LOG_READER_LATER, /* nothing new, or a read is in progress */
-    LOG_READER_GONE,  /* the log was trimmed past the next entry */
+    LOG_READER_BATCH,   /* lent until log_reader_return or _close */
+    LOG_READER_AGAIN,   /* nothing new, or a read is in progress */
+    LOG_READER_TRIMMED, /* the log was trimmed past the next entry */
 };
 
 enum log_reader_outcome log_reader_borrow(struct log_reader *reader, uint32_t bytes_max,

@@ -78,7 +78,8 @@ static void save_done(struct io_job *job)
 
 struct history_pos node_history_applied(const struct node *node)
 {
-    return (struct history_pos){ node_log_slots(node)->history, node_machine_state(node)->applied };
+    return (struct history_pos){ node_repl_slots(node)->history,
+                                 node_machine_state(node)->applied };
 }
 
 /* No history, however recent, lets such a standby serve clients again. */
@@ -206,7 +207,7 @@ static void min_point_on_turn(struct node *node)
             m->entered_index = applied.pos.index;
         }
     }
-    if (node_min_point_is_durable(node) || m->is_saving || node->is_leaving || node->has_failed ||
+    if (node_min_point_is_durable(node) || m->is_saving || node->is_draining || node->has_failed ||
         io_now_ms(node->io) < m->retry_ms)
         return;
     m->is_saving = true;

@@ -33,7 +33,7 @@ struct node_options {
     const struct node_module *const *modules; /* NULL-terminated; borrowed (replica/module.h) */
     const char *data_dir;                     /* created if missing */
     const char *store_path;                   /* directory of the store, created if missing */
-    const struct keyring_owner *encryption;   /* only used by node_open; NULL: no encryption */
+    const struct operator_keys *encryption;   /* only used by node_open; NULL: no encryption */
     const char *name;
     const char *server_version;
     const struct membership *initial; /* from --initial-cluster */
@@ -70,9 +70,9 @@ struct node_options {
     uint64_t log_keep_entries;       /* entries kept beyond what members need */
     uint64_t log_retain_entries_max; /* hard limit; members further behind get a snapshot */
     uint64_t log_retain_bytes_max;
-    const char *const *log_slots; /* replication slots (machine/log_slot.h); borrowed */
-    size_t log_slot_count;
-    uint64_t log_slot_bytes_max;   /* retention limit for those slots */
+    const char *const *repl_slots; /* replication slots (machine/slot.h); borrowed */
+    size_t repl_slot_count;
+    uint64_t repl_slot_bytes_max;  /* retention limit for those slots */
     uint64_t snapshot_bytes_per_s; /* per member */
     uint32_t snapshot_chunk_bytes; /* [512, 1 MiB] */
     uint64_t journal_segment_bytes;
@@ -224,7 +224,7 @@ uint64_t node_log_term(const struct node *node, uint64_t index);
 
 /* Returns the last entry that this cluster inherited from its predecessor (server/members/era.h).
  * Returns `index` if that entry is the cluster's own, or if the log does not show it. */
-uint64_t node_log_fork(const struct node *node, uint64_t index);
+uint64_t node_log_branch_point(const struct node *node, uint64_t index);
 
 /* The state just after an entry. It is kept only for the newest entries; node_digest_at returns
  * false for older ones. */
@@ -243,7 +243,7 @@ struct kv *node_kv(struct node *node);
 uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us);
 /* Returns how many times the event loop had blocked on a page of the store, as of the end of the
  * last turn (server/node/flow/cold.h). */
-uint64_t node_page_waits(const struct node *node);
+uint64_t node_page_faults(const struct node *node);
 const struct machine_state *node_machine_state(const struct node *node);
 struct keyspace *node_keyspace(const struct node *node); /* lives as long as the node */
 /* On the leader, returns the member whose state differs from the majority's, or 0 if none is
@@ -254,7 +254,7 @@ bool node_has_corrupt_alarm(const struct node *node);
 /* Returns the bytes in use in the store, plus the unflushed bytes in memory. */
 uint64_t node_used_bytes(const struct node *node);
 const struct machine_alarms *node_alarms(const struct node *node);
-const struct machine_log_slots *node_log_slots(const struct node *node);
+const struct replication_slots *node_repl_slots(const struct node *node);
 const struct membership *node_membership(const struct node *node); /* as applied */
 
 /* Stops the node after a failed read from `kv` (NULL for the current store). If a snapshot has

@@ -70,8 +70,8 @@ static const char *keyring_error_text(enum keyring_err err, bool is_wanted)
  * entirely encrypted or not at all. */
 static enum exit_code open_keys(struct node *node, bool is_blank, struct error *error)
 {
-    static const struct keyring_owner no_owner;
-    const struct keyring_owner *owner = node->options.encryption;
+    static const struct operator_keys no_owner;
+    const struct operator_keys *owner = node->options.encryption;
     bool is_outdated = false;
     enum keyring_err err =
         keyring_load(node->io, node->dir_fd, owner ? owner : &no_owner, &node->keys, &is_outdated);
@@ -124,7 +124,7 @@ static uint64_t wanted_id(const struct node *node)
 {
     switch (node->options.start.kind) {
     case START_STANDBY:
-        return identity_copy_id(node->identity.incarnation);
+        return identity_replica_id(node->identity.incarnation);
     case START_PROMOTED:
         return node->options.initial_member_id;
     case START_LATE_JOIN:
@@ -140,20 +140,20 @@ static uint64_t wanted_id(const struct node *node)
 /* Sibling promotions share terms and member IDs, so a joining standby's data, and any earlier
  * catch-up under this ID, may belong to a different cluster from the one that it is entering. Both
  * are durably invalidated before the identity changes; a crash in between repeats this step.
- * Recovery then acts on the repair mark. */
+ * Recovery then acts on the repair marker. */
 static enum exit_code forget_standby(struct node *node, struct error *error)
 {
-    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_UNVERIFIED };
+    const struct repair_marker mark = { REPAIR_QUARANTINE, REPAIR_CAUSE_UNVERIFIED };
     int err = node_auth_state_forget(node);
-    enum repair_mark_err marked = REPAIR_MARK_OK;
+    enum repair_marker_err marked = REPAIR_MARKER_OK;
     if (err == 0 && node->options.start.kind == START_LATE_JOIN)
-        marked = repair_mark_save(node->io, node->dir_fd, &mark);
-    if (err == 0 && marked == REPAIR_MARK_OK)
+        marked = repair_marker_save(node->io, node->dir_fd, &mark);
+    if (err == 0 && marked == REPAIR_MARKER_OK)
         return EXIT_CODE_OK;
-    bool is_full = marked == REPAIR_MARK_E_NOSPACE || err == -ENOSPC;
+    bool is_full = marked == REPAIR_MARKER_E_NOSPACE || err == -ENOSPC;
     return node_error_set(error, is_full ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
                           "cannot write to the data directory", node->options.data_dir,
-                          err != 0 ? strerror(-err) : repair_mark_strerror(marked));
+                          err != 0 ? strerror(-err) : repair_marker_strerror(marked));
 }
 
 /* A node that changes between member and standby takes a new ID, and is not bound by the votes that

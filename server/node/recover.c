@@ -80,7 +80,7 @@ static struct journal_options journal_options_of(const struct node *node)
 /* Whether this node is the only voter, so that nothing could restore its data; learners alone
  * cannot elect a leader. Uses the saved formation record, which follows the log
  * (formation_on_members) and is kept outside the store. */
-static bool is_alone(const struct node *node)
+static bool is_sole_member(const struct node *node)
 {
     const struct membership *initial_members = node->is_forced ? node_promoted_group(node) : NULL;
     struct slice saved = slice_of(node->identity.formation, node->identity.formation_bytes);
@@ -92,51 +92,51 @@ static bool is_alone(const struct node *node)
     return count == 1;
 }
 
-static enum exit_code mark_unusable(const struct node *node, enum repair_mark_err err,
+static enum exit_code mark_unusable(const struct node *node, enum repair_marker_err err,
                                     struct error *error)
 {
-    enum exit_code code = err == REPAIR_MARK_E_VERSION   ? EXIT_CODE_VERSION
-                          : err == REPAIR_MARK_E_NOSPACE ? EXIT_CODE_NO_SPACE
-                                                         : EXIT_CODE_IO;
+    enum exit_code code = err == REPAIR_MARKER_E_VERSION   ? EXIT_CODE_VERSION
+                          : err == REPAIR_MARKER_E_NOSPACE ? EXIT_CODE_NO_SPACE
+                                                           : EXIT_CODE_IO;
     return node_error_set(error, code, "cannot use the data directory", node->options.data_dir,
-                          repair_mark_strerror(err));
+                          repair_marker_strerror(err));
 }
 
-/* Durably marks the store as lost, then sets it aside. */
+/* Saves the repair marker, then quarantines the store. */
 static enum exit_code store_set_aside(struct node *node, enum repair_cause cause,
                                       struct error *error)
 {
-    if (is_alone(node))
+    if (is_sole_member(node))
         return node_error_set(
             error, EXIT_CODE_CORRUPT, "cannot use the store in", node->options.data_dir,
             "it is damaged, and there is no other voter to repair it from; restore a backup, or "
             "delete the file \"repair\" to start with the damaged data");
-    struct repair_mark mark = { REPAIR_STORE_LOST, cause };
-    if (node->repair.state != REPAIR_STORE_LOST) {
-        enum repair_mark_err err = repair_mark_save(node->io, node->dir_fd, &mark);
-        if (err != REPAIR_MARK_OK)
+    struct repair_marker mark = { REPAIR_QUARANTINE, cause };
+    if (node->repair.state != REPAIR_QUARANTINE) {
+        enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &mark);
+        if (err != REPAIR_MARKER_OK)
             return mark_unusable(node, err, error);
         node->repair = mark;
     }
-    enum store_err err = store_discard(node->store_parent);
+    enum store_err err = store_quarantine(node->store_parent);
     return err == STORE_OK ? EXIT_CODE_OK
                            : node_error_set(error, exit_code_of_store(err),
                                             "cannot discard the damaged store in",
                                             node->options.data_dir, store_strerror(err));
 }
 
-/* Reinstates data that was set aside. Such data exists without a mark only if an operator deleted
- * the mark, typically because a majority had set its data aside and no member was left to repair
+/* Reinstates data that was set aside. Such data exists without a marker only if an operator deleted
+ * the marker, typically because a majority had set its data aside and no member was left to repair
  * from. */
 static enum exit_code reinstate_lost_data(struct node *node, struct error *error)
 {
     bool has_store = false;
     bool has_journal = false;
-    enum store_err err = store_lost_restore(node->store_parent, &has_store);
+    enum store_err err = store_quarantine_undo(node->store_parent, &has_store);
     if (err != STORE_OK)
         return node_error_set(error, exit_code_of_store(err), "cannot reinstate the store in",
                               node->options.data_dir, store_strerror(err));
-    enum journal_err journal_err = journal_lost_restore(node->io, node->dir_fd, &has_journal);
+    enum journal_err journal_err = journal_quarantine_undo(node->io, node->dir_fd, &has_journal);
     if (journal_err != JOURNAL_OK)
         return node_error_set(error, exit_code_of_journal(journal_err),
                               "cannot reinstate the journal in", node->options.data_dir,
@@ -147,16 +147,16 @@ static enum exit_code reinstate_lost_data(struct node *node, struct error *error
 }
 
 /* Finishes any repair step or snapshot installation that an earlier process left incomplete. */
-static enum exit_code open_marks(struct node *node, struct error *error)
+static enum exit_code finish_interrupted(struct node *node, struct error *error)
 {
-    enum repair_mark_err err = repair_mark_load(node->io, node->dir_fd, &node->repair);
-    if (err != REPAIR_MARK_OK)
+    enum repair_marker_err err = repair_marker_load(node->io, node->dir_fd, &node->repair);
+    if (err != REPAIR_MARKER_OK)
         return mark_unusable(node, err, error);
     enum exit_code code =
         node->repair.state == REPAIR_NONE ? reinstate_lost_data(node, error) : EXIT_CODE_OK;
     if (code != EXIT_CODE_OK)
         return code;
-    if (node->repair.state == REPAIR_STORE_LOST)
+    if (node->repair.state == REPAIR_QUARANTINE)
         return store_set_aside(node, node->repair.cause, error);
     struct store_options store = node_store_options(node);
     struct journal_options journal = journal_options_of(node);
@@ -185,7 +185,7 @@ static void repair_log(const struct node *node)
               log_text("cause", repair_cause_text(node->repair.cause)));
 }
 
-/* The journal has dropped the entries that belonged to the lost store, so the node now only has to
+/* The journal has dropped the entries of the quarantined store, so the node now only has to
  * catch up. */
 static enum exit_code mark_advance(struct node *node, struct error *error)
 {
@@ -196,8 +196,8 @@ static enum exit_code mark_advance(struct node *node, struct error *error)
     if (node->repair.state == REPAIR_CATCH_UP)
         return EXIT_CODE_OK;
     node->repair.state = REPAIR_CATCH_UP;
-    enum repair_mark_err err = repair_mark_save(node->io, node->dir_fd, &node->repair);
-    return err == REPAIR_MARK_OK ? EXIT_CODE_OK : mark_unusable(node, err, error);
+    enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &node->repair);
+    return err == REPAIR_MARKER_OK ? EXIT_CODE_OK : mark_unusable(node, err, error);
 }
 
 /* ---- opening the components ---- */
@@ -208,7 +208,7 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
     struct store_options options = node_store_options(node);
     struct error cause = { 0 };
     enum store_err err = store_open(&node->store, &options, state, &cause);
-    if (err == STORE_E_CORRUPT && node->repair.state != REPAIR_STORE_LOST) {
+    if (err == STORE_E_CORRUPT && node->repair.state != REPAIR_QUARANTINE) {
         LOG_WARNF("the store is damaged", log_text("path", path), log_text("why", cause.message));
         enum exit_code code = store_set_aside(node, REPAIR_CAUSE_OPEN, error);
         return code == EXIT_CODE_OK ? open_store(node, state, error) : code;
@@ -222,13 +222,13 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
     return EXIT_CODE_OK;
 }
 
-/* Saves the repair mark before anything is dropped. */
+/* Saves the repair marker before anything is dropped. */
 static enum journal_err salvage(struct node *node, struct journal_options *options,
                                 struct raft_pos flushed, struct journal_recovery *recovery)
 {
-    struct repair_mark mark = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
+    struct repair_marker mark = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
     LOG_WARNF("the journal is damaged", log_text("why", recovery->error.message));
-    if (repair_mark_save(node->io, node->dir_fd, &mark) != REPAIR_MARK_OK)
+    if (repair_marker_save(node->io, node->dir_fd, &mark) != REPAIR_MARKER_OK)
         return JOURNAL_E_IO;
     node->repair = mark;
     options->salvage = true;
@@ -241,10 +241,10 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
 {
     struct journal_options options = journal_options_of(node);
     options.drops_entries =
-        node->repair.state == REPAIR_STORE_LOST && node->repair.cause == REPAIR_CAUSE_UNVERIFIED;
+        node->repair.state == REPAIR_QUARANTINE && node->repair.cause == REPAIR_CAUSE_UNVERIFIED;
     options.salvage = options.drops_entries || node_repair_is_needed(node);
     enum journal_err err = journal_open(&node->journal, &options, flushed, recovery);
-    if (err == JOURNAL_E_CORRUPT && !options.salvage && !is_alone(node))
+    if (err == JOURNAL_E_CORRUPT && !options.salvage && !is_sole_member(node))
         err = salvage(node, &options, flushed, recovery);
     if (err != JOURNAL_OK) {
         const char *why =
@@ -316,7 +316,7 @@ static enum exit_code open_machine(struct node *node, const struct store_state *
 enum exit_code node_recover(struct node *node, struct error *error)
 {
     struct store_state state;
-    enum exit_code code = open_marks(node, error);
+    enum exit_code code = finish_interrupted(node, error);
     if (code == EXIT_CODE_OK)
         code = open_store(node, &state, error);
     if (code == EXIT_CODE_OK)

@@ -4,7 +4,7 @@
 void node_submit(struct node *node, struct request *request)
 {
     request->reply.error = ETCD_OK;
-    if (node->has_failed || node->is_leaving)
+    if (node->has_failed || node->is_draining)
         request->reply.error = ETCD_E_STOPPED;
     else if (node_is_read_only(node))
         request->reply.error =
@@ -29,7 +29,7 @@ void node_cancel(struct node *node, struct request *request)
 
 void node_read(struct node *node, struct read *read)
 {
-    if (node->has_failed || node->is_leaving)
+    if (node->has_failed || node->is_draining)
         read->done(read, ETCD_E_STOPPED);
     else if (node_is_read_only(node))
         read->done(read,
@@ -40,7 +40,7 @@ void node_read(struct node *node, struct read *read)
 
 void node_read_after_delete(struct node *node, struct read *read)
 {
-    if (node->has_failed || node->is_leaving)
+    if (node->has_failed || node->is_draining)
         read->done(read, ETCD_E_STOPPED);
     else if (!reads_hold(&node->reads, read, machine_newest(node->machine)->applied.index))
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
@@ -53,7 +53,7 @@ void node_cancel_read(struct node *node, struct read *read)
 
 bool node_leads(const struct node *node)
 {
-    return node->status.role == RAFT_LEADER && !node->is_leaving && !node->has_failed &&
+    return node->status.role == RAFT_LEADER && !node->is_draining && !node->has_failed &&
            machine_newest(node->machine)->applied.term == node->status.term;
 }
 
@@ -77,9 +77,9 @@ const struct machine_alarms *node_alarms(const struct node *node)
     return machine_alarms(node->machine);
 }
 
-const struct machine_log_slots *node_log_slots(const struct node *node)
+const struct replication_slots *node_repl_slots(const struct node *node)
 {
-    return machine_log_slots(node->machine);
+    return replication_slots(node->machine);
 }
 
 /* Free space inside the file is not counted, since it will be reused. */

@@ -24,7 +24,7 @@ static void request_read_index(struct node *node)
 static void serve_when_ready(struct node *node)
 {
     if (node->is_serving || node->status.leader == 0 || !node->may_vote ||
-        !node_auth_state_is_settled(node))
+        !node_auth_state_is_stable(node))
         return;
     if (!node_is_read_only(node) && !membership_by_id(&node->membership, node->identity.member_id))
         return; /* this member has not yet applied its own addition */
@@ -62,7 +62,7 @@ void node_turn_end(struct node *node)
         return;
     node_propose_on_applied(node);
     if (!reads_on_applied(&node->reads, machine_state(node->machine)->applied.index) ||
-        !reads_on_detached(&node->reads, machine_newest(node->machine)->applied.index))
+        !reads_overtake(&node->reads, machine_newest(node->machine)->applied.index))
         node_want_turn(node);
     serve_when_ready(node);
     node_modules_on_turn(node);

@@ -17,7 +17,7 @@ static enum range_outcome hash_of(const struct range_context *c, struct span spa
         *ret_kv_err = err;
         return RANGE_FAILED;
     }
-    *ret_hash = hash_shown(hash);
+    *ret_hash = hash_fold(hash);
     return RANGE_DONE;
 }
 

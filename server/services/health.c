@@ -79,7 +79,7 @@ void service_health_turn_end(struct services *s)
     }
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct health_watch *w = owner;
     (void)call;
@@ -98,7 +98,7 @@ void service_health_watch(struct api_call *call, const ProtobufCMessage *request
     list_init(&w->link);
     if (is_known)
         list_push_back(&services_of(call)->health_watches_due, &w->link);
-    api_call_on_gone(call, on_gone, w);
+    api_call_on_cancel(call, on_cancel, w);
     status_send(w, is_known
                        ? status_now(services_of(call))
                        : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);

@@ -3,7 +3,7 @@
  * Locks and elections are built from the methods that a client would use for them, and run with the
  * caller's permissions. One inner call runs at a time.
  *
- * Owner:    the caller owns the struct, in memory that outlives the outer call's on_gone, which
+ * Owner:    the caller owns the struct, in memory that outlives the outer call's on_cancel, which
  *           must call inner_close.
  * Thread:   the event loop.
  * Lifetime: a response is valid until its callback returns. */
@@ -27,7 +27,7 @@ void inner_init(struct inner_call *inner, struct api_call *outer, void *owner);
 /* Closes the previous inner call and starts a new one, which passes its response to fn. For a
  * stream, fn receives each response until it returns false; it must return false if it has ended
  * the outer call or started another inner call. If the inner call fails or its watch is rejected,
- * the outer call is aborted with the same text: its on_gone runs, and fn does not. */
+ * the outer call is aborted with the same text: its on_cancel runs, and fn does not. */
 void inner_begin(struct inner_call *inner, const char *grpc_path, const ProtobufCMessage *request,
                  bool (*fn)(void *owner, const ProtobufCMessage *response));
 

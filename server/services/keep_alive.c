@@ -76,7 +76,7 @@ static void renewal_release(struct renewal *renewal)
     }
 }
 
-static void keep_alive_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct keep_alive *k = owner;
     (void)call;
@@ -338,7 +338,7 @@ static struct keep_alive *keep_alive_open(struct api_call *call)
         return NULL;
     k->call = call;
     list_init(&k->renewals);
-    api_call_on_gone(call, keep_alive_gone, k);
+    api_call_on_cancel(call, on_cancel, k);
     return k;
 }
 

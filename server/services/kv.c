@@ -52,7 +52,7 @@ static bool wrap_command(struct arena *arena, uint32_t field, struct slice messa
     return true;
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct write_call *w = owner;
     ASSERT(w->call == call);
@@ -148,7 +148,7 @@ static void propose(struct api_call *call, uint32_t field, void (*on_applied)(st
     w->request.reply.arena = is_small_put(call, field) ? arena : &w->reply;
     w->request.done = on_done;
     list_init(&w->wait.link);
-    api_call_on_gone(call, on_gone, w);
+    api_call_on_cancel(call, on_cancel, w);
     api_submit(call, &w->request);
 }
 

@@ -218,7 +218,7 @@ static void on_time_to_live(struct lease_rpc *rpc, enum etcd_error error)
     free(t);
 }
 
-static void time_gone(void *owner, struct api_call *call)
+static void time_on_cancel(void *owner, struct api_call *call)
 {
     struct time_call *t = owner;
     budget_detach(&t->charge, api_call_account(call), BUDGET_LEASE_RPCS, 1);
@@ -239,7 +239,7 @@ void service_lease_time_to_live(struct api_call *call, const ProtobufCMessage *r
     t->wants_keys = r->keys;
     t->rpc.id = r->id;
     t->rpc.done = on_time_to_live;
-    api_call_on_gone(call, time_gone, t);
+    api_call_on_cancel(call, time_on_cancel, t);
     slow_wait_begin(call);
     node_lease_rpc(call->api->options.node, &t->rpc);
 }

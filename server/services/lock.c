@@ -47,7 +47,7 @@ void service_lock_lock(struct api_call *call, const ProtobufCMessage *request)
 
 /* ---- Unlock ---- */
 
-static void unlock_on_gone(void *owner, struct api_call *call)
+static void unlock_on_cancel(void *owner, struct api_call *call)
 {
     (void)call;
     inner_close(owner);
@@ -71,7 +71,7 @@ void service_lock_unlock(struct api_call *call, const ProtobufCMessage *request)
         return;
     }
     inner_init(inner, call, inner);
-    api_call_on_gone(call, unlock_on_gone, inner);
+    api_call_on_cancel(call, unlock_on_cancel, inner);
     Etcdserverpb__DeleteRangeRequest delete_range = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     delete_range.key = ((const V3lockpb__UnlockRequest *)request)->key;
     inner_begin(inner, "/etcdserverpb.KV/DeleteRange", &delete_range.base, on_deleted);

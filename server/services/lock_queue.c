@@ -189,7 +189,8 @@ static bool on_joined(void *owner, const ProtobufCMessage *response)
     struct queue_waiter *p = owner;
     const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)response;
     if (p->inner.outer->user.size == 0)
-        caller_note(p->inner.outer); /* a lagging member may not have known the login at first */
+        caller_set_user(
+            p->inner.outer); /* a lagging member may not have known the login at first */
     p->header = *r->header;
     p->revision = r->header->revision;
     p->owned_revision = r->header->revision;
@@ -334,7 +335,7 @@ static bool cleanup_prepare(struct cleanup *d, const struct queue_waiter *p, str
     return api_audit_detach(&d->audit, call, audited_user, TXN, &d->txn.request.base);
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct queue_waiter *p = owner;
     struct services *s = services_of(call);
@@ -379,6 +380,6 @@ struct queue_waiter *queue_waiter_new(struct api_call *call, ProtobufCBinaryData
     end[name.len] = '/' + 1;
     p->prefix = slice_of(prefix, prefix_bytes);
     p->end = slice_of(end, prefix_bytes);
-    api_call_on_gone(call, on_gone, p);
+    api_call_on_cancel(call, on_cancel, p);
     return p;
 }

@@ -6,8 +6,8 @@
  * protocol are those of etcd's client library (client/v3/concurrency), so both kinds of client can
  * wait in the same queue.
  *
- * Owner:    the call, in its arena. If the call is lost or aborted, its key is deleted, provided
- *           that it has the call's lease and is unchanged since the call's last authorised write.
+ * Owner:    the call, in its arena. If the call is cancelled or aborted, its key is deleted,
+ * provided that it has the call's lease and is unchanged since the call's last authorised write.
  *           The delete counts as a write by the caller; if it is rejected, the key expires with its
  *           lease.
  * Thread:   the event loop. */

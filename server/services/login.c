@@ -98,7 +98,7 @@ static void key_propose(struct login *l)
         secret[i] = io->ops->random(io);
     Holdfastpb__TokenKey key = HOLDFASTPB__TOKEN_KEY__INIT;
     key.id = api_auth(l->call->api)->token_keys[0].id + 1;
-    key.made_ms = io->ops->wall_ms(io);
+    key.created_ms = io->ops->wall_ms(io);
     key.secret = (ProtobufCBinaryData){ sizeof secret, (uint8_t *)secret };
     Holdfastpb__Command command = PB_COMMAND(TOKEN_KEY, token_key, &key);
     if (!pb_arena_pack(l->call->arena, &command.base, &l->key_request.command)) {
@@ -230,7 +230,7 @@ static void failure_log(struct login *l)
     struct services *s = services_of(l->call);
     struct io_remote remote;
     char address[ADDR_TEXT_BYTES_MAX];
-    if (!log_limit_passes(&s->login_log_limit, l->attempt.user, io_now_ms(s->api.options.io)))
+    if (!log_limit_allows(&s->login_log_limit, l->attempt.user, io_now_ms(s->api.options.io)))
         return;
     grpc_call_remote(l->call->grpc, &remote);
     addr_format(&remote.addr, address);
@@ -334,7 +334,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     conn_usage_charge_time(usage, io->ops->now_us(io) - began_us);
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct login *l = owner;
     node_cancel_read(call->api->options.node, &l->read);
@@ -364,6 +364,6 @@ void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *re
     l->credentials = (const Etcdserverpb__AuthenticateRequest *)request;
     l->read.done = on_confirmed;
     l->read.may_overtake = read_needs_no_keys;
-    api_call_on_gone(call, on_gone, l);
+    api_call_on_cancel(call, on_cancel, l);
     api_read(call, &l->read);
 }

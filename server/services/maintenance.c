@@ -87,7 +87,7 @@ static void move_done(struct node_transfer *transfer, enum etcd_error error)
     api_call_reply(m->call, &response.base);
 }
 
-static void move_on_gone(void *owner, struct api_call *call)
+static void move_on_cancel(void *owner, struct api_call *call)
 {
     struct move_call *m = owner;
     ASSERT(m->call == call);
@@ -115,7 +115,7 @@ void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessa
     m->transfer.to = r->targetid;
     m->transfer.done = move_done;
     m->read = (struct read){ .done = move_on_confirmed, .may_overtake = read_needs_no_keys };
-    api_call_on_gone(call, move_on_gone, m);
+    api_call_on_cancel(call, move_on_cancel, m);
     /* Even a leader may not have applied the latest auth change yet. Other members reject the
      * transfer anyway. */
     struct node *node = call->api->options.node;
@@ -141,7 +141,7 @@ static void defragment_done(struct node_wait *wait)
     api_call_reply(d->call, &response.base);
 }
 
-static void defragment_on_gone(void *owner, struct api_call *call)
+static void defragment_on_cancel(void *owner, struct api_call *call)
 {
     struct defragment_call *d = owner;
     ASSERT(d->call == call);
@@ -157,6 +157,6 @@ void service_maintenance_defragment(struct api_call *call, const ProtobufCMessag
     d->call = call;
     d->wait.done = defragment_done;
     list_init(&d->wait.link);
-    api_call_on_gone(call, defragment_on_gone, d);
+    api_call_on_cancel(call, defragment_on_cancel, d);
     node_reclaim(call->api->options.node, &d->wait);
 }

@@ -74,7 +74,7 @@ static void on_response(struct node_rpc *rpc, enum etcd_error error, struct slic
     free(q);
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct stats_query *q = owner;
     ASSERT(q->call == call);
@@ -102,7 +102,7 @@ static void query_other(struct api_call *call, const Holdfastpb__MemberStatsRequ
     q->call = call;
     q->member = request->id;
     q->rpc.done = on_response;
-    api_call_on_gone(call, on_gone, q);
+    api_call_on_cancel(call, on_cancel, q);
     node_call_member(call->api->options.node, request->id, &q->rpc);
 }
 

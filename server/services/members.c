@@ -22,7 +22,7 @@ struct change_call {
                   Etcdserverpb__Member **members, size_t count);
 };
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct change_call *c = owner;
     ASSERT(c->call == call);
@@ -44,7 +44,7 @@ static bool forward(struct change_call *c, const Holdfastpb__LeaderRequest *forw
         return false;
     }
     c->rpc.done = done;
-    api_call_on_gone(c->call, on_gone, c);
+    api_call_on_cancel(c->call, on_cancel, c);
     node_call_leader(c->call->api->options.node, &c->rpc);
     return true;
 }
@@ -136,7 +136,7 @@ void service_cluster_member_add(struct api_call *call, const ProtobufCMessage *r
     c->reply = reply_add;
     Holdfastpb__MemberChange add = HOLDFASTPB__MEMBER_CHANGE__INIT;
     add.type = MEMBER_ADD_LEARNER;
-    add.aim = r->islearner ? MEMBER_AIM_NONE : MEMBER_AIM_AS_VOTER;
+    add.auto_promote = r->islearner ? AUTO_PROMOTE_NO : AUTO_PROMOTE_HIDDEN;
     add.id = c->new_id;
     add.peer_urls = r->peerurls;
     add.n_peer_urls = r->n_peerurls;
@@ -253,7 +253,7 @@ void service_operations_member_replace(struct api_call *call, const ProtobufCMes
     c->reply = reply_replace;
     Holdfastpb__MemberChange add = HOLDFASTPB__MEMBER_CHANGE__INIT;
     add.type = MEMBER_ADD_LEARNER;
-    add.aim = MEMBER_AIM_VOTER;
+    add.auto_promote = AUTO_PROMOTE_YES;
     add.replaces = r->id;
     add.id = c->new_id;
     add.peer_urls = r->peer_urls;

@@ -76,7 +76,7 @@ static enum range_outcome chunk_build(struct chunk *c)
 {
     static const int64_t not_counted = 0;
     Etcdserverpb__RangeResponse *response;
-    c->context.count_ahead = c->may_be_last ? NULL : &not_counted;
+    c->context.precount = c->may_be_last ? NULL : &not_counted;
     enum range_outcome outcome =
         range_execute(&c->context, &c->request, &response, &c->base.error, &c->kv_err);
     if (outcome != RANGE_DONE)
@@ -323,7 +323,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
         stream_begin(s);
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct range_stream *s = owner;
     node_cancel_read(call->api->options.node, &s->read);
@@ -348,7 +348,7 @@ void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *requ
     s->read.done = on_confirmed;
     s->read.may_overtake = may_overtake;
     s->long_read = (struct long_read){ .call = call, .prepare = chunk_prepare };
-    api_call_on_gone(call, on_gone, s);
+    api_call_on_cancel(call, on_cancel, s);
     if (r->serializable) {
         stream_begin(s);
         return;

@@ -48,7 +48,7 @@ struct read_job {
     struct slice request; /* packed */
     struct slice partial; /* packed */
     struct deferred_ops deferred;
-    int64_t count_ahead; /* -1: no count */
+    int64_t precount; /* -1: no count */
     /* The outcome. */
     enum range_outcome outcome;
     enum kv_err kv_err;
@@ -149,7 +149,7 @@ static enum range_outcome job_execute(struct read_job *job)
         .compact_revision = job->base.compact_revision,
         .steps_max = job->is_cold ? LOOP_STEPS_MAX : UINT64_MAX,
         .is_cancelled = &job->base.is_cancelled,
-        .count_ahead = job->count_ahead >= 0 ? &job->count_ahead : NULL,
+        .precount = job->precount >= 0 ? &job->precount : NULL,
     };
     ProtobufCMessage *response;
     Etcdserverpb__ResponseHeader *header;
@@ -203,9 +203,9 @@ static void job_done(struct api_job *base)
         node_fail_store(base->api->options.node, base->kv, job->kv_err);
     if (!base->call)
         return;
-    r->long_read.needs_overdraft |= base->needs_overdraft;
+    r->long_read.needs_burst |= base->needs_burst;
     bool is_unfinished = job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE;
-    if (is_unfinished && (job->is_cold || base->needs_overdraft)) {
+    if (is_unfinished && (job->is_cold || base->needs_burst)) {
         read_long_again(r);
         return;
     }
@@ -218,7 +218,7 @@ static void job_done(struct api_job *base)
         api_job_reply(base);
 }
 
-static int64_t count_ahead(const struct read_job *job, const struct read_call *r)
+static int64_t precount(const struct read_job *job, const struct read_call *r)
 {
     struct range_context context = {
         .view = job->base.view,
@@ -229,7 +229,7 @@ static int64_t count_ahead(const struct read_job *job, const struct read_call *r
     };
     if (r->kind != READ_RANGE)
         return -1;
-    return range_count_ahead(&context, (const Etcdserverpb__RangeRequest *)r->request);
+    return range_precount(&context, (const Etcdserverpb__RangeRequest *)r->request);
 }
 
 static const struct api_job_type long_type = { .lane = IO_LANE_READ,
@@ -269,8 +269,8 @@ static struct api_job *job_new(struct read_call *r, bool is_cold)
         job->is_cold = is_cold;
     bool has_request = job && job_copy_request(job, r);
     if (has_request && api_job_open_view(base)) {
-        api_job_limit_memory(base, r->long_read.needs_overdraft);
-        job->count_ahead = base->api->cold.is_cold ? -1 : count_ahead(job, r);
+        api_job_limit_memory(base, r->long_read.needs_burst);
+        job->precount = base->api->cold.is_cold ? -1 : precount(job, r);
         return base;
     }
     api_job_free(base);
@@ -405,7 +405,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
         read_short(r);
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct read_call *r = owner;
     ASSERT(r->call == call);
@@ -432,7 +432,7 @@ static struct read_call *read_new(struct api_call *call, enum read_kind kind,
     r->long_read = (struct long_read){ .call = call,
                                        .prepare = long_prepare,
                                        .is_applied = kind == READ_DEFERRED };
-    api_call_on_gone(call, on_gone, r);
+    api_call_on_cancel(call, on_cancel, r);
     return r;
 }
 

@@ -27,7 +27,7 @@ struct replay_call {
     struct replay_change changes[];
 };
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct replay_call *r = owner;
     for (size_t i = 0; i < r->count; i++) {
@@ -100,7 +100,7 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
-    api_call_on_gone(call, on_gone, r);
+    api_call_on_cancel(call, on_cancel, r);
     r->count = r->waiting = count;
     call->audit.was_proposed = true;
     for (size_t i = 0; i < count; i++) {

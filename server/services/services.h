@@ -34,7 +34,7 @@ struct services {
     uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
     uint32_t signatures_running; /* of JWTs; at most SERVICE_SIGNATURES_MAX */
     struct watches watches;
-    struct list signature_waits; /* struct signee (login.c), in round-robin order */
+    struct list signature_waits; /* struct signing_user, in round-robin order */
     struct map signing_users;    /* the same, by name */
     uint64_t passwords_refused;
     uint64_t logins_failed;

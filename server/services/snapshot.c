@@ -91,7 +91,7 @@ static void snapshot_end(struct snapshot_call *c, enum snapshot_err err)
     snapshot_drop(c);
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct snapshot_call *c = owner;
     struct io *io = c->services->api.options.io;
@@ -303,7 +303,7 @@ void service_maintenance_snapshot(struct api_call *call, const ProtobufCMessage 
     }
     c->call = call;
     c->is_resumable = r->is_resumable;
-    api_call_on_gone(call, on_gone, c);
+    api_call_on_cancel(call, on_cancel, c);
     snapshot_pump(c);
 }
 

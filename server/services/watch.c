@@ -60,11 +60,11 @@ struct watch_stream {
     uint64_t sent_bytes;
     uint64_t charged_count; /* to the connection's account, until the call ends */
     uint64_t charged_key_bytes;
-    struct budget_detached gone_count; /* from then on, until the watches are removed */
-    struct budget_detached gone_key_bytes;
+    struct budget_detached detached_count; /* from then on, until the watches are removed */
+    struct budget_detached detached_key_bytes;
     bool awaits_drained;
     bool is_failed; /* a response did not fit; abort at the end of the turn */
-    bool owes_progress;
+    bool progress_pending;
     int64_t newest_revision; /* that a watch has been sent, or was created at */
     struct list inactive;    /* watches that are lost, or may start after hub_revision */
     struct list forbidden;   /* watches whose permission was revoked, to be cancelled */
@@ -228,7 +228,7 @@ static int64_t on_events(struct watcher *watcher, const struct hub_events *event
     return events->events[count]->revision;
 }
 
-static void on_lost(struct watcher *watcher, int64_t compact_revision)
+static void on_dropped(struct watcher *watcher, int64_t compact_revision)
 {
     struct watch *w = (struct watch *)watcher;
     w->is_lost = true;
@@ -279,15 +279,15 @@ static bool has_inactive_watch(struct watch_stream *s, int64_t revision)
 
 /* Sends a progress notification for the whole stream once all events have been sent, unless a watch
  * is lost or starts in the future (etcd: progressIfSync). */
-static void progress_settle(struct watch_stream *s)
+static void progress_flush(struct watch_stream *s)
 {
-    if (!s->owes_progress || s->client.behind_count > 0)
+    if (!s->progress_pending || s->client.behind_count > 0)
         return;
     int64_t revision = hub_revision(s->watches->hub);
     bool may_notify = s->by_id.count > 0 && !has_inactive_watch(s, revision);
     if (may_notify && s->newest_revision > revision)
         return;
-    s->owes_progress = false;
+    s->progress_pending = false;
     if (may_notify)
         progress_send(s, WATCH_ID_INVALID);
 }
@@ -394,7 +394,7 @@ static int64_t id_choose(struct watch_stream *s, int64_t wanted)
     return s->id_next++;
 }
 
-static bool watch_is_affordable(struct watch_stream *s, uint64_t key_bytes)
+static bool watch_fits_budget(struct watch_stream *s, uint64_t key_bytes)
 {
     const struct budget_account *account = api_call_account(s->call);
     return budget_available(account, BUDGET_WATCHES) > 0 &&
@@ -413,7 +413,7 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
                                const struct key_range *range, int64_t id)
 {
     uint64_t key_bytes = r->key.len + r->range_end.len;
-    struct watch *w = watch_is_affordable(s, key_bytes) ? calloc(1, sizeof *w) : NULL;
+    struct watch *w = watch_fits_budget(s, key_bytes) ? calloc(1, sizeof *w) : NULL;
     if (!w)
         return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
     w->stream = s;
@@ -479,15 +479,15 @@ static void watch_free(struct watch_stream *s, struct watch *w)
     if (s->call) {
         stream_charge(s, s->charged_count - 1, s->charged_key_bytes - w->key_bytes);
     } else {
-        budget_detached_release(&s->gone_count, 1);
-        budget_detached_release(&s->gone_key_bytes, w->key_bytes);
+        budget_detached_release(&s->detached_count, 1);
+        budget_detached_release(&s->detached_key_bytes, w->key_bytes);
     }
     if (!w->is_lost)
         hub_remove(s->watches->hub, &w->watcher);
     free(w);
 }
 
-static void on_cancel(struct watch_stream *s, int64_t id)
+static void on_cancel_request(struct watch_stream *s, int64_t id)
 {
     struct watch *w = large_map_remove(&s->by_id, (uint64_t)id);
     if (!w)
@@ -545,15 +545,15 @@ static bool forbidden_cancel(struct watch_stream *s, struct removal_slice *slice
 
 /* Removes the watches of closed streams in slices (I10), since losing a load balancer can close a
  * million at once. Returns false if more remain. */
-static bool gone_remove(struct watches *watches, struct removal_slice slice)
+static bool closed_remove(struct watches *watches, struct removal_slice slice)
 {
     struct list *node;
-    while ((node = list_pop_front(&watches->gone))) {
+    while ((node = list_pop_front(&watches->closed))) {
         struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, link);
         while (!list_is_empty(&s->all)) {
             watch_free_in(&slice, s, LIST_ENTRY(s->all.next, struct watch, link));
             if (slice.is_over) {
-                list_push_back(&watches->gone, &s->link);
+                list_push_back(&watches->closed, &s->link);
                 return false;
             }
         }
@@ -565,17 +565,17 @@ static bool gone_remove(struct watches *watches, struct removal_slice slice)
 void watches_end(struct watches *watches, const struct api *api)
 {
     struct removal_slice unlimited = { .io = api->options.io, .end_us = UINT64_MAX };
-    bool is_done = gone_remove(watches, unlimited);
+    bool is_done = closed_remove(watches, unlimited);
     ASSERT(is_done);
 }
 
-static void on_gone(void *owner, struct api_call *call)
+static void on_cancel(void *owner, struct api_call *call)
 {
     struct watch_stream *s = owner;
     io_timer_cancel(call->api->options.io, &s->notify);
     struct budget_account *account = api_call_account(call);
-    budget_detach(&s->gone_count, account, BUDGET_WATCHES, s->charged_count);
-    budget_detach(&s->gone_key_bytes, account, BUDGET_WATCH_KEY_BYTES, s->charged_key_bytes);
+    budget_detach(&s->detached_count, account, BUDGET_WATCHES, s->charged_count);
+    budget_detach(&s->detached_key_bytes, account, BUDGET_WATCH_KEY_BYTES, s->charged_key_bytes);
     if (s->watches->copy.batch.call == call) {
         s->watches->copy.batch.call = NULL;
         hub_unpause(s->watches->hub);
@@ -584,7 +584,7 @@ static void on_gone(void *owner, struct api_call *call)
     s->call = NULL;
     list_splice_back(&s->all, &s->unvisited);
     list_remove(&s->notify_link);
-    list_move_back(&s->watches->gone, &s->link);
+    list_move_back(&s->watches->closed, &s->link);
     if (call->api->is_stopping)
         watches_end(s->watches, call->api);
 }
@@ -605,7 +605,7 @@ static struct watch_stream *stream_new(struct api_call *call)
     list_init(&s->notify_link);
     large_map_init(&s->by_id, hash_seed_random(call->api->options.io));
     timer_init(&s->notify, on_notify, s);
-    api_call_on_gone(call, on_gone, s);
+    api_call_on_cancel(call, on_cancel, s);
     return s;
 }
 
@@ -623,10 +623,10 @@ void service_watch_watch(struct api_call *call, const ProtobufCMessage *request)
         on_create(s, r->create_request);
         break;
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CANCEL_REQUEST:
-        on_cancel(s, r->cancel_request->watch_id);
+        on_cancel_request(s, r->cancel_request->watch_id);
         break;
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST:
-        s->owes_progress = true;
+        s->progress_pending = true;
         stream_is_due(s);
         break;
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION__NOT_SET:
@@ -646,7 +646,7 @@ bool watches_open(struct watches *watches, const struct watches_options *options
         .watchers_max = options->watches_max,
         .memory_max = options->memory_max,
         .on_events = on_events,
-        .on_lost = on_lost,
+        .on_dropped = on_dropped,
     };
     *watches = (struct watches){
         .notify_ms = options->notify_ms,
@@ -655,7 +655,7 @@ bool watches_open(struct watches *watches, const struct watches_options *options
         .hub = hub_open(&hub),
     };
     list_init(&watches->due);
-    list_init(&watches->gone);
+    list_init(&watches->closed);
     list_init(&watches->notifying);
     return watches->hub != NULL;
 }
@@ -672,7 +672,7 @@ void watches_turn_end(struct watches *watches, const struct api *api)
         hub_unpause(watches->hub);
     hub_turn_end(watches->hub);
     struct io *io = api->options.io;
-    bool is_done = gone_remove(watches, removal_slice_begin(io));
+    bool is_done = closed_remove(watches, removal_slice_begin(io));
     if (!notify_advance(watches, io) || !is_done || watches->copy.batch.call)
         hub_want_turn(watches->hub);
     struct list waiting;
@@ -685,10 +685,10 @@ void watches_turn_end(struct watches *watches, const struct api *api)
         if (has_forbidden)
             hub_want_turn(watches->hub);
         else
-            progress_settle(s);
+            progress_flush(s);
         if (s->is_failed)
             api_call_abort(s->call, ETCD_E_TOO_MANY_REQUESTS);
-        else if (s->owes_progress || has_forbidden)
+        else if (s->progress_pending || has_forbidden)
             list_push_back(&waiting, &s->link);
     }
     while ((node = list_pop_front(&waiting)))

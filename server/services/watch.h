@@ -28,7 +28,7 @@ struct watches {
     uint32_t waiting_bytes;
     size_t fragment_bytes;
     struct list due;                     /* struct watch_stream: streams with pending work */
-    struct list gone;                    /* closed streams whose watches are being removed */
+    struct list closed;                  /* closed streams whose watches are being removed */
     struct list notifying;               /* streams in a round of progress notifications */
     struct watch_copy copy;              /* the hub is paused while a copy is in progress */
     Etcdserverpb__ResponseHeader header; /* this member's identity, as of this turn */

@@ -86,7 +86,7 @@ static void cancel_watcher(struct hub *hub, struct watcher *w, int64_t compact_r
 {
     hub_remove(hub, w);
     hub->counters.lost++;
-    hub->options.on_lost(w, compact_revision);
+    hub->options.on_dropped(w, compact_revision);
 }
 
 static bool has_capacity(const struct hub_pass *pass)

@@ -7,7 +7,7 @@
  * revision and later reads history from there.
  *
  * Owner:    the caller owns watchers and clients; each must stay at its address until hub_remove,
- *           or until on_lost has run.
+ *           or until on_dropped has run.
  * Thread:   the event loop. Jobs read data that is not in memory.
  * Bounds:   watchers_max; the number and size of jobs are constants in internal.h and history.c.
  *           Each turn spends half a millisecond on live events and as much on history, however many
@@ -55,7 +55,7 @@ struct hub_options {
     int64_t (*on_events)(struct watcher *watcher, const struct hub_events *events);
     /* Called after the watcher was removed because the events that it needs next were compacted or,
      * if compact_revision is 0, because a single revision exceeds memory_max. */
-    void (*on_lost)(struct watcher *watcher, int64_t compact_revision);
+    void (*on_dropped)(struct watcher *watcher, int64_t compact_revision);
 };
 
 struct hub_counters {

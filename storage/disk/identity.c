@@ -29,7 +29,7 @@ static const char magic[MAGIC_BYTES + 1] = "HFIDENT";
 static const char name_of_file[] = "identity";
 static const char name_of_next[] = "identity.new";
 
-uint64_t identity_copy_id(const uint8_t incarnation[INCARNATION_BYTES])
+uint64_t identity_replica_id(const uint8_t incarnation[INCARNATION_BYTES])
 {
     return checksum(slice_of(incarnation, INCARNATION_BYTES), 0) | 1;
 }
@@ -42,7 +42,7 @@ static enum identity_err err_of(int64_t negative_errno)
                                                                   : IDENTITY_E_IO;
 }
 
-static uint64_t sum_of(const uint8_t *bytes, size_t size)
+static uint64_t checksum_of(const uint8_t *bytes, size_t size)
 {
     return checksum(slice_of(bytes + AT_MAGIC, size - AT_MAGIC), 0);
 }
@@ -92,7 +92,7 @@ enum identity_err identity_lock(struct io *io, int dir_fd, int *ret_lock_fd)
 static enum identity_err decode(struct slice in, struct identity *ret_identity)
 {
     if (in.size < AT_FORMATION || memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
-        get_le64(in.data + AT_SUM) != sum_of(in.data, in.size))
+        get_le64(in.data + AT_SUM) != checksum_of(in.data, in.size))
         return IDENTITY_E_CORRUPT;
     /* The checksum is valid, so an unknown format comes from another version. */
     if (get_le32(in.data + AT_FORMAT) != IDENTITY_FORMAT)
@@ -144,7 +144,7 @@ static size_t encode(uint8_t *to, const struct identity *identity)
     to[AT_JOINED] = identity->joined;
     put_le32(to + AT_KEYS_ID, identity->keys_id);
     memcpy(to + AT_FORMATION, identity->formation, identity->formation_bytes);
-    put_le64(to + AT_SUM, sum_of(to, size));
+    put_le64(to + AT_SUM, checksum_of(to, size));
     return size;
 }
 

@@ -43,7 +43,7 @@ struct identity {
 };
 
 /* Derives a unique ID from the incarnation, for a node that holds a copy but is not a member. */
-uint64_t identity_copy_id(const uint8_t incarnation[INCARNATION_BYTES]);
+uint64_t identity_replica_id(const uint8_t incarnation[INCARNATION_BYTES]);
 
 /* Opens the data directory, creating it if necessary. Also syncs the parent directory, which
  * nothing else does; otherwise a power failure could lose the directory and everything in it.

@@ -27,7 +27,7 @@ static const char name_next[] = "keys.next";
 DEFINE_STRERROR(keyring_strerror, enum keyring_err, KEYRING_ERRORS)
 
 /* Returns a cipher for the operator's i-th key. */
-static struct cipher *owner_cipher(struct io *io, const struct keyring_owner *owner, uint32_t i)
+static struct cipher *owner_cipher(struct io *io, const struct operator_keys *owner, uint32_t i)
 {
     struct cipher_keys one = { .count = 1 };
     memcpy(one.keys[0], owner->keys[i], CIPHER_KEY_BYTES);
@@ -42,7 +42,7 @@ static struct slice aad_of(const uint8_t *file)
     return slice_of(file + AT_MAGIC, AT_CIPHERTEXT - AT_MAGIC);
 }
 
-static enum keyring_err save(struct io *io, int dir_fd, const struct keyring_owner *owner,
+static enum keyring_err save(struct io *io, int dir_fd, const struct operator_keys *owner,
                              const struct cipher_keys *keys)
 {
     uint8_t file[FILE_BYTES_MAX];
@@ -72,7 +72,7 @@ static void add_key(struct io *io, struct cipher_keys *keys)
 }
 
 /* Sets *ret_used to the index of the operator's key that decrypted the file. */
-static enum keyring_err decode(struct io *io, struct slice file, const struct keyring_owner *owner,
+static enum keyring_err decode(struct io *io, struct slice file, const struct operator_keys *owner,
                                struct cipher_keys *ret_keys, uint32_t *ret_used)
 {
     if (file.size < AT_CIPHERTEXT || memcmp(file.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
@@ -101,7 +101,7 @@ static enum keyring_err decode(struct io *io, struct slice file, const struct ke
     return KEYRING_E_WRONG_KEY;
 }
 
-enum keyring_err keyring_load(struct io *io, int dir_fd, const struct keyring_owner *owner,
+enum keyring_err keyring_load(struct io *io, int dir_fd, const struct operator_keys *owner,
                               struct cipher_keys *ret_keys, bool *ret_is_outdated)
 {
     uint8_t file[FILE_BYTES_MAX + 1]; /* one extra byte, to reject an oversized file */
@@ -131,7 +131,7 @@ enum keyring_err keyring_check(enum keyring_err loaded, const struct cipher_keys
     return is_known && keyring_id(keys) != id ? KEYRING_E_FOREIGN : loaded;
 }
 
-enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct keyring_owner *owner,
+enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct operator_keys *owner,
                                 struct cipher_keys *keys)
 {
     if (keys->count < CIPHER_KEYS_MAX)
@@ -139,7 +139,7 @@ enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct keyring_
     return save(io, dir_fd, owner, keys);
 }
 
-enum keyring_err keyring_create(struct io *io, int dir_fd, const struct keyring_owner *owner,
+enum keyring_err keyring_create(struct io *io, int dir_fd, const struct operator_keys *owner,
                                 struct cipher_keys *ret_keys)
 {
     ASSERT(owner->count > 0);

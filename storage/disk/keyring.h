@@ -33,14 +33,14 @@ const char *keyring_strerror(enum keyring_err err);
 
 /* The operator's key-encryption keys. The first is current; the file may still be encrypted with
  * one of the others. */
-struct keyring_owner {
+struct operator_keys {
     uint32_t count; /* 0: encryption is disabled */
     uint8_t keys[CIPHER_KEYS_MAX][CIPHER_KEY_BYTES];
 };
 
 /* Loads the data keys. Returns KEYRING_E_ABSENT, with no keys, if the file does not exist.
  * *ret_is_outdated is set if the file is encrypted with one of the operator's older keys. */
-enum keyring_err keyring_load(struct io *io, int dir_fd, const struct keyring_owner *owner,
+enum keyring_err keyring_load(struct io *io, int dir_fd, const struct operator_keys *owner,
                               struct cipher_keys *ret_keys, bool *ret_is_outdated) MUST_USE;
 
 /* Returns an ID for the keyring that is stable across keyring_rotate, or 0 if there are no keys. */
@@ -53,11 +53,11 @@ enum keyring_err keyring_check(enum keyring_err loaded, const struct cipher_keys
     MUST_USE;
 
 /* Adds a data key and re-encrypts the file with the operator's current key. */
-enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct keyring_owner *owner,
+enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct operator_keys *owner,
                                 struct cipher_keys *keys) MUST_USE;
 
 /* Creates the file with one data key. It is durable when this returns KEYRING_OK. */
-enum keyring_err keyring_create(struct io *io, int dir_fd, const struct keyring_owner *owner,
+enum keyring_err keyring_create(struct io *io, int dir_fd, const struct operator_keys *owner,
                                 struct cipher_keys *ret_keys) MUST_USE;
 
 #endif

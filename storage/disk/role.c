@@ -21,7 +21,7 @@ static void initial_member_parse(const char *text, struct role *role)
                &role->first_term, &data, &p->pos.term, &p->pos.index, &p->timeline, &size) != 6)
         return;
     role->kind = ROLE_INITIAL_MEMBER;
-    role->raises = sign == '+';
+    role->bumps = sign == '+';
     role->discards = data != 'k';
     for (text += size; p->hash_count < PROMOTION_HASHES_MAX &&
                        sscanf(text, " %" SCNx64 "%n", &p->hashes[p->hash_count], &size) == 1;
@@ -34,7 +34,7 @@ static void initial_member_format(const struct role *role, char text[TEXT_BYTES_
     const struct promotion_point *p = &role->point;
     struct buffer b = buffer_text(text, TEXT_BYTES_MAX);
     buffer_add_format(&b, "founds %c%" PRIu64 " %c %" PRIx64 " %" PRIx64 " %" PRIx64,
-                      role->raises ? '+' : '=', role->first_term, role->discards ? 'd' : 'k',
+                      role->bumps ? '+' : '=', role->first_term, role->discards ? 'd' : 'k',
                       p->pos.term, p->pos.index, p->timeline);
     for (uint32_t i = 0; i < p->hash_count; i++)
         buffer_add_format(&b, " %" PRIx64, p->hashes[i]);

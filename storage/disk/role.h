@@ -22,7 +22,7 @@ enum role_kind { ROLE_MEMBER, ROLE_STANDBY, ROLE_INITIAL_MEMBER, ROLE_JOINER };
 struct role {
     enum role_kind kind;
     uint64_t first_term; /* of the promoted cluster */
-    bool raises;         /* bump the revision */
+    bool bumps;          /* bump the revision */
     bool discards;       /* discard the data: its history may differ from the promotion point's */
     struct promotion_point point;
     uint64_t member_id; /* for ROLE_JOINER */

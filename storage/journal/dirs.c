@@ -10,10 +10,10 @@
 
 #include "storage/journal/internal.h"
 
-#define DIR_ACTIVE "journal"
-#define DIR_NEW    "journal.new"
-#define DIR_LOST   "journal.lost"
-#define DIR_OLD    "journal.old"
+#define DIR_ACTIVE     "journal"
+#define DIR_NEW        "journal.new"
+#define DIR_QUARANTINE "journal.lost"
+#define DIR_OLD        "journal.old"
 
 static enum journal_err outcome(int err)
 {
@@ -41,14 +41,14 @@ static int file_remove(struct io *io, int dir_fd, const char *name)
 }
 
 /* Removes the hard state first: without it, the remaining files no longer count as a journal
- * (lost_find). */
+ * (quarantine_find). */
 static int files_remove(struct io *io, int dir_fd)
 {
     int err = file_remove(io, dir_fd, journal_slots_name(JOURNAL_PAGE_HARD));
     if (err == 0)
         err = io->ops->dir_sync(io, dir_fd);
     if (err == 0)
-        err = file_remove(io, dir_fd, journal_slots_name(JOURNAL_PAGE_MARK));
+        err = file_remove(io, dir_fd, journal_slots_name(JOURNAL_PAGE_WATERMARK));
     if (err == 0)
         err = file_remove(io, dir_fd, journal_segment_name_unfinished);
     for (uint32_t id = 1; id <= JOURNAL_SEGMENT_IDS_MAX && err == 0; id++) {
@@ -125,7 +125,7 @@ enum journal_err journal_dir_switch(struct journal *j)
 {
     struct io *io = j->io;
     bool is_replacement;
-    int err = dir_find(io, j->parent_fd, DIR_LOST, &is_replacement);
+    int err = dir_find(io, j->parent_fd, DIR_QUARANTINE, &is_replacement);
     if (err == 0)
         err = io->ops->dir_sync(io, j->dir_fd);
     if (err == 0)
@@ -133,7 +133,7 @@ enum journal_err journal_dir_switch(struct journal *j)
     if (err == 0)
         err = dir_remove(io, j->parent_fd, DIR_OLD);
     if (err == 0)
-        err = dir_rename(io, j->parent_fd, DIR_ACTIVE, is_replacement ? DIR_OLD : DIR_LOST);
+        err = dir_rename(io, j->parent_fd, DIR_ACTIVE, is_replacement ? DIR_OLD : DIR_QUARANTINE);
     if (err == 0)
         err = dir_rename(io, j->parent_fd, DIR_NEW, DIR_ACTIVE);
     if (err == 0)
@@ -143,10 +143,10 @@ enum journal_err journal_dir_switch(struct journal *j)
 
 /* ---- journal.lost ---- */
 
-static int lost_find(struct io *io, int parent_fd, bool *ret_is_complete)
+static int quarantine_find(struct io *io, int parent_fd, bool *ret_is_complete)
 {
     *ret_is_complete = false;
-    int dir_fd = io->ops->dir_open(io, parent_fd, DIR_LOST, 0);
+    int dir_fd = io->ops->dir_open(io, parent_fd, DIR_QUARANTINE, 0);
     if (dir_fd < 0)
         return dir_fd == -ENOENT ? 0 : dir_fd;
     const char *name = journal_slots_name(JOURNAL_PAGE_HARD);
@@ -155,21 +155,21 @@ static int lost_find(struct io *io, int parent_fd, bool *ret_is_complete)
     return err;
 }
 
-enum journal_err journal_lost_restore(struct io *io, int parent_fd, bool *ret_restored)
+enum journal_err journal_quarantine_undo(struct io *io, int parent_fd, bool *ret_undone)
 {
-    int err = lost_find(io, parent_fd, ret_restored);
-    if (err == 0 && *ret_restored)
+    int err = quarantine_find(io, parent_fd, ret_undone);
+    if (err == 0 && *ret_undone)
         err = dir_remove(io, parent_fd, DIR_NEW);
-    if (err == 0 && *ret_restored)
+    if (err == 0 && *ret_undone)
         err = dir_remove(io, parent_fd, DIR_ACTIVE);
-    if (err == 0 && *ret_restored)
-        err = dir_rename(io, parent_fd, DIR_LOST, DIR_ACTIVE);
-    return err == 0 ? journal_lost_remove(io, parent_fd) : journal_err_of(err);
+    if (err == 0 && *ret_undone)
+        err = dir_rename(io, parent_fd, DIR_QUARANTINE, DIR_ACTIVE);
+    return err == 0 ? journal_quarantine_remove(io, parent_fd) : journal_err_of(err);
 }
 
-enum journal_err journal_lost_remove(struct io *io, int parent_fd)
+enum journal_err journal_quarantine_remove(struct io *io, int parent_fd)
 {
-    int err = dir_remove(io, parent_fd, DIR_LOST);
+    int err = dir_remove(io, parent_fd, DIR_QUARANTINE);
     if (err == 0)
         err = dir_remove(io, parent_fd, DIR_OLD);
     return outcome(err);

@@ -41,7 +41,7 @@ enum { MAGIC_BYTES = 8 };
 static const char page_magics[][MAGIC_BYTES + 1] = {
     [JOURNAL_PAGE_SEGMENT] = "HFJ-SEG",
     [JOURNAL_PAGE_HARD] = "HFJ-HARD",
-    [JOURNAL_PAGE_MARK] = "HFJ-MARK",
+    [JOURNAL_PAGE_WATERMARK] = "HFJ-MARK",
 };
 static const char batch_magic[MAGIC_BYTES + 1] = "HFJBATCH";
 

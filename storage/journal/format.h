@@ -63,7 +63,7 @@ struct journal_owner {
 
 struct journal_owner journal_owner_of(uint64_t cluster_id, const uint8_t *incarnation);
 
-enum journal_page_kind { JOURNAL_PAGE_SEGMENT, JOURNAL_PAGE_HARD, JOURNAL_PAGE_MARK };
+enum journal_page_kind { JOURNAL_PAGE_SEGMENT, JOURNAL_PAGE_HARD, JOURNAL_PAGE_WATERMARK };
 
 struct journal_page {
     uint64_t number;

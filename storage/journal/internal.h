@@ -25,8 +25,8 @@ enum {
     /* Size of the segment prefix, including the header, that is all zeros in an unused segment.
      * Recovery checks all of it, because individual blocks may never have reached the disk. */
     JOURNAL_PREFIX_BYTES = 32 << 10,
-    JOURNAL_MARK_INTERVAL_MS = 100,
-    JOURNAL_MARK_BYTES = 8 << 20,
+    JOURNAL_WATERMARK_MS = 100,
+    JOURNAL_WATERMARK_BYTES = 8 << 20,
     JOURNAL_RETRY_MS = 1,
     JOURNAL_NOSPACE_RETRY_MS = 500, /* on a full disk, each attempt fills the remaining space */
 };
@@ -71,7 +71,7 @@ struct journal_new_segment {
 };
 
 /* A job that creates one segment. It touches nothing outside this struct. */
-struct journal_maker {
+struct journal_prealloc {
     struct io_job job;
     struct journal *j;
     bool running;
@@ -114,7 +114,7 @@ struct journal {
     uint32_t free_count;
     uint32_t id_last;
     uint64_t generation; /* highest ever assigned or seen */
-    struct journal_maker maker;
+    struct journal_prealloc prealloc;
 
     uint64_t number; /* of the last durable write; 0: none yet */
     uint64_t sum;
@@ -219,10 +219,10 @@ enum journal_err journal_slots_repair(struct journal_slots *s, const struct jour
 const char *journal_slots_name(enum journal_page_kind kind);
 
 /* Writes the watermark or schedules it for later. Called after each durable write. */
-void journal_mark_schedule(struct journal *j, uint64_t written_bytes);
-void journal_mark_timer_fn(void *owner);
+void journal_watermark_schedule(struct journal *j, uint64_t written_bytes);
+void journal_watermark_timer_fn(void *owner);
 /* Writes the final watermark before closing. */
-void journal_mark_last(struct journal *j);
+void journal_watermark_finish(struct journal *j);
 
 /* ---- scan.c ---- */
 
@@ -298,10 +298,11 @@ extern const char journal_hint[];
 
 /* Sets *hard to the later of the two states, never lowering a term or undoing a vote. Returns false
  * if they conflict. */
-bool journal_hard_join(struct raft_hard_state *hard, struct raft_hard_state other);
+bool journal_hard_merge(struct raft_hard_state *hard, struct raft_hard_state other);
 
 /* Merges both slots into *hard in the same way. */
-bool journal_hard_join_slots(struct raft_hard_state *hard, const struct journal_slots_found *slots);
+bool journal_hard_merge_slots(struct raft_hard_state *hard,
+                              const struct journal_slots_found *slots);
 
 /* Implements journal_find_reset, syncing what it reads. */
 enum journal_err journal_recover_reset(struct journal *j, bool *ret_found, struct raft_pos *ret_pos)

@@ -132,7 +132,7 @@ static void write_commit(struct journal *j)
     j->last = w->last;
     j->write_count++;
     j->written_bytes += j->op.bytes.size;
-    journal_mark_schedule(j, j->op.bytes.size);
+    journal_watermark_schedule(j, j->op.bytes.size);
 }
 
 static void write_op_done(struct journal *j)
@@ -267,14 +267,14 @@ static struct journal *journal_new(const struct journal_options *options)
     j->segment_count_max = options->segment_count_max;
     list_init(&j->live);
     list_init(&j->free);
-    timer_init(&j->mark_timer, journal_mark_timer_fn, j);
+    timer_init(&j->mark_timer, journal_watermark_timer_fn, j);
     journal_op_init(&j->op, j, write_op_done);
     bool ok = journal_slots_init(&j->slots, j, JOURNAL_PAGE_HARD, write_op_done);
     if (options->keys) {
         j->owner.cipher = cipher_new(j->io, options->keys);
         ok = ok && j->owner.cipher;
     }
-    if (!journal_slots_init(&j->marks, j, JOURNAL_PAGE_MARK, journal_close_check) || !ok) {
+    if (!journal_slots_init(&j->marks, j, JOURNAL_PAGE_WATERMARK, journal_close_check) || !ok) {
         journal_free(j);
         return NULL;
     }
@@ -330,10 +330,10 @@ enum journal_err journal_find_reset(const struct journal_options *options, bool 
 
 void journal_close_check(struct journal *j)
 {
-    if (!j->closing || j->maker.running || j->marks.op.busy)
+    if (!j->closing || j->prealloc.running || j->marks.op.busy)
         return;
     /* The watermark lets the next startup distinguish later damage from a torn tail. */
-    journal_mark_last(j);
+    journal_watermark_finish(j);
     if (j->marks.op.busy)
         return;
     void (*fn)(void *owner) = j->close_fn;

@@ -80,9 +80,8 @@ struct journal_recovery {
  * journal keeps the valid entries that continue `flushed`, as many as fit in one batch, and
  * continues in a new generation and directory. The same happens if the store has been reset to {0,
  * 0} and the journal does not reach back that far. The node has then lost acknowledged entries, so
- * the repair mark (repair_mark.h) must be durable before this call, and the node must acknowledge
- * nothing until it has caught up (I7). JOURNAL_E_CORRUPT then means that the vote may be lost
- * too. */
+ * the repair marker must be durable before this call, and the node must acknowledge nothing until
+ * it has caught up (I7). JOURNAL_E_CORRUPT then means that the vote may be lost too. */
 enum journal_err journal_open(struct journal **ret_j, const struct journal_options *options,
                               struct raft_pos flushed, struct journal_recovery *ret_recovery)
     MUST_USE;
@@ -98,16 +97,16 @@ enum journal_err journal_peek(const struct journal_options *options, struct raft
 enum journal_err journal_find_reset(const struct journal_options *options, bool *ret_found,
                                     struct raft_pos *ret_pos) MUST_USE;
 
-/* A salvage keeps the damaged journal unchanged as "journal.lost" until the node has recovered
+/* A salvage quarantines the damaged journal as "journal.lost" until the node has recovered
  * everything from its peers.
  *
- * journal_lost_restore puts it back in place of the current journal, which must be closed. This is
- * not allowed once the node has taken part in consensus again. If there is no journal.lost, it
- * finishes the cleanup of an earlier call. journal_lost_remove deletes it.
+ * journal_quarantine_undo puts it back in place of the current journal, which must be closed. This
+ * is not allowed once the node has taken part in consensus again. If there is no journal.lost, it
+ * finishes the cleanup of an earlier call. journal_quarantine_remove deletes it.
  *
  * Both are blocking and durable, and safe to repeat after a crash. */
-enum journal_err journal_lost_restore(struct io *io, int data_dir_fd, bool *ret_restored) MUST_USE;
-enum journal_err journal_lost_remove(struct io *io, int data_dir_fd) MUST_USE;
+enum journal_err journal_quarantine_undo(struct io *io, int data_dir_fd, bool *ret_undone) MUST_USE;
+enum journal_err journal_quarantine_remove(struct io *io, int data_dir_fd) MUST_USE;
 
 /* Frees the recovered entries. */
 void journal_recovery_done(struct journal_recovery *recovery);

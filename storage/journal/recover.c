@@ -7,7 +7,7 @@ const char journal_hint[] = "remove this member and re-add it with an empty data
 
 /* ---- hard state ---- */
 
-bool journal_hard_join(struct raft_hard_state *hard, struct raft_hard_state other)
+bool journal_hard_merge(struct raft_hard_state *hard, struct raft_hard_state other)
 {
     if (other.term == hard->term && hard->vote != 0 && other.vote != 0 && other.vote != hard->vote)
         return false;
@@ -22,14 +22,14 @@ bool journal_hard_join(struct raft_hard_state *hard, struct raft_hard_state othe
     return true;
 }
 
-bool journal_hard_join_slots(struct raft_hard_state *hard, const struct journal_slots_found *slots)
+bool journal_hard_merge_slots(struct raft_hard_state *hard, const struct journal_slots_found *slots)
 {
     bool agrees = true;
     for (size_t i = 0; i < 2; i++) {
         if (slots->verdicts[i] != JOURNAL_VERDICT_OK)
             continue;
         struct raft_hard_state slot = { .term = slots->pages[i].a, .vote = slots->pages[i].b };
-        agrees = journal_hard_join(hard, slot) && agrees;
+        agrees = journal_hard_merge(hard, slot) && agrees;
     }
     return agrees;
 }
@@ -40,8 +40,8 @@ static enum journal_err hard_recover(struct journal *j, struct journal_scan *sca
     struct raft_hard_state hard = { 0 };
     bool agrees = true;
     for (size_t i = 0; i < scan->chain_count; i++)
-        agrees = journal_hard_join(&hard, scan->chain[i].header.hard) && agrees;
-    agrees = journal_hard_join_slots(&hard, slots) && agrees;
+        agrees = journal_hard_merge(&hard, scan->chain[i].header.hard) && agrees;
+    agrees = journal_hard_merge_slots(&hard, slots) && agrees;
     j->hard = hard;
     if (!agrees)
         return FAIL(scan->error, JOURNAL_E_CORRUPT,

@@ -1,5 +1,5 @@
 /* Rebuilds a damaged journal (I7). Acknowledged entries may be lost. The caller has already
- * recorded that durably (repair_mark.h) and acknowledges nothing until it has caught up with a
+ * recorded that durably (repair_marker.h) and acknowledges nothing until it has caught up with a
  * leader, so keeping entries only saves transferring them again. The hard state, however, must be
  * exact: a forgotten vote could elect two leaders in one term. */
 #include <stdlib.h>
@@ -77,7 +77,7 @@ static enum journal_err hard_salvage(struct salvage *s)
 {
     const struct journal_scan *scan = &s->scan;
     s->hard = scan->hard;
-    bool agrees = journal_hard_join_slots(&s->hard, &s->slots) && scan->votes_agree;
+    bool agrees = journal_hard_merge_slots(&s->hard, &s->slots) && scan->votes_agree;
     /* Every header carries the hard state at the time of writing, so a header newer than everything
      * known to be durable has the latest one. */
     bool header_is_certain = scan->newest_header > 0 && scan->newest_header >= scan->known_durable;

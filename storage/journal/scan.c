@@ -10,7 +10,7 @@ static int segment_open(struct journal *j, uint32_t id)
 {
     char name[JOURNAL_SEGMENT_NAME_BYTES];
     journal_segment_name(name, id);
-    enum io_open_flags flags = IO_OPEN_OWN | (j->direct ? IO_OPEN_DIRECT : 0);
+    enum io_open_flags flags = IO_OPEN_EXCL | (j->direct ? IO_OPEN_DIRECT : 0);
     return j->io->ops->file_open(j->io, j->dir_fd, name, flags);
 }
 
@@ -22,7 +22,7 @@ static bool size_is_plausible(int64_t size)
 
 /* Reports a segment file of the wrong size. A salvage skips it, because a truncated segment cannot
  * be used. */
-static enum journal_err size_refuse(struct journal *j, struct journal_scan *scan,
+static enum journal_err size_reject(struct journal *j, struct journal_scan *scan,
                                     struct journal_found_segment *found, int64_t size)
 {
     struct journal_segment *s = found->segment;
@@ -52,7 +52,7 @@ static enum journal_err sizes_check(struct journal *j, struct journal_scan *scan
     for (size_t i = scan->segment_count; i > 0; i--) {
         if (sizes[i - 1] == size && size > 0)
             continue;
-        enum journal_err err = size_refuse(j, scan, &scan->segments[i - 1], sizes[i - 1]);
+        enum journal_err err = size_reject(j, scan, &scan->segments[i - 1], sizes[i - 1]);
         if (err != JOURNAL_OK)
             return err;
     }
@@ -140,13 +140,13 @@ static bool batch_push(struct journal_scan *scan, const struct journal_found_bat
 }
 
 /* Records what a header shows, which is valid even if the batch's payload is damaged. */
-static void header_note(struct journal_scan *scan, const struct journal_batch_header *header)
+static void header_record(struct journal_scan *scan, const struct journal_batch_header *header)
 {
     if (header->known_durable > scan->known_durable)
         scan->known_durable = header->known_durable;
     if (header->number > scan->newest_header)
         scan->newest_header = header->number;
-    scan->votes_agree = journal_hard_join(&scan->hard, header->hard) && scan->votes_agree;
+    scan->votes_agree = journal_hard_merge(&scan->hard, header->hard) && scan->votes_agree;
 }
 
 /* Appends the segment's valid batches in offset order. After invalid data the scan continues page
@@ -168,7 +168,7 @@ static enum journal_err segment_walk(struct journal *j, struct journal_scan *sca
                         (unsigned long long)at);
         uint64_t step = JOURNAL_ALIGN_BYTES;
         if (verdict == JOURNAL_VERDICT_OK) {
-            header_note(scan, &found.header);
+            header_record(scan, &found.header);
             if (journal_batch_verify(rest, &j->owner, &found.header, &found.sum) ==
                 JOURNAL_VERDICT_OK) {
                 if (!batch_push(scan, &found))

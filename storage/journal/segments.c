@@ -92,7 +92,7 @@ int journal_segment_create(const struct journal_new_segment *n)
     int err = io->ops->file_remove(io, n->dir_fd, journal_segment_name_unfinished);
     if (err != 0 && err != -ENOENT)
         return err;
-    enum io_open_flags flags = IO_OPEN_CREATE | IO_OPEN_OWN | (n->direct ? IO_OPEN_DIRECT : 0);
+    enum io_open_flags flags = IO_OPEN_CREATE | IO_OPEN_EXCL | (n->direct ? IO_OPEN_DIRECT : 0);
     int fd = io->ops->file_open(io, n->dir_fd, journal_segment_name_unfinished, flags);
     if (fd < 0)
         return fd;
@@ -105,9 +105,9 @@ int journal_segment_create(const struct journal_new_segment *n)
     return err;
 }
 
-static void maker_run(struct io_job *job)
+static void prealloc_run(struct io_job *job)
 {
-    struct journal_maker *m = LIST_ENTRY(job, struct journal_maker, job);
+    struct journal_prealloc *m = LIST_ENTRY(job, struct journal_prealloc, job);
     m->segment->fd = journal_segment_create(&m->params);
 }
 
@@ -119,7 +119,7 @@ static bool is_shortage(int negative_errno)
 }
 
 /* A full disk or a resource shortage is temporary. Any other error may be a failed sync. */
-static void maker_failed(struct journal *j, int negative_errno)
+static void prealloc_failed(struct journal *j, int negative_errno)
 {
     if (journal_err_of(negative_errno) != JOURNAL_E_NOSPACE && !is_shortage(negative_errno)) {
         journal_fail(j);
@@ -129,9 +129,9 @@ static void maker_failed(struct journal *j, int negative_errno)
     j->no_space_until_ms = io_now_ms(j->io) + JOURNAL_NOSPACE_RETRY_MS;
 }
 
-static void maker_done(struct io_job *job)
+static void prealloc_done(struct io_job *job)
 {
-    struct journal_maker *m = LIST_ENTRY(job, struct journal_maker, job);
+    struct journal_prealloc *m = LIST_ENTRY(job, struct journal_prealloc, job);
     struct journal *j = m->j;
     struct journal_segment *s = m->segment;
     m->segment = NULL;
@@ -141,7 +141,7 @@ static void maker_done(struct io_job *job)
         j->free_count++;
         j->id_last = s->id;
     } else {
-        maker_failed(j, s->fd);
+        prealloc_failed(j, s->fd);
         free(s);
     }
     if (j->closing)
@@ -150,9 +150,9 @@ static void maker_done(struct io_job *job)
         journal_write_resume(j);
 }
 
-static bool maker_begin(struct journal *j)
+static bool prealloc_begin(struct journal *j)
 {
-    struct journal_maker *m = &j->maker;
+    struct journal_prealloc *m = &j->prealloc;
     bool may_grow = j->live_count + j->free_count < j->segment_count_max &&
                     j->id_last < JOURNAL_SEGMENT_IDS_MAX;
     if (j->failed || j->closing || j->no_space || !may_grow)
@@ -160,8 +160,8 @@ static bool maker_begin(struct journal *j)
     struct journal_segment *s = journal_segment_new(j->id_last + 1);
     if (!s)
         return false;
-    *m = (struct journal_maker){
-        .job = { .run = maker_run, .done = maker_done },
+    *m = (struct journal_prealloc){
+        .job = { .run = prealloc_run, .done = prealloc_done },
         .j = j,
         .running = true,
         .params = journal_new_segment(j, s->id),
@@ -175,7 +175,7 @@ static bool maker_begin(struct journal *j)
 
 bool journal_free_segment_ensure(struct journal *j)
 {
-    return j->free_count > 0 || j->maker.running || maker_begin(j);
+    return j->free_count > 0 || j->prealloc.running || prealloc_begin(j);
 }
 
 /* ---- activation and release ---- */
@@ -245,6 +245,6 @@ struct journal_usage journal_usage(const struct journal *j)
         .written_bytes = j->written_bytes,
         .write_count = j->write_count,
         .segments_in_use = j->live_count,
-        .is_stuck = j->write.waiting && j->free_count == 0 && !j->maker.running,
+        .is_stuck = j->write.waiting && j->free_count == 0 && !j->prealloc.running,
     };
 }

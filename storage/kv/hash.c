@@ -43,7 +43,7 @@ static bool hash_wants(struct hash *h, const struct kv_record *record)
 static void hash_add(struct hash *h, const struct kv_record *record)
 {
     uint8_t bytes[HASHED_BYTES];
-    put_le64(bytes + HASHED_SUM, record->sum);
+    put_le64(bytes + HASHED_SUM, record->checksum);
     put_le64(bytes + HASHED_MAIN, (uint64_t)record->mod.main);
     put_le32(bytes + HASHED_SUB, record->mod.sub);
     h->value = checksum(slice_of(bytes, sizeof bytes), h->value);

@@ -20,8 +20,8 @@ struct kv {
     struct store_handles trees;
     struct chunk_pool pool; /* memory for memtables */
     struct memtable *active;
-    struct memtable *lower; /* NULL: none; older than the active one, newer than the frozen ones */
-    bool lower_is_ended;
+    struct memtable *older; /* NULL: none; older than the active one, newer than the frozen ones */
+    bool older_is_ended;
     struct memtable *frozen[KV_FROZEN_MAX]; /* oldest first */
     size_t frozen_count;
     struct kv_view *views; /* all views, open and idle */
@@ -41,14 +41,14 @@ struct kv_view {
     size_t memtable_count;
     MDB_txn *txn;                 /* lives as long as the pool; reset while idle */
     int64_t published;            /* tree records above this revision are invisible (I3) */
-    int64_t published_index;      /* likewise for table rows, as a log index */
+    int64_t published_index;      /* likewise for system table rows, as a log index */
     struct key_tree_cursor *rows; /* reused by the next scan; NULL before the first */
     MDB_cursor *counts;           /* reused cursor on the count tree */
     MDB_cursor *values;           /* reused cursor on the rev tree; stays at the last value */
     bool values_are_current;      /* `values` is bound to the current transaction */
     uint64_t verified_end;        /* see end_verify in rows.c; kept while the view is idle */
     bool is_walking;
-    struct arena decrypted; /* decrypted table rows, until the view is closed */
+    struct arena decrypted; /* decrypted system table rows, until the view is closed */
 };
 
 enum kv_err kv_err_of_store(enum store_err err);
@@ -72,8 +72,8 @@ struct kv_merge {
     const struct memtable_node *nodes[KV_MEMTABLES_MAX]; /* NULL: this memtable is exhausted */
     struct kv_record row;                                /* the tree's next record */
     bool row_found;
-    bool rows_alone;   /* all memtables are exhausted; only the tree is left */
-    uint32_t given;    /* bit i: the last record came from source i; the tree is the last source */
+    bool tree_only;    /* all memtables are exhausted; only the tree is left */
+    uint32_t sources;  /* bit i: the last record came from source i; the tree is the last source */
     uint64_t segments; /* of the keys returned since kv_merge_take_segments */
 };
 

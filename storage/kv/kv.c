@@ -100,7 +100,7 @@ void kv_close(struct kv *kv)
         views_close(kv);
     for (size_t i = 0; i < kv->frozen_count; i++)
         memtable_unref(kv->frozen[i]);
-    memtable_unref(kv->lower);
+    memtable_unref(kv->older);
     memtable_unref(kv->active);
     chunk_pool_done(&kv->pool);
     free(kv);
@@ -111,7 +111,7 @@ void kv_close(struct kv *kv)
 static enum kv_err insert(struct memtable *memtable, struct kv_record *record)
 {
     record->value_bytes = (uint32_t)record->value.size;
-    record->sum = kv_record_sum(record);
+    record->checksum = kv_record_checksum(record);
     return memtable_insert(memtable, record) ? KV_OK : KV_E_NOMEM;
 }
 
@@ -120,10 +120,10 @@ enum kv_err kv_insert(struct kv *kv, struct kv_record *record)
     return insert(kv->active, record);
 }
 
-enum kv_err kv_insert_lower(struct kv *kv, struct kv_record *record)
+enum kv_err kv_insert_older(struct kv *kv, struct kv_record *record)
 {
-    ASSERT(kv->lower && !kv->lower_is_ended);
-    return insert(kv->lower, record);
+    ASSERT(kv->older && !kv->older_is_ended);
+    return insert(kv->older, record);
 }
 
 void kv_prefetch(const struct kv *kv, const struct slice *keys, size_t count)
@@ -138,8 +138,8 @@ void kv_prefetch(const struct kv *kv, const struct slice *keys, size_t count)
     }
     for (size_t i = 0; i < kv->frozen_count; i++)
         memtable_prefetch_get(kv->frozen[i], short_keys, short_count);
-    if (kv->lower)
-        memtable_prefetch_get(kv->lower, short_keys, short_count);
+    if (kv->older)
+        memtable_prefetch_get(kv->older, short_keys, short_count);
     memtable_prefetch(kv->active, short_keys, short_count);
 }
 
@@ -150,12 +150,12 @@ size_t kv_active_bytes(const struct kv *kv)
 
 size_t kv_next_bytes(const struct kv *kv)
 {
-    return memtable_bytes(kv->lower ? kv->lower : kv->active);
+    return memtable_bytes(kv->older ? kv->older : kv->active);
 }
 
 size_t kv_memtable_bytes(const struct kv *kv)
 {
-    size_t bytes = memtable_bytes(kv->active) + (kv->lower ? memtable_bytes(kv->lower) : 0);
+    size_t bytes = memtable_bytes(kv->active) + (kv->older ? memtable_bytes(kv->older) : 0);
     for (size_t i = 0; i < kv->frozen_count; i++)
         bytes += memtable_bytes(kv->frozen[i]);
     return bytes;
@@ -164,8 +164,8 @@ size_t kv_memtable_bytes(const struct kv *kv)
 size_t kv_unflushed_bytes(const struct kv *kv)
 {
     size_t bytes = memtable_filled_bytes(kv->active);
-    if (kv->lower)
-        bytes += memtable_filled_bytes(kv->lower);
+    if (kv->older)
+        bytes += memtable_filled_bytes(kv->older);
     for (size_t i = 0; i < kv->frozen_count; i++)
         bytes += memtable_filled_bytes(kv->frozen[i]);
     return bytes;
@@ -175,8 +175,8 @@ bool kv_freeze(struct kv *kv)
 {
     if (kv->frozen_count == KV_FROZEN_MAX)
         return false;
-    struct memtable **from = kv->lower ? &kv->lower : &kv->active;
-    bool needs_next = !kv->lower || !kv->lower_is_ended;
+    struct memtable **from = kv->older ? &kv->older : &kv->active;
+    bool needs_next = !kv->older || !kv->older_is_ended;
     struct memtable *next =
         needs_next ? memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool) : NULL;
     if (needs_next && !next)
@@ -188,25 +188,25 @@ bool kv_freeze(struct kv *kv)
 
 bool kv_split(struct kv *kv)
 {
-    ASSERT(!kv->lower);
+    ASSERT(!kv->older);
     struct memtable *next = memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool);
     if (!next)
         return false;
-    kv->lower = kv->active;
-    kv->lower_is_ended = false;
+    kv->older = kv->active;
+    kv->older_is_ended = false;
     kv->active = next;
     return true;
 }
 
-void kv_end_lower(struct kv *kv)
+void kv_end_older_memtable(struct kv *kv)
 {
-    ASSERT(kv->lower);
-    kv->lower_is_ended = true;
+    ASSERT(kv->older);
+    kv->older_is_ended = true;
 }
 
-bool kv_has_lower(const struct kv *kv)
+bool kv_has_older_memtable(const struct kv *kv)
 {
-    return kv->lower;
+    return kv->older;
 }
 
 const struct memtable *kv_frozen(const struct kv *kv)

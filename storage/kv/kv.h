@@ -1,7 +1,7 @@
 /* kv.h: the keyspace as seen by apply and by readers: memtables in front of the store.
  *
  * Writes go to the active memtable. Freezing it queues it for a flush and starts a new one; at most
- * KV_FROZEN_MAX can be queued. A long-running change can continue in a lower memtable while newer
+ * KV_FROZEN_MAX can be queued. A long-running change can continue in an older memtable while newer
  * changes go to the active one (kv_split). Reads go through a view, which pins the memtables before
  * opening its LMDB read transaction, so that a concurrent flush can duplicate a record but never
  * hide one.
@@ -21,7 +21,7 @@
 
 enum {
     KV_FROZEN_MAX = 2,
-    KV_MEMTABLES_MAX = 2 + KV_FROZEN_MAX, /* active, lower and frozen */
+    KV_MEMTABLES_MAX = 2 + KV_FROZEN_MAX, /* active, older and frozen */
     KV_SPARE_BYTES_MAX = 32 << 20         /* memory of dropped memtables kept for reuse */
 };
 
@@ -47,7 +47,7 @@ void kv_close(struct kv *kv); /* accepts NULL; no view may be open */
  * contents. */
 struct hash_seed kv_hash_seed_new(const struct kv *kv);
 
-/* Inserts into the active memtable and fills in record->sum. Revisions must ascend. KV_E_NOMEM is
+/* Inserts into the active memtable and sets record->checksum. Revisions must ascend. KV_E_NOMEM is
  * fatal to the node. */
 enum kv_err kv_insert(struct kv *kv, struct kv_record *record) MUST_USE;
 
@@ -61,21 +61,21 @@ size_t kv_next_bytes(const struct kv *kv);      /* of the memtable to be frozen 
 size_t kv_memtable_bytes(const struct kv *kv);  /* all memtables */
 size_t kv_unflushed_bytes(const struct kv *kv); /* the part occupied by records */
 
-/* Freezes the lower memtable if there is one, or else the active one. Returns false if
+/* Freezes the older memtable if there is one, or else the active one. Returns false if
  * KV_FROZEN_MAX are already queued, or if out of memory. */
 bool kv_freeze(struct kv *kv) MUST_USE;
 
-/* Turns the active memtable into the lower one, where a long-running revision that started in it
+/* Turns the active memtable into the older one, where a long-running revision that started in it
  * can continue. Newer revisions go to a new active memtable and must not touch the same keys or
- * rows. kv_freeze freezes what the lower memtable holds so far; after kv_end_lower, it freezes the
- * remainder and the lower memtable disappears. There must not be a lower memtable yet. Views that
- * are already open do not see the new active memtable. Returns false, changing nothing, if out of
- * memory. */
+ * rows. kv_freeze freezes what the older memtable holds so far; after kv_end_older_memtable, it
+ * freezes the remainder and the older memtable disappears. There must not be an older memtable yet.
+ * Views that are already open do not see the new active memtable. Returns false, changing nothing,
+ * if out of memory. */
 bool kv_split(struct kv *kv) MUST_USE;
-enum kv_err kv_insert_lower(struct kv *kv, struct kv_record *record) MUST_USE;
-enum kv_err kv_insert_row_lower(struct kv *kv, struct kv_record *row) MUST_USE;
-void kv_end_lower(struct kv *kv);
-bool kv_has_lower(const struct kv *kv);
+enum kv_err kv_insert_older(struct kv *kv, struct kv_record *record) MUST_USE;
+enum kv_err kv_insert_row_older(struct kv *kv, struct kv_record *row) MUST_USE;
+void kv_end_older_memtable(struct kv *kv);
+bool kv_has_older_memtable(const struct kv *kv);
 
 /* Returns the oldest frozen memtable, which is flushed next, or NULL if there is none. */
 const struct memtable *kv_frozen(const struct kv *kv);
@@ -172,11 +172,11 @@ enum kv_err kv_batch_load(struct kv_view *view, struct arena *arena, struct kv_b
 
 void kv_cursor_close(struct kv_cursor *cursor); /* accepts NULL */
 
-/* ---- table rows ---- */
+/* ---- system table rows ---- */
 
 enum { KV_ROW_KEY_BYTES_MAX = 480, KV_ROW_BYTES_MAX = 1 << 20, KV_ROW_PREFIX_BYTES_MAX = 16 };
 
-/* Changes a table row. The first byte of its key is the table number, starting at 1
+/* Changes a system table row. The first byte of its key is the table number, starting at 1
  * (storage/tree/table.h). The change needs a key, a value or tombstone, and its log index in
  * mod.main. Like a key change, it goes into the active memtable and is flushed with it. KV_E_NOMEM
  * is fatal to the node. */

@@ -88,7 +88,7 @@ enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct
         return kv_err_of_store(err);
     for (size_t i = 0; i < view->memtable_count; i++)
         m->nodes[i] = node_settle(m, i, memtable_seek(view->memtables[i], keys->start, revision));
-    m->rows_alone = memtables_are_exhausted(m);
+    m->tree_only = memtables_are_exhausted(m);
     view->is_walking = true;
     return KV_OK;
 }
@@ -110,28 +110,28 @@ static enum kv_err sources_advance(struct kv_merge *m)
 {
     size_t count = m->view->memtable_count;
     for (size_t i = 0; i < count; i++) {
-        if (m->given & (1U << i))
+        if (m->sources & (1U << i))
             m->nodes[i] = node_after(m, i);
     }
-    m->rows_alone = memtables_are_exhausted(m);
-    if (!(m->given & (1U << count)))
+    m->tree_only = memtables_are_exhausted(m);
+    if (!(m->sources & (1U << count)))
         return KV_OK;
     return kv_err_of_store(key_tree_cursor_next(m->view->rows, &m->row, &m->row_found));
 }
 
-/* The smallest record among the sources. `given` has a bit for each source positioned at it, or at
- * any record of its key if one version per key is wanted. */
+/* The smallest record among the sources. `sources` has a bit for each source positioned at it, or
+ * at any record of its key if one version per key is wanted. */
 struct first {
     struct slice key;
     int64_t revision;
     size_t source;
-    uint32_t given; /* 0: all sources are exhausted */
+    uint32_t sources; /* 0: all sources are exhausted */
 };
 
 static void first_offer(const struct kv_merge *m, struct first *f, size_t source, struct slice key,
                         int64_t revision)
 {
-    int order = f->given == 0 ? -1 : slice_compare(key, f->key);
+    int order = f->sources == 0 ? -1 : slice_compare(key, f->key);
     bool same = order == 0;
     if (order == 0 && revision != f->revision) {
         same = !m->every_version;
@@ -139,11 +139,11 @@ static void first_offer(const struct kv_merge *m, struct first *f, size_t source
     }
     uint32_t bit = 1U << source;
     if (order < 0) {
-        uint32_t others = same ? f->given : 0;
+        uint32_t others = same ? f->sources : 0;
         *f = (struct first){ .key = key, .revision = revision, .source = source };
-        f->given = others | bit;
+        f->sources = others | bit;
     } else if (same) {
-        f->given |= bit;
+        f->sources |= bit;
     }
 }
 
@@ -177,7 +177,7 @@ static struct first first_find(const struct kv_merge *m)
     }
     if (m->row_found)
         offer_insert(offers, count++, (struct offer){ m->row.key, m->row.mod.main, tree });
-    struct first f = { .given = 0 };
+    struct first f = { .sources = 0 };
     for (size_t i = 0; i < count; i++)
         first_offer(m, &f, offers[i].source, offers[i].key, offers[i].revision);
     return f;
@@ -189,13 +189,13 @@ static enum kv_err row_next(struct kv_merge *m, struct kv_record *ret_record, bo
                             bool *ret_found)
 {
     uint32_t row = 1U << m->view->memtable_count;
-    if (m->given & row) {
+    if (m->sources & row) {
         enum store_err err = key_tree_cursor_next(m->view->rows, &m->row, &m->row_found);
         if (err != STORE_OK)
             return kv_err_of_store(err);
     }
     *ret_found = m->row_found;
-    m->given = m->row_found ? row : 0;
+    m->sources = m->row_found ? row : 0;
     if (!m->row_found)
         return KV_OK;
     m->segments += m->row.key.size / KEY_TREE_SEGMENT_BYTES;
@@ -207,14 +207,14 @@ static enum kv_err row_next(struct kv_merge *m, struct kv_record *ret_record, bo
 enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool *ret_has_value,
                           bool *ret_found)
 {
-    if (m->rows_alone)
+    if (m->tree_only)
         return row_next(m, ret_record, ret_has_value, ret_found);
     enum kv_err err = sources_advance(m);
     if (err != KV_OK)
         return err;
     struct first f = first_find(m);
-    m->given = f.given;
-    *ret_found = f.given != 0;
+    m->sources = f.sources;
+    *ret_found = f.sources != 0;
     if (!*ret_found)
         return KV_OK;
     m->segments += f.key.size / KEY_TREE_SEGMENT_BYTES;

@@ -12,7 +12,7 @@ static enum kv_err insert_row(struct memtable *memtable, struct kv_record *row)
 {
     struct kv_record plain = { .key = row->key, .value = row->value, .tombstone = row->tombstone };
     row->value_bytes = (uint32_t)row->value.size;
-    row->sum = kv_record_sum(&plain); /* the log index is not part of the row's contents */
+    row->checksum = kv_record_checksum(&plain); /* the log index is not part of the contents */
     return memtable_insert_row(memtable, row) ? KV_OK : KV_E_NOMEM;
 }
 
@@ -21,10 +21,10 @@ enum kv_err kv_insert_row(struct kv *kv, struct kv_record *row)
     return insert_row(kv->active, row);
 }
 
-enum kv_err kv_insert_row_lower(struct kv *kv, struct kv_record *row)
+enum kv_err kv_insert_row_older(struct kv *kv, struct kv_record *row)
 {
-    ASSERT(kv->lower && !kv->lower_is_ended);
-    return insert_row(kv->lower, row);
+    ASSERT(kv->older && !kv->older_is_ended);
+    return insert_row(kv->older, row);
 }
 
 enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *ret_row,

@@ -13,8 +13,8 @@ static void memtables_pin(struct kv_view *view)
     struct kv *kv = view->kv;
     view->memtables[0] = memtable_ref(kv->active);
     view->memtable_count = 1;
-    if (kv->lower)
-        view->memtables[view->memtable_count++] = memtable_ref(kv->lower);
+    if (kv->older)
+        view->memtables[view->memtable_count++] = memtable_ref(kv->older);
     for (size_t i = kv->frozen_count; i > 0; i--)
         view->memtables[view->memtable_count++] = memtable_ref(kv->frozen[i - 1]);
 }
@@ -130,7 +130,7 @@ enum kv_err kv_view_values_open(struct kv_view *view)
 /* Checks that the two rows describe the same change. Each has already passed its own checksum. */
 static bool records_match(const struct kv_record *loaded, const struct kv_record *record)
 {
-    return loaded->sum == record->sum && slice_equal(loaded->key, record->key);
+    return loaded->checksum == record->checksum && slice_equal(loaded->key, record->key);
 }
 
 enum kv_err kv_view_load(struct kv_view *view, struct arena *arena, struct kv_record *record)

@@ -45,7 +45,7 @@ struct rest {
     int64_t create_revision;
     int64_t version;
     int64_t lease;
-    uint64_t sum;
+    uint64_t checksum;
     uint32_t value_bytes;
     uint32_t sub;
     bool tombstone;
@@ -82,7 +82,7 @@ struct memtable {
     struct kv_revision last_mod;
     size_t count;
     uint32_t refs;
-    _Atomic(struct memtable *) rows; /* table rows; NULL: none changed */
+    _Atomic(struct memtable *) rows; /* system table rows; NULL: none changed */
 };
 
 /* The position that a search is looking for. */
@@ -197,7 +197,7 @@ static struct memtable_node *node_new(struct memtable *m, const struct kv_record
                            .create_revision = record->create_revision,
                            .version = record->version,
                            .lease = record->lease,
-                           .sum = record->sum,
+                           .checksum = record->checksum,
                            .value_bytes = (uint32_t)record->value.size,
                            .sub = record->mod.sub,
                            .tombstone = record->tombstone };
@@ -548,7 +548,7 @@ struct kv_record memtable_record(const struct memtable_node *node)
                                .lease = rest->lease,
                                .tombstone = rest->tombstone,
                                .value_bytes = rest->value_bytes,
-                               .sum = rest->sum };
+                               .checksum = rest->checksum };
 }
 
 const struct memtable_node *memtable_next_inserted(const struct memtable *m,

@@ -10,9 +10,9 @@
  * so a miss usually costs one cache miss and touches no node.
  *
  * 21 bits of the hash are used:
- *   12 for the directory | low 7 bits of the home slot | high 2 bits of the home slot
- * The tag holds all but the last two. A key is always close to its home slot, so its slot and tag
- * determine the home slot (`home_at`), and a segment can be split without reading the nodes.
+ *   12 for the directory | low 7 bits of the ideal slot | high 2 bits of the ideal slot
+ * The tag holds all but the last two. A key is always close to its ideal slot, so its slot and tag
+ * determine the ideal slot (`ideal_at`), and a segment can be split without reading the nodes.
  *
  * Readers take no lock. Release stores change a slot from 0 to its key's first node, and then to
  * each newer node. A reader that loads it with acquire sees the node and its links, and hence all
@@ -37,7 +37,7 @@ enum {
     ADDRESS_BITS = 48, /* of user-space addresses on x86-64 and aarch64 */
     ALIGN_BITS = 3,
     TAG_BITS = 64 - ADDRESS_BITS + ALIGN_BITS,
-    QUARTER_BITS = 2, /* home slot bits that the tag lacks */
+    QUARTER_BITS = 2, /* ideal slot bits that the tag lacks */
     HASH_BITS = TAG_BITS + QUARTER_BITS,
     SEGMENT_BITS = 9,
     SEGMENT_SLOTS = 1 << SEGMENT_BITS,
@@ -50,7 +50,7 @@ enum {
 };
 
 _Static_assert(sizeof(uintptr_t) == sizeof(uint64_t), "a word holds an address");
-_Static_assert(INDEX_PROBES_MAX <= 1 << NEAR_BITS, "home_at depends on this");
+_Static_assert(INDEX_PROBES_MAX <= 1 << NEAR_BITS, "ideal_at depends on this");
 
 struct index_segment {
     /* depth and count are private to the writer. */
@@ -82,7 +82,7 @@ static uint64_t tag_of(uint64_t hash)
     return hash >> QUARTER_BITS;
 }
 
-static uint64_t home_of(uint64_t hash)
+static uint64_t ideal_of(uint64_t hash)
 {
     return low_bits(hash, QUARTER_BITS) << NEAR_BITS | low_bits(tag_of(hash), NEAR_BITS);
 }
@@ -105,9 +105,9 @@ static bool word_matches(uint64_t word, uint64_t hash, struct slice key)
            slice_equal(memtable_key(word_node(word)), key);
 }
 
-/* Recovers a word's home slot. The tag has its low bits, which suffice because the word is less
+/* Recovers a word's ideal slot. The tag has its low bits, which suffice because the word is less
  * than a quarter of the segment past it. */
-static uint64_t home_at(uint64_t slot, uint64_t word)
+static uint64_t ideal_at(uint64_t slot, uint64_t word)
 {
     return slot - low_bits(slot - word, NEAR_BITS);
 }
@@ -135,7 +135,7 @@ static _Atomic(uint64_t) *slot_at(struct index_segment *s, uint64_t position)
 static _Atomic(uint64_t) *slot_find(struct index_segment *s, uint64_t hash, struct slice key,
                                     uint64_t *ret_word)
 {
-    uint64_t position = home_of(hash);
+    uint64_t position = ideal_of(hash);
     for (uint64_t i = 0; i < INDEX_PROBES_MAX; i++) {
         _Atomic(uint64_t) *slot = slot_at(s, position + i);
         uint64_t word = atomic_load_explicit(slot, memory_order_acquire);
@@ -159,7 +159,7 @@ static void word_insert(struct index_segment *s, uint64_t position, uint64_t wor
 }
 
 /* Copies the words in slot order, starting at an empty slot. Each word then lands in its old slot
- * or closer to its home slot, because the earlier words leave that slot free, so both halves always
+ * or closer to its ideal slot, since the earlier words leave that slot free, so both halves always
  * have space. */
 static void halves_fill(struct index_segment *const halves[2], struct index_segment *from)
 {
@@ -172,7 +172,7 @@ static void halves_fill(struct index_segment *const halves[2], struct index_segm
     for (uint64_t slot = start; slot < start + SEGMENT_SLOTS; slot++) {
         uint64_t word = atomic_load_explicit(slot_at(from, slot), memory_order_relaxed);
         if (word != 0)
-            word_insert(halves[word >> shift & 1], home_at(slot, word), word);
+            word_insert(halves[word >> shift & 1], ideal_at(slot, word), word);
     }
 }
 
@@ -290,7 +290,7 @@ void memtable_index_prefetch(const struct memtable_index *x, struct slice key)
     if (!d)
         return;
     uint64_t hash = hash_of(x, key);
-    __builtin_prefetch(slot_at(segment_of(d, hash), home_of(hash)));
+    __builtin_prefetch(slot_at(segment_of(d, hash), ideal_of(hash)));
 }
 
 bool memtable_index_get(const struct memtable_index *x, struct slice key,

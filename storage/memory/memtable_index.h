@@ -6,7 +6,7 @@
  * Owner:  the memtable, from whose chunks it allocates.
  * Thread: one writer. Readers on other threads need no lock, and find everything that was put
  *         before they started, and possibly more.
- * Bounds: 2^20 keys, each within INDEX_PROBES_MAX slots of its home slot. Beyond that, the index
+ * Bounds: 2^20 keys, each within INDEX_PROBES_MAX slots of its ideal slot. Beyond that, the index
  *         disables itself permanently and the skip list is searched instead. That happens only if
  *         the memtable grows far beyond its flush size. */
 #ifndef STORAGE_MEMORY_MEMTABLE_INDEX_H

@@ -21,7 +21,7 @@ enum {
     SUM_BYTES = 64
 };
 
-uint64_t kv_record_sum(const struct kv_record *record)
+uint64_t kv_record_checksum(const struct kv_record *record)
 {
     ASSERT(record->key.size <= UINT32_MAX);
     ASSERT(record->value.size <= UINT32_MAX);

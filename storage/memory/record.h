@@ -20,10 +20,10 @@ struct kv_record {
     int64_t lease;           /* 0: no lease */
     bool tombstone;
     uint32_t value_bytes; /* set even when the value itself is not loaded */
-    uint64_t sum;         /* kv_record_sum; stored with the record and checked on reads */
+    uint64_t checksum;    /* kv_record_checksum; stored with the record and checked on reads */
 };
 
 /* Returns a checksum of the key, value and all numeric fields. It is the same on every replica. */
-uint64_t kv_record_sum(const struct kv_record *record);
+uint64_t kv_record_checksum(const struct kv_record *record);
 
 #endif

@@ -69,7 +69,7 @@ enum {
 #define BOLT_NO_FREELIST UINT64_MAX
 
 /* Returns the checksum of a meta page. */
-static inline uint64_t bolt_meta_sum(const uint8_t *page)
+static inline uint64_t bolt_meta_checksum(const uint8_t *page)
 {
     uint64_t hash = 0xcbf29ce484222325u;
     for (size_t i = BOLT_AT_MAGIC; i < BOLT_AT_SUM; i++)

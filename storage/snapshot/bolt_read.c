@@ -42,7 +42,7 @@ static bool meta_load(struct bolt_file *file, const uint8_t *page, uint64_t offs
     uint64_t transaction = get_le64(page + BOLT_AT_TRANSACTION);
     if (get_le32(page + BOLT_AT_MAGIC) != BOLT_MAGIC ||
         get_le32(page + BOLT_AT_VERSION) != BOLT_VERSION ||
-        get_le64(page + BOLT_AT_SUM) != bolt_meta_sum(page))
+        get_le64(page + BOLT_AT_SUM) != bolt_meta_checksum(page))
         return false;
     if (page_bytes < PAGE_BYTES_MIN || page_bytes > PAGE_BYTES_MAX ||
         (page_bytes & (page_bytes - 1)) != 0 || (offset != 0 && offset != page_bytes))

@@ -185,7 +185,7 @@ static void meta_fill(uint8_t *page, uint64_t number, uint64_t page_count)
     put_le64(page + BOLT_AT_FREELIST, 2);
     put_le64(page + BOLT_AT_PAGE_COUNT, page_count);
     put_le64(page + BOLT_AT_TRANSACTION, number); /* page 0 has the even transaction numbers */
-    put_le64(page + BOLT_AT_SUM, bolt_meta_sum(page));
+    put_le64(page + BOLT_AT_SUM, bolt_meta_checksum(page));
 }
 
 struct bolt_writer *bolt_writer_new(uint64_t page_count)

@@ -106,7 +106,7 @@ enum bolt_err etcd_walk_next(struct etcd_walk *walk, struct kv_record *ret_recor
         walk->read_bytes += walk->row_key.size + walk->row_value.size;
         if (kind != ETCD_ROW_BAD)
             walk->revision = ret_record->mod.main;
-    } while (kind == ETCD_ROW_MARK);
+    } while (kind == ETCD_ROW_BUMP);
     if (kind == ETCD_ROW_CHANGE && change_is_new(walk, ret_record))
         return BOLT_OK;
     const struct bolt_frame *leaf = &walk->rows.frames[walk->rows.depth - 1];

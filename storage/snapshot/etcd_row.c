@@ -62,7 +62,7 @@ enum etcd_row_kind etcd_row_parse(struct slice key, struct slice value, struct a
                                 .tombstone = tombstone };
     if (value.size == 0 && !tombstone) {
         *ret_record = record;
-        return ETCD_ROW_MARK;
+        return ETCD_ROW_BUMP;
     }
     const Mvccpb__KeyValue *kv =
         (const Mvccpb__KeyValue *)pb_arena_unpack(arena, &mvccpb__key_value__descriptor, value);
@@ -76,7 +76,7 @@ enum etcd_row_kind etcd_row_parse(struct slice key, struct slice value, struct a
         record.lease = kv->lease;
     }
     record.value_bytes = (uint32_t)record.value.size;
-    record.sum = kv_record_sum(&record);
+    record.checksum = kv_record_checksum(&record);
     *ret_record = record;
     return ETCD_ROW_CHANGE;
 }

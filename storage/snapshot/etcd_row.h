@@ -24,11 +24,11 @@ void etcd_row_value_pack(const struct kv_record *record, uint8_t *to);
 
 enum etcd_row_kind {
     ETCD_ROW_CHANGE,
-    ETCD_ROW_MARK, /* only `mod` is filled in */
+    ETCD_ROW_BUMP, /* only `mod` is filled in */
     ETCD_ROW_BAD,  /* not a row of this bucket, or larger than the arena allows */
 };
 
-/* Parses a row, copying key and value into the arena. All other fields, including the sum, are
+/* Parses a row, copying key and value into the arena. All other fields, including the checksum, are
  * derived from the row. */
 enum etcd_row_kind etcd_row_parse(struct slice key, struct slice value, struct arena *arena,
                                   struct kv_record *ret_record) MUST_USE;

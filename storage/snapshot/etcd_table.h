@@ -1,4 +1,4 @@
-/* etcd_table.h: maps a table (storage/tree/table.h) to the bucket in which etcd keeps its rows. */
+/* etcd_table.h: maps a system table (storage/tree/table.h) to the corresponding etcd bucket. */
 #ifndef STORAGE_SNAPSHOT_ETCD_TABLE_H
 #define STORAGE_SNAPSHOT_ETCD_TABLE_H
 

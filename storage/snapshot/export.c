@@ -111,7 +111,7 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
     return err;
 }
 
-/* ---- table rows ---- */
+/* ---- system table rows ---- */
 
 static enum snapshot_err table_row_put(struct snapshot_export *e, const struct etcd_table *table,
                                        MDB_cursor *rows, bool *ret_ended)
@@ -140,7 +140,7 @@ static enum snapshot_err table_row_put(struct snapshot_export *e, const struct e
     return bolt_writer_put(pass->writer, key, value) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
-/* Writes a batch of table rows, in its own read transaction. */
+/* Writes a batch of system table rows, in its own read transaction. */
 static enum snapshot_err table_put(struct snapshot_export *e, const struct etcd_table *table,
                                    bool *ret_ended)
 {

@@ -74,12 +74,12 @@ uint64_t snapshot_chain_start(uint64_t id)
     return checksum_u64(0, id);
 }
 
-static uint64_t chunk_sum(struct slice chunk)
+static uint64_t chunk_checksum(struct slice chunk)
 {
     return checksum(slice_of(chunk.data + AT_MAGIC, chunk.size - AT_MAGIC), 0);
 }
 
-void snapshot_chunk_seal(uint8_t *to, struct snapshot_chunk_header *header, uint64_t chain_before)
+void snapshot_chunk_finish(uint8_t *to, struct snapshot_chunk_header *header, uint64_t chain_before)
 {
     ASSERT(header->meta_bytes <= SNAPSHOT_META_BYTES_MAX);
     ASSERT(header->row_bytes <= SNAPSHOT_ROW_BYTES_MAX);
@@ -96,7 +96,7 @@ void snapshot_chunk_seal(uint8_t *to, struct snapshot_chunk_header *header, uint
     put_le64(to + AT_ROWS_TOTAL, header->rows_total);
     put_le64(to + AT_ROW_BYTES_TOTAL, header->row_bytes_total);
     put_le64(to + AT_CHAIN, header->chain);
-    put_le64(to + AT_SUM, chunk_sum(slice_of(to, SNAPSHOT_HEADER_BYTES + body_bytes)));
+    put_le64(to + AT_SUM, chunk_checksum(slice_of(to, SNAPSHOT_HEADER_BYTES + body_bytes)));
 }
 
 /* Checks the invariants of a header in this format. */
@@ -115,7 +115,7 @@ enum snapshot_err snapshot_chunk_decode(struct slice in, struct snapshot_chunk_h
 {
     if (in.size < SNAPSHOT_HEADER_BYTES || in.size > SNAPSHOT_CHUNK_BYTES_MAX ||
         memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
-        get_le64(in.data + AT_SUM) != chunk_sum(in))
+        get_le64(in.data + AT_SUM) != chunk_checksum(in))
         return SNAPSHOT_E_BAD;
     /* The checksum is valid, so an unknown format comes from another version. */
     if (get_le32(in.data + AT_FORMAT) != SNAPSHOT_FORMAT)
@@ -147,7 +147,7 @@ size_t snapshot_chunk_size(struct slice in)
     return size <= in.size ? (size_t)size : 0;
 }
 
-bool snapshot_chain_holds(const struct snapshot_chunk_header *header, struct slice meta,
+bool snapshot_chain_check(const struct snapshot_chunk_header *header, struct slice meta,
                           struct slice rows, uint64_t chain_before)
 {
     ASSERT(rows.data == meta.data + meta.size); /* as returned by snapshot_chunk_decode */
@@ -230,7 +230,7 @@ void snapshot_row_encode(uint8_t *to, const struct kv_record *record)
     put_le64(to + ROW_AT_CREATE, (uint64_t)record->create_revision);
     put_le64(to + ROW_AT_VERSION, (uint64_t)record->version);
     put_le64(to + ROW_AT_LEASE, (uint64_t)record->lease);
-    put_le64(to + ROW_AT_SUM, record->sum);
+    put_le64(to + ROW_AT_SUM, record->checksum);
 }
 
 static enum snapshot_err record_check(const struct kv_record *record)
@@ -270,7 +270,7 @@ enum snapshot_err snapshot_row_decode(const uint8_t *in, struct kv_record *ret_r
         .lease = (int64_t)get_le64(in + ROW_AT_LEASE),
         .tombstone = (in[ROW_AT_FLAGS] & ROW_TOMBSTONE) != 0,
         .value_bytes = value_bytes,
-        .sum = get_le64(in + ROW_AT_SUM),
+        .checksum = get_le64(in + ROW_AT_SUM),
     };
     return is_table_row ? table_row_check(ret_record) : record_check(ret_record);
 }

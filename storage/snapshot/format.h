@@ -35,7 +35,7 @@
  *       24    8  create revision
  *       32    8  version
  *       40    8  lease
- *       48    8  sum: kv_record_sum, computed at apply and checked end to end
+ *       48    8  checksum: kv_record_checksum, computed at apply and checked end to end
  *       56    -  key, value
  *
  * A table row has format 2 and the same layout, but all numbers except the sizes and the sum are 0.
@@ -103,7 +103,8 @@ uint64_t snapshot_chain_start(uint64_t id);
 
 /* Completes a chunk whose meta and row bytes are already in place after the header. Writes the
  * header, and sets header->chain to the continuation of chain_before. */
-void snapshot_chunk_seal(uint8_t *to, struct snapshot_chunk_header *header, uint64_t chain_before);
+void snapshot_chunk_finish(uint8_t *to, struct snapshot_chunk_header *header,
+                           uint64_t chain_before);
 
 /* Verifies the whole chunk, returning SNAPSHOT_E_BAD or _VERSION on failure. The slices point into
  * `in`. The caller must check that seq, totals and chain continue the previous chunk. */
@@ -115,7 +116,7 @@ enum snapshot_err snapshot_chunk_decode(struct slice in, struct snapshot_chunk_h
 size_t snapshot_chunk_size(struct slice in);
 
 /* Returns true if `header` continues chain_before with these bytes. */
-bool snapshot_chain_holds(const struct snapshot_chunk_header *header, struct slice meta,
+bool snapshot_chain_check(const struct snapshot_chunk_header *header, struct slice meta,
                           struct slice rows, uint64_t chain_before);
 
 /* Snapshot metadata, carried by the first chunk. */
@@ -136,7 +137,7 @@ bool snapshot_meta_encode(const struct snapshot_meta *meta, struct arena *arena,
 enum snapshot_err snapshot_meta_decode(struct slice bytes, struct arena *arena,
                                        struct snapshot_meta *ret_meta) MUST_USE;
 
-/* Writes only the SNAPSHOT_ROW_HEADER_BYTES of the header. A table row has mod.main 0. */
+/* Writes only the SNAPSHOT_ROW_HEADER_BYTES of the header. A system table row has mod.main 0. */
 void snapshot_row_encode(uint8_t *to, const struct kv_record *record);
 
 /* Decodes the SNAPSHOT_ROW_HEADER_BYTES at `in`, setting only the sizes of key and value. Returns

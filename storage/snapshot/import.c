@@ -18,9 +18,9 @@ struct snapshot_import {
     struct slice meta_bytes;
     uint64_t reported_bytes;
 
-    const struct memtable_node *table_row; /* the next table row; NULL: none */
+    const struct memtable_node *table_row; /* the next system table row; NULL: none */
     struct etcd_walk walk;                 /* for the second pass */
-    bool walks;
+    bool is_walk_open;
     struct snapshot_chunk_header header; /* of the previous chunk */
     struct kv_record row;                /* the row being copied into chunks */
     uint64_t row_offset;                 /* bytes of it already copied */
@@ -40,20 +40,20 @@ static void progress_report(struct snapshot_import *import, uint64_t bytes, bool
 
 /* ---- the first pass ---- */
 
-/* Converts a table row to its snapshot form, which omits the index of the change. */
+/* Converts a system table row to its snapshot form, which omits the index of the change. */
 static struct kv_record table_record(const struct memtable_node *node)
 {
     struct kv_record changed = memtable_record(node);
     struct kv_record row = { .key = changed.key, .value = changed.value };
     row.value_bytes = (uint32_t)row.value.size;
-    row.sum = kv_record_sum(&row);
+    row.checksum = kv_record_checksum(&row);
     return row;
 }
 
 static void row_count(struct snapshot_import *import, const struct kv_record *row)
 {
     struct store_state *state = &import->meta.state;
-    state->state_hash = checksum_u64(state->state_hash, row->sum);
+    state->state_hash = checksum_u64(state->state_hash, row->checksum);
     import->meta.bytes_estimate += SNAPSHOT_ROW_HEADER_BYTES + row->key.size + row->value.size;
 }
 
@@ -140,7 +140,7 @@ enum bolt_err snapshot_import_open(struct snapshot_import **ret_import, struct e
     arena_init(&import->meta_arena, META_ARENA_BYTES_MAX);
     enum bolt_err err = meta_build(import);
     if (err == BOLT_OK) {
-        import->walks = true;
+        import->is_walk_open = true;
         err = etcd_walk_open(&import->walk, file);
     }
     if (err != BOLT_OK) {
@@ -155,7 +155,7 @@ void snapshot_import_close(struct snapshot_import *import)
 {
     if (import == NULL)
         return;
-    if (import->walks)
+    if (import->is_walk_open)
         etcd_walk_close(&import->walk);
     arena_done(&import->meta_arena);
     free(import);
@@ -238,7 +238,7 @@ enum bolt_err snapshot_import_next(struct snapshot_import *import, struct slice 
     header->meta_bytes = (uint32_t)import->meta_bytes.size;
     header->row_bytes = (uint32_t)size;
     header->row_bytes_total += size;
-    snapshot_chunk_seal(import->chunk, header, header->chain);
+    snapshot_chunk_finish(import->chunk, header, header->chain);
     *ret_chunk = slice_of(import->chunk, SNAPSHOT_HEADER_BYTES + import->meta_bytes.size + size);
     *ret_last = import->rows_ended;
     import->meta_bytes = slice_of(NULL, 0);

@@ -27,7 +27,7 @@ struct snapshot_import_options {
     struct slice membership; /* holdfastpb.Membership; copied */
     struct raft_pos applied; /* where the new log starts */
     uint32_t feature_level;
-    /* The table rows, keyed as in the table tree; NULL: none. Must outlive the import. */
+    /* The system table rows, keyed as in the table tree; NULL: none. Must outlive the import. */
     const struct memtable *rows;
     /* added to the file's revision; if nonzero, all history is marked as compacted */
     uint64_t bump_revisions;

@@ -38,7 +38,7 @@ uint64_t seal_bytes(uint64_t pages_bytes)
     return trailer_bytes(pages_bytes) + SEAL_HASH_BYTES;
 }
 
-static uint64_t trailer_sum(const uint8_t *trailer, size_t size)
+static uint64_t trailer_checksum(const uint8_t *trailer, size_t size)
 {
     const uint8_t *footer = trailer + size - SEAL_FOOTER_BYTES;
     uint64_t seed = checksum(slice_of(footer + AT_MAGIC, SEAL_FOOTER_BYTES - AT_MAGIC), 0);
@@ -48,7 +48,7 @@ static uint64_t trailer_sum(const uint8_t *trailer, size_t size)
 /* ---- block checksums ---- */
 
 /* Continues a block's checksum over more pages. */
-static uint64_t pages_sum(struct slice pages, uint64_t sum)
+static uint64_t pages_checksum(struct slice pages, uint64_t sum)
 {
     for (size_t at = 0; at < pages.size; at += SEAL_PAGE_BYTES)
         sum = checksum(slice_of(pages.data + at, SEAL_PAGE_BYTES), sum);
@@ -99,7 +99,7 @@ void seal_writer_add(struct seal_writer *w, struct slice pages)
         uint8_t *sum = w->bytes + 8 * (w->added_bytes / SEAL_BLOCK_BYTES);
         size_t size = SEAL_BLOCK_BYTES - (size_t)(w->added_bytes % SEAL_BLOCK_BYTES);
         size = size < pages.size ? size : pages.size;
-        put_le64(sum, pages_sum(slice_of(pages.data, size), get_le64(sum)));
+        put_le64(sum, pages_checksum(slice_of(pages.data, size), get_le64(sum)));
         w->added_bytes += size;
         pages = slice_of(pages.data + size, pages.size - size);
     }
@@ -115,7 +115,7 @@ struct slice seal_writer_end(struct seal_writer *w)
     put_le32(footer + AT_BLOCK_BYTES, SEAL_BLOCK_BYTES);
     put_le64(footer + AT_PAGES_BYTES, w->pages_bytes);
     put_le64(footer + AT_SEAL_BYTES, size);
-    put_le64(footer + AT_SUM, trailer_sum(w->bytes, size));
+    put_le64(footer + AT_SUM, trailer_checksum(w->bytes, size));
     EVP_DigestUpdate(w->hash, w->bytes, size);
     EVP_DigestFinal_ex(w->hash, w->bytes + size, NULL);
     return slice_of(w->bytes, w->size);
@@ -161,7 +161,7 @@ static enum seal_verdict trailer_load(struct check *c)
     if (trailer == NULL)
         return SEAL_NO_MEMORY;
     verdict = read_at(c, pages_bytes, trailer, size);
-    if (verdict != SEAL_INTACT || get_le64(footer + AT_SUM) != trailer_sum(trailer, size)) {
+    if (verdict != SEAL_INTACT || get_le64(footer + AT_SUM) != trailer_checksum(trailer, size)) {
         free(trailer);
         return verdict;
     }
@@ -177,7 +177,7 @@ static enum seal_verdict block_check(const struct check *c, uint64_t offset, str
         return SEAL_INTACT;
     uint64_t left = c->pages_bytes - offset;
     size_t size = left < block.size ? (size_t)left : block.size;
-    if (pages_sum(slice_of(block.data, size), 0) ==
+    if (pages_checksum(slice_of(block.data, size), 0) ==
         get_le64(c->trailer + 8 * (offset / SEAL_BLOCK_BYTES)))
         return SEAL_INTACT;
     return FAIL(c->error, SEAL_DAMAGED, "it is damaged between bytes %llu and %llu of %llu",

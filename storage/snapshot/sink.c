@@ -45,11 +45,11 @@ struct snapshot_sink {
     struct store *store; /* the new store; NULL: not yet created, or complete and closed */
     struct arena meta_arena;
     struct snapshot_meta meta;
-    struct memtable *memtable; /* records without their values, and table rows */
+    struct memtable *memtable; /* records without their values, and system table rows */
     struct pending pending;
     struct buffer partial;                            /* a partially received row */
     struct kv_revision last;                          /* revision of the last record so far */
-    uint8_t last_table_key[TABLE_TREE_KEY_BYTES_MAX]; /* of the last table row */
+    uint8_t last_table_key[TABLE_TREE_KEY_BYTES_MAX]; /* of the last system table row */
     size_t last_table_key_bytes;
     uint64_t next_seq;
     uint64_t rows_total;
@@ -149,7 +149,7 @@ static bool table_row_follows(const struct snapshot_sink *sink, const struct kv_
 
 static enum snapshot_err table_row_add(struct snapshot_sink *sink, struct kv_record row)
 {
-    if (!table_row_follows(sink, &row) || kv_record_sum(&row) != row.sum)
+    if (!table_row_follows(sink, &row) || kv_record_checksum(&row) != row.checksum)
         return SNAPSHOT_E_BAD;
     memcpy(sink->last_table_key, row.key.data, row.key.size);
     sink->last_table_key_bytes = row.key.size;
@@ -163,7 +163,8 @@ static enum snapshot_err record_add(struct snapshot_sink *sink, const struct kv_
     bool ascends = record->mod.main > last->main ||
                    (record->mod.main == last->main && record->mod.sub > last->sub);
     if (!ascends || record->mod.main > sink->meta.state.revision ||
-        (record->tombstone && record->value.size > 0) || kv_record_sum(record) != record->sum)
+        (record->tombstone && record->value.size > 0) ||
+        kv_record_checksum(record) != record->checksum)
         return SNAPSHOT_E_BAD;
     sink->last = record->mod;
     return pending_add(&sink->pending, record) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
@@ -312,7 +313,7 @@ static enum snapshot_err chunk_add(struct snapshot_sink *sink, struct slice chun
         return SNAPSHOT_E_FOREIGN;
     if (header.seq != sink->next_seq)
         return SNAPSHOT_E_SEQ;
-    if (!snapshot_chain_holds(&header, meta, rows, sink->chain) ||
+    if (!snapshot_chain_check(&header, meta, rows, sink->chain) ||
         header.row_bytes_total - header.row_bytes != sink->bytes_total)
         return SNAPSHOT_E_BAD;
     if (header.seq == 0)

@@ -157,7 +157,7 @@ static size_t row_copy(const struct kv_record *record, uint64_t offset, uint8_t 
     return copied;
 }
 
-/* Finds the table row at the cursor, or the first one after it. */
+/* Finds the system table row at the cursor, or the first one after it. */
 static enum store_err table_row_find(struct snapshot_source *source, MDB_txn *txn,
                                      struct kv_record *ret_row, bool *ret_found)
 {
@@ -290,7 +290,7 @@ static enum store_err chunk_fill(struct snapshot_source *source, struct snapshot
         .rows_total = source->to.rows_total,
         .row_bytes_total = source->to.bytes_total,
     };
-    snapshot_chunk_seal(to, &header, source->from.chain);
+    snapshot_chunk_finish(to, &header, source->from.chain);
     source->to.chain = header.chain;
     read->chunk = slice_of(to, SNAPSHOT_HEADER_BYTES + meta.size + header.row_bytes);
     return STORE_OK;
@@ -343,7 +343,7 @@ static void read_done(struct io_job *job)
 }
 
 /* Reports an expired hold asynchronously, like any other error. */
-static void refuse_run(struct io_job *job)
+static void expired_run(struct io_job *job)
 {
     struct snapshot_read *read = LIST_ENTRY(job, struct snapshot_read, job);
     read->err = SNAPSHOT_E_EXPIRED;
@@ -368,7 +368,7 @@ void snapshot_source_read(struct snapshot_source *source, struct snapshot_read *
     read->chunk = slice_of(NULL, 0);
     read->last = false;
     /* A member is waiting for each chunk, and would time out behind long reads (IO_LANE_READ). */
-    read->job = (struct io_job){ .run = source->hold.ended ? refuse_run : read_run,
+    read->job = (struct io_job){ .run = source->hold.ended ? expired_run : read_run,
                                  .done = read_done,
                                  .lane = IO_LANE_COLD };
     list_init(&read->job.link);

@@ -41,7 +41,7 @@ static enum store_err dir_sync(const char *data_dir)
 }
 
 /* Removes the files in an environment's directory, which has no subdirectories. The data file goes
- * first, because without it the rest no longer counts as a store (lost_find). */
+ * first, because without it the rest no longer counts as a store (quarantine_find). */
 static int files_remove(const char *path)
 {
     struct shortage shortage = { 0 };
@@ -168,38 +168,38 @@ enum store_err store_switch_recover(const char *data_dir, const struct store_opt
 
 /* Keeps only the first store that is set aside, which had the complete data. A later one holds only
  * what a repair has received from other nodes. */
-enum store_err store_discard(const char *data_dir)
+enum store_err store_quarantine(const char *data_dir)
 {
     enum store_err err = store_dir_remove(data_dir, STORE_DIR_NEW);
     if (err == STORE_OK && dir_exists(data_dir, STORE_DIR))
-        err = dir_exists(data_dir, STORE_DIR_LOST)
+        err = dir_exists(data_dir, STORE_DIR_QUARANTINE)
                   ? store_dir_remove(data_dir, STORE_DIR)
-                  : store_dir_rename(data_dir, STORE_DIR, STORE_DIR_LOST);
+                  : store_dir_rename(data_dir, STORE_DIR, STORE_DIR_QUARANTINE);
     return err == STORE_OK ? store_dir_remove(data_dir, STORE_DIR_OLD) : err;
 }
 
-enum store_err store_lost_remove(const char *data_dir)
+enum store_err store_quarantine_remove(const char *data_dir)
 {
-    return store_dir_remove(data_dir, STORE_DIR_LOST);
+    return store_dir_remove(data_dir, STORE_DIR_QUARANTINE);
 }
 
-static enum store_err lost_find(const char *data_dir, bool *ret_is_complete)
+static enum store_err quarantine_find(const char *data_dir, bool *ret_is_complete)
 {
     char path[STORE_PATH_BYTES_MAX];
-    if (!path_put(path, data_dir, STORE_DIR_LOST "/data.mdb"))
+    if (!path_put(path, data_dir, STORE_DIR_QUARANTINE "/data.mdb"))
         return STORE_E_IO;
     *ret_is_complete = access(path, F_OK) == 0;
     return *ret_is_complete || errno == ENOENT ? STORE_OK : err_of_errno(errno);
 }
 
-enum store_err store_lost_restore(const char *data_dir, bool *ret_restored)
+enum store_err store_quarantine_undo(const char *data_dir, bool *ret_restored)
 {
     *ret_restored = false;
-    enum store_err err = lost_find(data_dir, ret_restored);
+    enum store_err err = quarantine_find(data_dir, ret_restored);
     if (err != STORE_OK || !*ret_restored)
-        return err == STORE_OK ? store_lost_remove(data_dir) : err;
+        return err == STORE_OK ? store_quarantine_remove(data_dir) : err;
     static const char *const replaced[] = { STORE_DIR_NEW, STORE_DIR_OLD, STORE_DIR };
     for (size_t i = 0; i < 3 && err == STORE_OK; i++)
         err = store_dir_remove(data_dir, replaced[i]);
-    return err == STORE_OK ? store_dir_rename(data_dir, STORE_DIR_LOST, STORE_DIR) : err;
+    return err == STORE_OK ? store_dir_rename(data_dir, STORE_DIR_QUARANTINE, STORE_DIR) : err;
 }

@@ -33,9 +33,9 @@ enum { STORE_PATH_BYTES_MAX = 4096 };
 #define STORE_DIR_NEW "store.new"
 #define STORE_DIR_OLD "store.old"
 
-/* A discarded store, kept until its contents have been recovered from other nodes. If one fault
- * makes a majority discard their stores, these can be put back into use. */
-#define STORE_DIR_LOST "store.lost"
+/* A quarantined store, kept until its contents have been recovered from other nodes. If one fault
+ * makes a majority quarantine their stores, these can be put back into use. */
+#define STORE_DIR_QUARANTINE "store.lost"
 
 /* Performs step 3, or resumes it after a crash. store.new must not be open. */
 enum store_err store_switch(const char *data_dir) MUST_USE;
@@ -53,15 +53,15 @@ enum store_err store_switch_recover(const char *data_dir, const struct store_opt
                                     const struct journal_options *journal,
                                     enum store_switch_outcome *ret_outcome) MUST_USE;
 
-/* Durably sets a lost store (repair_mark.h) aside as store.lost, unless that already exists, and
- * removes store.new and store.old. */
-enum store_err store_discard(const char *data_dir) MUST_USE;
+/* Durably renames an untrusted store (repair_marker.h) to store.lost, unless that already exists,
+ * and removes store.new and store.old. */
+enum store_err store_quarantine(const char *data_dir) MUST_USE;
 
 /* Durably removes store.lost. Succeeds if there is none. */
-enum store_err store_lost_remove(const char *data_dir) MUST_USE;
+enum store_err store_quarantine_remove(const char *data_dir) MUST_USE;
 
 /* Puts store.lost back in place of the store, which must be closed. Safe to repeat after a
  * crash. */
-enum store_err store_lost_restore(const char *data_dir, bool *ret_restored) MUST_USE;
+enum store_err store_quarantine_undo(const char *data_dir, bool *ret_restored) MUST_USE;
 
 #endif

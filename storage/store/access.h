@@ -23,7 +23,7 @@ struct store_handles store_handles(const struct store *s);
 /* A reader's visibility horizon. Rows of newer changes are invisible to it (I3). */
 struct store_visible {
     int64_t revision; /* for keys */
-    int64_t index;    /* for table rows, as a log index */
+    int64_t index;    /* for system table rows, as a log index */
 };
 
 /* Reads what the meta row publishes in this read transaction. Any thread. */
@@ -36,7 +36,7 @@ enum store_err store_visible_get(struct store *s, MDB_txn *txn, struct store_vis
 struct store_hold {
     struct list link;
     int64_t revision;  /* may increase */
-    int64_t index;     /* may increase; INT64_MAX: all table rows are sent */
+    int64_t index;     /* may increase; INT64_MAX: all system table rows are sent */
     uint64_t until_ms; /* on the io's clock; may change */
     bool ended;        /* the deadline passed, and a flush ended the hold */
 };

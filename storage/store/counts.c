@@ -64,7 +64,7 @@ enum store_err store_count_changes_begin(struct store_count_changes *c,
     return c->capacity == 0 || c->items != NULL ? STORE_OK : STORE_E_NOMEM;
 }
 
-void store_count_changes_note(struct store_count_changes *c, const struct memtable_node *node)
+void store_count_changes_add(struct store_count_changes *c, const struct memtable_node *node)
 {
     int change = memtable_change(node);
     int64_t revision = memtable_revision(node);

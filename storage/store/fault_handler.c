@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "base/shortage.h"
-#include "storage/disk/repair_mark.h"
+#include "storage/disk/repair_marker.h"
 
 enum { LOW_ADDRESSES = 1 << 20 }; /* a fault near NULL is our bug, whatever is on disk */
 
@@ -29,7 +29,7 @@ static struct map maps[STORE_FAULT_HANDLER_MAPS_MAX];
 static _Thread_local int depth;
 
 static struct store_fault_handler_options config;
-static uint8_t mark_bytes[REPAIR_MARK_BYTES];
+static uint8_t mark_bytes[REPAIR_MARKER_BYTES];
 static const int signals[] = { SIGSEGV, SIGBUS, SIGABRT };
 enum { SIGNALS = sizeof signals / sizeof signals[0] };
 static struct sigaction before[SIGNALS];
@@ -138,10 +138,10 @@ static int library_find(struct dl_phdr_info *info, size_t size, void *arg)
 
 /* Records the address range of LMDB's code. If it is statically linked, it cannot be distinguished
  * from ours. */
-static void library_note(void)
+static void library_locate(void)
 {
     uintptr_t lmdb = (uintptr_t)mdb_env_create;
-    uintptr_t own = (uintptr_t)library_note;
+    uintptr_t own = (uintptr_t)library_locate;
     dl_iterate_phdr(library_find, &lmdb);
     if (own >= library.start && own < library.end)
         library.start = library.end = 0;
@@ -162,17 +162,17 @@ static bool is_in_library(const ucontext_t *context)
 
 /* ---- signal context: async-signal-safe calls only ---- */
 
-static bool mark_write(void)
+static bool marker_write(void)
 {
-    int fd = openat(config.dir_fd, REPAIR_MARK_NAME_NEXT, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC,
-                    0600);
+    int fd =
+        openat(config.dir_fd, REPAIR_MARKER_TEMP, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return false;
     bool ok =
         write(fd, mark_bytes, sizeof mark_bytes) == (ssize_t)sizeof mark_bytes && fsync(fd) == 0;
     close(fd);
     return ok &&
-           renameat(config.dir_fd, REPAIR_MARK_NAME_NEXT, config.dir_fd, REPAIR_MARK_NAME) == 0 &&
+           renameat(config.dir_fd, REPAIR_MARKER_TEMP, config.dir_fd, REPAIR_MARKER_NAME) == 0 &&
            fsync(config.dir_fd) == 0;
 }
 
@@ -191,10 +191,10 @@ static _Noreturn void act(bool is_damage)
         pause(); /* another thread is terminating the process */
     enum store_fault fault = STORE_FAULT_DISK;
     if (is_damage)
-        fault = mark_write() ? STORE_FAULT_MARKED : STORE_FAULT_UNMARKED;
+        fault = marker_write() ? STORE_FAULT_MARKED : STORE_FAULT_UNMARKED;
     signals_unblock();
-    config.then(fault);
-    _exit(1); /* `then` does not return */
+    config.on_fault(fault);
+    _exit(1); /* `on_fault` does not return */
 }
 
 /* The allocator aborts when it finds a corrupted heap, which happens in the section whose writes
@@ -227,8 +227,8 @@ static bool fault_is_damage(const siginfo_t *info, const ucontext_t *context)
     if (info->si_code <= 0)
         return false; /* sent by kill */
     /* For a non-canonical address, the kernel reports SI_KERNEL instead of the address. */
-    bool is_wild = address >= LOW_ADDRESSES || info->si_code == SI_KERNEL;
-    return map_of(address) != NULL || is_in_library(context) || (depth > 0 && is_wild);
+    bool is_non_null = address >= LOW_ADDRESSES || info->si_code == SI_KERNEL;
+    return map_of(address) != NULL || is_in_library(context) || (depth > 0 && is_non_null);
 }
 
 static void on_fault(int number, siginfo_t *info, void *context)
@@ -257,9 +257,9 @@ bool store_fault_handler_install(const struct store_fault_handler_options *optio
 {
     ASSERT(!atomic_load(&is_installed));
     config = *options;
-    library_note();
-    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_FAULT };
-    repair_mark_encode(mark_bytes, &mark);
+    library_locate();
+    const struct repair_marker mark = { REPAIR_QUARANTINE, REPAIR_CAUSE_FAULT };
+    repair_marker_encode(mark_bytes, &mark);
     struct sigaction action = { .sa_sigaction = on_fault, .sa_flags = SA_SIGINFO };
     sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < SIGNALS; i++)

@@ -1,4 +1,4 @@
-/* fault_handler.h: turns a fault in LMDB into a durable repair mark instead of just a core dump.
+/* fault_handler.h: turns a fault in LMDB into a durable repair marker instead of just a core dump.
  *
  * LMDB reads through a memory map and has no page checksums, so a damaged page can send it to any
  * address. An unreadable sector causes SIGBUS at an address inside the file; that is an I/O error
@@ -7,8 +7,9 @@
  *     store_fault_handler_enter section, except near address 0;
  *   - an abort in such a section other than our own ASSERT, which indicates a corrupted heap;
  *   - a failed assertion in LMDB.
- * The handler durably writes the STORE_LOST mark (repair_mark.h) through the directory's descriptor
- * and calls `then`, which restarts or exits the process. Other signals go to the previous handler.
+ * The handler durably writes the repair marker (QUARANTINE) through the directory's descriptor
+ * and calls `on_fault`, which restarts or exits the process. Other signals go to the previous
+ * handler.
  *
  * Lifetime: install .. uninstall, once per process. store_open and store_close register maps
  *           whether or not the handler is installed.
@@ -28,8 +29,8 @@
 enum { STORE_FAULT_HANDLER_MAPS_MAX = 16 };
 
 enum store_fault {
-    STORE_FAULT_MARKED,   /* damage, and the mark is durable */
-    STORE_FAULT_UNMARKED, /* damage, but the mark could not be written */
+    STORE_FAULT_MARKED,   /* damage, and the marker is durable */
+    STORE_FAULT_UNMARKED, /* damage, but the marker could not be written */
     STORE_FAULT_DISK,     /* a read error; nothing was changed */
 };
 
@@ -37,7 +38,7 @@ struct store_fault_handler_options {
     int dir_fd; /* the data directory: a real descriptor that outlives the handler */
     /* Must be async-signal-safe and must not return: execve or _exit. The signals are unblocked
      * first, so that an executed program does not inherit them blocked. */
-    void (*then)(enum store_fault fault);
+    void (*on_fault)(enum store_fault fault);
 };
 
 /* Returns false if the signal handlers cannot be installed. */

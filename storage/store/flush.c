@@ -27,7 +27,7 @@ static const struct memtable_node *run_gather(const struct memtable_node *node, 
     do {
         ret_records[count++] = memtable_record(node);
         if (changes != NULL)
-            store_count_changes_note(changes, node);
+            store_count_changes_add(changes, node);
         node = memtable_next(node);
     } while (node != NULL && run_of(memtable_revision(node), published) == run &&
              slice_equal(memtable_key(node), key));

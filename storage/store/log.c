@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "proto/entry.h"
 #include "storage/store/write.h"
-#include "storage/tree/ahead.h"
+#include "storage/tree/readahead.h"
 #include "storage/tree/row.h"
 
 enum { ROW_AT_CHUNK = 8, ROW_KEY_BYTES = 12, CHUNK_BYTES = 4080, TRIM_ROWS = 64 };
@@ -207,7 +207,7 @@ static enum store_err entry_walk(struct log_cursor *c, uint64_t index, uint8_t *
         if (to != NULL)
             memcpy(to + bytes, c->row.mv_data, c->row.mv_size);
         else
-            ahead_on_row(c->row.mv_data);
+            readahead_on_row(c->row.mv_data);
         bytes += c->row.mv_size;
         c->rc = mdb_cursor_get(c->cursor, &c->key, &c->row, MDB_NEXT);
     }

@@ -24,8 +24,8 @@ void store_pace_end(struct store_pace *p)
     p->total = 0;
 }
 
-/* Returns the work done, capped at the total, which unexpected steps can exceed. The cap keeps a
- * hurried flush from pausing. */
+/* Returns the work done, capped at the total, which unexpected steps can exceed. The cap keeps an
+ * urgent flush from pausing. */
 static uint64_t work_done(const struct store_pace *p)
 {
     return p->work < p->total ? p->work : p->total;

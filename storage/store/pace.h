@@ -4,7 +4,7 @@
  * half a second. Nothing waits for a flush as long as it finishes before memory fills up again, but
  * clients do wait for the loop's core and the journal's disk, so a slow flush improves their
  * latency. The job therefore pauses every few rows while its progress is ahead of memory usage,
- * which the loop reports. An unhurried flush takes a few seconds.
+ * which the loop reports. A throttled flush takes a few seconds.
  *
  * To keep a steady pace, the flush must know how much work is left. It counts work in units of
  * about a quarter microsecond of CPU time. The number of disk write steps is not known in advance,

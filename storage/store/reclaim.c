@@ -51,7 +51,7 @@ static bool is_free(const struct free_pages *pages, uint64_t page)
 }
 
 /* Parses a row of LMDB's free list: a count, then the page numbers. */
-static enum store_err row_note(struct free_pages *pages, const MDB_val *row)
+static enum store_err row_parse(struct free_pages *pages, const MDB_val *row)
 {
     const uint8_t *at = row->mv_data;
     size_t count;
@@ -71,7 +71,7 @@ static enum store_err row_note(struct free_pages *pages, const MDB_val *row)
 }
 
 /* The free list is LMDB's database 0, keyed by transaction ID. */
-static enum store_err rows_note(struct free_pages *pages, MDB_txn *txn, uint64_t before_txn)
+static enum store_err rows_parse(struct free_pages *pages, MDB_txn *txn, uint64_t before_txn)
 {
     MDB_cursor *cursor;
     int rc = mdb_cursor_open(txn, 0, &cursor);
@@ -87,7 +87,7 @@ static enum store_err rows_note(struct free_pages *pages, MDB_txn *txn, uint64_t
             memcpy(&freed_by, key.mv_data, sizeof freed_by);
         if (freed_by >= before_txn)
             break;
-        err = row_note(pages, &row);
+        err = row_parse(pages, &row);
         rc = mdb_cursor_get(cursor, &key, &row, MDB_NEXT);
     }
     mdb_cursor_close(cursor);
@@ -103,7 +103,7 @@ static enum store_err free_pages_read(struct free_pages *pages, MDB_env *env, ui
     int rc = mdb_txn_begin(env, NULL, MDB_RDONLY, &txn);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    enum store_err err = rows_note(pages, txn, before_txn);
+    enum store_err err = rows_parse(pages, txn, before_txn);
     mdb_txn_abort(txn);
     return err;
 }

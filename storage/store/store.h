@@ -7,7 +7,7 @@
  *   rev   (revision, sub, chunk) -> the whole record, long values in chunks; append-only
  *   key   (user key, revision descending) -> the record without its value
  *   count (level, boundary) -> number of live keys up to the next boundary (storage/tree/count.h)
- *   part  (row key, log index descending) -> a table row (storage/tree/table.h)
+ *   part  (row key, log index descending) -> a system table row (storage/tree/table.h)
  * The meta row defines what is published. Rows of rev and key above its revision, and rows of log
  * and part above its applied index, are left over from an interrupted flush. Readers do not see
  * them, and rewriting them is idempotent (I3). The counts always match the published revision.

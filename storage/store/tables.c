@@ -65,12 +65,12 @@ enum store_err store_tables_write(struct store_writer *w, const struct memtable 
     return err;
 }
 
-enum store_err store_tables_clean(struct store_writer *w, uint64_t notes_max)
+enum store_err store_tables_clean(struct store_writer *w, uint64_t count_max)
 {
     int64_t applied = (int64_t)w->publish.applied.index;
     int64_t limit = w->store->table_limit < applied ? w->store->table_limit : applied;
     uint32_t removed = 1;
-    for (uint64_t i = 0; i < notes_max && removed > 0; i++) {
+    for (uint64_t i = 0; i < count_max && removed > 0; i++) {
         enum store_err err = table_tree_clean(w->txn, w->store->trees.table, limit, &removed);
         if (err == STORE_OK)
             err = store_writer_reserve(w, removed * store_leaf_dirty_bytes(w->store));

@@ -59,7 +59,7 @@ struct store {
     /* Limits set by the holds when the job started. Versions superseded by changes above them are
      * kept. */
     int64_t compact_limit;     /* a revision */
-    int64_t table_limit;       /* a log index, for table rows */
+    int64_t table_limit;       /* a log index, for system table rows */
     struct store_sweep *sweep; /* compaction in progress (compact.c); NULL: none */
     uint64_t next_layer_id;
     uint64_t reclaim_page; /* where reclaiming resumes (reclaim.h) */
@@ -134,15 +134,15 @@ enum store_err store_keys_write(struct store_writer *w, const struct memtable *m
 /* Writes a record to the rev tree. Cheapest in revision order. */
 enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record) MUST_USE;
 
-/* ---- table rows (storage/tree/table.h) ---- */
+/* ---- system table rows (storage/tree/table.h) ---- */
 
 /* Writes a memtable's table rows. Changes up to log index `index` are about to be published. */
 enum store_err store_tables_write(struct store_writer *w, const struct memtable *memtable,
                                   int64_t index) MUST_USE;
 
 /* Removes the versions superseded by changes up to w->publish.applied, unless a hold needs them.
- * Handles up to notes_max changes. w->publish must be the state of the next commit. */
-enum store_err store_tables_clean(struct store_writer *w, uint64_t notes_max) MUST_USE;
+ * Handles up to count_max changes. w->publish must be the state of the next commit. */
+enum store_err store_tables_clean(struct store_writer *w, uint64_t count_max) MUST_USE;
 
 /* ---- live key counts (tree/count.h) ---- */
 
@@ -153,7 +153,7 @@ enum store_err store_count_changes_begin(struct store_count_changes *c,
     MUST_USE;
 
 /* Adds the next record. Call it once per record, in memtable order. */
-void store_count_changes_note(struct store_count_changes *c, const struct memtable_node *node);
+void store_count_changes_add(struct store_count_changes *c, const struct memtable_node *node);
 
 void store_count_changes_done(struct store_count_changes *c);
 
@@ -190,7 +190,7 @@ struct store_sweep;
  * none. Ends expired holds. */
 int64_t store_holds_limit(struct store *s);
 
-/* Returns the corresponding limit for table rows, as a log index. */
+/* Returns the corresponding limit for system table rows, as a log index. */
 int64_t store_tables_limit(const struct store *s);
 
 /* Removes the versions superseded by revisions up to w->publish.compact_revision, but not past the

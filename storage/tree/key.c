@@ -95,25 +95,26 @@ static enum store_err layer_create(MDB_txn *txn, MDB_dbi dbi, struct key_tree_po
 
 /* ---- checksums ---- */
 
-const struct kv_record *key_tree_sums_encrypt(MDB_txn *txn, const struct kv_record *records,
-                                              size_t count,
-                                              struct kv_record scratch[KEY_TREE_RUN_MAX])
+const struct kv_record *key_tree_checksums_encrypt(MDB_txn *txn, const struct kv_record *records,
+                                                   size_t count,
+                                                   struct kv_record scratch[KEY_TREE_RUN_MAX])
 {
     const struct cipher *cipher = store_row_cipher(txn);
     if (cipher == NULL)
         return records;
     for (size_t i = 0; i < count; i++) {
         scratch[i] = records[i];
-        scratch[i].sum = cipher_encrypt_u64(cipher, records[i].sum, (uint64_t)records[i].mod.main);
+        scratch[i].checksum =
+            cipher_encrypt_u64(cipher, records[i].checksum, (uint64_t)records[i].mod.main);
     }
     return scratch;
 }
 
-void key_tree_sum_decrypt(MDB_txn *txn, struct kv_record *record)
+void key_tree_checksum_decrypt(MDB_txn *txn, struct kv_record *record)
 {
     const struct cipher *cipher = store_row_cipher(txn);
     if (cipher != NULL)
-        record->sum = cipher_decrypt_u64(cipher, record->sum, (uint64_t)record->mod.main);
+        record->checksum = cipher_decrypt_u64(cipher, record->checksum, (uint64_t)record->mod.main);
 }
 
 /* ---- records ---- */
@@ -197,7 +198,7 @@ enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *r
                                     .revision = records[count - 1].mod.main };
     struct key_tree_row_key key;
     key_tree_row_key_encode(&place, &key);
-    records = key_tree_sums_encrypt(txn, records, count, encrypted);
+    records = key_tree_checksums_encrypt(txn, records, count, encrypted);
     uint8_t bytes[KEY_TREE_RUN_ROW_BYTES_MAX];
     size_t size = key_tree_run_encode(slice_of(key.bytes, key.size), records, count, bytes);
     MDB_val row_key = key_tree_row_key_val(&key);
@@ -264,7 +265,7 @@ enum store_err key_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t
     enum store_err err =
         record_at(key_tree_slice(&row_key), key_tree_slice(&row), &p, revision, &record, ret_found);
     if (err == STORE_OK && *ret_found) {
-        key_tree_sum_decrypt(txn, &record);
+        key_tree_checksum_decrypt(txn, &record);
         *ret_record = record;
         ret_record->key = key;
     }

@@ -288,7 +288,7 @@ static bool row_is_record_of(const struct key_tree_cursor *c, struct slice segme
 static struct kv_record record_here(struct key_tree_cursor *c)
 {
     struct kv_record record = c->run.records[c->run_at];
-    key_tree_sum_decrypt(mdb_cursor_txn(c->rows), &record);
+    key_tree_checksum_decrypt(mdb_cursor_txn(c->rows), &record);
     record.key = key_of(c, c->place.segment);
     return record;
 }

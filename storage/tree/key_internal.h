@@ -6,7 +6,7 @@
  *   layer:  format (1: 1) | 3 zero | layer ID (8) | check (4)
  * A record in a run:
  *   flags (1: tombstone, 2: lease, 4: previous put) | distance, sub, value bytes (varints) |
- *   without flag 4: mod.main - create revision, version (varints), lease (8, if any) | sum (8)
+ *   without flag 4: mod.main - create revision, version (varints), lease (8, if any) | checksum (8)
  * The distance is from the newer record's revision, or for the first record from the revision in
  * the row's key. Flag 4 means that the record has the newer one's create revision and lease, and
  * the preceding version. It must be set whenever that is true. */
@@ -95,10 +95,10 @@ enum store_err key_tree_run_decode(struct slice row_key, struct slice row, int64
 /* In an encrypted store, these encrypt the records' checksums before encoding (cipher_encrypt_u64)
  * and decrypt them after decoding. The first returns the records to encode, which are in `scratch`
  * if they were changed. */
-const struct kv_record *key_tree_sums_encrypt(MDB_txn *txn, const struct kv_record *records,
-                                              size_t count,
-                                              struct kv_record scratch[KEY_TREE_RUN_MAX]);
-void key_tree_sum_decrypt(MDB_txn *txn, struct kv_record *record);
+const struct kv_record *key_tree_checksums_encrypt(MDB_txn *txn, const struct kv_record *records,
+                                                   size_t count,
+                                                   struct kv_record scratch[KEY_TREE_RUN_MAX]);
+void key_tree_checksum_decrypt(MDB_txn *txn, struct kv_record *record);
 
 /* Returns the position of the newest record with mod.main <= revision, or count if there is
  * none. */

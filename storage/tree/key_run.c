@@ -56,7 +56,7 @@ static uint8_t *record_put(uint8_t *to, const struct kv_record *record, uint64_t
     to = varint_put(to, record->value_bytes);
     if (!is_before)
         to = fields_put(to, record);
-    put_le64(to, record->sum);
+    put_le64(to, record->checksum);
     return to + SUM_BYTES;
 }
 
@@ -146,7 +146,7 @@ static const uint8_t *record_get(const uint8_t *at, const uint8_t *end, int64_t 
     bool is_canonical = newer == NULL ? !is_before : is_before == is_put_before(ret_record, newer);
     if (at == NULL || !is_canonical || end - at < SUM_BYTES)
         return NULL;
-    ret_record->sum = get_le64(at);
+    ret_record->checksum = get_le64(at);
     return at + SUM_BYTES;
 }
 

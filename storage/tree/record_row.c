@@ -39,7 +39,7 @@ size_t record_row_encode(const struct kv_record *record, uint32_t number,
         put_le64(to, (uint64_t)record->lease);
         to += LEASE_BYTES;
     }
-    put_le64(to, record->sum);
+    put_le64(to, record->checksum);
     return (size_t)(to - ret_bytes) + SUM_BYTES;
 }
 
@@ -67,7 +67,7 @@ static enum store_err numbers_decode(struct slice row, struct kv_record *record,
     record->value_bytes = (uint32_t)value_bytes;
     record->create_revision = (int64_t)((uint64_t)record->mod.main - age);
     record->version = (int64_t)version;
-    record->sum = get_le64(at);
+    record->checksum = get_le64(at);
     *ret_number = (uint32_t)number;
     *ret_size = (size_t)(at - row.data) + SUM_BYTES;
     return STORE_OK;

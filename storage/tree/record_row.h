@@ -1,7 +1,7 @@
 /* record_row.h: the record header with which rows of the key and rev trees start.
  *
  *   format (1: 2) | flags (1: tombstone, 2: lease) | number, value bytes,
- *   mod.main - create revision (modulo 2^64), version (varints) | lease (8, if any) | sum (8)
+ *   mod.main - create revision (modulo 2^64), version (varints) | lease (8, if any) | checksum (8)
  * `number` depends on the tree: sub in the key tree, and the key size in the rev tree.
  *
  * The encoding is canonical. It does not detect damage; each tree has its own checksum for that.

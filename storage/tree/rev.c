@@ -2,7 +2,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "storage/tree/ahead.h"
+#include "storage/tree/readahead.h"
 #include "storage/tree/row.h"
 
 enum { ROW_AT_SUB = 8, ROW_AT_CHUNK = 12, ROW_KEY_BYTES = 16 };
@@ -172,7 +172,7 @@ static enum store_err chunks_join(MDB_cursor *cursor, struct kv_revision mod, st
             return err;
         if (chunk.size != (i == last ? last_bytes : REV_TREE_CHUNK_BYTES))
             return STORE_E_CORRUPT;
-        ahead_on_row(chunk.data);
+        readahead_on_row(chunk.data);
         memcpy(to, chunk.data, chunk.size);
         to += chunk.size;
     }
@@ -247,7 +247,7 @@ enum store_err rev_tree_load(MDB_cursor *cursor, struct kv_revision mod, struct 
         return err;
     record.key.data = bytes;
     record.value.data = bytes + record.key.size;
-    if (kv_record_sum(&record) != record.sum)
+    if (kv_record_checksum(&record) != record.checksum)
         return STORE_E_CORRUPT;
     *ret_record = record;
     return STORE_OK;
@@ -300,7 +300,7 @@ enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct 
     /* A damaged branch page could lead backwards and make a scan loop forever. */
     if (at.main < mod.main || (at.main == mod.main && at.sub < mod.sub))
         return STORE_E_CORRUPT;
-    ahead_on_row(v.mv_data);
+    readahead_on_row(v.mv_data);
     return rev_tree_load(cursor, at, slice_of(v.mv_data, v.mv_size), arena, ret_record);
 }
 

@@ -3,7 +3,7 @@
 #include "base/bytes.h"
 #include "storage/tree/row.h"
 
-enum { INDEX_BYTES = 8, NOTE_HEAD_BYTES = 1 + INDEX_BYTES };
+enum { INDEX_BYTES = 8, CLEANUP_PREFIX_BYTES = 1 + INDEX_BYTES };
 enum { AT_SUM = 0, AT_FLAGS = 8, AT_ROW = 9 };
 enum { FLAG_TOMBSTONE = 1 };
 
@@ -28,13 +28,13 @@ static void path_build(struct path *path, struct slice key, int64_t index)
     path->size = key.size + INDEX_BYTES;
 }
 
-static void note_build(struct path *path, struct slice key, int64_t index)
+static void cleanup_build(struct path *path, struct slice key, int64_t index)
 {
     path->bytes[0] = 0;
     put_be64(path->bytes + 1, (uint64_t)index);
-    memcpy(path->bytes + NOTE_HEAD_BYTES, key.data, key.size);
-    memset(path->bytes + NOTE_HEAD_BYTES + key.size, 0, INDEX_BYTES);
-    path->size = NOTE_HEAD_BYTES + key.size + INDEX_BYTES;
+    memcpy(path->bytes + CLEANUP_PREFIX_BYTES, key.data, key.size);
+    memset(path->bytes + CLEANUP_PREFIX_BYTES + key.size, 0, INDEX_BYTES);
+    path->size = CLEANUP_PREFIX_BYTES + key.size + INDEX_BYTES;
 }
 
 static struct slice key_of(const MDB_val *path)
@@ -95,7 +95,7 @@ static enum store_err row_decrypt(const struct cipher *cipher, const MDB_val *pa
     if (plain == NULL)
         return STORE_E_NOMEM;
     row->value.data = plain;
-    row->sum = cipher_decrypt_u64(cipher, row->sum, (uint64_t)index_of(path));
+    row->checksum = cipher_decrypt_u64(cipher, row->checksum, (uint64_t)index_of(path));
     return cipher_decrypt(cipher, ciphertext, slice_of(path->mv_data, path->mv_size), plain)
                ? STORE_OK
                : STORE_E_CORRUPT;
@@ -113,12 +113,12 @@ static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *path, const 
         .key = key_of(path),
         .value = slice_of(bytes + AT_ROW, value->mv_size - AT_ROW),
         .tombstone = (bytes[AT_FLAGS] & FLAG_TOMBSTONE) != 0,
-        .sum = get_le64(bytes + AT_SUM),
+        .checksum = get_le64(bytes + AT_SUM),
     };
     enum store_err err = cipher != NULL ? row_decrypt(cipher, path, arena, &row) : STORE_OK;
     if (err != STORE_OK)
         return err;
-    if (row.value.size > TABLE_TREE_ROW_BYTES_MAX || kv_record_sum(&row) != row.sum)
+    if (row.value.size > TABLE_TREE_ROW_BYTES_MAX || kv_record_checksum(&row) != row.checksum)
         return STORE_E_CORRUPT;
     row.mod.main = index_of(path);
     row.value_bytes = (uint32_t)row.value.size;
@@ -233,9 +233,9 @@ static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
     MDB_val path = val_of(&at);
     struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
     struct slice stored = row->value;
-    uint64_t sum = row->sum;
+    uint64_t checksum = row->checksum;
     if (cipher != NULL) {
-        sum = cipher_encrypt_u64(cipher, sum, (uint64_t)row->mod.main);
+        checksum = cipher_encrypt_u64(cipher, checksum, (uint64_t)row->mod.main);
         if (!cipher_encrypt_parts(cipher, &row->value, 1, slice_of(at.bytes, at.size), &stored))
             return STORE_E_NOMEM;
     }
@@ -244,17 +244,17 @@ static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     uint8_t *bytes = value.mv_data;
-    put_le64(bytes + AT_SUM, sum);
+    put_le64(bytes + AT_SUM, checksum);
     bytes[AT_FLAGS] = row->tombstone ? FLAG_TOMBSTONE : 0;
     slice_copy(bytes + AT_ROW, stored);
     return STORE_OK;
 }
 
-static enum store_err note_write(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *row)
+static enum store_err cleanup_write(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *row)
 {
-    struct path note;
-    note_build(&note, row->key, row->mod.main);
-    MDB_val path = val_of(&note);
+    struct path cleanup;
+    cleanup_build(&cleanup, row->key, row->mod.main);
+    MDB_val path = val_of(&cleanup);
     MDB_val nothing = { 0 };
     return store_err_of_mdb(mdb_put(txn, dbi, &path, &nothing, 0));
 }
@@ -305,7 +305,7 @@ enum store_err table_tree_put(struct table_tree_writer *w, MDB_txn *txn, MDB_dbi
     if (err == STORE_OK && is_written)
         err = adjacency_check(w, cursor, row, ret_is_adjacent);
     mdb_cursor_close(cursor);
-    return err == STORE_OK && exists ? note_write(txn, dbi, row) : err;
+    return err == STORE_OK && exists ? cleanup_write(txn, dbi, row) : err;
 }
 
 /* ---- cleanup ---- */
@@ -348,13 +348,14 @@ enum store_err table_tree_clean(MDB_txn *txn, MDB_dbi dbi, int64_t limit, uint32
     bool found;
     enum store_err err = cursor_get(cursor, &path, &value, MDB_FIRST, &found);
     const uint8_t *bytes = found ? path.mv_data : NULL;
-    bool is_due =
-        err == STORE_OK && found && bytes[0] == 0 && path.mv_size > NOTE_HEAD_BYTES + INDEX_BYTES &&
-        path.mv_size <= TABLE_TREE_PATH_BYTES_MAX && (int64_t)get_be64(bytes + 1) <= limit;
+    bool is_due = err == STORE_OK && found && bytes[0] == 0 &&
+                  path.mv_size > CLEANUP_PREFIX_BYTES + INDEX_BYTES &&
+                  path.mv_size <= TABLE_TREE_PATH_BYTES_MAX &&
+                  (int64_t)get_be64(bytes + 1) <= limit;
     if (is_due) {
         uint8_t key[TABLE_TREE_KEY_BYTES_MAX]; /* copied, because the page changes */
-        size_t key_bytes = path.mv_size - NOTE_HEAD_BYTES - INDEX_BYTES;
-        memcpy(key, bytes + NOTE_HEAD_BYTES, key_bytes);
+        size_t key_bytes = path.mv_size - CLEANUP_PREFIX_BYTES - INDEX_BYTES;
+        memcpy(key, bytes + CLEANUP_PREFIX_BYTES, key_bytes);
         err = store_err_of_mdb(mdb_cursor_del(cursor, 0));
         *ret_removed = 1;
         struct arena arena;

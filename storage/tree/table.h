@@ -1,19 +1,19 @@
-/* table.h: the table tree (named `part` on disk), which holds the replicated state other than keys:
- * leases, alarms, users and so on.
+/* table.h: the table tree (named `part` on disk), which holds the system tables: replicated state
+ * other than keys, such as leases, alarms and users.
  *
  * A row is a struct kv_record that uses only key, value, tombstone, sum and mod.main, the log index
  * of its change. The first byte of a key is the table number, starting at 1, which the tree itself
  * does not interpret.
  *
  *   LMDB key:  row key | inverted log index (8, BE), so that the newest change comes first
- *   value:     sum (8) | flags (1): 1 tombstone | the row's bytes
+ *   value:     checksum (8) | flags (1): 1 tombstone | the row's bytes
  *
- * In an encrypted store, the sum and the bytes are encrypted, the latter with the LMDB key as
+ * In an encrypted store, the checksum and the bytes are encrypted, the latter with the LMDB key as
  * associated data (storage/disk/cipher.h).
  *
  * Readers read at a published index and skip newer changes, which are left over from an interrupted
  * flush and will be rewritten by replay (I3). A change therefore does not remove the version that
- * it supersedes. Instead it leaves a cleanup note with its log index and row key, and
+ * it supersedes. Instead it leaves a cleanup row with its log index and row key, and
  * table_tree_clean removes the superseded versions once no reader needs an earlier index:
  *
  *   LMDB key:  0 (1) | log index (8, BE) | row key | 0 (8); no value
@@ -75,9 +75,9 @@ enum store_err table_tree_find(MDB_cursor *cursor, struct slice key, enum table_
 enum store_err table_tree_load(MDB_cursor *cursor, struct arena *arena, struct kv_record *row)
     MUST_USE;
 
-/* Processes the oldest cleanup note with an index of at most `limit`. The row's version that is
+/* Processes the oldest cleanup row with an index of at most `limit`. The row's version that is
  * current at `limit` is kept unless it is a tombstone, and older ones are removed. *ret_removed is
- * the number of LMDB rows removed, including the note, or 0 if there was no such note. */
+ * the number of LMDB rows removed, including the cleanup row, or 0 if there was none. */
 enum store_err table_tree_clean(MDB_txn *txn, MDB_dbi dbi, int64_t limit, uint32_t *ret_removed)
     MUST_USE;
 

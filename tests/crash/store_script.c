@@ -192,7 +192,7 @@ bool store_script_find(const struct store_script *s, const struct store *store, 
 
 static bool record_equal(const struct kv_record *a, const struct kv_record *b)
 {
-    return a->mod.main == b->mod.main && a->mod.sub == b->mod.sub && a->sum == b->sum &&
+    return a->mod.main == b->mod.main && a->mod.sub == b->mod.sub && a->checksum == b->checksum &&
            a->tombstone == b->tombstone && slice_equal(a->key, b->key) &&
            a->create_revision == b->create_revision && a->version == b->version;
 }

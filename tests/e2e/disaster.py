@@ -50,10 +50,10 @@ def all_disks_are_lost(cluster, repository):
         restored = next(line for line in output.splitlines() if line.startswith("Restored"))
         report(f"created three new data directories: {restored.split(maxsplit=1)[1]}")
         cluster.start()
-        found = writers.ask(f"verify {cluster.nodes[0].endpoint}")
+        found = writers.execute(f"verify {cluster.nodes[0].endpoint}")
         report(f"the cluster is serving again: {written - found['missing']} writes were recovered, the last "
                f"{found['missing']} are lost")
-        return found["missing"] <= written - archived and found["strange"] == found["again"] == 0
+        return found["missing"] <= written - archived and found["unexpected"] == found["rewritten"] == 0
 
 
 def a_prefix_is_deleted(cluster, repository):
@@ -94,10 +94,10 @@ def the_region_is_lost(cluster, repository):
             holdfastctl(second.nodes[0].endpoint, "standby", "promote", "--force")
             wait_until(lambda: accepts_writes(second), "the promoted standbys do not accept writes")
             took_s = time.monotonic() - lost
-            found = writers.ask(f"verify {second.nodes[0].endpoint}")
+            found = writers.execute(f"verify {second.nodes[0].endpoint}")
         report(f"the three standbys are promoted and accept writes {took_s:.1f} s later: the last "
                f"{found['missing']} are lost")
-        return (found["missing"] <= written - archived and found["strange"] == 0
+        return (found["missing"] <= written - archived and found["unexpected"] == 0
                 and the_region_comes_back(cluster, second))
 
 

@@ -95,7 +95,7 @@ def test_a_write_is_recorded_while_its_response_waits(tmp_path):
         node = cluster.start().nodes[0]
         with User(node.endpoint) as client, socket.create_connection(("127.0.0.1", node.client_port), WAIT_S) as raw:
             client.put(b"v", bytes(1 << 20))
-            Attacker(raw).ask(count, "KV/Txn", txn)
+            Attacker(raw).rpc(count, "KV/Txn", txn)
             wait_until(lambda: len(events(log, "/Txn")) == count)
             assert metric(node, "holdfast_read_jobs_waiting") > 0
         node.stop()

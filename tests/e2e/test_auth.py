@@ -13,7 +13,7 @@ from google.protobuf import descriptor_pb2
 from harness.auth import BAD_TOKEN, DENIED, EMPTY, FLAGS, READ, WRITE, User, create_users, permit
 from harness.cluster import HOLDFASTCTL, Cluster, holdfastctl, run
 from harness.protobuf import bytes_field, read_fields
-from harness.reflection import ask, file_of
+from harness.reflection import file_of, reflect
 from harness.rpc import DEADLINE_S, Compaction, Delete, Put, Range, txn
 
 TOO_LARGE = ("INVALID_ARGUMENT", "etcdserver: request is too large")
@@ -44,7 +44,7 @@ def ann(secured):
 
 def paths_of(client):
     """Yields (path, client streams, server streams) for each method that reflection lists."""
-    (_, response), = ask(client, "v1", bytes_field(7, b""))
+    (_, response), = reflect(client, "v1", bytes_field(7, b""))
     for service in sorted(next(read_fields(s))[1].decode() for _, s in read_fields(response)):
         if service.startswith("grpc."):
             continue

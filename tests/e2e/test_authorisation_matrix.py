@@ -206,7 +206,7 @@ def encode():
 
 # ---- lifecycle states: each function returns a node in that state ----
 
-class World:
+class Environment:
     """A cluster with authentication enabled. Its nodes also listen with TLS, for client certificates."""
 
     def __init__(self, directory, authority, stack):
@@ -217,7 +217,7 @@ class World:
         self.tokens = {"limited user": "none.yet", "root": "none.yet"}
         self.cluster = None
 
-    def equip(self, node):
+    def configure(self, node):
         node.tls_port, = free_ports(1)
         cert, key = self.authority.paths("server")
         node.flags += ["--listen-client-urls", f"{node.client_url},https://127.0.0.1:{node.tls_port}",
@@ -228,7 +228,7 @@ class World:
 
     def make(self, size, *flags):
         self.cluster = self.stack.enter_context(Cluster(size, flags))
-        return [self.equip(node) for node in self.cluster.nodes]
+        return [self.configure(node) for node in self.cluster.nodes]
 
     def start(self, size, *flags):
         self.make(size, *flags)
@@ -251,7 +251,7 @@ class World:
     def another(self, name, *flags):
         node = Node(name, self.cluster.directory, *free_ports(2), list(flags))
         node.flags += ["--initial-cluster", f"{name}={node.peer_url}"] if "--join" not in flags else []
-        return self.equip(node)
+        return self.configure(node)
 
     def crash(self):
         for node in self.cluster.nodes:
@@ -272,67 +272,67 @@ def follower_of(cluster):
     return next(n for n in running if not metric(n, "etcd_server_is_leader"))
 
 
-def leader(world):
-    node, = world.start(1)
-    world.secure()
+def leader(env):
+    node, = env.start(1)
+    env.secure()
     return node
 
 
-def follower(world):
-    world.start(2)
-    world.secure()
-    return follower_of(world.cluster)
+def follower(env):
+    env.start(2)
+    env.secure()
+    return follower_of(env.cluster)
 
 
-def learner(world):
-    first = leader(world)
-    node = world.another("learner", "--join", first.peer_url)
+def learner(env):
+    first = leader(env)
+    node = env.another("learner", "--join", first.peer_url)
     control(first, "member", "add", "learner", "--learner", "--peer-urls", node.peer_url)
-    world.cluster.nodes.append(node.start().wait_ready())
+    env.cluster.nodes.append(node.start().wait_ready())
     return node
 
 
-def bootstrapping(world):
-    return listening(world.make(2)[0])
+def bootstrapping(env):
+    return listening(env.make(2)[0])
 
 
-def joining(world):
+def joining(env):
     """The node is a member, but there is no leader to send it the log."""
-    first, second = world.start(2)
-    world.secure()
-    node = world.another("new", "--join", first.peer_url)
+    first, second = env.start(2)
+    env.secure()
+    node = env.another("new", "--join", first.peer_url)
     control(first, "member", "add", "new", "--learner", "--peer-urls", node.peer_url)
     second.kill()
     wait_until(lambda: not metric(first, "etcd_server_has_leader"), "the member still has a leader")
     return listening(node)
 
 
-def restarted_while_joining(world):
-    node = joining(world)
+def restarted_while_joining(env):
+    node = joining(env)
     node.kill()
     return listening(node)
 
 
-def restarted_without_quorum(world):
-    node = follower(world)
+def restarted_without_quorum(env):
+    node = follower(env)
     control(node, "put", "later", "so that the journal has a newer commit index")
-    world.crash()
+    env.crash()
     return node.start().wait_for("serving with the locally stored users and roles")
 
 
-def restarted_with_unapplied_enable(world):
+def restarted_with_unapplied_enable(env):
     """A journal records the commit index only with its next write."""
-    node = world.start(2)[0]
+    node = env.start(2)[0]
     create_users(node.endpoint).channel.close()
-    world.crash()
+    env.crash()
     return listening(node)
 
 
-def repairing(world):
+def repairing(env):
     """Both the store and the journal have lost the users."""
-    node = follower(world)
+    node = follower(env)
     control(node, "defrag")  # flushes
-    world.crash()
+    env.crash()
     pathlib.Path(node.data_dir, "store", "data.mdb").write_bytes(bytes(1 << 16))
     for path in pathlib.Path(node.data_dir, "journal").iterdir():
         content = path.read_bytes()
@@ -341,71 +341,71 @@ def repairing(world):
     return listening(node).wait_for("this member's data is damaged")
 
 
-def archived(world):
+def archived(env):
     """The base backup is older than the users."""
-    node, = world.start(1, "--backup-repository", world.repository)
+    node, = env.start(1, "--backup-repository", env.repository)
     node.wait_for("base backup complete")
-    world.secure()
+    env.secure()
     wait_until(lambda: metric(node, "holdfast_archive_behind_seconds") == 0, "the archive did not catch up")
     return node
 
 
-def standby(world):
-    archived(world)
-    return world.another("standby", "--standby-of", world.repository).start().wait_ready()
+def standby(env):
+    archived(env)
+    return env.another("standby", "--standby-of", env.repository).start().wait_ready()
 
 
-def standby_making_its_first_copy(world):
+def standby_making_its_first_copy(env):
     """The standby has the base backup, but cannot read the log."""
-    archived(world).kill()
-    for path in world.archive.rglob("*"):
-        if path.is_file() and "log" in path.relative_to(world.archive).parts:
+    archived(env).kill()
+    for path in env.archive.rglob("*"):
+        if path.is_file() and "log" in path.relative_to(env.archive).parts:
             path.write_bytes(b"unreadable")
-    node = listening(world.another("standby", "--standby-of", world.repository))
+    node = listening(env.another("standby", "--standby-of", env.repository))
     return node.wait_for("cannot follow the archive; retrying")
 
 
-def fork(world):
-    archived(world)
-    return world.another("fork", "--fork-of", world.repository).start().wait_ready()
+def fork(env):
+    archived(env)
+    return env.another("fork", "--fork-of", env.repository).start().wait_ready()
 
 
-def copy_without_auth(world, flag):
+def copy_without_auth(env, flag):
     """The signed repository ends before `auth enable`."""
-    members, standbys = (str(world.archive.parent / name) for name in ("members.keys", "standbys.keys"))
-    run([HOLDFASTCTL, "backup", "init", "--repository", world.repository, "--keys", members,
+    members, standbys = (str(env.archive.parent / name) for name in ("members.keys", "standbys.keys"))
+    run([HOLDFASTCTL, "backup", "init", "--repository", env.repository, "--keys", members,
          "--standby-keys", standbys, "--recipient", RECIPIENT])
-    node, = world.start(1, "--backup-repository", world.repository, "--backup-keys", members)
+    node, = env.start(1, "--backup-repository", env.repository, "--backup-keys", members)
     control(node, "put", "secret/leader", "for Election/Observe")
     node.wait_for("base backup complete")
-    wait_archived(world.cluster)
-    return listening(world.another("copy", flag, world.repository, "--backup-keys", standbys)).wait_for(NO_AUTH)
+    wait_archived(env.cluster)
+    return listening(env.another("copy", flag, env.repository, "--backup-keys", standbys)).wait_for(NO_AUTH)
 
 
-def standby_without_auth(world):
-    return copy_without_auth(world, "--standby-of")
+def standby_without_auth(env):
+    return copy_without_auth(env, "--standby-of")
 
 
-def fork_without_auth(world):
-    return copy_without_auth(world, "--fork-of")
+def fork_without_auth(env):
+    return copy_without_auth(env, "--fork-of")
 
 
-def with_corrupt_alarm(world):
-    node = leader(world)
+def with_corrupt_alarm(env):
+    node = leader(env)
     member = json.loads(control(node, "endpoint", "status", "-w", "json").stdout)[0]["Status"]["header"]["member_id"]
     method = next(m for m in METHODS if m.name == "Maintenance/Alarm")
-    send_json(node, world.tokens["root"], method, {"action": "ACTIVATE", "memberID": member, "alarm": "CORRUPT"})()
+    send_json(node, env.tokens["root"], method, {"action": "ACTIVATE", "memberID": member, "alarm": "CORRUPT"})()
     return node.wait_for('"corrupt"')
 
 
-def superseded_standby(world):
+def superseded_standby(env):
     """The member continues in a later history, which the standby's repository does not contain."""
-    member = archived(world)
-    node = world.another("standby", "--standby-of", member.peer_url, "--backup-repository", world.repository)
+    member = archived(env)
+    node = env.another("standby", "--standby-of", member.peer_url, "--backup-repository", env.repository)
     node.start().wait_ready()
     member.kill()
-    elsewhere = shutil.copytree(world.archive, world.archive.parent / "elsewhere")
-    member.flags[member.flags.index(world.repository)] = f"file://{elsewhere}"
+    elsewhere = shutil.copytree(env.archive, env.archive.parent / "elsewhere")
+    member.flags[member.flags.index(env.repository)] = f"file://{elsewhere}"
     member.flags.append("--force-new-cluster")
     member.start().wait_ready()
     return node.wait_for('"superseded"')
@@ -446,21 +446,21 @@ def authority(tmp_path_factory):
 
 
 @pytest.fixture
-def world(tmp_path, authority):
+def env(tmp_path, authority):
     with contextlib.ExitStack() as stack:
-        yield World(tmp_path, authority, stack)
+        yield Environment(tmp_path, authority, stack)
 
 
 # ---- calling: each function sends a request, and returns a function that waits for the response ----
 
-def channel_of(world, node, caller):
+def channel_of(env, node, caller):
     if caller == "control socket":
         return grpc.insecure_channel(f"unix:{node.data_dir}/control.sock",
                                      [("grpc.default_authority", "localhost")])
     if "certificate" not in caller:
         return grpc.insecure_channel(node.endpoint)
-    cert, key = world.authority.paths("root" if "root" in caller else "ann")
-    files = [pathlib.Path(path).read_bytes() for path in (world.authority.cert, key, cert)]
+    cert, key = env.authority.paths("root" if "root" in caller else "ann")
+    files = [pathlib.Path(path).read_bytes() for path in (env.authority.cert, key, cert)]
     return grpc.secure_channel(f"127.0.0.1:{node.tls_port}", grpc.ssl_channel_credentials(*files))
 
 
@@ -502,10 +502,10 @@ def result_of(send, response):
                  if r in text), ALLOWED)
 
 
-def calls_of(world, node, encode, caller, channel, methods):
+def calls_of(env, node, encode, caller, channel, methods):
     """Yields (description, access level, send function) for each request and transport."""
     def token():
-        return "made.up" if caller == "invalid token" else world.tokens.get(caller)
+        return "made.up" if caller == "invalid token" else env.tokens.get(caller)
     for method in methods:
         for request, level in CASES[method.name]:
             message = encode(method, request)
@@ -518,60 +518,60 @@ def calls_of(world, node, encode, caller, channel, methods):
 
 @pytest.mark.parametrize("state, reach", [pytest.param(state, reach, id=reach.__name__)
                                           for state, ways in STATES.items() for reach in ways])
-def test_matrix(world, encode, state, reach):
-    node, expected = reach(world), STATES[state][reach]
-    channels = {c: world.stack.enter_context(channel_of(world, node, c)) for c in CALLERS}
+def test_matrix(env, encode, state, reach):
+    node, expected = reach(env), STATES[state][reach]
+    channels = {c: env.stack.enter_context(channel_of(env, node, c)) for c in CALLERS}
     wrong = []
 
     def check(callers, methods):
         """Sends all requests concurrently, since many of them wait for the request timeout."""
         sent = [(caller, what, level, send, send()) for caller in callers
-                for what, level, send in calls_of(world, node, encode, caller, channels[caller], methods)]
+                for what, level, send in calls_of(env, node, encode, caller, channels[caller], methods)]
         for caller, what, level, send, response in sent:
             result = result_of(send, response)
             if result not in expected(caller, level):
                 wrong.append(f"{what}: {result}, expected {expected(caller, level)}")
 
-    can_disable = expected is enforcing and node in world.cluster.nodes
+    can_disable = expected is enforcing and node in env.cluster.nodes
     disable = [m for m in METHODS if m.name == "Auth/AuthDisable" and can_disable]
     check(CALLERS, [m for m in METHODS if m not in disable])
     for caller in CALLERS if can_disable else []:
         check([caller], disable)
         control(node, "auth", "enable")
-        world.log_in()
+        env.log_in()
     assert not wrong, "\n".join(wrong)
     assert state_of(node) == state
     assert metric(node, "holdfast_auth_state_known") == (expected not in (closed, without_auth, corrupt))
 
 
-def test_a_member_restarted_without_quorum_serves_local_data(world):
-    node = restarted_without_quorum(world)
+def test_a_member_restarted_without_quorum_serves_local_data(env):
+    node = restarted_without_quorum(env)
     with User(node.endpoint) as user:
         request = Range(key=b"secret/leader", serializable=True)
         assert user.refused(request) == EMPTY
-        user.metadata = [("token", world.tokens["root"])]
+        user.metadata = [("token", env.tokens["root"])]
         assert user.send(request).count == 1
         assert user.call(user.maintenance.Status, pb.StatusRequest()).leader == 0
 
 
-def test_the_control_socket_disarms_a_corrupt_member(world):
-    node = with_corrupt_alarm(world)
+def test_the_control_socket_disarms_a_corrupt_member(env):
+    node = with_corrupt_alarm(env)
     control(node, "alarm", "disarm")
     with User(node.endpoint, "root", "root's") as root:
         assert root.send(Range(key=b"secret/leader")).count == 1
 
 
-def test_a_superseded_standby_stays_closed_after_a_restart(world):
-    node = superseded_standby(world)
+def test_a_superseded_standby_stays_closed_after_a_restart(env):
+    node = superseded_standby(env)
     node.stop()
-    world.crash()
+    env.crash()
     node.start().wait_for("does not belong to a later history")
     method = next(m for m in METHODS if m.name == "KV/Range")
-    assert CLOSED in send_json(node, world.tokens["root"], method, {"key": SECRET, "serializable": True})()
+    assert CLOSED in send_json(node, env.tokens["root"], method, {"key": SECRET, "serializable": True})()
 
 
-def test_a_standby_cannot_be_promoted_during_its_first_copy(world):
-    node = standby_making_its_first_copy(world)
+def test_a_standby_cannot_be_promoted_during_its_first_copy(env):
+    node = standby_making_its_first_copy(env)
     method = next(m for m in METHODS if m.name == "Operations/Standby")
     assert CLOSED in send_json(node, None, method, {"promotes": True, "without_archive": True})()
     assert pathlib.Path(node.data_dir, "role").read_text() == "follows\n"

@@ -51,7 +51,7 @@ def test_a_member_refuses_the_recovery_key(backup):
 def test_verify_detects_tampering(saved, backup, tmp_path):
     assert "Recoverable to any point in time from " in backup.ctl("backup", "verify")
     assert len(list(backup.root.glob("*/*/verifications/*"))) == 1
-    foreign = tmp_path / "stranger"
+    foreign = tmp_path / "foreign"
     foreign.mkdir()
     other = Backup(foreign)
     other.init()

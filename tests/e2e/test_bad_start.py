@@ -351,8 +351,8 @@ def test_store_damaged(place):
 
 def verify_unless_it_exits(writers, node):
     """Verifies what the node serves. Its first flush may hit damage that no read has, and stop it."""
-    found = writers.ask(f"verify {node.endpoint}")
+    found = writers.execute(f"verify {node.endpoint}")
     if found.get("failed"):
         node.process.wait(timeout=WAIT_S)
     else:
-        assert (found["missing"], found["strange"], found["again"]) == (0, 0, 0), found
+        assert (found["missing"], found["unexpected"], found["rewritten"]) == (0, 0, 0), found

@@ -202,7 +202,7 @@ def test_cancelled_long_reads_are_charged_until_their_jobs_end(node):
 
 def test_lookups_wait_for_their_share_of_the_jobs(node):
     with contextlib.ExitStack() as stack:
-        attacker(stack, node).ask(200, "Lease/LeaseLeases", pb.LeaseLeasesRequest())
+        attacker(stack, node).rpc(200, "Lease/LeaseLeases", pb.LeaseLeasesRequest())
         wait_until(lambda: metric(node, "holdfast_calls_open") == 0)
         assert metric(node, "holdfast_read_jobs_refused_total") == 0
 
@@ -216,13 +216,13 @@ def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(nod
     with contextlib.ExitStack() as stack:
         stack.enter_context(Rpc(node)).put(b"v", value)
         before = anon_bytes(node)
-        attacker(stack, node).ask(count, "KV/Txn", txn)
+        attacker(stack, node).rpc(count, "KV/Txn", txn)
         wait_until(lambda: metric(node, "holdfast_response_bytes") > count * ranges * len(value))
         wait_until(lambda: anon_bytes(node) - before < 1.5 * metric(node, "holdfast_response_bytes"))
 
 
 def test_concurrent_huge_reads_take_turns(node):
-    """Each needs more memory than a job may use without the overdraft (server/api/job.h)."""
+    """Each needs more memory than a job may use without the burst permit (server/api/job.h)."""
     read = pb.RequestOp(request_range=pb.RangeRequest(key=b"v"))
     with Rpc(node) as rpc:
         rpc.put(b"v", bytes(MB))
@@ -237,7 +237,7 @@ def test_a_range_stream_is_charged_for_the_key_that_it_resumes_at(node):
         rpc = stack.enter_context(Rpc(node))
         for i in range(11):
             rpc.put(b"k%02d" % i + bytes(100000), b"")
-        attacker(stack, node).ask(1, "KV/RangeStream", pb.RangeRequest(key=b"k", range_end=b"l"))
+        attacker(stack, node).rpc(1, "KV/RangeStream", pb.RangeRequest(key=b"k", range_end=b"l"))
         wait_until(lambda: metric(node, "holdfast_response_bytes") > MB // 2)
         assert metric(node, "holdfast_request_bytes") >= 100000
 
@@ -266,7 +266,7 @@ def test_time_to_live_requests_leave_capacity_for_other_clients():
         for other in others:
             other.kill()
         for _ in range(9):  # the table holds 8,192
-            attacker(stack, node, "127.0.0.2").ask(1000, "Lease/LeaseTimeToLive", request)
+            attacker(stack, node, "127.0.0.2").rpc(1000, "Lease/LeaseTimeToLive", request)
         assert 0 < metric(node, "holdfast_calls_open") < 8192 * 15 / 16
         with pytest.raises(grpc.RpcError) as waited:
             pb.LeaseStub(rpc.channel).LeaseTimeToLive(request, timeout=0.2)
@@ -285,7 +285,7 @@ def test_a_cancelled_lease_rpc_is_charged_until_it_ends(method, request_type):
 
         def calls_accepted():
             connection = attacker(stack, node, "127.0.0.2")
-            connection.ask(1000, method, request_type(ID=1))
+            connection.rpc(1000, method, request_type(ID=1))
             count = metric(node, "holdfast_calls_open")
             connection.reset_all()
             return count

@@ -7,7 +7,7 @@ import pytest
 
 from harness.cluster import Cluster, wait_until
 from harness.faults import FAST
-from harness.http1 import ask, post
+from harness.http1 import fetch, post
 
 SOURCES = pathlib.Path(__file__).resolve().parent.parent.parent / "server/monitor/console"
 PAGE_BYTES_MAX = 200_000
@@ -37,7 +37,7 @@ def test_the_page_is_self_contained_and_small(node):
         path = pending.pop()
         if path in seen:
             continue
-        status, headers, seen[path] = ask(node.client_port, path)
+        status, headers, seen[path] = fetch(node.client_port, path)
         assert status == 200, path
         policy = headers["Content-Security-Policy"]
         assert "default-src 'none'; script-src 'self'; style-src 'self'" in policy
@@ -55,9 +55,9 @@ def test_the_page_is_self_contained_and_small(node):
 def test_the_console_can_be_disabled():
     with Cluster(1, [*FAST, "--console=off"]) as cluster:
         port = cluster.start().nodes[0].client_port
-        assert ask(port, "/console")[0] == 403
-        assert ask(port, "/console/main.js")[0] == 403
-        assert ask(port, "/health")[0] == 200
+        assert fetch(port, "/console")[0] == 403
+        assert fetch(port, "/console/main.js")[0] == 403
+        assert fetch(port, "/health")[0] == 200
 
 
 def test_any_member_reports_the_stats_of_all_members(cluster, node):

@@ -32,10 +32,10 @@ def test_a_start_waits_for_the_last_write_of_the_previous_process():
             writers.run().wait(100)
             third.stop()
             writers.wait(100)
-            disk.tell(f"hold write {follower.name}/journal/*.seg", "await")
+            disk.send(f"hold write {follower.name}/journal/*.seg", "await")
             follower.kill()
             follower.start().wait_for(WAITS)
-            disk.tell("release")
+            disk.send("release")
             follower.wait_ready()
             writers.wait(100)
             writers.stop()
@@ -55,13 +55,13 @@ def test_a_snapshot_sends_keepalives_while_the_disk_is_slow():
     with FaultFs() as disk, Cluster(1, directory=disk.mount) as cluster:
         with Client(cluster.start().endpoints) as client:
             client.put(b"key", b"value")
-            disk.tell("hold write n1/store/data.mdb")
+            disk.send("hold write n1/store/data.mdb")
             snapshot = client.channel.unary_stream(
                 "/etcdserverpb.Maintenance/Snapshot",
                 response_deserializer=pb.SnapshotResponse.FromString)
             responses = snapshot(request, timeout=WAIT_S)
             assert next(responses).blob == b""
-            disk.tell("release")
+            disk.send("release")
             assert b"".join(response.blob for response in responses)
 
 
@@ -84,13 +84,13 @@ def test_a_transient_read_error_is_not_treated_as_damage(victim_count):
             flushed(cluster) as writers:
         victims = cluster.nodes[:victim_count]
         for node in victims:
-            disk.tell(f"fail read {node.name}/store/data.mdb EIO")
+            disk.send(f"fail read {node.name}/store/data.mdb EIO")
         for node in victims:
             assert not reads_everything(node)
             assert node.wait_exit() == EXIT_IO, node.log
         for node in victims:
             assert node.start().wait_exit() == EXIT_IO, node.log
-        disk.tell("clear")
+        disk.send("clear")
         for node in victims:
             node.start()
         for node in victims:
@@ -184,12 +184,12 @@ def test_each_system_call_of_a_start_fails_once(call):
                 break
             node.kill()
             error = ERRORS[call][nth % len(ERRORS[call])]
-            disk.tell(f"fail {call} {node.name}/* {error} 1 after {nth}")
+            disk.send(f"fail {call} {node.name}/* {error} 1 after {nth}")
             node.start()
             if not node.serves_or_exits():
                 assert node.process.wait() in EXITS, node.log
             met = disk.met()
-            disk.tell("clear")
+            disk.send("clear")
         with Supervisor([node]):
             settle(cluster, writers)
 
@@ -224,7 +224,7 @@ def test_system_calls_fail_under_load(call, error, victim_count, duration):
         for node in victims if call == "remove" else ():
             with open(os.path.join(node.data_dir, "journal", "new.seg"), "ab"):
                 pass
-        disk.tell(*(f"{rule} 1" if duration == "once" else rule for rule in rules))
+        disk.send(*(f"{rule} 1" if duration == "once" else rule for rule in rules))
         for node in victims if call == "open" else ():
             node.kill()
             node.start()
@@ -240,7 +240,7 @@ def test_system_calls_fail_under_load(call, error, victim_count, duration):
         with Supervisor(victims) as supervisor:
             wait_until(has_triggered, "no call has failed")
             if duration != "once":
-                disk.tell("clear", *(f"{rule} {duration}" for rule in rules))
+                disk.send("clear", *(f"{rule} {duration}" for rule in rules))
             settle(cluster, writers)
         if call in ("open", "make") and error in ("EMFILE", "ENFILE", "ENOMEM") and duration == "once":
             assert supervisor.exits == 0

@@ -88,21 +88,21 @@ def gzip_bombs(scenario):
 
 def long_reads(scenario):
     """Fewer than the queue holds, but more than one connection's share."""
-    scenario.attacker().ask(3000, "KV/Range", pb.RangeRequest(**EVERYTHING))
+    scenario.attacker().rpc(3000, "KV/Range", pb.RangeRequest(**EVERYTHING))
 
 
 def range_streams(scenario):
     """Each has a first chunk of 10 KB. They share the queue and the budget of long reads."""
-    scenario.attacker().ask(3000, "KV/RangeStream", pb.RangeRequest(**EVERYTHING))
+    scenario.attacker().rpc(3000, "KV/RangeStream", pb.RangeRequest(**EVERYTHING))
 
 
 def passwords(scenario):
-    scenario.attacker().ask(1000, "Auth/UserChangePassword",
+    scenario.attacker().rpc(1000, "Auth/UserChangePassword",
                             pb.AuthUserChangePasswordRequest(name="nobody", password="secret"))
 
 
 def snapshots(scenario):
-    scenario.attacker().ask(5, "Maintenance/Snapshot", pb.SnapshotRequest())
+    scenario.attacker().rpc(5, "Maintenance/Snapshot", pb.SnapshotRequest())
 
 
 def websocket_pings(scenario):
@@ -150,7 +150,7 @@ def test_range_streams_leave_views_for_others(node, scenario):
     flush(node)
     attacker = scenario.attacker()
     before = metric(node, "holdfast_calls_busy_total")
-    attacker.ask(500, "KV/RangeStream", pb.RangeRequest(**EVERYTHING, count_only=True, revision=40))
+    attacker.rpc(500, "KV/RangeStream", pb.RangeRequest(**EVERYTHING, count_only=True, revision=40))
     witness_is_served(node)
     wait_until(lambda: metric(node, "holdfast_calls_open") == 0)
     assert metric(node, "holdfast_calls_busy_total") == before
@@ -159,11 +159,11 @@ def test_range_streams_leave_views_for_others(node, scenario):
 
 def test_a_delayed_range_stream_reports_the_revision_that_it_read(node, scenario):
     client = scenario.attacker()
-    client.ask(1, "KV/Range", pb.RangeRequest(**EVERYTHING))
+    client.rpc(1, "KV/Range", pb.RangeRequest(**EVERYTHING))
     wait_until(lambda: metric(node, "holdfast_response_bytes") > 4 * MB)
     with Rpc(node) as rpc:
         revision = rpc.put(b"late", b"old").header.revision + 1
-        client.ask(1, "KV/RangeStream", pb.RangeRequest(key=b"late", revision=revision, serializable=True))
+        client.rpc(1, "KV/RangeStream", pb.RangeRequest(key=b"late", revision=revision, serializable=True))
         rpc.put(b"late", b"new")
     client.socket.sendall(frame(RESET, struct.pack(">I", 8), 0, 1) + frame(WINDOW_UPDATE, struct.pack(">I", MB)))
     while True:
@@ -177,7 +177,7 @@ def test_a_delayed_range_stream_reports_the_revision_that_it_read(node, scenario
 
 def test_unread_responses_to_short_reads_are_bounded(node, scenario):
     """The responses total 200 MB."""
-    scenario.attacker().ask(1000, "KV/Range", pb.RangeRequest(key=b"k/", range_end=b"k/0200"))
+    scenario.attacker().rpc(1000, "KV/Range", pb.RangeRequest(key=b"k/", range_end=b"k/0200"))
     wait_until(lambda: metric(node, "holdfast_response_bytes") > 4 * MB)
     witness_is_served(node)
     assert metric(node, "holdfast_response_bytes") < 20 * MB
@@ -186,13 +186,13 @@ def test_unread_responses_to_short_reads_are_bounded(node, scenario):
 @pytest.mark.parametrize("serializable", [False, True])
 def test_short_reads_are_spread_over_turns(node, scenario, serializable):
     """Each scans 250 keys and returns none."""
-    def chances_of_others():
+    def yield_count():
         return metric(node, "holdfast_loop_turns_total") + metric(node, "holdfast_cold_reads_total")
-    before = chances_of_others()
-    scenario.attacker().ask(1500, "KV/Range", pb.RangeRequest(
+    before = yield_count()
+    scenario.attacker().rpc(1500, "KV/Range", pb.RangeRequest(
         key=b"k/", range_end=b"k/0250", min_mod_revision=1 << 40, serializable=serializable))
     wait_until(lambda: metric(node, "holdfast_calls_open") == 0)
-    assert chances_of_others() - before > 1500 / 6
+    assert yield_count() - before > 1500 / 6
 
 
 def test_unread_responses_to_cold_reads_are_bounded():
@@ -211,7 +211,7 @@ def test_unread_responses_to_cold_reads_are_bounded():
                 assert rpc.get(b"k/%d" % i).kvs[0].value == bytes(MB // 4)
             if metric(node, "holdfast_cold_reads_total") == 0:
                 pytest.skip("this file system keeps its files in memory")
-            scenario.attacker().ask(100, "KV/Range", pb.RangeRequest(**EVERYTHING))
+            scenario.attacker().rpc(100, "KV/Range", pb.RangeRequest(**EVERYTHING))
             assert len(rpc.kv.Range(pb.RangeRequest(**EVERYTHING), timeout=WAIT_S).kvs) == 8
             assert metric(node, "holdfast_response_bytes") < 40 * MB
 
@@ -226,10 +226,10 @@ def test_reads_that_wait_for_a_leader_leave_capacity_for_others(method, query):
             watcher = scenario.attacker()
             watcher.call(200, fields("Watch/Watch"))
             for _ in range(3):
-                scenario.attacker().ask(2800, method, query)
+                scenario.attacker().rpc(2800, method, query)
             refused = metric(node, "holdfast_calls_busy_total")
             for client in scenario.attacker(), watcher:
-                client.ask(1, "KV/Range", pb.RangeRequest(key=b"k"))
+                client.rpc(1, "KV/Range", pb.RangeRequest(key=b"k"))
             assert metric(node, "holdfast_calls_busy_total") == refused
 
 
@@ -241,7 +241,7 @@ def test_large_reads_do_not_cause_an_election():
             term = rpc.status().raftTerm
             attackers = [scenario.attacker(), scenario.attacker()]
             for attacker in attackers:
-                attacker.ask(10000, "KV/Range", pb.RangeRequest(**EVERYTHING))
+                attacker.rpc(10000, "KV/Range", pb.RangeRequest(**EVERYTHING))
             witness_is_served(leader)
             for attacker in attackers:
                 attacker.reset_all()
@@ -299,7 +299,7 @@ def test_a_watcher_that_reads_nothing_gets_the_smallest_allowance():
         with AttackScenario(node) as scenario, Rpc(node) as rpc:
             attacker = scenario.attacker()
             attacker.send(frame(SETTINGS, struct.pack(">HI", 4, 0)))  # an initial window of 0
-            attacker.ask(1, "Watch/Watch", pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"w")))
+            attacker.rpc(1, "Watch/Watch", pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"w")))
             wait_until(lambda: metric(node, "etcd_debugging_mvcc_watcher_total") == 1)
             for _ in range(10):
                 rpc.put(b"w", bytes(10000))
@@ -310,7 +310,7 @@ def test_shutdown_waits_for_password_hashing_of_disconnected_clients():
     with Cluster(1, ["--bcrypt-cost", "13"]) as cluster:
         node = cluster.start().nodes[0]
         with AttackScenario(node) as scenario:
-            scenario.attacker().ask(1, "Auth/UserAdd", pb.AuthUserAddRequest(name="u", password="secret"))
+            scenario.attacker().rpc(1, "Auth/UserAdd", pb.AuthUserAddRequest(name="u", password="secret"))
         node.stop()
 
 

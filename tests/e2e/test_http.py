@@ -12,7 +12,7 @@ from etcd3gw.client import Etcd3Client
 
 from harness.cluster import WAIT_S, Cluster, free_ports
 from harness.faults import FAST
-from harness.http1 import ask, b64, post
+from harness.http1 import b64, fetch, post
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +29,7 @@ def node(metrics_port):
 
 
 def test_version(node):
-    status, headers, body = ask(node.client_port, "/version")
+    status, headers, body = fetch(node.client_port, "/version")
     assert (status, headers["Content-Type"]) == (200, "application/json")
     assert json.loads(body) == {"etcdserver": "3.7.1", "etcdcluster": "3.7.0", "storage": "3.7.0"}
 
@@ -52,7 +52,7 @@ def test_version(node):
     ("OPTIONS", "/v3/kv/range", 200, ""),
 ])
 def test_monitoring_endpoints(node, method, path, status, body):
-    assert ask(node.client_port, path, method)[::2] == (status, body)
+    assert fetch(node.client_port, path, method)[::2] == (status, body)
 
 
 @pytest.mark.parametrize("path, location", [
@@ -60,7 +60,7 @@ def test_monitoring_endpoints(node, method, path, status, body):
     ("/health/../a%20b?c=%2F", "/a%20b?c=%2F"),
 ])
 def test_non_canonical_paths_are_redirected(node, path, location):
-    status, headers, _ = ask(node.client_port, path, "POST", "{}")
+    status, headers, _ = fetch(node.client_port, path, "POST", "{}")
     assert (status, headers["Location"]) == (307, location)
 
 
@@ -71,12 +71,12 @@ def test_cors_and_host_whitelist():
         port = cluster.start().nodes[0].client_port
         for host, status in [("member.example", 200), (f"member.example:{port}", 200), ("[::1]:1", 200),
                              ("evil.example", 421), (f"127.0.0.1:{port}", 421)]:
-            assert ask(port, "/version", headers={"Host": host})[0] == status, host
+            assert fetch(port, "/version", headers={"Host": host})[0] == status, host
         for origin, is_allowed in [("https://b.example", True), ("https://c.example", False)]:
-            _, headers, _ = ask(port, "/version", headers={"Host": "member.example", "Origin": origin})
+            _, headers, _ = fetch(port, "/version", headers={"Host": "member.example", "Origin": origin})
             assert ("Access-Control-Allow-Origin" in headers) == is_allowed
-            status = ask(port, "/v3/kv/range", "POST", '{"key":"YQ=="}',
-                         {"Host": "member.example", "Origin": origin})[0]
+            status = fetch(port, "/v3/kv/range", "POST", '{"key":"YQ=="}',
+                           {"Host": "member.example", "Origin": origin})[0]
             assert status == (200 if is_allowed else 403)
         url = f"ws://127.0.0.1:{port}/v3/watch"
         options = {"host": "member.example", "timeout": WAIT_S}
@@ -93,16 +93,16 @@ def test_cors_and_host_whitelist():
 def test_a_cross_origin_post_is_not_executed(node, origin, content_type):
     request = {"key": b64(b"cross-origin")}
     headers = {"Origin": origin, **({"Content-Type": content_type} if content_type else {})}
-    assert ask(node.client_port, "/v3/kv/put", "POST", json.dumps(request), headers)[0] == 403
+    assert fetch(node.client_port, "/v3/kv/put", "POST", json.dumps(request), headers)[0] == 403
     assert "kvs" not in post(node, "/v3/kv/range", request)[1]
 
 
 def test_the_default_cors_lets_other_origins_only_read_public_endpoints(node):
     port = node.client_port
     other = {"Origin": "https://evil.example"}
-    status, headers, _ = ask(port, "/version", headers=other)
+    status, headers, _ = fetch(port, "/version", headers=other)
     assert (status, headers["Access-Control-Allow-Origin"]) == (200, "*")
-    assert ask(port, "/v3/kv/put", "OPTIONS", headers=other)[0] == 403
+    assert fetch(port, "/v3/kv/put", "OPTIONS", headers=other)[0] == 403
     with pytest.raises(websocket.WebSocketBadStatusException, match="403"):
         websocket.create_connection(f"ws://127.0.0.1:{port}/v3/watch", origin=other["Origin"],
                                     timeout=WAIT_S)
@@ -112,7 +112,7 @@ def test_a_post_that_is_not_cross_origin_is_executed(node):
     for headers in [{"Content-Type": "application/x-www-form-urlencoded"},  # curl -d
                     {"Origin": node.client_url},
                     {"Origin": "https://proxy.example", "Sec-Fetch-Site": "same-origin"}]:
-        assert ask(node.client_port, "/v3/kv/range", "POST", '{"key":"YQ=="}', headers)[0] == 200
+        assert fetch(node.client_port, "/v3/kv/range", "POST", '{"key":"YQ=="}', headers)[0] == 200
 
 
 def test_livez_passes_without_a_quorum():
@@ -121,21 +121,21 @@ def test_livez_passes_without_a_quorum():
         for node in cluster.nodes[1:]:
             node.kill()
         port = cluster.nodes[0].client_port
-        status, _, body = ask(port, "/readyz")
+        status, _, body = fetch(port, "/readyz")
         assert status == 503
         assert re.search(r"\[-\]linearizable_read failed: etcdserver: .*\n", body), body
-        assert ask(port, "/livez")[0] == 200
-        assert ask(port, "/health?serializable=true")[0] == 200
-        status, _, body = ask(port, "/health")
+        assert fetch(port, "/livez")[0] == 200
+        assert fetch(port, "/health?serializable=true")[0] == 200
+        status, _, body = fetch(port, "/health")
         assert status == 503
         assert json.loads(body)["health"] == "false"
 
 
 def test_the_metrics_port_serves_only_health_and_metrics(node, metrics_port):
-    assert ask(metrics_port, "/health")[0] == 200
-    assert ask(metrics_port, "/metrics")[0] == 200
+    assert fetch(metrics_port, "/health")[0] == 200
+    assert fetch(metrics_port, "/metrics")[0] == 200
     for path in "/version", "/v3/kv/range", "/debug/vars":
-        assert ask(metrics_port, path)[0] == 404
+        assert fetch(metrics_port, path)[0] == 404
     with socket.create_connection(("127.0.0.1", metrics_port), timeout=WAIT_S) as s:
         s.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
         assert s.recv(1) == b""
@@ -147,7 +147,7 @@ SAMPLE = re.compile(r'([a-z_]+)(\{(?:[a-zA-Z_]+="[^"]*",?)*\})? ([-+0-9.e]+)$')
 def test_metrics_are_prometheus_text(node):
     """Each family's type precedes its samples, and histogram buckets are cumulative."""
     post(node, "/v3/kv/put", {"key": b64(b"m"), "value": b64(b"1")})
-    _, headers, body = ask(node.client_port, "/metrics")
+    _, headers, body = fetch(node.client_port, "/metrics")
     assert headers["Content-Type"].startswith("text/plain; version=0.0.4")
     types, samples, last = {}, {}, {}
     for line in body.splitlines():
@@ -172,7 +172,7 @@ def test_metrics_are_prometheus_text(node):
 
 
 def test_state_as_json(node):
-    state = json.loads(ask(node.client_port, "/debug/vars")[2])
+    state = json.loads(fetch(node.client_port, "/debug/vars")[2])
     assert state["raft.status"]["raftState"] == "StateLeader"
     assert state["metrics"]["etcd_server_has_leader"] == 1
 
@@ -180,10 +180,10 @@ def test_state_as_json(node):
 def test_json_metrics_use_seconds_too(node):
     """The value in the JSON must lie between two readings of /metrics."""
     def cpu_seconds():
-        body = ask(node.client_port, "/metrics")[2]
+        body = fetch(node.client_port, "/metrics")[2]
         return float(re.search(r"^process_cpu_seconds_total (.*)$", body, re.MULTILINE)[1])
     before = cpu_seconds()
-    shown = json.loads(ask(node.client_port, "/debug/vars")[2])["metrics"]
+    shown = json.loads(fetch(node.client_port, "/debug/vars")[2])["metrics"]
     assert 0 < before <= shown["process_cpu_seconds_total"] <= cpu_seconds()
 
 
@@ -212,7 +212,7 @@ def test_etcd3gw_client(node):
      "etcdserver: mvcc: required revision is a future revision"),
 ])
 def test_errors_match_etcd(node, path, body, status, code, message):
-    got, _, response = ask(node.client_port, path, "POST", body)
+    got, _, response = fetch(node.client_port, path, "POST", body)
     assert (got, json.loads(response)) == (status, {"code": code, "message": message})
 
 

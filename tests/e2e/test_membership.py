@@ -291,16 +291,16 @@ def test_old_members_do_not_depose_a_forced_survivor():
         for n in c.nodes:
             n.stop()
         survivor.flags.append("--force-new-cluster")
-        disk.tell(f"hold write {survivor.name}/journal/hard")
+        disk.send(f"hold write {survivor.name}/journal/hard")
         survivor.start().wait_for("serving client traffic")
-        disk.tell("await")
+        disk.send("await")
         for n in others:
             n.start()
         for n in others:
             n.wait_ready()
             wait_until(lambda n=n: "a member rejected our connection" in n.log
                        or n.log.count("connected to member") == 2, "the old members did not contact the survivor")
-        disk.tell("release")
+        disk.send("release")
         survivor.wait_for("this member is now the only member")
         assert '"role":"follower"' not in survivor.log, "the survivor was deposed"
         c.nodes = [survivor]

@@ -1,4 +1,4 @@
-"""The data directories that keep_data.py saved still open, with all their contents."""
+"""The data directories that save_data.py saved still open, with all their contents."""
 
 import os
 import tarfile
@@ -8,7 +8,7 @@ import pytest
 
 from harness.cluster import holdfastctl
 from harness.rpc import Client
-from keep_data import DATA, LEASE, KeptNode, key_flags
+from save_data import DATA, LEASE, SavedNode, key_flags
 
 
 @pytest.fixture
@@ -17,13 +17,13 @@ def old(request):
     with tempfile.TemporaryDirectory() as directory:
         with tarfile.open(os.path.join(DATA, f"{request.param}.tar.xz")) as archive:
             archive.extractall(directory)
-        node = KeptNode("old", directory, *(key_flags(directory) if "encrypted" in request.param else []))
+        node = SavedNode("old", directory, *(key_flags(directory) if "encrypted" in request.param else []))
         yield node
         node.kill()
 
 
-def expect_kept(client):
-    """Checks what keep_data.py wrote."""
+def expect_saved_data(client):
+    """Checks what save_data.py wrote."""
     assert client.prefix(b"key/").count == 190
     assert client.get(b"key/010") is None
     assert client.get(b"key/100") == b"second 100"
@@ -39,7 +39,7 @@ def expect_kept(client):
 def test_data_of_an_earlier_version_is_readable(old):
     old.start().wait_ready()
     with Client(old.endpoint) as client:
-        expect_kept(client)
+        expect_saved_data(client)
     lease = holdfastctl(old.endpoint, "lease", "timetolive", f"{LEASE:x}", "--keys").stdout
     assert b"leased" in lease and b"leased/late" in lease
     holdfastctl(old.endpoint, "auth", "enable")

@@ -4,7 +4,7 @@ import pytest
 from google.protobuf import descriptor_pool
 
 from harness.protobuf import bytes_field, read_fields
-from harness.reflection import ask, file_of
+from harness.reflection import file_of, reflect
 
 VERSIONS = ["v1", "v1alpha"]
 
@@ -12,7 +12,7 @@ VERSIONS = ["v1", "v1alpha"]
 @pytest.mark.sanitized
 @pytest.mark.parametrize("version", VERSIONS)
 def test_all_services_are_described(client, version):
-    (number, response), = ask(client, version, bytes_field(7, b""))
+    (number, response), = reflect(client, version, bytes_field(7, b""))
     assert number == 6
     services = [next(read_fields(s))[1].decode() for _, s in read_fields(response)]
     assert {"etcdserverpb.KV", "etcdserverpb.Watch", "grpc.health.v1.Health"} <= set(services)
@@ -38,5 +38,5 @@ def test_all_services_are_described(client, version):
 
 
 def test_unknown_names_return_errors(client):
-    responses = ask(client, "v1", bytes_field(4, b"no.Such"), bytes_field(3, b"no.proto"), bytes_field(6, b"x"))
+    responses = reflect(client, "v1", bytes_field(4, b"no.Such"), bytes_field(3, b"no.proto"), bytes_field(6, b"x"))
     assert [number for number, _ in responses] == [7, 7, 7]

@@ -159,11 +159,11 @@ def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, rep
 def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, repository):
     """Only a write detects the directory. Removing it must not revive the promotion."""
     standby.start().wait_ready()
-    obstacle = claim_directory(repository) / "0001"
-    obstacle.mkdir(parents=True)
+    blocker = claim_directory(repository) / "0001"
+    blocker.mkdir(parents=True)
     output = failed_switch(archived, standby)
     assert "rolled back" in output and "claim/0001" in output
-    obstacle.rmdir()
+    blocker.rmdir()
     assert accepts_writes(archived.endpoints)
     wait_until(lambda: has_value(standby, "key001", "here"), "the write was not replicated")
     assert not accepts_writes(standby.endpoint)

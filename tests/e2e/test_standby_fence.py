@@ -16,15 +16,15 @@ def users(node):
 def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository, tmp_path_factory):
     holdfastctl(archived.endpoints, "user", "add", "eve:secret")
     standby.start().wait_ready()
-    obstacle = claim_directory(repository) / "0001"
-    obstacle.mkdir(parents=True)
+    blocker = claim_directory(repository) / "0001"
+    blocker.mkdir(parents=True)
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as first:
         while b"Promoting the standby" not in first.stdout.readline():
             assert first.poll() is None
         first.kill()
     standby.kill()
-    obstacle.rmdir()
+    blocker.rmdir()
     mirror = tmp_path_factory.mktemp("mirror")
     standby.flags[1] = standby.flags[3] = mirror_of(repository, mirror)
     standby.start().wait_ready()

@@ -83,7 +83,7 @@ def test_the_streamed_log_is_protected_like_the_archive(backup, tmp_path):
     """Streaming requires a member's certificate, and the log is encrypted to the standby's key."""
     keys = tmp_path / "standby.keys"
     assert backup.init(flags=["--standby-keys", keys])[0] == 0
-    authority, untrusted = (Authority(str(tmp_path), name) for name in ("members", "stranger"))
+    authority, untrusted = (Authority(str(tmp_path), name) for name in ("members", "untrusted"))
 
     def flags(issuer, key_file, name="member", hosts="IP:127.0.0.1"):
         cert, key = issuer.sign(name, hosts=hosts)

@@ -218,16 +218,16 @@ def test_a_waiting_promotion_does_not_outlive_authentication(site):
         token = root.metadata[0][1]
     control(member, "put", "key", "after the login")
     wait_until(lambda: b"after the login" in control(standby, "get", "--consistency=s", "key").stdout)
-    obstacle = site.segments()[0].parents[2] / "z" / "timeline"
-    obstacle.parent.mkdir()
-    obstacle.symlink_to("nowhere")
+    blocker = site.segments()[0].parents[2] / "z" / "timeline"
+    blocker.parent.mkdir()
+    blocker.symlink_to("nowhere")
     connection = http.client.HTTPConnection(standby.address, standby.client_port, timeout=WAIT_S)
     connection.request("POST", "/v3/holdfast/standby", '{"promotes": true}', {"Authorization": token})
     with connection.getresponse() as response:
         assert response.status == 200
     control(member, "auth", "disable")
     wait_archived(site.cluster)
-    shutil.rmtree(obstacle.parent)
+    shutil.rmtree(blocker.parent)
     standby.wait_for("the caller may not promote this standby")
     assert pathlib.Path(standby.data_dir, "role").read_text() == "follows\n"
 

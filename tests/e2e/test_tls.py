@@ -113,7 +113,7 @@ def test_a_certificate_names_a_user(authority):
     def cert_flags(name):
         cert, key = authority.sign(name)
         return [f"--cacert={ca}", f"--cert={cert}", f"--key={key}"]
-    root, ann, stranger = cert_flags("root"), cert_flags("ann"), cert_flags("stranger")
+    root, ann, unknown_user = cert_flags("root"), cert_flags("ann"), cert_flags("unknown_user")
     with Cluster(size=1, flags=flags, node_class=TlsNode) as cluster:
         node = cluster.start().nodes[0]
         for line in ["user add root --no-password", "user add ann --no-password", "role add r",
@@ -121,7 +121,7 @@ def test_a_certificate_names_a_user(authority):
             ctl(node, *root, *line.split())
         ctl(node, *ann, "put", "a", "1")
         ctl(node, *root, "put", "b", "1")
-        for user in ann, stranger:
+        for user in ann, unknown_user:
             refusal = ctl(node, *user, "put", "b", "1", check=False)
             assert b"permission denied" in refusal.stderr
         curl_flags = [part for option in root for part in option.split("=", 1)]
@@ -263,11 +263,11 @@ def test_members_authenticate_each_other(authority):
     with Cluster(flags=flags, node_class=TlsMember) as cluster:
         node = cluster.start().nodes[0]
         ctl(node, f"--cacert={authority.cert}", "put", "a", "b")
-        stranger_cert, stranger_key = authority.sign("stranger", hosts="DNS:other.example")
+        wrong_host_cert, wrong_host_key = authority.sign("wrong-host", hosts="DNS:other.example")
         last = cluster.nodes[2]
         last.stop()
-        last.flags = [*last.flags, "--peer-client-cert-file", stranger_cert,
-                      "--peer-client-key-file", stranger_key]
+        last.flags = [*last.flags, "--peer-client-cert-file", wrong_host_cert,
+                      "--peer-client-key-file", wrong_host_key]
         last.start()
         node.wait_for("the certificate is not valid for this member's host")
 

@@ -251,18 +251,18 @@ static void load_stop(void)
 struct found {
     uint8_t *present[WRITERS_MAX];
     uint64_t count;
-    uint64_t strange; /* an unknown key, or a wrong value */
-    uint64_t again;   /* written more than once */
+    uint64_t unexpected; /* an unknown key, or a wrong value */
+    uint64_t rewritten;  /* written more than once */
     int64_t revision;
 };
 
-static void found_note(struct found *found, const Mvccpb__KeyValue *kv)
+static void found_add(struct found *found, const Mvccpb__KeyValue *kv)
 {
     char key[KEY_BYTES_MAX] = "";
     uint32_t writer = 0;
     uint32_t number = 0;
     found->count++;
-    found->again += kv->version != 1;
+    found->rewritten += kv->version != 1;
     if (kv->key.len < sizeof key)
         memcpy(key, kv->key.data, kv->key.len);
     bool is_ours = sscanf(key, "w/%" SCNu32 "/%" SCNu32, &writer, &number) == 2 &&
@@ -274,7 +274,7 @@ static void found_note(struct found *found, const Mvccpb__KeyValue *kv)
                               slice_of((const uint8_t *)wanted, load.value_bytes));
         found->present[writer][number] = is_ours;
     }
-    found->strange += !is_ours;
+    found->unexpected += !is_ours;
 }
 
 static Etcdserverpb__RangeResponse *range(struct client *client, const char *from, size_t from_size,
@@ -309,7 +309,7 @@ static bool found_read(struct found *found, struct client *client)
         if (found->revision == 0)
             found->revision = page->header->revision;
         for (size_t i = 0; i < page->n_kvs; i++)
-            found_note(found, page->kvs[i]);
+            found_add(found, page->kvs[i]);
         more = page->more && page->n_kvs > 0 && page->kvs[page->n_kvs - 1]->key.len < KEY_BYTES_MAX;
         if (more) {
             const ProtobufCBinaryData last = page->kvs[page->n_kvs - 1]->key;
@@ -333,10 +333,10 @@ static void found_print(const struct found *found)
             extra += !acknowledged && found->present[i][number];
         }
     }
-    printf("{\"present\": %" PRIu64 ", \"missing\": %" PRIu64 ", \"strange\": %" PRIu64
-           ", \"again\": %" PRIu64 ", \"unacknowledged\": %" PRIu64 ", \"revision\": %" PRId64
+    printf("{\"present\": %" PRIu64 ", \"missing\": %" PRIu64 ", \"unexpected\": %" PRIu64
+           ", \"rewritten\": %" PRIu64 ", \"unacknowledged\": %" PRIu64 ", \"revision\": %" PRId64
            "}\n",
-           found->count, missing, found->strange, found->again, extra, found->revision);
+           found->count, missing, found->unexpected, found->rewritten, extra, found->revision);
 }
 
 static void load_verify(const char *endpoint, bool is_linearizable)

@@ -1,4 +1,4 @@
-/* Fuzzes S3 responses and base backup profiles. sealed.c covers the backup files themselves. */
+/* Fuzzes S3 responses and base backup profiles. container.c covers the backup files themselves. */
 #include <stdlib.h>
 
 #include "base/assert.h"

@@ -16,10 +16,10 @@ static const struct raft_config start_configs[CORE_START_CONFIGS] = {
                                 { 2, RAFT_VOTER },
                                 { 3, RAFT_LEARNER },
                                 { 4, RAFT_LEARNER } } },
-    [CORE_START_LEARNS] = { 3, { { 1, RAFT_LEARNER }, { 2, RAFT_VOTER }, { 3, RAFT_VOTER } } },
+    [CORE_START_AS_LEARNER] = { 3, { { 1, RAFT_LEARNER }, { 2, RAFT_VOTER }, { 3, RAFT_VOTER } } },
     [CORE_START_REMOVED] = { 2, { { 2, RAFT_VOTER }, { 3, RAFT_VOTER } } },
     [CORE_START_ALONE] = { 1, { { 1, RAFT_VOTER } } },
-    [CORE_START_KNOWS_NOBODY] = { 0 },
+    [CORE_START_JOINING] = { 0 },
 };
 
 void core_open(struct core *c, uint8_t start)
@@ -31,13 +31,13 @@ void core_open(struct core *c, uint8_t start)
     s->config = start_configs[start % 8 % CORE_START_CONFIGS];
     s->awaits_repair = start & CORE_START_REPAIR;
     c->rig.options.pre_vote = !(start & CORE_START_NO_PRE_VOTE);
-    if (start & CORE_START_CUT) {
+    if (start & CORE_START_COMPACTED) {
         s->log_start = (struct raft_pos){ 1, 2 };
         s->flushed = (struct raft_pos){ 1, 3 };
         s->term_starts = starts;
         s->term_start_count = 1;
     }
-    rig_open(&c->rig, start & CORE_START_CUT ? "2" : "1112");
+    rig_open(&c->rig, start & CORE_START_COMPACTED ? "2" : "1112");
     c->applied = c->flushed = c->rig.commit_seen;
 }
 

@@ -7,17 +7,17 @@
 
 /* The core's initial state: one of the configurations, combined with the flags that follow them. */
 enum core_start {
-    CORE_START_VOTERS = 0,       /* {1,2,3} */
-    CORE_START_JOINT = 1,        /* {1,2,3}, changing to {1,2,4} */
-    CORE_START_LEARNERS = 2,     /* {1,2}; 3 and 4 are learners */
-    CORE_START_LEARNS = 3,       /* {2,3}; 1 is a learner */
-    CORE_START_REMOVED = 4,      /* {2,3}; 1 is not a member */
-    CORE_START_ALONE = 5,        /* {1} */
-    CORE_START_KNOWS_NOBODY = 6, /* no members: the node is joining */
+    CORE_START_VOTERS = 0,     /* {1,2,3} */
+    CORE_START_JOINT = 1,      /* {1,2,3}, changing to {1,2,4} */
+    CORE_START_LEARNERS = 2,   /* {1,2}; 3 and 4 are learners */
+    CORE_START_AS_LEARNER = 3, /* {2,3}; 1 is a learner */
+    CORE_START_REMOVED = 4,    /* {2,3}; 1 is not a member */
+    CORE_START_ALONE = 5,      /* {1} */
+    CORE_START_JOINING = 6,    /* no members: the node is joining */
     CORE_START_CONFIGS = 7,
 
-    CORE_START_REPAIR = 8, /* the node is awaiting repair */
-    CORE_START_CUT = 16,   /* the log starts at 3, which is in the log store */
+    CORE_START_REPAIR = 8,     /* the node is awaiting repair */
+    CORE_START_COMPACTED = 16, /* the log starts at 3, which is in the log store */
     CORE_START_NO_PRE_VOTE = 32,
 };
 

@@ -69,7 +69,7 @@ static void run(struct slice input)
         memcpy(file_bytes, r.left.data, file_size);
     for (size_t at = 0; (kind & RESEALED) != 0 && at <= BOLT_PAGE_BYTES; at += BOLT_PAGE_BYTES) {
         if (at + BOLT_META_BYTES <= file_size)
-            put_le64(file_bytes + at + BOLT_AT_SUM, bolt_meta_sum(file_bytes + at));
+            put_le64(file_bytes + at + BOLT_AT_SUM, bolt_meta_checksum(file_bytes + at));
     }
     struct error error;
     IGNORE(seal_check(&io, 0, file_size, NULL, NULL, &error) == SEAL_INTACT, "any");

@@ -36,13 +36,13 @@ static void on_range(void *owner, struct grpc_call *call, struct slice message)
     (void)owner;
     const Etcdserverpb__RangeRequest *range = (const Etcdserverpb__RangeRequest *)pb_arena_unpack(
         grpc_call_arena(call), &etcdserverpb__range_request__descriptor, message);
-    uint8_t *room = grpc_call_send(call, message.size);
-    if (room && message.size > 0)
-        memcpy(room, message.data, message.size);
+    uint8_t *body = grpc_call_send(call, message.size);
+    if (body && message.size > 0)
+        memcpy(body, message.data, message.size);
     respond(call, range ? check_range(range) : ETCD_E_BAD_MESSAGE);
 }
 
-static void on_held_gone(void *owner, struct grpc_call *call)
+static void on_held_cancel(void *owner, struct grpc_call *call)
 {
     (void)owner, (void)call;
 }
@@ -50,7 +50,7 @@ static void on_held_gone(void *owner, struct grpc_call *call)
 static void on_watch(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)message;
-    grpc_call_on_gone(call, on_held_gone, owner);
+    grpc_call_on_cancel(call, on_held_cancel, owner);
 }
 
 static const struct grpc_method methods[] = {
@@ -158,12 +158,12 @@ static ssize_t on_record(nghttp2_session *ng, const uint8_t *data, size_t size, 
     return (ssize_t)size;
 }
 
-static ssize_t on_message(nghttp2_session *ng, int32_t id, uint8_t *to, size_t room,
+static ssize_t on_message(nghttp2_session *ng, int32_t id, uint8_t *to, size_t capacity,
                           uint32_t *flags, nghttp2_data_source *source, void *owner)
 {
     (void)ng, (void)id, (void)owner;
     const struct slice *message = source->ptr;
-    ASSERT(message->size <= room);
+    ASSERT(message->size <= capacity);
     memcpy(to, message->data, message->size);
     *flags |= NGHTTP2_DATA_FLAG_EOF;
     return (ssize_t)message->size;

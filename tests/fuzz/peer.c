@@ -151,7 +151,7 @@ static void on_snapshot_chunk(void *owner, uint64_t member, const struct peer_sn
     if (snapshot_chunk_decode(chunk->bytes, &header, &meta, &rows) != SNAPSHOT_OK)
         return;
     ASSERT(chunk->block && meta.size + rows.size < chunk->bytes.size);
-    IGNORE(!snapshot_chain_holds(&header, meta, rows, snapshot_chain_start(header.id)), "any");
+    IGNORE(!snapshot_chain_check(&header, meta, rows, snapshot_chain_start(header.id)), "any");
 }
 
 static void on_lease_rpc(void *owner, uint64_t member, const struct peer_lease_rpc *request)
@@ -522,14 +522,14 @@ static void seed_snapshot(fuzz_seed_fn *add, void *owner)
     struct snapshot_chunk_header header = { .id = 5,
                                             .flags = SNAPSHOT_FIRST | SNAPSHOT_LAST,
                                             .meta_bytes = 2 };
-    snapshot_chunk_seal(bytes, &header, snapshot_chain_start(5));
+    snapshot_chunk_finish(bytes, &header, snapshot_chain_start(5));
     struct peer_snapshot_chunk chunk = { .snapshot_id = 5,
                                          .term = 3,
                                          .pos = { 2, 9 },
                                          .last = true,
                                          .bytes = slice_of(bytes, sizeof bytes) };
     struct peer_snapshot_ack ack = { 5, 1, PEER_SNAPSHOT_INSTALLED };
-    fuzz_put_u8(&writer, CORE_START_JOINT | CORE_START_CUT);
+    fuzz_put_u8(&writer, CORE_START_JOINT | CORE_START_COMPACTED);
     put_frame(peer_encode_snapshot_chunk(&chunk, FRAME_BYTES_MAX));
     put_event(CORE_SNAPSHOT_INSTALLED, 7);
     put_frame(peer_encode_snapshot_ack(&ack));

@@ -60,7 +60,7 @@ static void sum_seal(int64_t revision, uint8_t *row, size_t size)
         return;
     record.key = slice_of(row + header_bytes, key_bytes);
     record.value = slice_of(row + header_bytes + key_bytes, record.value_bytes);
-    put_le64(row + header_bytes - SUM_BYTES, kv_record_sum(&record));
+    put_le64(row + header_bytes - SUM_BYTES, kv_record_checksum(&record));
 }
 
 static void rev_chunk_put(struct tree_env *env, MDB_dbi dbi, int64_t revision, uint32_t chunk,
@@ -101,7 +101,7 @@ static void rev_row_run(int64_t revision, uint8_t *row, size_t size, bool seals)
     mdb_cursor_close(cursor);
     ASSERT(err == STORE_OK || err == STORE_E_CORRUPT || err == STORE_E_NOMEM);
     if (err == STORE_OK)
-        ASSERT(kv_record_sum(&got) == got.sum && got.value.size == got.value_bytes);
+        ASSERT(kv_record_checksum(&got) == got.checksum && got.value.size == got.value_bytes);
     arena_done(&arena);
     mdb_txn_abort(env.txn); /* a long transaction would fill up with the pages of deleted rows */
     ASSERT(mdb_txn_begin(env.env, NULL, 0, &env.txn) == 0);

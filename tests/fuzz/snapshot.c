@@ -95,7 +95,7 @@ static void stream_build(struct chunk chunks[CHUNKS])
         memcpy(body, meta.data, header.meta_bytes);
         memcpy(body + header.meta_bytes, rows + cuts[i], header.row_bytes);
         chunks[i].size = SNAPSHOT_HEADER_BYTES + header.meta_bytes + header.row_bytes;
-        snapshot_chunk_seal(chunks[i].bytes, &header, chain);
+        snapshot_chunk_finish(chunks[i].bytes, &header, chain);
         chain = header.chain;
     }
     arena_done(&arena);
@@ -113,7 +113,7 @@ static void rows_reseal(uint8_t *bytes, size_t size)
             return;
         record.key.data = bytes + SNAPSHOT_ROW_HEADER_BYTES;
         record.value.data = record.key.data + record.key.size;
-        put_le64(bytes + ROW_AT_SUM, kv_record_sum(&record));
+        put_le64(bytes + ROW_AT_SUM, kv_record_checksum(&record));
         bytes += row_bytes;
         size -= row_bytes;
     }
@@ -183,7 +183,7 @@ static void chunk_run(struct slice input)
         struct slice again;
         arena_init(&arena, META_ARENA_BYTES);
         ASSERT(SNAPSHOT_HEADER_BYTES + meta_bytes.size + rows.size == bytes.size);
-        IGNORE(!snapshot_chain_holds(&header, meta_bytes, rows, 0), "either result is valid");
+        IGNORE(!snapshot_chain_check(&header, meta_bytes, rows, 0), "either result is valid");
         if (snapshot_meta_decode(meta_bytes, &arena, &meta) == SNAPSHOT_OK)
             ASSERT(snapshot_meta_encode(&meta, &arena, &again));
         arena_done(&arena);

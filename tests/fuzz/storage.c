@@ -1,5 +1,5 @@
-/* Fuzzes on-disk data: log entries, journal pages and files, the identity, the repair mark and the
- * store's meta row. */
+/* Fuzzes on-disk data: log entries, journal pages and files, the identity, the repair marker and
+ * the store's meta row. */
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "proto/entry.h"
 #include "storage/disk/identity.h"
-#include "storage/disk/repair_mark.h"
+#include "storage/disk/repair_marker.h"
 #include "storage/journal/journal.h"
 #include "storage/store/meta.h"
 #include "tests/fuzz/fuzz.h"
@@ -128,7 +128,7 @@ static void page_run(struct slice input)
     struct journal_batch_header header;
     struct slice in = slice_of(pages, 2 * JOURNAL_ALIGN_BYTES);
     uint64_t sum;
-    for (int kind = JOURNAL_PAGE_SEGMENT; kind <= JOURNAL_PAGE_MARK; kind++)
+    for (int kind = JOURNAL_PAGE_SEGMENT; kind <= JOURNAL_PAGE_WATERMARK; kind++)
         IGNORE(journal_page_decode(pages, (enum journal_page_kind)kind, &owner, &page) != 0,
                "any verdict is fine");
     if (journal_batch_header_decode(in, &owner, &header) == JOURNAL_VERDICT_OK)
@@ -141,7 +141,7 @@ static void page_seeds(fuzz_seed_fn *add, void *owner)
     struct journal_owner of = test_owner();
     static uint8_t bytes[2 * JOURNAL_ALIGN_BYTES];
     static const char *const names[] = { "segment", "hard", "mark" };
-    for (int kind = JOURNAL_PAGE_SEGMENT; kind <= JOURNAL_PAGE_MARK; kind++) {
+    for (int kind = JOURNAL_PAGE_SEGMENT; kind <= JOURNAL_PAGE_WATERMARK; kind++) {
         struct journal_page page = { .number = 3, .a = SEGMENT_BYTES, .b = 1 };
         journal_page_encode(bytes, (enum journal_page_kind)kind, &of, &page);
         add_sealed(add, owner, names[kind], slice_of(bytes, 256));
@@ -219,7 +219,8 @@ static void journal_image(uint8_t image[FILES][SEGMENT_BYTES], enum journal_rese
         struct journal_page hard = { .number = 1 + i, .a = 1 + i, .b = 1 };
         struct journal_page mark = { .number = 1 + i, .a = 2 + i };
         journal_page_encode(image[3] + i * JOURNAL_ALIGN_BYTES, JOURNAL_PAGE_HARD, &owner, &hard);
-        journal_page_encode(image[4] + i * JOURNAL_ALIGN_BYTES, JOURNAL_PAGE_MARK, &owner, &mark);
+        journal_page_encode(image[4] + i * JOURNAL_ALIGN_BYTES, JOURNAL_PAGE_WATERMARK, &owner,
+                            &mark);
     }
 }
 
@@ -439,10 +440,10 @@ static void identity_seeds(fuzz_seed_fn *add, void *owner)
 
 const struct fuzz_target fuzz_identity = { "identity", 20000, identity_run, identity_seeds, NULL };
 
-/* ---- the repair mark ---- */
+/* ---- the repair marker ---- */
 
 /* Checks that any file content loads as a valid mark, which then round-trips. */
-static void repair_mark_run(struct slice input)
+static void repair_marker_run(struct slice input)
 {
     struct fuzz_reader r = { input };
     bool seals = wants_seal(&r);
@@ -452,30 +453,30 @@ static void repair_mark_run(struct slice input)
     struct fake_io *fake = fake_io_new(1);
     struct io *io = fake_io_io(fake);
     int root_fd = fake_io_root(fake);
-    file_create(io, root_fd, REPAIR_MARK_NAME, slice_of(copy, r.left.size));
-    struct repair_mark mark;
-    struct repair_mark again;
-    if (repair_mark_load(io, root_fd, &mark) == REPAIR_MARK_OK) {
-        ASSERT(mark.state == REPAIR_STORE_LOST || mark.state == REPAIR_CATCH_UP);
+    file_create(io, root_fd, REPAIR_MARKER_NAME, slice_of(copy, r.left.size));
+    struct repair_marker mark;
+    struct repair_marker again;
+    if (repair_marker_load(io, root_fd, &mark) == REPAIR_MARKER_OK) {
+        ASSERT(mark.state == REPAIR_QUARANTINE || mark.state == REPAIR_CATCH_UP);
         ASSERT(repair_cause_text(mark.cause) != NULL);
-        ASSERT(repair_mark_save(io, root_fd, &mark) == REPAIR_MARK_OK);
-        ASSERT(repair_mark_load(io, root_fd, &again) == REPAIR_MARK_OK);
+        ASSERT(repair_marker_save(io, root_fd, &mark) == REPAIR_MARKER_OK);
+        ASSERT(repair_marker_load(io, root_fd, &again) == REPAIR_MARKER_OK);
         ASSERT(again.state == mark.state && again.cause == mark.cause);
     }
     free(copy);
     fake_io_free(fake);
 }
 
-static void repair_mark_seeds(fuzz_seed_fn *add, void *owner)
+static void repair_marker_seeds(fuzz_seed_fn *add, void *owner)
 {
-    const struct repair_mark mark = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
-    uint8_t bytes[REPAIR_MARK_BYTES];
-    repair_mark_encode(bytes, &mark);
+    const struct repair_marker mark = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
+    uint8_t bytes[REPAIR_MARKER_BYTES];
+    repair_marker_encode(bytes, &mark);
     add_sealed(add, owner, "catch-up", slice_of(bytes, sizeof bytes));
 }
 
-const struct fuzz_target fuzz_repair_mark = { "repair_mark", 20000, repair_mark_run,
-                                              repair_mark_seeds, NULL };
+const struct fuzz_target fuzz_repair_marker = { "repair_marker", 20000, repair_marker_run,
+                                                repair_marker_seeds, NULL };
 
 /* ---- the meta row ---- */
 

@@ -1,7 +1,7 @@
 """Mounts tests/faultfs, a file system that injects disk faults. Nodes run on it unmodified.
 
     with FaultFs() as disk, Cluster(3, FAST, directory=disk.mount) as cluster:
-        disk.tell("fail read n1/store/data.mdb EIO 3s")
+        disk.send("fail read n1/store/data.mdb EIO 3s")
 """
 
 import os
@@ -16,7 +16,7 @@ from harness.cluster import BUILD
 PROGRAM = os.path.join(BUILD, "tests", "faultfs", "faultfs")
 
 
-def why_not():
+def why_unavailable():
     """Returns the reason why FUSE cannot be mounted here, or None if it can."""
     try:
         os.close(os.open("/dev/fuse", os.O_RDWR))
@@ -29,7 +29,7 @@ def why_not():
 
 class FaultFs:
     def __init__(self, directory=None):
-        reason = why_not()
+        reason = why_unavailable()
         if reason:
             pytest.skip(reason)
         self.directory = tempfile.mkdtemp(prefix="holdfast-faultfs-", dir=directory)
@@ -41,7 +41,7 @@ class FaultFs:
                                         stdout=subprocess.PIPE)
         assert self.process.stdout.readline() == b"mounted\n", "faultfs cannot mount"
 
-    def tell(self, *commands):
+    def send(self, *commands):
         """Sends commands to faultfs, which are in effect on return. See tests/faultfs/rules.h."""
         for command in commands:
             fd = os.open(os.path.join(self.mount, ".faults"), os.O_WRONLY)
@@ -57,7 +57,7 @@ class FaultFs:
 
     def close(self, kept_as=None):
         """Unmounts and deletes the files, or moves them to `kept_as`."""
-        self.tell("clear")
+        self.send("clear")
         self.process.terminate()
         self.process.wait()
         self.process.stdout.close()

@@ -32,7 +32,7 @@ class Writers:
              str(timeout_ms), mode],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
-    def ask(self, command):
+    def execute(self, command):
         self.process.stdin.write(command.encode() + b"\n")
         self.process.stdin.flush()
         response = self.process.stdout.readline()
@@ -40,14 +40,14 @@ class Writers:
         return json.loads(response)
 
     def run(self):
-        self.ask("run")
+        self.execute("run")
         return self
 
     def wait(self, more):
-        return self.ask(f"wait {more}")
+        return self.execute(f"wait {more}")
 
     def stop(self):
-        return self.ask("stop")
+        return self.execute("stop")
 
     def verify(self, node, command="verify"):
         """Asserts that the node has every acknowledged write, intact and exactly once. A member that is low
@@ -56,11 +56,11 @@ class Writers:
         aborted = "aborted long reads"
         while True:
             aborts = node.log.count(aborted)
-            found = self.ask(f"{command} {node.endpoint}")
+            found = self.execute(f"{command} {node.endpoint}")
             if not found.get("failed") or node.log.count(aborted) == aborts:
                 break
         assert not found.get("failed"), f"{node.name} cannot be read:\n{node.log[-4000:]}"
-        assert (found["missing"], found["strange"], found["again"]) == (0, 0, 0), (node.name, found)
+        assert (found["missing"], found["unexpected"], found["rewritten"]) == (0, 0, 0), (node.name, found)
         return found
 
     def close(self):

@@ -7,7 +7,7 @@ import json
 from harness.cluster import WAIT_S
 
 
-def ask(port, path, method="GET", body=None, headers=None):
+def fetch(port, path, method="GET", body=None, headers=None):
     """Sends one request, and returns the status, headers and body."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_S)
     try:
@@ -19,7 +19,7 @@ def ask(port, path, method="GET", body=None, headers=None):
 
 
 def post(node, path, request):
-    status, _, body = ask(node.client_port, path, "POST", json.dumps(request))
+    status, _, body = fetch(node.client_port, path, "POST", json.dumps(request))
     return status, json.loads(body)
 
 

@@ -95,7 +95,7 @@ class Attacker:
     def call(self, count, headers, body=None):
         self.send(b"".join(self.frames(headers, body) for _ in range(count)))
 
-    def ask(self, count, method, request):
+    def rpc(self, count, method, request):
         self.call(count, fields(method), message(request))
 
     def reset_all(self):

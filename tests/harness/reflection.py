@@ -6,7 +6,7 @@ from harness.cluster import WAIT_S
 from harness.protobuf import read_fields
 
 
-def ask(client, version, *requests):
+def reflect(client, version, *requests):
     """Returns the response to each request, as (number, payload) of its result field."""
     stream = client.channel.stream_stream(
         f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo")
@@ -15,6 +15,6 @@ def ask(client, version, *requests):
 
 
 def file_of(client, version, request):
-    (number, response), = ask(client, version, request)
+    (number, response), = reflect(client, version, request)
     assert number == 4
     return descriptor_pb2.FileDescriptorProto.FromString(next(read_fields(response))[1])

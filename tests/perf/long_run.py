@@ -5,8 +5,8 @@ import signal
 import time
 
 import load
+import maintenance
 import rows
-import upkeep
 from first_get import wait_for_get
 from nodes import NODES
 
@@ -95,14 +95,14 @@ def run_data(session, system):
         return
     with session.cluster(system) as cluster:
         load_and_memory(session, cluster)
-        if not {rows.RESTART_TERM, rows.RESTART_KILL, *rows.UPKEEP} & set(wanted):
+        if not {rows.RESTART_TERM, rows.RESTART_KILL, *rows.MAINTENANCE} & set(wanted):
             return
         put_more(session, cluster, REVISIONS_RESTART - REVISIONS_MEMORY)
         if rows.RESTART_TERM in wanted:
             restart_after_term(session, cluster)
         if rows.RESTART_KILL in wanted:
             restart_after_kill(session, cluster)
-        upkeep.run(session, cluster, scaled(KEYS, session.options.scale))
+        maintenance.run(session, cluster, scaled(KEYS, session.options.scale))
 
 
 def kill_leader(session, cluster):

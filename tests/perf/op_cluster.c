@@ -9,8 +9,8 @@
 
 enum { KEYS = 1000, SETTLE_MS = 5000 };
 
-#define NOT_OURS                                                                       \
-    "sim_check_turn sim_trace sim_h2_submit sim_h2_fill sim_h2_receive tell_finished " \
+#define NOT_OURS                                                                         \
+    "sim_check_turn sim_trace sim_h2_submit sim_h2_fill sim_h2_receive notify_finished " \
     "fake_disk_write"
 
 static struct scenario_run scenario_run;
@@ -41,7 +41,7 @@ static struct scenario_op *put(uint32_t node, uint32_t number)
 static void cluster_open(void)
 {
     scenario_run_open(&scenario_run, &(struct scenario_run_options){
-                                         .seed = 1, .node_count = 3, .is_plain = true });
+                                         .seed = 1, .node_count = 3, .uses_defaults = true });
     scenario_start(&scenario_run);
     leader = scenario_leader(&scenario_run);
     follower = (leader + 1) % 3;

@@ -37,11 +37,13 @@ LIMIT, LOAD, MEMORY, RESTART_TERM, RESTART_KILL, FAILOVER = (
     "limit", "load", "memory", "restart-term", "restart-kill", "failover")
 
 # Puts during a maintenance command. The first is the baseline; compaction is last as it discards history.
-UPKEEP = (UPKEEP_NONE, UPKEEP_SNAPSHOT, UPKEEP_HASH, UPKEEP_DEFRAG, UPKEEP_COMPACT) = (
-    "upkeep-none", "upkeep-snapshot", "upkeep-hash", "upkeep-defrag", "upkeep-compact")
+MAINTENANCE = (
+    MAINTENANCE_NONE, MAINTENANCE_SNAPSHOT, MAINTENANCE_HASH, MAINTENANCE_DEFRAG, MAINTENANCE_COMPACT) = (
+    "maintenance-none", "maintenance-snapshot", "maintenance-hash", "maintenance-defrag",
+    "maintenance-compact")
 
 # Workloads of the long phase. Those with a large data set share a cluster; --scale shrinks them.
-LARGE_DATA = (LOAD, MEMORY, RESTART_TERM, RESTART_KILL, *UPKEEP)
+LARGE_DATA = (LOAD, MEMORY, RESTART_TERM, RESTART_KILL, *MAINTENANCE)
 LONG = (*LARGE_DATA, FAILOVER)
 
 SCENARIOS = (
@@ -110,9 +112,9 @@ def cpu(title, workload, required, goal, limit=(), metric="cpu_us"):
                limit=limit)
 
 
-def upkeep(title, workload):
+def maintenance(title, workload):
     return Row(title, workload, "p99_ms", "ms", (Target(times_limit=2),),
-               limit=(UPKEEP_NONE, "p99_ms", "baseline"))
+               limit=(MAINTENANCE_NONE, "p99_ms", "baseline"))
 
 
 ECHO_RATE = ("echo-1000", "ops_per_s", "echo")
@@ -156,10 +158,10 @@ ROWS = (
         (Target(at_most=200),), (Target(at_most=50),)),
     Row("– after kill -9 under write load", RESTART_KILL, "first_get_ms", "ms",
         (Target(at_most=500),), (Target(at_most=200),)),
-    upkeep("p99 of 1,000 puts/s during a snapshot of 1 GB", UPKEEP_SNAPSHOT),
-    upkeep("– during HashKV", UPKEEP_HASH),
-    upkeep("– during defragmentation", UPKEEP_DEFRAG),
-    upkeep("– during a compaction of 1.8 M revisions", UPKEEP_COMPACT),
+    maintenance("p99 of 1,000 puts/s during a snapshot of 1 GB", MAINTENANCE_SNAPSHOT),
+    maintenance("– during HashKV", MAINTENANCE_HASH),
+    maintenance("– during defragmentation", MAINTENANCE_DEFRAG),
+    maintenance("– during a compaction of 1.8 M revisions", MAINTENANCE_COMPACT),
     Row("failover: kill -9 of the leader to the next write", FAILOVER, "gap_ms", "ms",
         (Target(at_most=80), Target(worst=300)), (Target(at_most=30),)),
     Row("bytes written per node, per byte of key and value", "written", "written_per_byte", "",

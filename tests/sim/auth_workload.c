@@ -4,8 +4,8 @@
 
 #include "auth.pb-c.h"
 #include "base/assert.h"
-#include "tests/sim/fleet.h"
-#include "tests/sim/guests.h"
+#include "tests/sim/client_pool.h"
+#include "tests/sim/rbac_clients.h"
 
 enum {
     REQUEST_BYTES = 128,
@@ -14,7 +14,7 @@ enum {
     WORK_MS = 600,
     IDLE_MS = 3000,     /* long enough for a partitioned member to return */
     LOGIN_US = 5000000, /* a token is valid for 20 s */
-    GUESTS = 3,
+    RBAC_CLIENTS = 3,
 };
 
 /* The operator's steps, in order. Those from ROLE_ADD on repeat. */
@@ -26,18 +26,18 @@ enum step {
     ENABLE,
     ROLE_ADD, /* a new role each round: an abandoned request may still arrive much later */
     ROLE_PERMIT,
-    ROLE_GRANT,    /* the guests may now read and write */
-    ROLE_DELETE,   /* the guests lose access */
+    ROLE_GRANT,    /* the clients may now read and write */
+    ROLE_DELETE,   /* the clients lose access */
     READ_REVISION, /* read the current revision, unless the previous response had it */
     READ_REVISION_AGAIN,
 };
 
 struct auth_workload {
-    struct fleet fleet;
+    struct client_pool pool;
     struct {
-        struct fleet_client base; /* the operator */
+        struct pool_client base; /* the operator */
     } root;
-    struct guests *guests; /* NULL until the first grant */
+    struct rbac_clients *rbac_clients; /* NULL until the first grant */
     bool may_write;
     enum step step;
     uint32_t round;
@@ -49,7 +49,7 @@ struct auth_workload {
 };
 
 static char root_name[] = "root";
-static char guest_name[] = GUESTS_USER;
+static char guest_name[] = GUEST_USER;
 
 /* ---- requests ---- */
 
@@ -92,8 +92,8 @@ static const char *permit(union message *m, char *role)
     static Authpb__Permission permission;
     authpb__permission__init(&permission);
     permission.permtype = AUTHPB__PERMISSION__TYPE__READWRITE;
-    permission.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
-    permission.range_end = (ProtobufCBinaryData){ strlen(GUESTS_END), (uint8_t *)GUESTS_END };
+    permission.key = (ProtobufCBinaryData){ strlen(GUEST_PREFIX), (uint8_t *)GUEST_PREFIX };
+    permission.range_end = (ProtobufCBinaryData){ strlen(GUEST_END), (uint8_t *)GUEST_END };
     etcdserverpb__auth_role_grant_permission_request__init(&m->permit);
     m->permit.name = role;
     m->permit.perm = &permission;
@@ -114,7 +114,7 @@ static const char *message_make(const struct auth_workload *w, union message *m,
     case GUEST_ADD:
         return user_add(m, guest_name);
     case ENABLE: /* from now on, other clients expect that they may be rejected */
-        memcpy(w->fleet.sim->token, "none", sizeof "none");
+        memcpy(w->pool.sim->token, "none", sizeof "none");
         etcdserverpb__auth_enable_request__init(&m->enable);
         return "/etcdserverpb.Auth/AuthEnable";
     case ROLE_ADD:
@@ -153,15 +153,15 @@ static uint64_t step_end(struct auth_workload *w, struct slice response)
 {
     enum step step = w->step++;
     w->may_be_done = false;
-    if (step == ROLE_GRANT && w->guests == NULL && !w->is_stopping)
-        w->guests = guests_open(w->fleet.sim, GUESTS, w->may_write);
+    if (step == ROLE_GRANT && w->rbac_clients == NULL && !w->is_stopping)
+        w->rbac_clients = rbac_clients_open(w->pool.sim, RBAC_CLIENTS, w->may_write);
     if (step == ROLE_DELETE && response.size > 0)
         step = w->step++;
-    if (step == READ_REVISION && w->guests != NULL)
-        guests_forbid(w->guests, revision_of(response));
+    if (step == READ_REVISION && w->rbac_clients != NULL)
+        rbac_clients_on_revoke(w->rbac_clients, revision_of(response));
     if (step == READ_REVISION_AGAIN) {
-        if (w->guests != NULL)
-            guests_allow(w->guests, revision_of(response));
+        if (w->rbac_clients != NULL)
+            rbac_clients_on_grant(w->rbac_clients, revision_of(response));
         w->step = ROLE_ADD;
         w->round++;
     }
@@ -182,13 +182,13 @@ static void on_step_done(void *owner, struct sim_call *call)
         w->login_us = 0;
     else
         w->may_be_done |= call->outcome != SIM_NOT_SENT;
-    fleet_pause(&w->root.base, pause_ms);
+    pool_client_pause(&w->root.base, pause_ms);
 }
 
 static void on_login(void *owner, struct sim_call *call)
 {
     struct auth_workload *w = owner;
-    struct sim *sim = w->fleet.sim;
+    struct sim *sim = w->pool.sim;
     w->is_busy = false;
     if (call->outcome == SIM_RESPONDED && call->status == GRPC_OK) {
         Etcdserverpb__AuthenticateResponse *r = etcdserverpb__authenticate_response__unpack(
@@ -198,7 +198,7 @@ static void on_login(void *owner, struct sim_call *call)
         w->login_us = sim->now_us;
         etcdserverpb__authenticate_response__free_unpacked(r, NULL);
     }
-    fleet_pause(&w->root.base, RETRY_MS);
+    pool_client_pause(&w->root.base, RETRY_MS);
 }
 
 /* ---- calls ---- */
@@ -209,61 +209,61 @@ static void begin(void *owner)
     union message m;
     char role[16];
     struct sim_call *call = &w->root.base.call;
-    bool is_login = w->step > ENABLE && w->fleet.sim->now_us >= w->login_us + LOGIN_US;
+    bool is_login = w->step > ENABLE && w->pool.sim->now_us >= w->login_us + LOGIN_US;
     if (is_login) {
         etcdserverpb__authenticate_request__init(&m.login);
         m.login.name = m.login.password = root_name;
         call->path = "/etcdserverpb.Auth/Authenticate";
     } else if (w->is_stopping) {
-        fleet_pause(&w->root.base, RETRY_MS);
+        pool_client_pause(&w->root.base, RETRY_MS);
         return;
     } else {
         call->path = message_make(w, &m, role);
     }
     ASSERT(protobuf_c_message_get_packed_size(&m.base) <= sizeof w->request);
     call->request = slice_of(w->request, protobuf_c_message_pack(&m.base, w->request));
-    call->token = is_login ? NULL : sim_token(w->fleet.sim);
+    call->token = is_login ? NULL : sim_token(w->pool.sim);
     call->timeout_ms = TIMEOUT_MS;
     call->done = is_login ? on_login : on_step_done;
     call->owner = w;
     w->is_busy = sim_client_call(w->root.base.client, call);
     if (!w->is_busy)
-        fleet_pause(&w->root.base, RETRY_MS);
+        pool_client_pause(&w->root.base, RETRY_MS);
 }
 
 /* ---- lifecycle ---- */
 
 struct auth_workload *auth_workload_open(struct sim *sim, bool may_write)
 {
-    struct auth_workload *w = fleet_open(sim, sizeof *w);
+    struct auth_workload *w = client_pool_open(sim, sizeof *w);
     w->may_write = may_write;
-    fleet_add(&w->fleet, &w->root.base,
-              &(struct fleet_options){ .kind = 5,
-                                       .node_count = sim->options.node_count,
-                                       .response_bytes_max = 1 << 16,
-                                       .begin = begin });
-    fleet_pause(&w->root.base, WORK_MS);
+    client_pool_add(&w->pool, &w->root.base,
+                    &(struct pool_client_options){ .kind = 5,
+                                                   .node_count = sim->options.node_count,
+                                                   .response_bytes_max = 1 << 16,
+                                                   .begin = begin });
+    pool_client_pause(&w->root.base, WORK_MS);
     return w;
 }
 
-static void on_guests_closed(void *owner)
+static void on_rbac_clients_closed(void *owner)
 {
-    ((struct auth_workload *)owner)->guests = NULL;
+    ((struct auth_workload *)owner)->rbac_clients = NULL;
 }
 
 void auth_workload_stop(struct auth_workload *w)
 {
     w->is_stopping = true;
-    if (w->guests != NULL)
-        guests_close(w->guests, on_guests_closed, w);
+    if (w->rbac_clients != NULL)
+        rbac_clients_close(w->rbac_clients, on_rbac_clients_closed, w);
 }
 
 bool auth_workload_is_drained(const struct auth_workload *w)
 {
-    return w->guests == NULL && !w->is_busy;
+    return w->rbac_clients == NULL && !w->is_busy;
 }
 
 void auth_workload_close(struct auth_workload *w, void (*fn)(void *owner), void *owner)
 {
-    fleet_close(&w->fleet, fn, owner);
+    client_pool_close(&w->pool, fn, owner);
 }

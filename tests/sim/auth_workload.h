@@ -1,6 +1,6 @@
 /* auth_workload.h: a simulated operator that enables authentication during a randomized run, then
- * repeatedly grants and revokes the guest user's permission. guests.h detects any read or write
- * that succeeds without it.
+ * repeatedly grants and revokes the guest user's permission. rbac_clients.h detects any read or
+ * write that succeeds without it.
  *
  * All other clients then need a token, which this workload keeps in sim->token.
  *
@@ -12,10 +12,10 @@
 
 struct auth_workload;
 
-/* If `may_write`, the guests also write, creating revisions that no recorded history explains. */
+/* If `may_write`, the clients also write, creating revisions that no recorded history explains. */
 struct auth_workload *auth_workload_open(struct sim *sim, bool may_write);
 
-/* Stops the guests, but keeps the token valid. */
+/* Stops the clients, but keeps the token valid. */
 void auth_workload_stop(struct auth_workload *w);
 bool auth_workload_is_drained(const struct auth_workload *w);
 

@@ -22,7 +22,7 @@ enum {
 struct row {
     struct kv_revision mod;
     uint64_t key; /* the key's hash */
-    uint64_t sum;
+    uint64_t checksum;
     bool tombstone;
 };
 
@@ -90,7 +90,7 @@ static void row_add(struct saved *saved, const struct kv_record *record)
     }
     saved->rows[saved->count++] = (struct row){ .mod = record->mod,
                                                 .key = checksum(record->key, 0),
-                                                .sum = record->sum,
+                                                .checksum = record->checksum,
                                                 .tombstone = record->tombstone };
 }
 
@@ -127,28 +127,28 @@ static const char *file_parse(struct file *file, struct saved *ret_saved)
 /* Returns a checksum of all changes in (from, to]. */
 static uint64_t history_sum(const struct saved *saved, int64_t from, int64_t to)
 {
-    uint64_t sum = 0;
+    uint64_t checksum = 0;
     for (size_t i = 0; i < saved->count; i++) {
         const struct row *row = &saved->rows[i];
         if (row->mod.main > from && row->mod.main <= to)
-            sum = checksum_u64(checksum_u64(sum, row->mod.sub), row->sum);
+            checksum = checksum_u64(checksum_u64(checksum, row->mod.sub), row->checksum);
     }
-    return sum;
+    return checksum;
 }
 
 /* Returns an order-independent checksum of the keys that are live at an uncompacted revision. */
 static uint64_t state_sum(const struct saved *saved, int64_t revision)
 {
     struct map newest;
-    uint64_t sum = 0;
+    uint64_t checksum = 0;
     map_init(&newest, hash_seed_fixed(1), SIZE_MAX);
     for (size_t i = 0; i < saved->count && saved->rows[i].mod.main <= revision; i++)
         ASSERT(map_put(&newest, saved->rows[i].key, &saved->rows[i]));
     size_t at = 0;
     for (const struct row *row; (row = map_next(&newest, &at)) != NULL;)
-        sum += row->tombstone ? 0 : checksum_u64(0, row->sum);
+        checksum += row->tombstone ? 0 : checksum_u64(0, row->checksum);
     map_done(&newest);
-    return sum;
+    return checksum;
 }
 
 static void saved_compare(struct sim *sim, const struct saved *a, const struct saved *b)

@@ -6,7 +6,7 @@
 #include "proto/config.h"
 #include "server/members/era.h"
 #include "tests/sim/check_internal.h"
-#include "tests/sim/lessee.h"
+#include "tests/sim/lease_clients.h"
 #include "tests/support/counts_check.h"
 
 enum {
@@ -14,7 +14,7 @@ enum {
     COMPLETENESS_ENTRIES = 256,
     MEMTABLES = 3,                  /* one active, two frozen */
     MEMTABLE_SLACK_BYTES = 8 << 20, /* one turn's writes and chunk rounding may exceed the cap */
-    TURNS_BETWEEN_WALKS = 1024,     /* raft_check_invariants scans the whole window */
+    TURNS_BETWEEN_SCANS = 1024,     /* raft_check_invariants scans the whole window */
 };
 
 struct sim_check *sim_check_new(struct sim *sim)
@@ -107,7 +107,7 @@ static void check_state(struct sim_host *h, struct raft_pos at, uint64_t hash)
     struct check_timeline *timeline = check_timeline_of(h->sim->check, at.term);
     if (at.index == 0 || at.index > timeline->log_count)
         return;
-    struct applied *known = check_timeline_at(timeline, at.index);
+    struct applied_entry *known = check_timeline_at(timeline, at.index);
     if (known->hash == 0)
         known->hash = hash;
     else if (known->hash != hash)
@@ -121,14 +121,14 @@ static void entry_take(struct sim_host *h, const struct node_window *node,
     struct raft_config config;
     timeline->log_count++;
     *check_timeline_at(timeline, entry->pos.index) =
-        (struct applied){ .term = entry->pos.term,
-                          .sum = checksum(entry->bytes, 0),
-                          .by = node->status.term,
-                          .at_us = h->sim->now_us };
+        (struct applied_entry){ .term = entry->pos.term,
+                                .checksum = checksum(entry->bytes, 0),
+                                .by = node->status.term,
+                                .at_us = h->sim->now_us };
     check_commit(h, timeline, entry->pos);
-    if (entry->type == RAFT_ENTRY_COMMAND && h->sim->lessees)
-        sim_lessees_on_command(h->sim->lessees, node, entry->pos.index,
-                               entry_payload(entry->bytes));
+    if (entry->type == RAFT_ENTRY_COMMAND && h->sim->lease_clients)
+        lease_clients_on_command(h->sim->lease_clients, node, entry->pos.index,
+                                 entry_payload(entry->bytes));
     if (entry->type == RAFT_ENTRY_CONFIG && config_of_entry(entry->bytes, &config))
         check_config_learn(h->sim->check, timeline, &config);
 }
@@ -148,8 +148,8 @@ static void check_entry(struct sim_host *h, const struct node_window *node, uint
     if (era_of(entry->pos.term) > timeline->era)
         timeline = check_timeline_fork(h, entry->pos);
     if (index <= timeline->log_count) {
-        const struct applied *known = check_timeline_at(timeline, index);
-        if (known->term != entry->pos.term || known->sum != checksum(entry->bytes, 0))
+        const struct applied_entry *known = check_timeline_at(timeline, index);
+        if (known->term != entry->pos.term || known->checksum != checksum(entry->bytes, 0))
             sim_fail(h->sim,
                      "%s applied a different entry at index %" PRIu64 ": term %" PRIu64
                      ", expected term %" PRIu64,
@@ -215,7 +215,7 @@ static void check_bounds(struct sim_host *h, const struct node_window *node)
 /* Marks a host as intact once a restart or a repair has dealt with its damage. The only legitimate
  * repair without damage is that of a standby that was ahead of the cluster it joins
  * (server/cluster/force.c). */
-static void review_damage(struct sim_host *h, const struct node_window *node)
+static void damage_clear_if_repaired(struct sim_host *h, const struct node_window *node)
 {
     bool heals =
         h->damage == DAMAGE_JOURNAL || h->damage == DAMAGE_STORE || h->damage == DAMAGE_VOTE;
@@ -246,7 +246,7 @@ void sim_check_turn(struct sim_host *h)
     h->could_vote |= node->may_vote;
     check_promises(h, node, !v->is_known);
     check_auth_state(h, node, !v->is_known);
-    review_damage(h, node);
+    damage_clear_if_repaired(h, node);
     if (node->status.role == RAFT_LEADER)
         check_leader(h, node);
     bool has_changed = !v->is_known || v->role != node->status.role || v->term != node->status.term;
@@ -259,9 +259,9 @@ void sim_check_turn(struct sim_host *h)
     if (has_changed)
         sim_trace_line(h->sim, "%s: term %" PRIu64 " leader %" PRIx64, h->name, v->term,
                        node->status.leader);
-    if (node->is_corrupt && !h->sim->may_differ)
+    if (node->is_corrupt && !h->sim->expects_hash_mismatch)
         sim_fail(h->sim, "%s reports a state hash mismatch", h->name);
-    if (++v->turns % TURNS_BETWEEN_WALKS != 0)
+    if (++v->turns % TURNS_BETWEEN_SCANS != 0)
         return;
     raft_check_invariants(node->raft);
     check_bounds(h, node);

@@ -51,7 +51,7 @@ struct sim_change {
     struct slice key;
     struct kv_revision mod;
     bool is_delete;
-    uint64_t sum; /* kv_record_sum */
+    uint64_t checksum; /* kv_record_checksum */
 };
 
 struct sim_changes {

@@ -23,7 +23,7 @@ static void note(struct sim_changes *c, const struct kv_record *record)
     c->all[c->count++] = (struct sim_change){ .key = slice_of(key, record->key.size),
                                               .mod = record->mod,
                                               .is_delete = record->tombstone,
-                                              .sum = record->sum };
+                                              .checksum = record->checksum };
 }
 
 void check_changes(struct sim_host *h, const struct node_window *node)

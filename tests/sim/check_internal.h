@@ -15,19 +15,19 @@ enum {
 };
 
 /* The reference record for one log index. */
-struct applied {
+struct applied_entry {
     uint64_t term;
-    uint64_t sum;   /* checksum of the entry's bytes */
-    uint64_t hash;  /* state hash after the entry; 0: not seen yet */
-    uint64_t by;    /* term in which it was first applied; it was committed no later */
-    uint64_t at_us; /* when it was first applied */
+    uint64_t checksum; /* checksum of the entry's bytes */
+    uint64_t hash;     /* state hash after the entry; 0: not seen yet */
+    uint64_t by;       /* term in which it was first applied; it was committed no later */
+    uint64_t at_us;    /* when it was first applied */
 };
 
 /* One history of the log. A failover forks a new timeline, which starts as a copy of its parent up
  * to the fork point. An entry's term identifies its timeline (server/members/era.h). */
 struct check_timeline {
     uint64_t era;
-    struct applied *log;
+    struct applied_entry *log;
     uint64_t log_count;
     uint64_t log_capacity;
     struct raft_config config; /* as of log_count; empty: not seen yet */
@@ -85,7 +85,7 @@ void check_auth_state(struct sim_host *h, const struct node_window *node, bool i
 /* check_timeline.c */
 struct check_timeline *check_timeline_newest(struct sim_check *check);
 struct check_timeline *check_timeline_of(struct sim_check *check, uint64_t term);
-struct applied *check_timeline_at(struct check_timeline *timeline, uint64_t index);
+struct applied_entry *check_timeline_at(struct check_timeline *timeline, uint64_t index);
 /* Forks a new timeline. `first` is the first entry of its era. */
 struct check_timeline *check_timeline_fork(struct sim_host *h, struct raft_pos first);
 void check_timelines_done(struct sim_check *check);

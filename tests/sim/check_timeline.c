@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "server/members/era.h"
 #include "tests/sim/check_internal.h"
-#include "tests/sim/lessee.h"
+#include "tests/sim/lease_clients.h"
 
 struct check_timeline *check_timeline_newest(struct sim_check *check)
 {
@@ -20,7 +20,7 @@ struct check_timeline *check_timeline_of(struct sim_check *check, uint64_t term)
     return &check->timelines[i];
 }
 
-struct applied *check_timeline_at(struct check_timeline *timeline, uint64_t index)
+struct applied_entry *check_timeline_at(struct check_timeline *timeline, uint64_t index)
 {
     if (index > timeline->log_capacity) {
         timeline->log_capacity = timeline->log_capacity ? 2 * timeline->log_capacity : 4096;
@@ -48,8 +48,8 @@ struct check_timeline *check_timeline_fork(struct sim_host *h, struct raft_pos f
                  "failover: the cluster of %s forked after entry %" PRIu64
                  ", but had to keep %" PRIu64 " of %" PRIu64 " entries" PRIu64,
                  h->name, fork, kept, parent->log_count);
-    if (h->sim->lessees)
-        sim_lessees_on_fork(h->sim->lessees, fork);
+    if (h->sim->lease_clients)
+        lease_clients_on_fork(h->sim->lease_clients, fork);
     ASSERT(check->timeline_count < CHECK_TIMELINES_MAX);
     struct check_timeline *timeline = &check->timelines[check->timeline_count++];
     *timeline = *parent;

@@ -32,7 +32,7 @@ static void finish_all(struct list *calls)
 }
 
 /* Runs the callbacks of finished calls. They may start new calls and close the client. */
-static void tell_finished(struct sim_client *c)
+static void notify_finished(struct sim_client *c)
 {
     struct list *node;
     while ((node = list_pop_front(&c->finished)) != NULL) {
@@ -73,7 +73,7 @@ static void on_sent(void *owner, int32_t result)
     }
     if (result < 0)
         conn_break(c);
-    tell_finished(c); /* a stream may also close when its last bytes are sent */
+    notify_finished(c); /* a stream may also close when its last bytes are sent */
     flush(c);
 }
 
@@ -136,7 +136,7 @@ static void connect_failed(struct sim_client *c)
     endpoint_next(c);
     finish_all(&c->waiting);
     pause_begin(c);
-    tell_finished(c);
+    notify_finished(c);
 }
 
 static void ending_check(struct sim_client *c)
@@ -159,7 +159,7 @@ static void conn_end(struct sim_client *c)
     endpoint_next(c);
     if (c->sending)
         io_cancel(c->options.io, c->send_ref);
-    tell_finished(c);
+    notify_finished(c);
     ending_check(c);
 }
 
@@ -178,7 +178,7 @@ static void on_recv(void *owner, struct slice bytes, int32_t result)
     c->received_ms = io_now_ms(c->options.io);
     if (!sim_h2_receive(c, bytes))
         conn_break(c);
-    tell_finished(c);
+    notify_finished(c);
     flush(c);
     if (c->goaway && list_is_empty(&c->calls))
         conn_break(c);
@@ -253,7 +253,7 @@ static void on_timer(void *owner)
         return;
     }
     if (c->state == SIM_UP) {
-        tell_finished(c);
+        notify_finished(c);
         flush(c);
         return;
     }
@@ -263,7 +263,7 @@ static void on_timer(void *owner)
         return;
     }
     finish_all(&c->waiting);
-    tell_finished(c);
+    notify_finished(c);
     ASSERT(c->call_count == 0);
     client_free(c);
 }
@@ -302,7 +302,7 @@ static void on_deadline(void *owner)
     sim_call_finish(call, sim_call_is_sent(call) ? SIM_UNKNOWN : SIM_NOT_SENT);
     if (is_silent)
         conn_break(c);
-    tell_finished(c);
+    notify_finished(c);
     flush(c);
 }
 

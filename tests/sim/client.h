@@ -6,9 +6,9 @@
  *
  * Owner:    the caller keeps a sim_call and its request until `done` has run. The response is valid
  *           until the call is reused or passed to sim_call_done. Endpoints are copied.
- * Lifetime: open .. the `fn` of close. `done` runs exactly once per call, from the event loop and
- *           never inside sim_client_call. It may start calls, even with the same sim_call, and may
- *           close the client.
+ * Lifetime: until sim_client_close runs its callback. `done` runs exactly once per call, from the
+ *           event loop and never inside sim_client_call. It may start calls, even with the same
+ *           sim_call, and may close the client.
  * Thread:   the event loop.
  * Bounds:   calls_max in flight and response_bytes_max each; endpoint_count up to
  *           SIM_ENDPOINTS_MAX. One timer per client and one per call. */

@@ -89,8 +89,8 @@ static void late_set(struct sim_host *h)
 }
 
 /* Lets a dead process's write land later, in any order relative to others, but no later than when
- * the next process opens the file (IO_OPEN_OWN). */
-void sim_disk_leave(struct sim_op *op)
+ * the next process opens the file (IO_OPEN_EXCL). */
+void sim_disk_orphan(struct sim_op *op)
 {
     struct sim_host *h = op->proc->host;
     if (op->kind != OP_WRITE)
@@ -128,7 +128,7 @@ int sim_disk_open(struct io *io, int dir_fd, const char *name, enum io_open_flag
         return -EIO;
     struct fake_disk *disk = p->host->disk;
     int fd = fake_disk_open(disk, dir_fd, name, flags & IO_OPEN_CREATE, flags & IO_OPEN_DIRECT);
-    if (flags & IO_OPEN_OWN)
+    if (flags & IO_OPEN_EXCL)
         fake_disk_own(disk, fd);
     return fd;
 }

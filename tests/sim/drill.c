@@ -26,11 +26,11 @@ enum stage {
 
 /* The expected result of a restore after damage. */
 enum end {
-    WHOLE,   /* full restore; the file is not needed */
-    WARNED,  /* full restore, with a warning that names the file */
-    EARLIER, /* stops earlier; nothing in the repository shows that there was more */
-    PART,    /* names the file, and a revision that can be restored */
-    NOTHING, /* names the file, and reports that nothing can be restored */
+    RESTORE_FULL,    /* full restore; the file is not needed */
+    RESTORE_WARNS,   /* full restore, with a warning that names the file */
+    RESTORE_EARLIER, /* stops earlier; nothing in the repository shows that there was more */
+    RESTORE_PARTIAL, /* names the file, and a revision that can be restored */
+    RESTORE_NONE,    /* names the file, and reports that nothing can be restored */
 };
 
 struct context;
@@ -279,13 +279,16 @@ static bool archive_fill(struct context *t, struct object_path *ret_name)
 static void expect_end(struct context *t, const char *name)
 {
     struct fake_repository_restored r = fake_repository_restore(t->scenario_run->sim);
-    enum end end = r.has_hint ? PART : NOTHING;
+    enum end end = r.has_hint ? RESTORE_PARTIAL : RESTORE_NONE;
     if (r.is_ok)
-        end = r.revision < t->revision ? EARLIER : r.messages[0] != '\0' ? WARNED : WHOLE;
+        end = r.revision < t->revision ? RESTORE_EARLIER
+              : r.messages[0] != '\0'  ? RESTORE_WARNS
+                                       : RESTORE_FULL;
     scenario_expect(t->scenario_run, end == t->drill->end,
                     "the restore had outcome %d, expected %d: %s", (int)end, (int)t->drill->end,
                     r.messages);
-    scenario_expect(t->scenario_run, end == WHOLE || end == EARLIER || strstr(r.messages, name),
+    scenario_expect(t->scenario_run,
+                    end == RESTORE_FULL || end == RESTORE_EARLIER || strstr(r.messages, name),
                     "the message does not name %s: %s", name, r.messages);
 }
 
@@ -359,25 +362,25 @@ static const struct drill drills[] = {
     { "slow-during-base", test_trap, "/rows-", BASE, .fault = FAKE_REPOSITORY_SLOW },
     { "full-during-log", test_trap, ".seg", LOG, .fault = FAKE_REPOSITORY_FULL },
     { "full-during-base", test_trap, "/rows-", BASE, .fault = FAKE_REPOSITORY_FULL },
-    { "missing-timeline", test_missing, "/timeline", BASE, .end = WHOLE },
-    { "flipped-timeline", test_flipped, "/timeline", BASE, .end = WHOLE },
-    { "missing-rows", test_missing, "/rows-", BASE, .end = WARNED },
-    { "flipped-rows", test_flipped, "/rows-", BASE, .end = WARNED },
-    { "missing-profile", test_missing, "/profile", BASE, .end = WHOLE },
-    { "flipped-profile", test_flipped, "/profile", BASE, .end = WHOLE },
-    { "missing-manifest", test_missing, "/manifest", BASE, .end = WHOLE },
-    { "flipped-manifest", test_flipped, "/manifest", BASE, .end = WARNED },
-    { "missing-only-rows", test_missing, "/rows-", FIRST, .end = NOTHING },
-    { "flipped-only-rows", test_flipped, "/rows-", FIRST, .end = NOTHING },
-    { "missing-only-manifest", test_missing, "/manifest", FIRST, .end = NOTHING },
-    { "flipped-only-manifest", test_flipped, "/manifest", FIRST, .end = NOTHING },
-    { "missing-segment", test_missing, ".seg", BASE, .skipped = 1, .end = PART },
-    { "flipped-segment", test_flipped, ".seg", BASE, .skipped = 1, .end = PART },
-    { "missing-last-segment", test_missing, ".seg", BASE, .end = EARLIER },
-    { "flipped-last-segment", test_flipped, ".seg", BASE, .end = PART },
-    { "missing-bundle", test_missing, ".tar", FIRST, .end = PART },
-    { "flipped-bundle", test_flipped, ".tar", FIRST, .end = PART },
-    { "missing-rows-and-log", test_rows_and_log, "/rows-", BASE, .end = PART },
+    { "missing-timeline", test_missing, "/timeline", BASE, .end = RESTORE_FULL },
+    { "flipped-timeline", test_flipped, "/timeline", BASE, .end = RESTORE_FULL },
+    { "missing-rows", test_missing, "/rows-", BASE, .end = RESTORE_WARNS },
+    { "flipped-rows", test_flipped, "/rows-", BASE, .end = RESTORE_WARNS },
+    { "missing-profile", test_missing, "/profile", BASE, .end = RESTORE_FULL },
+    { "flipped-profile", test_flipped, "/profile", BASE, .end = RESTORE_FULL },
+    { "missing-manifest", test_missing, "/manifest", BASE, .end = RESTORE_FULL },
+    { "flipped-manifest", test_flipped, "/manifest", BASE, .end = RESTORE_WARNS },
+    { "missing-only-rows", test_missing, "/rows-", FIRST, .end = RESTORE_NONE },
+    { "flipped-only-rows", test_flipped, "/rows-", FIRST, .end = RESTORE_NONE },
+    { "missing-only-manifest", test_missing, "/manifest", FIRST, .end = RESTORE_NONE },
+    { "flipped-only-manifest", test_flipped, "/manifest", FIRST, .end = RESTORE_NONE },
+    { "missing-segment", test_missing, ".seg", BASE, .skipped = 1, .end = RESTORE_PARTIAL },
+    { "flipped-segment", test_flipped, ".seg", BASE, .skipped = 1, .end = RESTORE_PARTIAL },
+    { "missing-last-segment", test_missing, ".seg", BASE, .end = RESTORE_EARLIER },
+    { "flipped-last-segment", test_flipped, ".seg", BASE, .end = RESTORE_PARTIAL },
+    { "missing-bundle", test_missing, ".tar", FIRST, .end = RESTORE_PARTIAL },
+    { "flipped-bundle", test_flipped, ".tar", FIRST, .end = RESTORE_PARTIAL },
+    { "missing-rows-and-log", test_rows_and_log, "/rows-", BASE, .end = RESTORE_PARTIAL },
     { "rolled-back-log", test_rolled_back, .stage = LOG },
     { "rolled-back-base", test_rolled_back, .stage = BASE },
     { "rolled-back-to-nothing", test_rolled_back, .stage = FIRST },

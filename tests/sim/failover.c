@@ -15,7 +15,7 @@ enum {
     TIMEOUT_MS = 90000, /* after the last fault */
     WRITES = 5,
     LEASE_S = 3600,
-    RAISE_MIN = 999000000, /* revisions: a billion, less the most that a run can write */
+    REVISION_BUMP_MIN = 999000000, /* revisions: a billion, less the most that a run can write */
 };
 
 struct failover {
@@ -211,7 +211,7 @@ void failover_run(struct sim *sim, struct region *region, enum failover_kind how
     sim_check_may_lose(sim, t.kept_index);
     promote(&t, how == FAILOVER_SWITCH);
     /* The standby that received the request may have been ahead of the initial members. */
-    write_to_new_cluster(&t, how == FAILOVER_SWITCH ? t.revision : t.revision + RAISE_MIN);
+    write_to_new_cluster(&t, how == FAILOVER_SWITCH ? t.revision : t.revision + REVISION_BUMP_MIN);
     faults_begin(&t);
     others_return(&t);
     scenario_run_leave(&t.scenario_run);

@@ -16,13 +16,13 @@
 #include "tests/sim/host.h"
 
 enum {
-    PERIOD_US = 3000000, /* outages last for whole periods of this length */
-    OUTAGE_IN = 5,       /* one period in this many is an outage */
-    FAIL_IN = 20,        /* one call in this many fails before it takes effect */
-    LOSE_IN = 30,        /* and one in this many afterwards */
-    ROLL_BACK_IN = 3,    /* one repository in this many is rolled back */
-    REPAIR_MS = 15000,   /* time for the archiver to replace the lost objects */
-    MERGE_US = 5000000,  /* between attempts to bundle segments */
+    PERIOD_US = 3000000,  /* outages last for whole periods of this length */
+    OUTAGE_ONE_IN = 5,    /* one period in this many is an outage */
+    FAIL_ONE_IN = 20,     /* one call in this many fails before it takes effect */
+    LOSE_ONE_IN = 30,     /* and one in this many afterwards */
+    ROLL_BACK_ONE_IN = 3, /* one repository in this many is rolled back */
+    REPAIR_MS = 15000,    /* time for the archiver to replace the lost objects */
+    MERGE_US = 5000000,   /* between attempts to bundle segments */
     MERGED_SEGMENTS = 4,
     SLOW_US = 12000000, /* for a put, with FAKE_REPOSITORY_SLOW */
 };
@@ -85,7 +85,7 @@ static struct fake_repository *fake_repository_of(struct repository *r)
 static bool is_down(const struct fake_repository *v)
 {
     struct prng period = prng_seeded(v->outage_seed + v->sim->now_us / PERIOD_US);
-    return prng_below(&period, OUTAGE_IN) == 0;
+    return prng_below(&period, OUTAGE_ONE_IN) == 0;
 }
 
 static bool fails(struct fake_repository *v, const struct sim_host *host, uint64_t in)
@@ -182,7 +182,7 @@ static enum repository_err kind_put_begin(struct repository *r, const char *name
                                           struct repository_put **ret_put)
 {
     ASSERT(name != NULL && mode == REPOSITORY_IF_ABSENT);
-    if (call_fails(r, FAIL_IN))
+    if (call_fails(r, FAIL_ONE_IN))
         return unavailable(r);
     struct handle_put *p = calloc(1, sizeof *p);
     ASSERT(p != NULL);
@@ -220,7 +220,7 @@ static enum repository_err kind_put_commit(struct repository_put *put)
     memcpy(object.name, put->name, strlen(put->name) + 1);
     object_insert(v, &object);
     p->bytes = NULL;
-    return call_fails(put->repository, LOSE_IN) ? unavailable(put->repository) : REPOSITORY_OK;
+    return call_fails(put->repository, LOSE_ONE_IN) ? unavailable(put->repository) : REPOSITORY_OK;
 }
 
 static void kind_put_free(struct repository_put *put)
@@ -234,7 +234,7 @@ static enum repository_err kind_get(struct repository *r, const char *name, uint
 {
     struct fake_repository *v = fake_repository_of(r);
     const struct object *object = object_find(v, name);
-    if (call_fails(r, FAIL_IN))
+    if (call_fails(r, FAIL_ONE_IN))
         return unavailable(r);
     if (!object)
         return repository_fail(r, REPOSITORY_E_ABSENT, "%s is not there", name);
@@ -249,7 +249,7 @@ static enum repository_err kind_list(struct repository *r, const char *prefix, c
                                      repository_visit_fn *visit, void *owner)
 {
     struct fake_repository *v = fake_repository_of(r);
-    if (call_fails(r, FAIL_IN))
+    if (call_fails(r, FAIL_ONE_IN))
         return unavailable(r);
     for (size_t i = object_seek(v, prefix); i < v->count; i++) {
         const struct object *object = &v->objects[i];
@@ -267,19 +267,19 @@ static enum repository_err kind_remove(struct repository *r, const char *name)
     struct fake_repository *v = fake_repository_of(r);
     if (!((const struct handle *)r)->may_remove)
         return repository_fail(r, REPOSITORY_E_DENIED, "%s: members may not remove files", name);
-    if (call_fails(r, FAIL_IN))
+    if (call_fails(r, FAIL_ONE_IN))
         return unavailable(r);
     if (object_find(v, name)) {
         objects_grow(&v->gone, v->gone_count, &v->gone_capacity);
         v->gone[v->gone_count] = object_take(v, object_seek(v, name));
         v->gone[v->gone_count++].gone_at = v->put_count;
     }
-    return call_fails(r, LOSE_IN) ? unavailable(r) : REPOSITORY_OK;
+    return call_fails(r, LOSE_ONE_IN) ? unavailable(r) : REPOSITORY_OK;
 }
 
 static const struct repository_kind fake_repository_kind = {
-    .scheme = "vault:",
-    .form = "vault:",
+    .scheme = "inmem:",
+    .form = "inmem:",
     .close = kind_close,
     .put_begin = kind_put_begin,
     .put_write = kind_put_write,
@@ -305,8 +305,8 @@ enum repository_err fake_repository_open(struct repository **ret_repository, con
 {
     const struct sim_host *host = sim_proc_current()->host;
     struct fake_repository *v = host->sim->fake_repository;
-    ASSERT(strcmp(url, "vault:") == 0);
-    if (fails(v, host, FAIL_IN))
+    ASSERT(strcmp(url, "inmem:") == 0);
+    if (fails(v, host, FAIL_ONE_IN))
         return FAIL(error, REPOSITORY_E_UNAVAILABLE, "repository is unreachable");
     *ret_repository = handle_new(v, host);
     return REPOSITORY_OK;
@@ -378,7 +378,7 @@ void fake_repository_lose(struct fake_repository *v, uint64_t kept)
 
 void fake_repository_roll_back(struct fake_repository *v)
 {
-    if (v && prng_below(&v->rng, ROLL_BACK_IN) == 0)
+    if (v && prng_below(&v->rng, ROLL_BACK_ONE_IN) == 0)
         fake_repository_lose(v, prng_below(&v->rng, v->put_count + 1));
 }
 
@@ -388,7 +388,8 @@ void fake_repository_forge_forks(struct fake_repository *v)
         struct object *object = &v->objects[i];
         struct timeline_record timeline;
         if (!strstr(object->name, "/timeline") ||
-            timeline_unpack(NULL, slice_of(object->bytes, object->size), &timeline) != SEALED_OK ||
+            timeline_unpack(NULL, slice_of(object->bytes, object->size), &timeline) !=
+                CONTAINER_OK ||
             timeline.parent_hash == 0)
             continue;
         timeline.parent_hash ^= 1;
@@ -486,20 +487,20 @@ size_t fake_repository_bases(const struct fake_repository *v)
     return count_of(v, "/manifest");
 }
 
-static const struct machine_log_slot *slot_find(const struct node *leader)
+static const struct replication_slot *slot_find(const struct node *leader)
 {
-    return leader ? machine_log_slot_find(node_log_slots(leader), ARCHIVE_SLOT) : NULL;
+    return leader ? replication_slot_find(node_repl_slots(leader), ARCHIVE_SLOT) : NULL;
 }
 
 uint64_t fake_repository_index(const struct sim *sim)
 {
-    const struct machine_log_slot *slot = slot_find(leader_find(sim));
+    const struct replication_slot *slot = slot_find(leader_find(sim));
     return slot ? slot->index : 0;
 }
 
 bool fake_repository_has_base(const struct sim *sim)
 {
-    const struct machine_log_slot *slot = slot_find(leader_find(sim));
+    const struct replication_slot *slot = slot_find(leader_find(sim));
     return slot && slot->base_index > 0;
 }
 
@@ -510,7 +511,7 @@ bool fake_repository_is_caught_up(const struct sim *sim)
         return true;
     if (!leader || sim->now_us < sim->fake_repository->repaired_us)
         return false;
-    const struct machine_log_slot *slot = slot_find(leader);
+    const struct replication_slot *slot = slot_find(leader);
     return slot && slot->base_index > 0 && slot->index >= node_log_progress(leader).index;
 }
 

@@ -8,24 +8,24 @@
 
 enum { RESTART_US = 300000, STEP_US = 200000, LATER_US = 150000 };
 
-struct sim_host *fault_host(const struct planned *p, uint32_t i)
+struct sim_host *fault_host(const struct fault_state *p, uint32_t i)
 {
     return &p->nemesis->sim->hosts[i];
 }
 
-uint32_t fault_node_count(const struct planned *p)
+uint32_t fault_node_count(const struct fault_state *p)
 {
     return p->nemesis->sim->options.node_count;
 }
 
-bool fault_targets(const struct planned *p, uint32_t i)
+bool fault_targets(const struct fault_state *p, uint32_t i)
 {
     return i < fault_node_count(p) && (p->nodes & 1u << i);
 }
 
 /* ---- links ---- */
 
-void fault_block(struct planned *p, uint32_t from, uint32_t to)
+void fault_block(struct fault_state *p, uint32_t from, uint32_t to)
 {
     if (from == to || (p->links[from] & (uint64_t)1 << to))
         return;
@@ -33,13 +33,13 @@ void fault_block(struct planned *p, uint32_t from, uint32_t to)
     sim_net_link(&p->nemesis->sim->net, from, to)->blocked++;
 }
 
-void fault_block_both(struct planned *p, uint32_t a, uint32_t b)
+void fault_block_both(struct fault_state *p, uint32_t a, uint32_t b)
 {
     fault_block(p, a, b);
     fault_block(p, b, a);
 }
 
-void fault_unblock_all(struct planned *p)
+void fault_unblock_all(struct fault_state *p)
 {
     struct sim *sim = p->nemesis->sim;
     for (uint32_t from = 0; from < sim->host_count; from++) {
@@ -52,7 +52,7 @@ void fault_unblock_all(struct planned *p)
 }
 
 /* Partitions the target nodes from the others. Clients still reach both sides. */
-static void begin_halves(struct planned *p)
+static void begin_halves(struct fault_state *p)
 {
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
         for (uint32_t b = 0; b < fault_node_count(p); b++) {
@@ -63,7 +63,7 @@ static void begin_halves(struct planned *p)
 }
 
 /* Like begin_halves, but may also cut the target nodes off from clients. */
-static void begin_isolate(struct planned *p)
+static void begin_isolate(struct fault_state *p)
 {
     begin_halves(p);
     struct sim *sim = p->nemesis->sim;
@@ -75,7 +75,7 @@ static void begin_isolate(struct planned *p)
     }
 }
 
-static void begin_one_way(struct planned *p)
+static void begin_one_way(struct fault_state *p)
 {
     bool is_unresponsive = prng_below(&p->rng, 2) == 0;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
@@ -87,7 +87,7 @@ static void begin_one_way(struct planned *p)
 }
 
 /* Lets each node reach only its neighbours, so that no two nodes see the same set of peers. */
-static void begin_ring(struct planned *p)
+static void begin_ring(struct fault_state *p)
 {
     uint32_t n = fault_node_count(p);
     for (uint32_t a = 0; a < n; a++) {
@@ -102,7 +102,7 @@ static void begin_ring(struct planned *p)
 }
 
 /* Partitions the nodes into two halves, with one node that reaches both. */
-static void begin_bridge(struct planned *p)
+static void begin_bridge(struct fault_state *p)
 {
     uint32_t n = fault_node_count(p);
     uint32_t bridge = (uint32_t)prng_below(&p->rng, n);
@@ -116,7 +116,7 @@ static void begin_bridge(struct planned *p)
     }
 }
 
-static void begin_clients_cut(struct planned *p)
+static void begin_clients_cut(struct fault_state *p)
 {
     struct sim *sim = p->nemesis->sim;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
@@ -127,7 +127,8 @@ static void begin_clients_cut(struct planned *p)
     }
 }
 
-static void links_change(struct planned *p, uint32_t slow_us, uint32_t loss_ppm, uint64_t clog_us)
+static void links_change(struct fault_state *p, uint32_t slow_us, uint32_t loss_ppm,
+                         uint64_t clog_us)
 {
     struct sim *sim = p->nemesis->sim;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
@@ -148,13 +149,13 @@ static void links_change(struct planned *p, uint32_t slow_us, uint32_t loss_ppm,
 /* Keeps responses to a leader's old heartbeats arriving after its own messages have stopped getting
  * through. It then believes that it still leads when the others have elected a successor. The delay
  * grows gradually, because a leader that receives nothing for a while steps down. */
-static void begin_old_echoes(struct planned *p)
+static void begin_old_echoes(struct fault_state *p)
 {
     p->late_us = 0;
     event_set(&p->nemesis->sim->events, &p->step, p->nemesis->sim->now_us);
 }
 
-static void echoes_on_step(struct planned *p)
+static void echoes_on_step(struct fault_state *p)
 {
     struct sim *sim = p->nemesis->sim;
     bool is_late = p->late_us >= p->fault->size * 1000;
@@ -175,7 +176,7 @@ static void echoes_on_step(struct planned *p)
         event_set(&sim->events, &p->step, sim->now_us + STEP_US);
 }
 
-static void begin_reset(struct planned *p)
+static void begin_reset(struct fault_state *p)
 {
     struct sim *sim = p->nemesis->sim;
     for (uint32_t a = 0; a < fault_node_count(p); a++) {
@@ -188,7 +189,7 @@ static void begin_reset(struct planned *p)
 
 /* ---- nodes ---- */
 
-struct sim_host *fault_leader(const struct planned *p)
+struct sim_host *fault_leader(const struct fault_state *p)
 {
     struct sim_host *leader = NULL;
     uint64_t term = 0;
@@ -202,7 +203,7 @@ struct sim_host *fault_leader(const struct planned *p)
     return leader;
 }
 
-static void target_leader(struct planned *p)
+static void target_leader(struct fault_state *p)
 {
     const struct sim_host *leader = fault_leader(p);
     if (leader)
@@ -210,7 +211,7 @@ static void target_leader(struct planned *p)
 }
 
 /* Returns the target nodes, with each unused spare host replaced by a host that is in use. */
-static uint32_t nodes_in_use(const struct planned *p)
+static uint32_t nodes_in_use(const struct fault_state *p)
 {
     uint32_t n = fault_node_count(p);
     uint32_t nodes = 0;
@@ -224,37 +225,37 @@ static uint32_t nodes_in_use(const struct planned *p)
     return nodes;
 }
 
-static void begin_kill(struct planned *p, struct sim_host *h)
+static void begin_kill(struct fault_state *p, struct sim_host *h)
 {
     sim_host_kill(h);
     if (p->fault->kind == FAULT_POWER_LATE && h->has_power)
         sim_host_start_later(h, prng_below(&p->rng, 200000));
 }
 
-static void begin_death_within(struct planned *p, struct sim_host *h)
+static void begin_death_within(struct fault_state *p, struct sim_host *h)
 {
     sim_host_kill_within(h, p->fault->size, p->fault->kind == FAULT_POWER_WITHIN);
 }
 
-static void begin_terminate(struct planned *p, struct sim_host *h)
+static void begin_terminate(struct fault_state *p, struct sim_host *h)
 {
     IGNORE(!p, "only the host is needed");
     sim_host_terminate(h);
 }
 
-static void begin_power(struct planned *p, struct sim_host *h)
+static void begin_power(struct fault_state *p, struct sim_host *h)
 {
     IGNORE(!p, "only the host is needed");
     sim_host_cut_power(h);
 }
 
-static void begin_pause(struct planned *p, struct sim_host *h)
+static void begin_pause(struct fault_state *p, struct sim_host *h)
 {
     IGNORE(!p, "only the host is needed");
     sim_host_pause(h);
 }
 
-static void begin_disk(struct planned *p, struct sim_host *h)
+static void begin_disk(struct fault_state *p, struct sim_host *h)
 {
     const struct sim_fault *f = p->fault;
     if (f->kind == FAULT_DISK_STALL)
@@ -267,13 +268,13 @@ static void begin_disk(struct planned *p, struct sim_host *h)
         h->disk_faults.is_full = true;
 }
 
-static void begin_clock_jump(struct planned *p, struct sim_host *h)
+static void begin_clock_jump(struct fault_state *p, struct sim_host *h)
 {
     int64_t ms = (int64_t)p->fault->size;
     h->clock_offset_ms += prng_below(&p->rng, 2) ? ms : -ms;
 }
 
-static void begin_link_change(struct planned *p)
+static void begin_link_change(struct fault_state *p)
 {
     const struct sim_fault *f = p->fault;
     links_change(p, f->kind == FAULT_SLOW_LINKS ? (uint32_t)f->size * 1000 : 0,
@@ -283,8 +284,8 @@ static void begin_link_change(struct planned *p)
 
 /* The start handler of each kind of fault, called either per target node or once. */
 static const struct {
-    void (*node)(struct planned *p, struct sim_host *h);
-    void (*all)(struct planned *p);
+    void (*node)(struct fault_state *p, struct sim_host *h);
+    void (*all)(struct fault_state *p);
 } begins[FAULT_KINDS] = {
     [FAULT_KILL] = { .node = begin_kill },
     [FAULT_KILL_WITHIN] = { .node = begin_death_within },
@@ -334,7 +335,7 @@ static const struct {
 
 static void on_step(void *owner)
 {
-    struct planned *p = owner;
+    struct fault_state *p = owner;
     if (p->fault->kind == FAULT_OLD_ECHOES)
         echoes_on_step(p);
     else if (p->fault->kind == FAULT_MID_SNAPSHOT)
@@ -345,7 +346,7 @@ static void on_step(void *owner)
 
 static void on_begin(void *owner)
 {
-    struct planned *p = owner;
+    struct fault_state *p = owner;
     const struct sim_fault *f = p->fault;
     struct sim *sim = p->nemesis->sim;
     p->has_begun = true;
@@ -386,7 +387,7 @@ static void disk_back(struct sim_host *h)
     h->disk_faults.is_full = false;
 }
 
-static void end_node(struct planned *p, struct sim_host *h)
+static void end_node(struct fault_state *p, struct sim_host *h)
 {
     switch (p->fault->kind) {
     case FAULT_POWER_LATE:
@@ -448,7 +449,7 @@ static void end_node(struct planned *p, struct sim_host *h)
 
 static void on_end(void *owner)
 {
-    struct planned *p = owner;
+    struct fault_state *p = owner;
     sim_trace_line(p->nemesis->sim, "fault %td ends", p - p->nemesis->planned);
     if (!fault_change_continues(p))
         event_cancel(&p->nemesis->sim->events, &p->step);
@@ -471,7 +472,7 @@ struct sim_nemesis *sim_nemesis_new(struct sim *sim, const struct sim_plan *plan
     n->sim = sim;
     n->plan = *plan;
     for (uint32_t i = 0; i < plan->count; i++) {
-        struct planned *p = &n->planned[i];
+        struct fault_state *p = &n->planned[i];
         p->nemesis = n;
         p->fault = &n->plan.faults[i];
         p->rng = sim_rng(sim, SIM_RNG_FAULT, i, 0);
@@ -504,7 +505,7 @@ void sim_nemesis_heal(struct sim_nemesis *n)
     struct sim *sim = n->sim;
     sim_trace_line(sim, "all faults end");
     for (uint32_t i = 0; i < n->plan.count; i++) {
-        struct planned *p = &n->planned[i];
+        struct fault_state *p = &n->planned[i];
         event_cancel(&sim->events, &p->begin);
         if (!fault_change_continues(p))
             event_cancel(&sim->events, &p->step);

@@ -84,7 +84,7 @@ const char *sim_fault_name(enum sim_fault_kind kind);
 struct sim_profile {
     const char *name;
     const char *about;
-    bool is_wide;
+    bool is_wan;
     uint32_t faults_per_minute;
     uint32_t drift_ppm;
     uint32_t spare_count; /* hosts for members that are added later */

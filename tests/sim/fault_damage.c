@@ -17,7 +17,7 @@ enum { TREES = 5, ROW_BYTES_MAX = 1 << 20 };
 
 /* ---- which members may be damaged ---- */
 
-static struct sim_host *host_of(const struct planned *p, uint64_t id)
+static struct sim_host *host_of(const struct fault_state *p, uint64_t id)
 {
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
         struct sim_host *h = fault_host(p, i);
@@ -29,13 +29,13 @@ static struct sim_host *host_of(const struct planned *p, uint64_t id)
 
 /* Returns true if the member cannot count towards a quorum: it is damaged, gone, or blank and not
  * yet allowed to vote. */
-static bool is_damaged(const struct planned *p, uint64_t id)
+static bool is_damaged(const struct fault_state *p, uint64_t id)
 {
     const struct sim_host *h = host_of(p, id);
     return !h || h->damage != DAMAGE_NONE || !h->could_vote;
 }
 
-static bool voter_set_survives(const struct planned *p, const struct sim_host *more,
+static bool voter_set_survives(const struct fault_state *p, const struct sim_host *more,
                                const struct raft_config *config, unsigned role)
 {
     uint32_t voters = 0;
@@ -50,14 +50,14 @@ static bool voter_set_survives(const struct planned *p, const struct sim_host *m
     return voters == 0 || damaged <= (voters - 1) / 2;
 }
 
-static bool survives(const struct planned *p, const struct sim_host *more,
+static bool survives(const struct fault_state *p, const struct sim_host *more,
                      const struct raft_config *config)
 {
     return voter_set_survives(p, more, config, RAFT_VOTER) &&
            voter_set_survives(p, more, config, RAFT_VOTER_OUTGOING);
 }
 
-bool fault_may_damage(const struct planned *p, const struct sim_host *h,
+bool fault_may_damage(const struct fault_state *p, const struct sim_host *h,
                       const struct raft_config *next)
 {
     if (next && !survives(p, h, next))
@@ -120,7 +120,7 @@ static bool journal_find(const struct sim_host *h, char path[64], uint64_t *ret_
     return *ret_end >= 2 * JOURNAL_ALIGN_BYTES;
 }
 
-static void rot(struct planned *p, struct sim_host *h, const char *path, uint64_t end)
+static void rot(struct fault_state *p, struct sim_host *h, const char *path, uint64_t end)
 {
     h->damage = DAMAGE_JOURNAL;
     for (uint64_t i = 0; i < p->fault->size; i++)
@@ -130,7 +130,7 @@ static void rot(struct planned *p, struct sim_host *h, const char *path, uint64_
 
 /* Simulates lost and misdirected writes: a block gets its earlier content (zeroes, in a new
  * segment) or that of another block. */
-static void lose_write(struct planned *p, struct sim_host *h, const char *path, uint64_t end)
+static void lose_write(struct fault_state *p, struct sim_host *h, const char *path, uint64_t end)
 {
     uint8_t block[JOURNAL_ALIGN_BYTES] = { 0 };
     uint64_t blocks = end / JOURNAL_ALIGN_BYTES;
@@ -144,7 +144,7 @@ static void lose_write(struct planned *p, struct sim_host *h, const char *path, 
     }
 }
 
-static void lose_vote(struct planned *p, struct sim_host *h)
+static void lose_vote(struct fault_state *p, struct sim_host *h)
 {
     static const char path[] = "data/journal/hard";
     int64_t size = fake_disk_path_size(h->disk, path);
@@ -199,7 +199,7 @@ static int row_flip_in(MDB_env *env, const char *tree, struct prng *rng)
     return rc;
 }
 
-static void damage_row(struct planned *p, struct sim_host *h)
+static void damage_row(struct fault_state *p, struct sim_host *h)
 {
     static const char *const trees[TREES] = { "rev", "key", "log", "meta", "count" };
     const char *tree = trees[p->fault->size % TREES];
@@ -218,7 +218,7 @@ static void damage_row(struct planned *p, struct sim_host *h)
 
 /* ---- entry point ---- */
 
-void fault_damage(struct planned *p, struct sim_host *h)
+void fault_damage(struct fault_state *p, struct sim_host *h)
 {
     char path[64];
     uint64_t end = 0;

@@ -23,7 +23,7 @@ struct fault_change {
     uint32_t tries;
 };
 
-struct planned {
+struct fault_state {
     struct sim_nemesis *nemesis;
     const struct sim_fault *fault;
     struct prng rng;
@@ -41,35 +41,35 @@ struct planned {
 struct sim_nemesis {
     struct sim *sim;
     struct sim_plan plan;
-    struct planned planned[SIM_FAULTS_MAX];
+    struct fault_state planned[SIM_FAULTS_MAX];
 };
 
 /* fault.c */
-struct sim_host *fault_host(const struct planned *p, uint32_t i);
-uint32_t fault_node_count(const struct planned *p);
-bool fault_targets(const struct planned *p, uint32_t i);
-struct sim_host *fault_leader(const struct planned *p); /* NULL: there is no leader */
-void fault_block(struct planned *p, uint32_t from, uint32_t to);
-void fault_block_both(struct planned *p, uint32_t a, uint32_t b);
-void fault_unblock_all(struct planned *p);
+struct sim_host *fault_host(const struct fault_state *p, uint32_t i);
+uint32_t fault_node_count(const struct fault_state *p);
+bool fault_targets(const struct fault_state *p, uint32_t i);
+struct sim_host *fault_leader(const struct fault_state *p); /* NULL: there is no leader */
+void fault_block(struct fault_state *p, uint32_t from, uint32_t to);
+void fault_block_both(struct fault_state *p, uint32_t a, uint32_t b);
+void fault_unblock_all(struct fault_state *p);
 
 /* fault_damage.c */
-void fault_damage(struct planned *p, struct sim_host *h);
+void fault_damage(struct fault_state *p, struct sim_host *h);
 
 /* Returns true if at most a minority of the voters would be damaged, in `next` (if not NULL) and in
  * every configuration in use. `h`, if not NULL, is counted as damaged too. */
-bool fault_may_damage(const struct planned *p, const struct sim_host *h,
+bool fault_may_damage(const struct fault_state *p, const struct sim_host *h,
                       const struct raft_config *next);
 
 /* fault_snapshot.c */
-void fault_snapshot_begin(struct planned *p);
-void fault_snapshot_on_step(struct planned *p);
+void fault_snapshot_begin(struct fault_state *p);
+void fault_snapshot_on_step(struct fault_state *p);
 
 /* fault_members.c */
-void fault_change_init(struct planned *p);
-void fault_change_begin(struct planned *p);
-void fault_change_on_step(struct planned *p);
-void fault_change_cancel(struct planned *p);
-bool fault_change_continues(const struct planned *p); /* true if it outlasts the fault */
+void fault_change_init(struct fault_state *p);
+void fault_change_begin(struct fault_state *p);
+void fault_change_on_step(struct fault_state *p);
+void fault_change_cancel(struct fault_state *p);
+bool fault_change_continues(const struct fault_state *p); /* true if it outlasts the fault */
 
 #endif

@@ -23,7 +23,7 @@ static uint32_t voter_count(const struct raft_config *config)
     return count;
 }
 
-static struct sim_host *host_of(const struct planned *p, uint64_t id)
+static struct sim_host *host_of(const struct fault_state *p, uint64_t id)
 {
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
         struct sim_host *h = fault_host(p, i);
@@ -33,7 +33,7 @@ static struct sim_host *host_of(const struct planned *p, uint64_t id)
     return NULL;
 }
 
-static bool is_chosen(const struct planned *p, size_t count, uint64_t id)
+static bool is_chosen(const struct fault_state *p, size_t count, uint64_t id)
 {
     for (size_t i = 0; i < count; i++) {
         if (p->change.changes[i].id == id)
@@ -43,7 +43,7 @@ static bool is_chosen(const struct planned *p, size_t count, uint64_t id)
 }
 
 /* Returns a member with one of these roles that the change does not use yet, or 0. */
-static uint64_t member_pick(struct planned *p, size_t count, unsigned roles)
+static uint64_t member_pick(struct fault_state *p, size_t count, unsigned roles)
 {
     const struct raft_config *config = sim_check_config(p->nemesis->sim);
     uint64_t ids[RAFT_MEMBERS_MAX];
@@ -65,7 +65,7 @@ static struct membership_urls urls_of(const struct sim_host *h, bool both, uint3
 
 /* ---- joining hosts ---- */
 
-static uint64_t cluster_id(const struct planned *p)
+static uint64_t cluster_id(const struct fault_state *p)
 {
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
         const struct node_window *node = sim_host_window(fault_host(p, i));
@@ -75,18 +75,18 @@ static uint64_t cluster_id(const struct planned *p)
     return 0;
 }
 
-static void join_begin(struct planned *p, struct sim_host *h)
+static void join_begin(struct fault_state *p, struct sim_host *h)
 {
     uint64_t cluster = cluster_id(p);
     if (cluster == 0)
         return;
-    sim_host_adopt(h, cluster, prng_next(&p->rng) | 1);
+    sim_host_assign_member(h, cluster, prng_next(&p->rng) | 1);
     sim_host_start_later(h, prng_below(&p->rng, JOIN_LATER_US));
 }
 
 /* Kills a member that was added and removed before any peer reached it, since it would never learn
  * of its removal. */
-static void retire_unmet(struct sim_host *h)
+static void retire_uncontacted(struct sim_host *h)
 {
     const struct node_window *node = sim_host_window(h);
     if (!node || node->membership->member_count > 0 || !sim_check_was_removed(h->sim, h->member_id))
@@ -97,13 +97,13 @@ static void retire_unmet(struct sim_host *h)
 }
 
 /* Returns a host that is waiting to be added, or else a spare. Returns NULL if all are in use. */
-static struct sim_host *host_to_add(struct planned *p, size_t count)
+static struct sim_host *host_to_add(struct fault_state *p, size_t count)
 {
     struct sim *sim = p->nemesis->sim;
     struct sim_host *spare = NULL;
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
         struct sim_host *h = fault_host(p, i);
-        retire_unmet(h);
+        retire_uncontacted(h);
         bool waits = h->is_used && h->join.cluster_id != 0 &&
                      !sim_check_is_member(sim, h->member_id) &&
                      !sim_check_was_removed(sim, h->member_id);
@@ -119,7 +119,7 @@ static struct sim_host *host_to_add(struct planned *p, size_t count)
 
 /* ---- building requests ---- */
 
-static bool part_make(struct planned *p, size_t at, enum member_change_type type)
+static bool part_make(struct fault_state *p, size_t at, enum member_change_type type)
 {
     struct member_change *c = &p->change.changes[at];
     struct sim_host *h;
@@ -132,7 +132,7 @@ static bool part_make(struct planned *p, size_t at, enum member_change_type type
         if (h)
             c->peer = urls_of(h, false, 0);
         if (type == MEMBER_ADD_LEARNER) /* a learner may be promoted automatically */
-            c->aim = (enum member_aim)(p->fault->size / 3 % 3);
+            c->auto_promote = (enum auto_promote)(p->fault->size / 3 % 3);
         break;
     case MEMBER_PROMOTE:
         c->id = member_pick(p, at, RAFT_LEARNER);
@@ -159,7 +159,7 @@ static bool part_make(struct planned *p, size_t at, enum member_change_type type
     return c->id != 0;
 }
 
-static void joint_make(struct planned *p)
+static void joint_make(struct fault_state *p)
 {
     struct fault_change *c = &p->change;
     size_t wanted = 2 + p->fault->size % (FAULT_CHANGES_MAX - 1);
@@ -175,7 +175,7 @@ static void joint_make(struct planned *p)
 }
 
 /* Discards a member's disk, and builds a single change that replaces the member. */
-static void replace_make(struct planned *p)
+static void replace_make(struct fault_state *p)
 {
     struct fault_change *c = &p->change;
     struct sim_host *h;
@@ -207,7 +207,7 @@ static void replace_make(struct planned *p)
             .type = MEMBER_ADD_LEARNER,
             .id = h->member_id,
             .peer = urls_of(h, false, 0),
-            .aim = MEMBER_AIM_VOTER,
+            .auto_promote = AUTO_PROMOTE_YES,
             .replaces = c->gone_id,
         };
         c->request.change_count = 1;
@@ -222,7 +222,7 @@ static void replace_make(struct planned *p)
     c->request.change_count = 2;
 }
 
-static void change_make(struct planned *p)
+static void change_make(struct fault_state *p)
 {
     struct fault_change *c = &p->change;
     enum sim_fault_kind kind = p->fault->kind;
@@ -252,7 +252,7 @@ static void change_make(struct planned *p)
 }
 
 /* Returns true if an operator who follows the documented rules would make this request. */
-static bool is_allowed(const struct planned *p, const struct node_window *node)
+static bool is_allowed(const struct fault_state *p, const struct node_window *node)
 {
     const struct fault_change *c = &p->change;
     if (membership_is_joint(node->membership))
@@ -270,13 +270,13 @@ static bool is_allowed(const struct planned *p, const struct node_window *node)
 
 /* ---- sending requests ---- */
 
-static void retry_later(struct planned *p)
+static void retry_later(struct fault_state *p)
 {
     struct sim *sim = p->nemesis->sim;
     event_set(&sim->events, &p->step, sim->now_us + RETRY_US);
 }
 
-static void on_response(struct planned *p, enum etcd_error error)
+static void on_response(struct fault_state *p, enum etcd_error error)
 {
     struct fault_change *c = &p->change;
     c->is_in_flight = false;
@@ -289,15 +289,15 @@ static void on_response(struct planned *p, enum etcd_error error)
 
 static void on_changed(struct member_change_request *request, enum etcd_error error)
 {
-    on_response(LIST_ENTRY(request, struct planned, change.request), error);
+    on_response(LIST_ENTRY(request, struct fault_state, change.request), error);
 }
 
 static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
 {
-    on_response(LIST_ENTRY(transfer, struct planned, change.transfer), error);
+    on_response(LIST_ENTRY(transfer, struct fault_state, change.transfer), error);
 }
 
-static void submit(struct planned *p, struct sim_host *leader)
+static void submit(struct fault_state *p, struct sim_host *leader)
 {
     struct fault_change *c = &p->change;
     bool is_transfer = p->fault->kind == FAULT_TRANSFER;
@@ -330,18 +330,18 @@ static void submit(struct planned *p, struct sim_host *leader)
         sim_proc_wake(leader->proc, leader->sim->now_us);
 }
 
-void fault_change_init(struct planned *p)
+void fault_change_init(struct fault_state *p)
 {
     p->change.request.changes = p->change.changes;
     p->change.request.done = on_changed;
 }
 
-void fault_change_begin(struct planned *p)
+void fault_change_begin(struct fault_state *p)
 {
     retry_later(p);
 }
 
-void fault_change_on_step(struct planned *p)
+void fault_change_on_step(struct fault_state *p)
 {
     struct fault_change *c = &p->change;
     if (c->is_done)
@@ -358,7 +358,7 @@ void fault_change_on_step(struct planned *p)
         submit(p, leader);
 }
 
-void fault_change_cancel(struct planned *p)
+void fault_change_cancel(struct fault_state *p)
 {
     struct fault_change *c = &p->change;
     if (!c->is_in_flight)
@@ -370,7 +370,7 @@ void fault_change_cancel(struct planned *p)
     c->is_in_flight = false;
 }
 
-bool fault_change_continues(const struct planned *p)
+bool fault_change_continues(const struct fault_state *p)
 {
     return p->change.must_succeed && !p->change.is_done;
 }

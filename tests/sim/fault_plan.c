@@ -65,8 +65,8 @@ static const struct kind_rule rules[FAULT_KINDS] = {
 };
 
 static const struct sim_profile profiles[] = {
-    { .name = "calm", .about = "no faults", .weights = { 0 } },
-    { .name = "usual",
+    { .name = "none", .about = "no faults", .weights = { 0 } },
+    { .name = "default",
       .about = "everything",
       .faults_per_minute = 30,
       .drift_ppm = 200,
@@ -238,7 +238,7 @@ static const struct sim_profile profiles[] = {
                    [FAULT_RESET] = 1 } },
     { .name = "wan",
       .about = "WAN latencies, with a lower rate of mixed faults",
-      .is_wide = true,
+      .is_wan = true,
       .faults_per_minute = 15,
       .drift_ppm = 200,
       .weights = { [FAULT_KILL] = 2,

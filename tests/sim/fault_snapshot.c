@@ -32,7 +32,7 @@ enum action {
     ACTIONS
 };
 
-static struct sim_host *target_host(const struct planned *p)
+static struct sim_host *target_host(const struct fault_state *p)
 {
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
         if (fault_targets(p, i))
@@ -41,18 +41,18 @@ static struct sim_host *target_host(const struct planned *p)
     return NULL;
 }
 
-static void watch(struct planned *p, uint64_t after_us)
+static void watch(struct fault_state *p, uint64_t after_us)
 {
     event_set(&p->nemesis->sim->events, &p->step, p->nemesis->sim->now_us + after_us);
 }
 
-static void cut(struct planned *p, const struct sim_host *h)
+static void cut(struct fault_state *p, const struct sim_host *h)
 {
     for (uint32_t i = 0; i < fault_node_count(p); i++)
         fault_block_both(p, h->index, i);
 }
 
-void fault_snapshot_begin(struct planned *p)
+void fault_snapshot_begin(struct fault_state *p)
 {
     struct sim_host *h = target_host(p);
     if (h && h == fault_leader(p)) /* pick another node, if there is one */
@@ -67,7 +67,7 @@ void fault_snapshot_begin(struct planned *p)
 
 /* Returns true if the leader has discarded the entries that the member needs next, both from memory
  * and from the log store. */
-static bool needs_snapshot(const struct planned *p, const struct sim_host *h)
+static bool needs_snapshot(const struct fault_state *p, const struct sim_host *h)
 {
     const struct sim_host *leader = fault_leader(p);
     const struct node_window *node = sim_host_window(h);
@@ -79,7 +79,7 @@ static bool needs_snapshot(const struct planned *p, const struct sim_host *h)
            store_published(leading->store)->log_start.index > last;
 }
 
-static bool is_triggered(const struct planned *p, const struct node_window *node)
+static bool is_triggered(const struct fault_state *p, const struct node_window *node)
 {
     switch ((enum trigger)(p->fault->size % TRIGGERS)) {
     case TRIGGER_RECEIVING:
@@ -98,7 +98,7 @@ static bool is_triggered(const struct planned *p, const struct node_window *node
     return false;
 }
 
-static void inject(struct planned *p, struct sim_host *h)
+static void inject(struct fault_state *p, struct sim_host *h)
 {
     struct sim_host *leader = fault_leader(p);
     enum action action = (enum action)(p->fault->size / TRIGGERS % ACTIONS);
@@ -140,7 +140,7 @@ static void inject(struct planned *p, struct sim_host *h)
         p->nodes |= 1u << leader->index; /* so that it is restarted when the fault ends */
 }
 
-void fault_snapshot_on_step(struct planned *p)
+void fault_snapshot_on_step(struct fault_state *p)
 {
     struct sim_host *h = target_host(p);
     const struct node_window *node = sim_host_window(h);

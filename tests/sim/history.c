@@ -59,7 +59,7 @@ static void step_begin(struct writer *w, const char *f, uint32_t key)
 
 static void read_write(struct writer *w, const struct check_step *s, bool has_response)
 {
-    const struct check_seen *seen = w->history->seen + s->seen_first;
+    const struct check_kv *seen = w->history->seen + s->seen_first;
     uint32_t i = 0;
     for (uint32_t k = s->key; k < s->key_end; k++) {
         bool is_seen = has_response && i < s->seen_count && seen[i].key == k;

@@ -96,12 +96,12 @@ static void args_fill(struct args *a, const struct sim_host *h)
     arg_add(a, "--snapshot-count=%u", log_entries);
     arg_add(a, "--snapshot-catchup-entries=%u", log_entries);
     if (h->sim->fake_repository) {
-        arg_add(a, "--backup-repository=vault:");
+        arg_add(a, "--backup-repository=inmem:");
         arg_add(a, "--backup-base-interval=1h");
         if (o->follows_members)
             arg_add(a, "--standby-of=%s", others_of(h, cluster));
         else if (o->must_archive || o->standby_count > 0)
-            arg_add(a, "--standby-of=vault:");
+            arg_add(a, "--standby-of=inmem:");
     }
 }
 
@@ -141,7 +141,7 @@ static void store_dir_make(const struct sim_host *h)
     ASSERT(mkdir(dir, 0700) == 0 || errno == EEXIST);
 }
 
-static void name_give(struct sim_host *h, enum sim_host_kind kind)
+static void name_assign(struct sim_host *h, enum sim_host_kind kind)
 {
     const struct sim_options *o = &h->sim->options;
     if (kind == SIM_HOST_STANDBY)
@@ -159,7 +159,7 @@ void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim
                             .is_standby = kind == SIM_HOST_STANDBY,
                             .has_power = true };
     h->lacks_copy = h->changes_role = h->is_standby;
-    name_give(h, kind);
+    name_assign(h, kind);
     h->client_addr = addr_of(index, SIM_CLIENT_PORT);
     h->peer_addr = addr_of(index, SIM_PEER_PORT);
     h->disk_rng = sim_rng(sim, SIM_RNG_DISK, index, 0);
@@ -476,10 +476,11 @@ static int64_t disk_space(const char *path)
 }
 
 /* Encrypts the disks of only some members, as during a rollout of encryption. */
-const struct keyring_owner *sim_host_encryption(const struct sim_host *h)
+const struct operator_keys *sim_host_encryption(const struct sim_host *h)
 {
-    static const struct keyring_owner operator_key = { .count = 1 };
-    bool is_encrypted = !h->sim->options.is_plain && (h->sim->options.seed + h->index) % 3 == 0;
+    static const struct operator_keys operator_key = { .count = 1 };
+    bool is_encrypted =
+        !h->sim->options.uses_defaults && (h->sim->options.seed + h->index) % 3 == 0;
     return is_encrypted ? &operator_key : NULL;
 }
 
@@ -534,7 +535,7 @@ bool sim_host_start(struct sim_host *h)
         .flags = &h->flags,
         .store_path = h->store_path,
         .encryption = sim_host_encryption(h),
-        .sizes = h->sim->options.is_plain ? sizes_default() : sizes_small(h),
+        .sizes = h->sim->options.uses_defaults ? sizes_default() : sizes_small(h),
         .disk_space = h->disk_space_bytes != 0 ? disk_space : NULL,
         .open_repository = fake_repository_open,
         .send_request = send_promotion_request,
@@ -649,7 +650,7 @@ void sim_host_wipe(struct sim_host *h)
     store_dir_make(h);
 }
 
-void sim_host_adopt(struct sim_host *h, uint64_t cluster_id, uint64_t member_id)
+void sim_host_assign_member(struct sim_host *h, uint64_t cluster_id, uint64_t member_id)
 {
     ASSERT(!h->proc);
     sim_host_wipe(h);

@@ -94,7 +94,7 @@ void sim_host_done(struct sim_host *h);
 
 bool sim_host_is_up(const struct sim_host *h); /* true if its process is alive */
 struct node *sim_host_node(const struct sim_host *h);
-const struct keyring_owner *sim_host_encryption(const struct sim_host *h); /* NULL: none */
+const struct operator_keys *sim_host_encryption(const struct sim_host *h); /* NULL: none */
 /* Returns the node's current internal state, or NULL if there is no node or it is closing. */
 const struct node_window *sim_host_window(const struct sim_host *h);
 
@@ -111,7 +111,7 @@ void sim_host_resume(struct sim_host *h);
 void sim_host_wipe(struct sim_host *h); /* blanks the disk; the host must have no process */
 
 /* Makes a spare or retired host join as this member at its next start. */
-void sim_host_adopt(struct sim_host *h, uint64_t cluster_id, uint64_t member_id);
+void sim_host_assign_member(struct sim_host *h, uint64_t cluster_id, uint64_t member_id);
 
 /* Marks the host as unused, so that the checkers expect nothing from it. */
 void sim_host_retire(struct sim_host *h);

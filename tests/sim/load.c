@@ -7,7 +7,7 @@
 #include "rpc.pb-c.h"
 #include "tests/sim/client.h"
 
-enum { KEYS = 1000, REQUEST_BYTES = 512, CALLS_A_CLIENT = 16 };
+enum { KEYS = 1000, REQUEST_BYTES = 512, CALLS_PER_CLIENT = 16 };
 
 struct caller {
     struct load *load;
@@ -87,7 +87,7 @@ struct load *load_open(struct sim *sim, uint32_t clients, uint32_t think_ms)
     l->think_ms = think_ms;
     l->io = sim_host_io(&sim->hosts[sim->options.node_count]);
     l->caller_count = clients;
-    l->client_count = (clients + CALLS_A_CLIENT - 1) / CALLS_A_CLIENT;
+    l->client_count = (clients + CALLS_PER_CLIENT - 1) / CALLS_PER_CLIENT;
     l->callers = calloc(clients, sizeof *l->callers);
     l->clients = calloc(l->client_count, sizeof *l->clients);
     struct io_addr addrs[SIM_NODES_MAX];
@@ -102,13 +102,13 @@ struct load *load_open(struct sim *sim, uint32_t clients, uint32_t think_ms)
             .connect_timeout_ms = 1000,
             .pause_min_ms = 50,
             .pause_max_ms = 1000,
-            .calls_max = CALLS_A_CLIENT,
+            .calls_max = CALLS_PER_CLIENT,
             .response_bytes_max = 1 << 20,
         });
     for (uint32_t i = 0; i < clients; i++) {
         struct caller *c = &l->callers[i];
         c->load = l;
-        c->client = l->clients[i / CALLS_A_CLIENT];
+        c->client = l->clients[i / CALLS_PER_CLIENT];
         c->rng = sim_rng(sim, SIM_RNG_RANDOM, 1000000, i);
         timer_init(&c->timer, begin, c);
         io_timer_set(l->io, &c->timer, io_now_ms(l->io) + 500 + prng_below(&c->rng, 100));

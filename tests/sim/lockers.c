@@ -7,7 +7,7 @@
 #include "lock.pb-c.h"
 #include "server/keyspace/key_range.h"
 #include "tests/sim/check.h"
-#include "tests/sim/fleet.h"
+#include "tests/sim/client_pool.h"
 
 enum {
     REQUEST_BYTES = 256,
@@ -20,7 +20,7 @@ enum {
 static char name[] = "lock";
 
 struct locker {
-    struct fleet_client base;
+    struct pool_client base;
     uint8_t request[REQUEST_BYTES];
     uint8_t key[KEY_BYTES_MAX]; /* the key that holds the lock */
     size_t key_bytes;           /* 0: the client does not hold the lock */
@@ -28,7 +28,7 @@ struct locker {
 };
 
 struct lockers {
-    struct fleet fleet;
+    struct client_pool pool;
     uint32_t count;
     struct locker list[];
 };
@@ -65,9 +65,9 @@ static struct slice oldest_at(const struct sim_changes *changes, int64_t revisio
 static void check_owner(struct locker *l, const V3lockpb__LockResponse *r)
 {
     struct slice key = slice_of_pb(r->key);
-    struct slice oldest = oldest_at(sim_check_changes(l->base.fleet->sim), r->header->revision);
+    struct slice oldest = oldest_at(sim_check_changes(l->base.pool->sim), r->header->revision);
     if (!slice_equal(key, oldest))
-        sim_fail(l->base.fleet->sim,
+        sim_fail(l->base.pool->sim,
                  "lock: granted to %.*s at revision %" PRId64 ", but the oldest key is %.*s",
                  (int)key.size, (const char *)key.data, r->header->revision, (int)oldest.size,
                  (const char *)oldest.data);
@@ -80,14 +80,14 @@ static void on_unlocked(void *owner, struct sim_call *call)
     struct locker *l = owner;
     if (call->outcome == SIM_RESPONDED && call->status == GRPC_OK)
         l->key_bytes = 0;
-    fleet_pause(&l->base, HOLD_MS_MAX);
+    pool_client_pause(&l->base, HOLD_MS_MAX);
 }
 
 static void on_locked(void *owner, struct sim_call *call)
 {
     struct locker *l = owner;
     if (call->outcome != SIM_RESPONDED || call->status != GRPC_OK) {
-        fleet_pause(&l->base, HOLD_MS_MAX); /* its key is removed with its lease */
+        pool_client_pause(&l->base, HOLD_MS_MAX); /* its key is removed with its lease */
         return;
     }
     V3lockpb__LockResponse *r =
@@ -98,7 +98,7 @@ static void on_locked(void *owner, struct sim_call *call)
     l->key_bytes = r->key.len;
     l->taken++;
     v3lockpb__lock_response__free_unpacked(r, NULL);
-    fleet_pause(&l->base, HOLD_MS_MAX);
+    pool_client_pause(&l->base, HOLD_MS_MAX);
 }
 
 static void begin(void *owner)
@@ -122,22 +122,22 @@ static void begin(void *owner)
     l->base.call.timeout_ms = WAIT_MS_MIN + (uint32_t)prng_below(&l->base.rng, WAIT_MS_MAX);
     l->base.call.owner = l;
     if (!sim_client_call(l->base.client, &l->base.call))
-        fleet_pause(&l->base, HOLD_MS_MAX);
+        pool_client_pause(&l->base, HOLD_MS_MAX);
 }
 
 /* ---- lifecycle ---- */
 
 struct lockers *lockers_open(struct sim *sim, uint32_t count)
 {
-    struct lockers *all = fleet_open(sim, sizeof *all + count * sizeof all->list[0]);
+    struct lockers *all = client_pool_open(sim, sizeof *all + count * sizeof all->list[0]);
     for (; all->count < count; all->count++) {
         struct locker *l = &all->list[all->count];
-        fleet_add(&all->fleet, &l->base,
-                  &(struct fleet_options){ .kind = 3,
-                                           .node_count = sim->options.node_count,
-                                           .response_bytes_max = 1 << 16,
-                                           .begin = begin });
-        fleet_pause(&l->base, HOLD_MS_MAX);
+        client_pool_add(&all->pool, &l->base,
+                        &(struct pool_client_options){ .kind = 3,
+                                                       .node_count = sim->options.node_count,
+                                                       .response_bytes_max = 1 << 16,
+                                                       .begin = begin });
+        pool_client_pause(&l->base, HOLD_MS_MAX);
     }
     return all;
 }
@@ -152,5 +152,5 @@ uint64_t lockers_min_acquisitions(const struct lockers *all)
 
 void lockers_close(struct lockers *all, void (*fn)(void *owner), void *owner)
 {
-    fleet_close(&all->fleet, fn, owner);
+    client_pool_close(&all->pool, fn, owner);
 }

@@ -72,7 +72,7 @@ static int usage(void)
           "             [--without-fault N,N]\n"
           "holdfast-sim --seeds A-B [--jobs N] [--mix] [--first]\n"
           "holdfast-sim --minutes N [--jobs N] [--mix] [--report FILE]\n"
-          "  with [--nodes 3] [--seconds 30] [--steps N] [--profile usual] [--clients 8]\n"
+          "  with [--nodes 3] [--seconds 30] [--steps N] [--profile default] [--clients 8]\n"
           "       [--think-ms 100]\n"
           "holdfast-sim --scenario NAME|all|list [SEED [--trace] [--log]]\n"
           "holdfast-sim --measure failover [RUNS | LOSS SEED] | speed\n"
@@ -218,7 +218,7 @@ int main(int argc, char **argv)
                             .seconds = 30,
                             .client_count = RUN_CLIENTS,
                             .think_ms = 100,
-                            .profile = sim_profile_find("usual") },
+                            .profile = sim_profile_find("default") },
                    .seed_last = UINT64_MAX,
                    .jobs = 1 },
     };

@@ -51,7 +51,7 @@ static void terminate(struct scenario_run *s, uint32_t leader)
 
 static const struct loss {
     const char *name;
-    void (*happens)(struct scenario_run *s, uint32_t leader);
+    void (*inject)(struct scenario_run *s, uint32_t leader);
     uint64_t p99_ms_max; /* the target; 0: none */
 } losses[] = {
     { "kill -9", kill_it, 50 },
@@ -107,7 +107,7 @@ static uint64_t failover_us(const struct loss *loss, uint64_t seed, bool is_trac
         write_round(&w);
     scenario_advance_us(&s, prng_below(&s.rng, WRITE_EACH_US));
     w.lost_us = s.sim->now_us;
-    loss->happens(&s, w.leader);
+    loss->inject(&s, w.leader);
     for (uint64_t ms = 0; ms < TIMEOUT_MS && w.served_us == 0 && !scenario_has_failed(&s); ms++)
         write_round(&w);
     scenario_expect(&s, w.served_us > 0, "no write succeeded within %d s", TIMEOUT_MS / 1000);

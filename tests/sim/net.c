@@ -60,7 +60,7 @@ static void link_init(struct sim_net *net, uint32_t from, uint32_t to)
     if (from == to) {
         l->base_us = LOCAL_US;
         l->jitter_us = LOCAL_US;
-    } else if (net->sim->options.is_wide && from < node_count && to < node_count) {
+    } else if (net->sim->options.is_wan && from < node_count && to < node_count) {
         uint32_t low = from < to ? from : to;
         struct prng both = sim_rng(net->sim, SIM_RNG_LINK, from + to, 1000 + low);
         l->base_us =

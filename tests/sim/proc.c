@@ -80,12 +80,12 @@ static uint64_t proc_now_us(struct io *io)
 }
 
 /* Occasionally reports a major page fault, so that reads exercise both of their code paths. */
-static uint64_t proc_page_waits(struct io *io)
+static uint64_t proc_page_faults(struct io *io)
 {
     enum { WAITS_ONE_IN = 512 };
     struct sim_proc *p = proc_of(io);
-    p->page_waits += prng_below(&p->pages, WAITS_ONE_IN) == 0;
-    return p->page_waits;
+    p->page_faults += prng_below(&p->pages, WAITS_ONE_IN) == 0;
+    return p->page_faults;
 }
 
 /* Time zero is a day in 2026. */
@@ -466,7 +466,7 @@ void sim_proc_kill(struct sim_proc *p)
     for (uint32_t i = 0; i < p->op_count; i++) {
         struct sim_op *op = p->ops[i];
         if (event_is_set(&op->due))
-            sim_disk_leave(op);
+            sim_disk_orphan(op);
         event_cancel(&p->sim->events, &op->due);
     }
     for (size_t i = 0; i < PROC_JOBS; i++)
@@ -595,7 +595,7 @@ const struct io_ops sim_proc_ops = {
     .now_ms = proc_now_ms,
     .now_us = proc_now_us,
     .cpu_us = proc_now_us,
-    .page_waits = proc_page_waits,
+    .page_faults = proc_page_faults,
     .wall_ms = proc_wall_ms,
     .random = proc_random,
     .timer_set = proc_timer_set,

@@ -83,7 +83,7 @@ struct sim_proc {
     uint32_t fd_count;
     struct prng random;
     struct prng pages;
-    uint64_t page_waits;
+    uint64_t page_faults;
     uint64_t crash_after; /* die after this many blocking calls and commits; 0: never */
 };
 
@@ -143,8 +143,8 @@ int sim_disk_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_
 int sim_disk_dir_sync(struct io *io, int dir_fd);
 bool sim_disk_has_error(struct sim_host *h, uint32_t ppm);
 bool sim_disk_is_full(struct sim_host *h);
-void sim_disk_tear(struct sim_op *op);  /* partly applies a failed write */
-void sim_disk_leave(struct sim_op *op); /* lets a write outlive its process */
+void sim_disk_tear(struct sim_op *op);   /* partly applies a failed write */
+void sim_disk_orphan(struct sim_op *op); /* lets a write outlive its process */
 void sim_disk_on_late_write(void *host);
 
 /* Allocates an operation. Returns NULL if the cap is reached. */

@@ -17,7 +17,7 @@ enum {
 
 enum fault {
     FAULT_OF_KILL,
-    FAULT_OF_DEATH_WITHIN,
+    FAULT_OF_KILL_WITHIN,
     FAULT_OF_POWER,
     FAULT_OF_SIGTERM,
     FAULT_OF_PAUSE,
@@ -65,7 +65,7 @@ static void inject(struct region *r, struct sim_host *h)
     case FAULT_OF_KILL:
         sim_host_kill(h);
         break;
-    case FAULT_OF_DEATH_WITHIN:
+    case FAULT_OF_KILL_WITHIN:
         sim_host_kill_within(h, 1 + prng_below(&r->rng, CALLS_MAX), prng_below(&r->rng, 2) == 0);
         break;
     case FAULT_OF_POWER:

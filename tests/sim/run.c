@@ -16,7 +16,7 @@
 #include "tests/sim/failover.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/history.h"
-#include "tests/sim/lessee.h"
+#include "tests/sim/lease_clients.h"
 #include "tests/sim/release.h"
 #include "tests/sim/watchers.h"
 #include "tests/sim/workload.h"
@@ -31,7 +31,7 @@ enum {
     VALUE_BYTES_MAX = 20000,
     WATCHERS = 6,
     STANDBYS = 3,
-    REGION_IN = 8, /* one run in this many has a second region */
+    REGION_ONE_IN = 8, /* one run in this many has a second region */
 };
 
 struct run {
@@ -89,7 +89,7 @@ static const char *host_problem(const struct sim_host *h)
     if (node->state->feature_level < machine_level_max())
         return "is at an old feature level";
     const struct membership_member *self = membership_by_id(node->membership, node->member_id);
-    if (self && self->aim != MEMBER_AIM_NONE)
+    if (self && self->auto_promote != AUTO_PROMOTE_NO)
         return "has not been promoted to voter";
     return node->status.leader == 0 ? "has no leader" : NULL;
 }
@@ -122,7 +122,7 @@ static bool is_drained(struct run *r)
 
 static bool has_no_lease(struct run *r)
 {
-    return sim_lessees_are_gone(r->sim->lessees);
+    return lease_clients_have_no_leases(r->sim->lease_clients);
 }
 
 static bool is_archived(struct run *r)
@@ -190,8 +190,8 @@ static void clients_open(struct run *r)
     struct prng backups = sim_rng(sim, SIM_RNG_BACKUP, 0, 1);
     if (prng_below(&backups, 2) == 0)
         r->backup = backup_open(sim, endpoints, sim->options.node_count);
-    /* If lease keys already make the history uncheckable, the guests may write too. */
-    bool may_write = sim_lessees_have_keys(sim->lessees);
+    /* If lease keys already make the history uncheckable, the RBAC clients may write too. */
+    bool may_write = lease_clients_have_keys(sim->lease_clients);
     struct prng users = sim_rng(sim, SIM_RNG_USERS, 0, 0);
     if (prng_below(&users, may_write ? 2 : 4) == 0)
         r->auth_workload = auth_workload_open(sim, may_write);
@@ -235,7 +235,7 @@ static bool are_watchers_caught_up(struct run *r)
 /* Checks that the clients' history is linearizable. */
 static void clients_check(struct run *r)
 {
-    if (!r->clients || sim_lessees_have_keys(r->sim->lessees))
+    if (!r->clients || lease_clients_have_keys(r->sim->lease_clients))
         return;
     struct check_report report;
     const struct check_wgl_budget budget = check_wgl_budget_default();
@@ -267,7 +267,7 @@ static void clients_stop(struct run *r)
         backup_stop(r->backup);
     if (r->auth_workload)
         auth_workload_stop(r->auth_workload);
-    sim_lessees_stop(r->sim->lessees);
+    lease_clients_stop(r->sim->lease_clients);
 }
 
 /* Checks the history and closes the clients. The members need not be running. */
@@ -429,7 +429,7 @@ void run_scratch_enter(void)
 static uint32_t standbys_of(uint64_t seed)
 {
     struct prng rng = prng_seeded(checksum_u64(seed, SIM_RNG_REGION));
-    return prng_below(&rng, REGION_IN) == 0 ? STANDBYS : 0;
+    return prng_below(&rng, REGION_ONE_IN) == 0 ? STANDBYS : 0;
 }
 
 static void open_sim(struct run *r)
@@ -448,7 +448,7 @@ static void open_sim(struct run *r)
         .client_host_count = 1,
         .standby_count = standbys_of(o->seed),
         .follows_members = standbys_of(o->seed) > 0 && o->seed % 2 == 0,
-        .is_wide = o->profile->is_wide,
+        .is_wan = o->profile->is_wan,
         .clock_drift_ppm = o->profile->drift_ppm,
         .may_archive = true,
         .is_traced = o->is_traced,
@@ -457,7 +457,7 @@ static void open_sim(struct run *r)
     });
     /* A new cluster of the next release has to raise its feature level first. */
     sim_release_set(r->sim, o->seed / 2 % 2 == 1);
-    r->sim->lessees = sim_lessees_new(r->sim);
+    r->sim->lease_clients = lease_clients_new(r->sim);
     r->region = region_new(r->sim);
     run_plan(o, &r->plan);
     if (o->prints_plan)

@@ -159,7 +159,7 @@ static void test_corrupt(struct scenario_run *s)
     scenario_start(s);
     scenario_put(s, 0, "k", "v");
     scenario_advance(s, 1000); /* let the members publish their names, so that no entry follows */
-    s->sim->may_differ = true;
+    s->sim->expects_hash_mismatch = true;
     uint32_t leader = scenario_leader(s);
     uint32_t diverged = scenario_other(s, leader, leader);
     report_wrong_hash(s, diverged);
@@ -183,7 +183,7 @@ static void test_disputed(struct scenario_run *s)
     scenario_start(s);
     scenario_put(s, 0, "k", "v");
     scenario_advance(s, 1000);
-    s->sim->may_differ = true;
+    s->sim->expects_hash_mismatch = true;
     uint32_t leader = scenario_leader(s);
     uint32_t follower = scenario_other(s, leader, leader);
     report_wrong_hash(s, leader);

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "server/node/inspect.h"
-#include "storage/disk/repair_mark.h"
+#include "storage/disk/repair_marker.h"
 #include "storage/journal/format.h"
 #include "tests/sim/scenario.h"
 
@@ -161,7 +161,7 @@ static bool stays_damaged(struct scenario_run *s, uint32_t node)
 
 /* The member detects the damage at startup. It may not vote until the leader has resent everything
  * that it ever acknowledged. It then rejoins automatically (I7), without an election. */
-static void test_rot_below(struct scenario_run *s)
+static void test_bit_rot(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
     uint32_t damaged = scenario_other(s, leader, leader);
@@ -196,9 +196,9 @@ static void store_seems_damaged(struct scenario_run *s, uint32_t node)
     sim_proc_wake(h->proc, s->sim->now_us);
 }
 
-/* Another damaged row is found while the repair mark is being removed. The member must be marked
+/* Another damaged row is found while the repair marker is being removed. The member must be marked
  * and repaired again. */
-static void test_damage_again(struct scenario_run *s)
+static void test_damage_during_repair(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
     uint32_t damaged = scenario_other(s, leader, leader);
@@ -216,7 +216,7 @@ static void test_damage_again(struct scenario_run *s)
             break;
         scenario_advance_us(s, 10);
     }
-    if (!scenario_expect(s, n && n->mark_is_changing, "the repair mark was never removed"))
+    if (!scenario_expect(s, n && n->mark_is_changing, "the repair marker was never removed"))
         return;
     uint32_t start_count = h->start_count;
     store_seems_damaged(s, damaged);
@@ -229,15 +229,15 @@ static void test_damage_again(struct scenario_run *s)
                         "%s rejoined without a repair", h->name);
 }
 
-/* Removes the repair mark as an operator would (docs/node.md) if there was no real damage and no
+/* Removes the repair marker as an operator would (docs/node.md) if there was no real damage and no
  * member is left to repair from. */
 static void mark_remove(struct scenario_run *s, uint32_t node)
 {
     struct sim_host *h = scenario_host(s, node);
     sim_host_kill(h);
     int dir_fd = fake_disk_open_dir(h->disk, AT_FDCWD, "data", false);
-    scenario_expect(s, fake_disk_remove(h->disk, dir_fd, REPAIR_MARK_NAME) == 0,
-                    "%s has no repair mark", h->name);
+    scenario_expect(s, fake_disk_remove(h->disk, dir_fd, REPAIR_MARKER_NAME) == 0,
+                    "%s has no repair marker", h->name);
     fake_disk_close(h->disk, dir_fd);
     h->damage = DAMAGE_NONE;
 }
@@ -245,7 +245,7 @@ static void mark_remove(struct scenario_run *s, uint32_t node)
 /* All members believe their stores to be damaged at the same time. Each sets its data aside,
  * leaving no member to repair from. Once their marks are removed, they must recover every
  * acknowledged write. */
-static void test_set_aside(struct scenario_run *s)
+static void test_quarantined_majority(struct scenario_run *s)
 {
     scenario_start(s);
     scenario_load(s);
@@ -263,7 +263,7 @@ static void test_set_aside(struct scenario_run *s)
 }
 
 /* With no other member to repair from, the member reports the damage and exits. */
-static void test_rot_alone(struct scenario_run *s)
+static void test_bit_rot_single_member(struct scenario_run *s)
 {
     start_and_write(s);
     if (scenario_has_failed(s))
@@ -348,12 +348,14 @@ static void test_long_tail(struct scenario_run *s)
 
 const struct scenario scenarios_of_disks[] = {
     { "wiped-disk", "a member with a blank disk does not vote under its old name", test_wiped, 0 },
-    { "rot-below", "bit rot in durable entries is repaired from the leader", test_rot_below, 0 },
-    { "damage-again", "damage found while the repair mark is being removed is repaired too",
-      test_damage_again, 0 },
-    { "set-aside", "a majority that has set its data aside can be brought back", test_set_aside,
-      0 },
-    { "rot-alone", "a single member reports bit rot and exits", test_rot_alone, 1 },
+    { "bit-rot", "bit rot in durable entries is repaired from the leader", test_bit_rot, 0 },
+    { "damage-during-repair",
+      "damage found while the repair marker is being removed is repaired too",
+      test_damage_during_repair, 0 },
+    { "quarantined-majority", "a majority that has set its data aside can be brought back",
+      test_quarantined_majority, 0 },
+    { "bit-rot-single-member", "a single member reports bit rot and exits",
+      test_bit_rot_single_member, 1 },
     { "torn-tail", "a write torn by a power loss is discarded", test_torn, 0 },
     { "lost-vote", "term and vote survive the loss of both their slots", test_lost_vote, 0 },
     { "long-tail", "entries without a quorum never fill the journal", test_long_tail, 0 },

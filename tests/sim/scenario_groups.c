@@ -83,7 +83,7 @@ static void first_isolate(struct scenario_run *s)
 }
 
 /* The up-to-date standby is promoted and contacts the others, but then cannot reach them. */
-static void behind_join(struct scenario_run *s, uint32_t writes, bool sets_aside)
+static void lagging_standbys_join(struct scenario_run *s, uint32_t writes, bool quarantines)
 {
     struct region *region = two_fall_behind(s, writes);
     sim_check_may_lose(s->sim, fake_repository_end(s->sim));
@@ -95,8 +95,8 @@ static void behind_join(struct scenario_run *s, uint32_t writes, bool sets_aside
                     "the lagging standbys elected a leader among themselves");
     scenario_expect(s,
                     scenario_has_failed(s) ||
-                        sim_host_window(scenario_host(s, SECOND))->is_marked == sets_aside,
-                    "the lagging standby %s its data", sets_aside ? "keeps" : "sets aside");
+                        sim_host_window(scenario_host(s, SECOND))->is_marked == quarantines,
+                    "the lagging standby %s its data", quarantines ? "keeps" : "sets aside");
     scenario_unblock_all(s);
     wait_until(s, region, all_are_members, "not all standbys became members");
     for (uint32_t i = FIRST; i <= THIRD; i++)
@@ -107,17 +107,17 @@ static void behind_join(struct scenario_run *s, uint32_t writes, bool sets_aside
 
 static void test_two_are_behind(struct scenario_run *s)
 {
-    behind_join(s, 1, false);
+    lagging_standbys_join(s, 1, false);
 }
 
 static void test_two_are_far_behind(struct scenario_run *s)
 {
-    behind_join(s, PROMOTION_HASHES_MAX + 1, true);
+    lagging_standbys_join(s, PROMOTION_HASHES_MAX + 1, true);
 }
 
 /* The second standby is promoted while the first is down, so neither has accepted the other's join
  * query. */
-static void test_rivals(struct scenario_run *s)
+static void test_competing_promotions(struct scenario_run *s)
 {
     struct region *region = two_fall_behind(s, 1);
     scenario_host(s, FIRST)->is_cut_off = true;
@@ -144,7 +144,8 @@ const struct scenario scenarios_of_groups[] = {
     { "two-of-the-group-far-behind",
       "standbys that lag far behind set their data aside, but still form a quorum",
       test_two_are_far_behind, 0 },
-    { "rivals-in-a-group",
-      "two standbys that are promoted without the archive still form one cluster", test_rivals, 0 },
+    { "competing-promotions",
+      "two standbys that are promoted without the archive still form one cluster",
+      test_competing_promotions, 0 },
     { NULL, NULL, NULL, 0 },
 };

@@ -191,7 +191,7 @@ static void test_19557(struct scenario_run *s)
 
 /* ---- removal ---- */
 
-enum { STRANGER = 4711, REPORT_MS = 500 };
+enum { UNKNOWN_PEER = 4711, REPORT_MS = 500 };
 enum { LONG_MS = 3 * REMOVAL_LEADERLESS_TIMEOUTS * SCENARIO_ELECTION_MS };
 
 /* Simulates `reporter` rejecting each of the node's connections with "removed". The simulator fails
@@ -217,14 +217,14 @@ static void test_false_removal(struct scenario_run *s)
         return;
     report_removal(s, victim, id_of(s, liar));
     scenario_isolate(s, victim);
-    report_removal(s, victim, STRANGER);
+    report_removal(s, victim, UNKNOWN_PEER);
     scenario_heal(s);
 }
 
-static bool admits_stranger(struct scenario_run *s, uint32_t node)
+static bool admits_unknown_peer(struct scenario_run *s, uint32_t node)
 {
     struct sim_host *h = scenario_host(s, node);
-    const struct peer_hello hello = { .member_id = STRANGER,
+    const struct peer_hello hello = { .member_id = UNKNOWN_PEER,
                                       .peer_url_count = 1,
                                       .peer_urls = { "http://10.0.0.201:1" } };
     struct sim_proc *before = sim_proc_enter(h->proc);
@@ -234,7 +234,7 @@ static bool admits_stranger(struct scenario_run *s, uint32_t node)
     return is_admitted;
 }
 
-static void test_stranger(struct scenario_run *s)
+static void test_unknown_peer(struct scenario_run *s)
 {
     scenario_start(s);
     uint32_t leader = scenario_leader(s);
@@ -242,16 +242,16 @@ static void test_stranger(struct scenario_run *s)
     scenario_heal(s);
     if (scenario_has_failed(s))
         return;
-    scenario_expect(s, !admits_stranger(s, follower), "a follower admitted an unknown peer");
+    scenario_expect(s, !admits_unknown_peer(s, follower), "a follower admitted an unknown peer");
     scenario_isolate(s, follower);
     scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
-    scenario_expect(s, admits_stranger(s, follower),
+    scenario_expect(s, admits_unknown_peer(s, follower),
                     "a leaderless member rejected an unknown peer");
     scenario_heal(s);
     if (!scenario_has_failed(s))
-        scenario_expect(s,
-                        !node_config_is_linked(sim_host_node(scenario_host(s, follower)), STRANGER),
-                        "the unknown peer kept its link");
+        scenario_expect(
+            s, !node_config_is_linked(sim_host_node(scenario_host(s, follower)), UNKNOWN_PEER),
+            "the unknown peer kept its link");
 }
 
 /* Removes a follower while it is down. Returns it, or SCENARIO_NO_NODE on failure. */
@@ -293,7 +293,7 @@ static void test_removed_with_one_witness(struct scenario_run *s)
 
 const struct scenario scenarios_of_members[] = {
     { "false-removal", "one report of its removal does not stop a member", test_false_removal, 0 },
-    { "stranger", "only a leaderless member accepts an unknown peer", test_stranger, 0 },
+    { "unknown-peer", "only a leaderless member accepts an unknown peer", test_unknown_peer, 0 },
     { "removed-while-down", "the other voters notify a member of its removal",
       test_removed_while_down, 0 },
     { "removed-one-witness", "one report suffices once the member has been leaderless for long",

@@ -34,7 +34,7 @@ void scenario_run_open(struct scenario_run *s, const struct scenario_run_options
         .must_archive = options->is_archived,
         .is_traced = options->is_traced,
         .is_logged = options->is_logged,
-        .is_plain = options->is_plain,
+        .uses_defaults = options->uses_defaults,
         .scratch = ".",
         .heartbeat_ms = SCENARIO_HEARTBEAT_MS,
         .election_ms = SCENARIO_ELECTION_MS,

@@ -4,7 +4,7 @@
  * After a failure all functions are no-ops, so the scenario can simply run to its end. Nodes are
  * numbered from 0, followed by the standbys.
  *
- * Owner:    scenario_run_open .. scenario_run_close, one at a time. Ops live until the close.
+ * Lifetime: a run and its ops are valid until scenario_run_close. Only one run may be open.
  * Thread:   one.
  * Bounds:   SCENARIO_CALLS_MAX calls in flight per node. */
 #ifndef TESTS_SIM_SCENARIO_RUN_H
@@ -41,7 +41,7 @@ struct scenario_run_options {
     bool is_archived;
     bool is_traced;
     bool is_logged;
-    bool is_plain; /* as in sim_options */
+    bool uses_defaults; /* as in sim_options */
 };
 
 /* Creates the cluster without starting its nodes. */

@@ -56,7 +56,7 @@ static void test_two_are_promoted(struct scenario_run *s)
 {
     const struct role initial_member = { .kind = ROLE_INITIAL_MEMBER,
                                          .first_term = FIRST_TERM,
-                                         .raises = true };
+                                         .bumps = true };
     const struct role standby = { .kind = ROLE_STANDBY };
     fake_repository_heal(s->sim->fake_repository);
     scenario_start(s);
@@ -167,7 +167,7 @@ static void test_timeline_is_left(struct scenario_run *s)
 
 /* The archive loses segments whose entries the members have already discarded. One new base backup
  * must close the gap. More must not follow every minute, even though there are no writes. */
-static void test_gap_while_quiet(struct scenario_run *s)
+static void test_gap_while_idle(struct scenario_run *s)
 {
     fake_repository_heal(s->sim->fake_repository);
     scenario_start(s);
@@ -289,7 +289,7 @@ const struct scenario scenarios_of_standbys[] = {
       test_timeline_is_left, 0 },
     { "timeline-record-not-stored", "a leader does not return to a timeline that it has left",
       test_record_is_not_stored, 0 },
-    { "gap-while-quiet", "one base backup closes a gap in the archive", test_gap_while_quiet, 0 },
+    { "gap-while-idle", "one base backup closes a gap in the archive", test_gap_while_idle, 0 },
     { "own-timeline-after-a-crash",
       "a member does not mistake its own timeline for another cluster's", test_own_timeline, 0 },
     { "stop-with-an-archive", "the final flush includes everything that is archived", test_stop,

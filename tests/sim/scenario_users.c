@@ -5,7 +5,7 @@
 #include "cluster.pb-c.h"
 #include "lease.pb-c.h"
 #include "operations.pb-c.h"
-#include "tests/sim/guests.h"
+#include "tests/sim/rbac_clients.h"
 #include "tests/sim/scenario.h"
 
 enum { TOKEN_BYTES = 1024, TRIES_MAX = 100 };
@@ -13,7 +13,7 @@ enum { TOKEN_BYTES = 1024, TRIES_MAX = 100 };
 /* ---- root ---- */
 
 static char root_name[] = "root";
-static char guest_name[] = GUESTS_USER;
+static char guest_name[] = GUEST_USER;
 
 /* Logs in, and uses the token for further calls. */
 static bool login(struct scenario_run *s, uint32_t node, char *name, char token[TOKEN_BYTES])
@@ -76,8 +76,8 @@ static void allow(struct scenario_run *s)
         ETCDSERVERPB__AUTH_ROLE_GRANT_PERMISSION_REQUEST__INIT;
     Authpb__Permission permission = AUTHPB__PERMISSION__INIT;
     permission.permtype = AUTHPB__PERMISSION__TYPE__READWRITE;
-    permission.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
-    permission.range_end = (ProtobufCBinaryData){ strlen(GUESTS_END), (uint8_t *)GUESTS_END };
+    permission.key = (ProtobufCBinaryData){ strlen(GUEST_PREFIX), (uint8_t *)GUEST_PREFIX };
+    permission.range_end = (ProtobufCBinaryData){ strlen(GUEST_END), (uint8_t *)GUEST_END };
     request.name = guest_name;
     request.perm = &permission;
     call_until_ok(s, "/etcdserverpb.Auth/RoleGrantPermission", &request.base);
@@ -90,8 +90,8 @@ static Etcdserverpb__AuthRoleRevokePermissionRequest forbid_request(void)
     Etcdserverpb__AuthRoleRevokePermissionRequest request =
         ETCDSERVERPB__AUTH_ROLE_REVOKE_PERMISSION_REQUEST__INIT;
     request.role = guest_name;
-    request.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
-    request.range_end = (ProtobufCBinaryData){ strlen(GUESTS_END), (uint8_t *)GUESTS_END };
+    request.key = (ProtobufCBinaryData){ strlen(GUEST_PREFIX), (uint8_t *)GUEST_PREFIX };
+    request.range_end = (ProtobufCBinaryData){ strlen(GUEST_END), (uint8_t *)GUEST_END };
     return request;
 }
 
@@ -129,10 +129,10 @@ void scenario_enable_auth(struct scenario_run *s)
 
 static void test_permission(struct scenario_run *s)
 {
-    enum { GUESTS = 6, ROUNDS = 4 };
+    enum { RBAC_CLIENTS = 6, ROUNDS = 4 };
     scenario_start(s);
     scenario_enable_auth(s);
-    struct guests *guests = guests_open(s->sim, GUESTS, true);
+    struct rbac_clients *rbac_clients = rbac_clients_open(s->sim, RBAC_CLIENTS, true);
     for (int round = 0; round < ROUNDS && !scenario_has_failed(s); round++) {
         allow(s);
         scenario_advance(s, 500 + prng_below(&s->rng, 1000));
@@ -144,22 +144,24 @@ static void test_permission(struct scenario_run *s)
         else if (prng_below(&s->rng, 2))
             scenario_isolate(s, node);
         forbid(s);
-        guests_forbid(guests, revision_now(s));
+        rbac_clients_on_revoke(rbac_clients, revision_now(s));
         scenario_advance(s, prng_below(&s->rng, 2000));
         scenario_heal(s);
         scenario_advance(s, prng_below(&s->rng, 1000));
-        guests_allow(guests, revision_now(s));
+        rbac_clients_on_grant(rbac_clients, revision_now(s));
     }
     allow(s);
-    uint64_t before = scenario_has_failed(s) ? 0 : guests_min_successes(guests);
-    for (int i = 0; i < 200 && !scenario_has_failed(s) && guests_min_successes(guests) == before;
+    uint64_t before = scenario_has_failed(s) ? 0 : rbac_clients_min_successes(rbac_clients);
+    for (int i = 0;
+         i < 200 && !scenario_has_failed(s) && rbac_clients_min_successes(rbac_clients) == before;
          i++)
         scenario_advance(s, 100);
-    scenario_expect(s, guests_min_successes(guests) > before, "a guest made no progress");
+    scenario_expect(s, rbac_clients_min_successes(rbac_clients) > before,
+                    "a client made no progress");
     bool is_closed = false;
     if (scenario_has_failed(s))
         return;
-    guests_close(guests, on_closed, &is_closed);
+    rbac_clients_close(rbac_clients, on_closed, &is_closed);
     while (!is_closed)
         scenario_advance(s, 10);
 }
@@ -179,7 +181,7 @@ static void test_late_read(struct scenario_run *s)
 {
     static char guest_token[TOKEN_BYTES];
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    get.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
+    get.key = (ProtobufCBinaryData){ strlen(GUEST_PREFIX), (uint8_t *)GUEST_PREFIX };
     scenario_start(s);
     scenario_enable_auth(s);
     allow(s);
@@ -206,7 +208,7 @@ static void test_new_permission(struct scenario_run *s)
 {
     static char guest_token[TOKEN_BYTES];
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    get.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
+    get.key = (ProtobufCBinaryData){ strlen(GUEST_PREFIX), (uint8_t *)GUEST_PREFIX };
     scenario_start(s);
     scenario_enable_auth(s);
     uint32_t node;
@@ -217,7 +219,7 @@ static void test_new_permission(struct scenario_run *s)
     allow(s);
     s->token = guest_token;
     struct scenario_op *ops[] = { scenario_begin(s, node, "/etcdserverpb.KV/Range", &get.base),
-                                  scenario_begin_put(s, node, GUESTS_PREFIX, "") };
+                                  scenario_begin_put(s, node, GUEST_PREFIX, "") };
     scenario_advance(s, prng_below(&s->rng, SCENARIO_ELECTION_MS));
     scenario_unblock_all(s);
     for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++) {
@@ -232,12 +234,12 @@ static void put_long_range(struct scenario_run *s, uint32_t node)
     enum { KEYS = 300 };
     for (int i = 0; i < KEYS && !scenario_has_failed(s); i++) {
         char key[32];
-        snprintf(key, sizeof key, GUESTS_PREFIX "%03d", i);
+        snprintf(key, sizeof key, GUEST_PREFIX "%03d", i);
         scenario_put(s, node, key, "value");
     }
 }
 
-/* Starts a transaction that puts a key, then reads all of the guests' keys twice. */
+/* Starts a transaction that puts a key, then reads all of the guest user's keys twice. */
 static struct scenario_op *begin_long_txn(struct scenario_run *s, uint32_t node)
 {
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
@@ -246,8 +248,8 @@ static struct scenario_op *begin_long_txn(struct scenario_run *s, uint32_t node)
     Etcdserverpb__RequestOp other = ETCDSERVERPB__REQUEST_OP__INIT;
     Etcdserverpb__RequestOp *ops[] = { &first, &other, &other };
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
-    put.key = all.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
-    all.range_end = (ProtobufCBinaryData){ strlen(GUESTS_END), (uint8_t *)GUESTS_END };
+    put.key = all.key = (ProtobufCBinaryData){ strlen(GUEST_PREFIX), (uint8_t *)GUEST_PREFIX };
+    all.range_end = (ProtobufCBinaryData){ strlen(GUEST_END), (uint8_t *)GUEST_END };
     first.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     first.request_put = &put;
     other.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
@@ -281,7 +283,7 @@ static void test_late_response(struct scenario_run *s)
     s->token = root_token;
     scenario_await(s, scenario_begin(s, node, forbid_path, &end.base));
     const struct scenario_response *a = scenario_await(s, op);
-    bool is_done = scenario_get(s, node, GUESTS_PREFIX).count == 1;
+    bool is_done = scenario_get(s, node, GUEST_PREFIX).count == 1;
     scenario_expect(s,
                     is_done && (a->is_ok || strcmp(a->text, etcd_error_text(ETCD_E_TIMEOUT)) == 0),
                     "an applied transaction was reported as rejected: %s", a->text);
@@ -322,7 +324,7 @@ static void test_cold_read(struct scenario_run *s)
         return;
     struct sim_proc *p = scenario_host(s, node)->proc;
     for (int i = 0; i < TRIES_MAX && !scenario_has_failed(s); i++) {
-        p->page_waits++;
+        p->page_faults++;
         struct scenario_op *op = scenario_begin(s, node, "/etcdserverpb.KV/Range", &all.base);
         if (cold_job_delay(s, p)) {
             s->token = root_token;
@@ -352,12 +354,12 @@ static void test_14571(struct scenario_run *s)
     scenario_expect(s, scenario_snapshots_received(s, behind) > 0, "no snapshot was needed");
     s->token = NULL;
     const struct scenario_response *a =
-        scenario_await(s, scenario_begin_put(s, behind, GUESTS_PREFIX, ""));
+        scenario_await(s, scenario_begin_put(s, behind, GUEST_PREFIX, ""));
     scenario_expect(s, strstr(a->text, "user name is empty"), "authentication is not enforced: %s",
                     a->text);
     if (scenario_has_failed(s) || !login(s, behind, guest_name, guest_token))
         return;
-    scenario_put(s, behind, GUESTS_PREFIX, "");
+    scenario_put(s, behind, GUEST_PREFIX, "");
     a = scenario_await(s, scenario_begin_put(s, behind, "other", ""));
     scenario_expect(s, a->status == GRPC_PERMISSION_DENIED, "a guest wrote outside its prefix: %s",
                     a->text);
@@ -368,7 +370,7 @@ static void test_14571(struct scenario_run *s)
 static const struct scenario_response *read_locally(struct scenario_run *s, uint32_t node)
 {
     Etcdserverpb__RangeRequest get = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    get.key = (ProtobufCBinaryData){ strlen(GUESTS_PREFIX), (uint8_t *)GUESTS_PREFIX };
+    get.key = (ProtobufCBinaryData){ strlen(GUEST_PREFIX), (uint8_t *)GUEST_PREFIX };
     get.serializable = true;
     return scenario_await(s, scenario_begin(s, node, "/etcdserverpb.KV/Range", &get.base));
 }
@@ -458,7 +460,7 @@ static void test_restart_alone(struct scenario_run *s)
         scenario_reconnect(s);
         scenario_expect(s, login(s, scenario_leader(s), root_name, token), "root could not log in");
         scenario_heal(s); /* the next journal write records that the token's key is committed */
-        scenario_put(s, scenario_leader(s), GUESTS_PREFIX, "value");
+        scenario_put(s, scenario_leader(s), GUEST_PREFIX, "value");
     }
     s->token = token;
     for (uint32_t i = 0; i < count; i++) {
@@ -554,12 +556,11 @@ static void test_password_changed(struct scenario_run *s)
     call_leader(s, "/etcdserverpb.Auth/UserChangePassword", &change.base);
     s->token = guest_token;
     const struct scenario_response *a =
-        scenario_await(s, scenario_begin_put(s, stale, GUESTS_PREFIX, "late"));
+        scenario_await(s, scenario_begin_put(s, stale, GUEST_PREFIX, "late"));
     scenario_expect(s, a->status == GRPC_UNAUTHENTICATED, "the old token was not rejected: %s",
                     a->text);
     s->token = root_token;
-    scenario_expect(s,
-                    strcmp(scenario_get(s, scenario_leader(s), GUESTS_PREFIX).value, "late") != 0,
+    scenario_expect(s, strcmp(scenario_get(s, scenario_leader(s), GUEST_PREFIX).value, "late") != 0,
                     "a write with the old token took effect");
 }
 
@@ -591,10 +592,10 @@ static void test_late_admin(struct scenario_run *s)
 
 /* One follower's disk is low, so a user's ignore_value puts are throttled to 256 per second and
  * queue on the leader. */
-static void test_paced_flood(struct scenario_run *s)
+static void test_throttled_flood(struct scenario_run *s)
 {
     enum { COPIES = 600, FLOOD_MS = 500, LOW_BYTES = 50 << 20, MUCH_BYTES = 200 << 20 };
-    static char key[] = GUESTS_PREFIX "k";
+    static char key[] = GUEST_PREFIX "k";
     static char root_token[TOKEN_BYTES];
     struct scenario_op *ops[COPIES];
     Etcdserverpb__PutRequest copy = ETCDSERVERPB__PUT_REQUEST__INIT;
@@ -638,8 +639,9 @@ const struct scenario scenarios_of_users[] = {
     { "password-changed", "an invalidated token cannot write through a stale follower",
       test_password_changed, 0 },
     { "late-admin", "any request that has waited is authorised again", test_late_admin, 0 },
-    { "permission-gone", "no read or write succeeds after a revocation, even if it was in flight",
-      test_permission, 0 },
+    { "permission-revoked",
+      "no read or write succeeds after a revocation, even if it was in flight", test_permission,
+      0 },
     { "etcd-14571", "a snapshot includes users and roles", test_14571, 0 },
     { "late-read", "a read that has waited is authorised again", test_late_read, 0 },
     { "cold-read", "a cold read that becomes a long read is authorised again", test_cold_read, 0 },
@@ -647,6 +649,6 @@ const struct scenario scenarios_of_users[] = {
       0 },
     { "new-permission", "a new permission is honoured by members that have not applied it yet",
       test_new_permission, 0 },
-    { "paced-flood", "a low disk throttles users, but not root", test_paced_flood, 0 },
+    { "throttled-flood", "a low disk throttles users, but not root", test_throttled_flood, 0 },
     { 0 },
 };

@@ -10,7 +10,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/host.h"
-#include "tests/sim/lessee.h"
+#include "tests/sim/lease_clients.h"
 
 struct prng sim_rng(const struct sim *sim, enum sim_rng purpose, uint64_t a, uint64_t b)
 {
@@ -74,7 +74,7 @@ void sim_free(struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->host_count; i++)
         sim_host_done(&sim->hosts[i]);
-    sim_lessees_free(sim->lessees);
+    lease_clients_free(sim->lease_clients);
     sim_net_done(&sim->net);
     sim_check_free(sim->check);
     fake_repository_free(sim->fake_repository);

@@ -48,7 +48,7 @@ struct sim_options {
     uint32_t client_host_count;
     uint32_t standby_count; /* a second region, which replicates from the archive */
     bool follows_members;   /* and also from the members */
-    bool is_wide;           /* WAN rather than LAN */
+    bool is_wan;            /* WAN rather than LAN */
     bool is_traced;
     bool is_logged;           /* write the nodes' logs to stderr */
     const char *scratch;      /* an existing directory for LMDB's files */
@@ -59,14 +59,14 @@ struct sim_options {
     uint32_t clock_drift_ppm; /* at most, in either direction */
     bool may_archive;         /* half of the seeds have an archive */
     bool must_archive;        /* all seeds have one, and members may become standbys */
-    bool is_plain;            /* use the default sizes, and no disk encryption */
+    bool uses_defaults;       /* use the default sizes, and no disk encryption */
 };
 
 struct sim_check;
 struct sim_host;
 enum { SIM_TOKEN_BYTES = 1024 };
 
-struct sim_lessees;
+struct lease_clients;
 struct fake_repository;
 
 struct sim {
@@ -79,11 +79,11 @@ struct sim {
     struct sim_host *hosts; /* nodes, then clients, then standbys */
     uint32_t host_count;
     struct sim_check *check;
-    struct sim_lessees *lessees;             /* NULL: none */
+    struct lease_clients *lease_clients;     /* NULL: none */
     struct fake_repository *fake_repository; /* the archive's repository; NULL: none */
     char token[SIM_TOKEN_BYTES];             /* root's token; "": authentication is disabled */
     bool is_ending;                          /* members are no longer restarted */
-    bool may_differ;                         /* a scenario makes members report a wrong hash */
+    bool expects_hash_mismatch;              /* a scenario makes members report a wrong hash */
     bool has_failed;                         /* a checker has failed, which ends the run */
 };
 

@@ -52,14 +52,14 @@ static void identity_begin(struct copy *c)
         uint64_t random = c->io->ops->random(c->io);
         memcpy(is->incarnation + i, &random, sizeof random);
     }
-    is->member_id = identity_copy_id(is->incarnation);
+    is->member_id = identity_replica_id(is->incarnation);
     is->formed = is->joined = true;
     is->formation_bytes = formation_of_one(is->member_id, is->incarnation, is->formation).size;
 }
 
 static void keys_make(struct copy *c)
 {
-    const struct keyring_owner *owner = sim_host_encryption(c->host);
+    const struct operator_keys *owner = sim_host_encryption(c->host);
     if (!owner)
         return;
     ASSERT(keyring_create(c->io, c->dir_fd, owner, &c->made_keys) == KEYRING_OK);

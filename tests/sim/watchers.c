@@ -9,7 +9,7 @@
 #include "rpc/http/grpc_codec.h"
 #include "server/keyspace/key_range.h"
 #include "tests/sim/check.h"
-#include "tests/sim/fleet.h"
+#include "tests/sim/client_pool.h"
 #include "watch.pb-c.h"
 
 enum {
@@ -25,7 +25,7 @@ enum {
 };
 
 struct sim_watcher {
-    struct fleet_client base;
+    struct pool_client base;
     struct watchers *all;
     uint8_t request[REQUEST_BYTES];
     uint8_t keys[2][KEY_BYTES_MAX];
@@ -41,7 +41,7 @@ struct sim_watcher {
 };
 
 struct watchers {
-    struct fleet fleet;
+    struct client_pool pool;
     uint32_t count;
     uint64_t events;
     struct sim_watcher list[];
@@ -58,7 +58,7 @@ static bool wants(const struct sim_watcher *w, const struct sim_change *change)
 /* Returns the next change that the watcher must receive, or NULL. */
 static const struct sim_change *due(struct sim_watcher *w)
 {
-    const struct sim_changes *all = sim_check_changes(w->all->fleet.sim);
+    const struct sim_changes *all = sim_check_changes(w->all->pool.sim);
     while (w->at < all->count &&
            (all->all[w->at].mod.main < w->next || !wants(w, &all->all[w->at])))
         w->at++;
@@ -72,8 +72,8 @@ PRINTF_FORMAT(2, 3) static void watch_fail(struct sim_watcher *w, const char *fo
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    sim_fail(w->all->fleet.sim, "watch %u, next revision %" PRId64 ", on %s: %s", w->base.number,
-             w->next, w->all->fleet.sim->hosts[sim_client_endpoint(w->base.client)].name, text);
+    sim_fail(w->all->pool.sim, "watch %u, next revision %" PRId64 ", on %s: %s", w->base.number,
+             w->next, w->all->pool.sim->hosts[sim_client_endpoint(w->base.client)].name, text);
 }
 
 static struct kv_record record_of(const Mvccpb__KeyValue *kv, struct kv_revision mod)
@@ -89,13 +89,13 @@ static struct kv_record record_of(const Mvccpb__KeyValue *kv, struct kv_revision
 static bool is_change(const Mvccpb__KeyValue *kv, const struct sim_change *change)
 {
     struct kv_record record = record_of(kv, change->mod);
-    return kv->mod_revision == change->mod.main && kv_record_sum(&record) == change->sum;
+    return kv->mod_revision == change->mod.main && kv_record_checksum(&record) == change->checksum;
 }
 
 /* Returns the key's previous state, or NULL if it did not exist. */
 static const struct sim_change *state_before(const struct sim_watcher *w, size_t at)
 {
-    const struct sim_change *all = sim_check_changes(w->all->fleet.sim)->all;
+    const struct sim_change *all = sim_check_changes(w->all->pool.sim)->all;
     for (size_t i = at; i > 0; i--) {
         if (slice_equal(all[i - 1].key, all[at].key))
             return all[i - 1].is_delete ? NULL : &all[i - 1];
@@ -107,7 +107,7 @@ static void check_prev(struct sim_watcher *w, const Mvccpb__Event *event, size_t
 {
     const struct sim_change *before = w->wants_prev ? state_before(w, at) : NULL;
     bool may_be_compacted =
-        event->kv->mod_revision - 1 < sim_check_changes(w->all->fleet.sim)->compact_revision;
+        event->kv->mod_revision - 1 < sim_check_changes(w->all->pool.sim)->compact_revision;
     if (event->prev_kv ? !before || !is_change(event->prev_kv, before)
                        : before && !may_be_compacted)
         watch_fail(w, "wrong prev_kv at revision %" PRId64, event->kv->mod_revision);
@@ -156,7 +156,7 @@ static void on_message(void *owner, struct slice message)
     Etcdserverpb__WatchResponse *r =
         etcdserverpb__watch_response__unpack(NULL, message.size, message.data);
     bool is_refused =
-        r && r->canceled && r->compact_revision == 0 && sim_token(w->all->fleet.sim) != NULL;
+        r && r->canceled && r->compact_revision == 0 && sim_token(w->all->pool.sim) != NULL;
     bool is_of_stream = r && r->watch_id == -1 && r->n_events == 0 && w->is_created;
     if (is_refused) { /* the token had expired, or there was none yet */
         w->is_over = true;
@@ -173,7 +173,7 @@ static void on_message(void *owner, struct slice message)
         take_compaction(w, r->compact_revision);
         sim_client_move(w->base.client);
     } else {
-        for (size_t i = 0; i < r->n_events && !w->all->fleet.sim->has_failed; i++)
+        for (size_t i = 0; i < r->n_events && !w->all->pool.sim->has_failed; i++)
             take_event(w, r->events[i]);
         take_revision(w, r->header->revision);
     }
@@ -190,7 +190,7 @@ static void on_done(void *owner, struct sim_call *call)
     /* A member that sends nothing may have been removed. */
     if (w->next == w->opened_at || prng_below(&w->base.rng, 2) == 0)
         sim_client_move(w->base.client);
-    fleet_pause(&w->base, prng_below(&w->base.rng, 3) == 0 ? PAUSE_MS_MAX : 20);
+    pool_client_pause(&w->base, prng_below(&w->base.rng, 3) == 0 ? PAUSE_MS_MAX : 20);
 }
 
 static ProtobufCBinaryData pb_of(struct slice bytes)
@@ -248,15 +248,15 @@ static void begin(void *owner)
     w->base.call.done = on_done;
     w->base.call.message = on_message;
     w->base.call.owner = w;
-    w->base.call.token = sim_token(w->all->fleet.sim);
+    w->base.call.token = sim_token(w->all->pool.sim);
     if (!sim_client_call(w->base.client, &w->base.call))
-        fleet_pause(&w->base, PAUSE_MS_MAX);
+        pool_client_pause(&w->base, PAUSE_MS_MAX);
 }
 
 /* Returns a key that was written, so that its neighbours are likely to be written, too. */
 static struct slice any_key(struct sim_watcher *w, uint8_t to[KEY_BYTES_MAX])
 {
-    const struct sim_changes *changes = sim_check_changes(w->all->fleet.sim);
+    const struct sim_changes *changes = sim_check_changes(w->all->pool.sim);
     struct slice key = changes->all[prng_below(&w->base.rng, changes->count)].key;
     size_t size = key.size < KEY_BYTES_MAX ? key.size : KEY_BYTES_MAX;
     memcpy(to, key.data, size);
@@ -279,9 +279,9 @@ static void range_draw(struct sim_watcher *w)
 static void begin_first(void *owner)
 {
     struct sim_watcher *w = owner;
-    const struct sim_changes *changes = sim_check_changes(w->all->fleet.sim);
+    const struct sim_changes *changes = sim_check_changes(w->all->pool.sim);
     if (changes->count == 0) {
-        fleet_pause(&w->base, PAUSE_MS_MAX);
+        pool_client_pause(&w->base, PAUSE_MS_MAX);
         return;
     }
     range_draw(w);
@@ -301,8 +301,9 @@ static struct sim_watcher *watcher_add(struct watchers *all, uint32_t first, uin
     uint32_t number = all->count++;
     struct sim_watcher *w = &all->list[number];
     w->all = all;
-    fleet_add(&all->fleet, &w->base,
-              &(struct fleet_options){ .kind = 2,
+    client_pool_add(
+        &all->pool, &w->base,
+        &(struct pool_client_options){ .kind = 2,
                                        .first = first,
                                        .node_count = node_count,
                                        .response_bytes_max = RESPONSE_BYTES_MAX,
@@ -316,15 +317,15 @@ static struct sim_watcher *watcher_add(struct watchers *all, uint32_t first, uin
 
 struct watchers *watchers_open(struct sim *sim, uint32_t count)
 {
-    struct watchers *all = fleet_open(sim, sizeof *all + count * sizeof all->list[0]);
+    struct watchers *all = client_pool_open(sim, sizeof *all + count * sizeof all->list[0]);
     for (uint32_t i = 0; i < count; i++)
-        fleet_pause(&watcher_add(all, 0, sim->options.node_count)->base, PAUSE_MS_MAX);
+        pool_client_pause(&watcher_add(all, 0, sim->options.node_count)->base, PAUSE_MS_MAX);
     return all;
 }
 
 struct watchers *watchers_open_at(struct sim *sim, uint32_t node, int64_t revision)
 {
-    struct watchers *all = fleet_open(sim, sizeof *all + sizeof all->list[0]);
+    struct watchers *all = client_pool_open(sim, sizeof *all + sizeof all->list[0]);
     struct sim_watcher *w = watcher_add(all, node, 1);
     w->range = (struct key_range){ .start = slice_of_text("!"), .is_open = true };
     w->wants_puts = true;
@@ -342,12 +343,12 @@ bool watchers_have_begun(const struct watchers *all)
 
 bool watchers_are_caught_up(const struct watchers *all)
 {
-    for (struct fleet_client *c = all->fleet.first; c; c = c->next) {
+    for (struct pool_client *c = all->pool.first; c; c = c->next) {
         struct sim_watcher *w = (struct sim_watcher *)c;
         const struct sim_change *change = w->next > 0 ? due(w) : NULL;
         if (!change)
             continue;
-        sim_trace_line(all->fleet.sim, "watch %u is waiting for revision %" PRId64, c->number,
+        sim_trace_line(all->pool.sim, "watch %u is waiting for revision %" PRId64, c->number,
                        change->mod.main);
         return false;
     }
@@ -361,5 +362,5 @@ uint64_t watchers_events(const struct watchers *all)
 
 void watchers_close(struct watchers *all, void (*fn)(void *owner), void *owner)
 {
-    fleet_close(&all->fleet, fn, owner);
+    client_pool_close(&all->pool, fn, owner);
 }

@@ -9,7 +9,7 @@
  * Keys are numbered in this order: accounts, counters, lists, registers. A missing account holds
  * WORKLOAD_BALANCE, and the sum over all accounts never changes.
  *
- * Owner:    open .. the `fn` of close. The history has the same lifetime.
+ * Lifetime: the workload and its history are valid until workload_close runs its callback.
  * Thread:   the event loop. Random choices depend only on the seed, so the same responses at the
  *           same times produce the same operations.
  * Bounds:   ops_max recorded operations, after which no more are started. Two timers per process

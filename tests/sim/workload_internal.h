@@ -21,7 +21,7 @@ struct workload_follow {
     bool is_due;
     uint32_t keys[2];
     uint32_t key_count;
-    struct check_seen seen[2];
+    struct check_kv seen[2];
 };
 
 struct workload_process {
@@ -49,7 +49,7 @@ struct workload {
     uint32_t first_counter, first_list, first_register; /* accounts start at 0 */
     uint32_t weight_sum;
     uint8_t classes[WORKLOAD_KEYS_MAX];
-    struct check_seen known[WORKLOAD_KEYS_MAX]; /* last known states, for compares */
+    struct check_kv known[WORKLOAD_KEYS_MAX]; /* last known states, for compares */
     uint64_t next_number;
     struct check_history history;
     struct workload_counters counters;

@@ -58,7 +58,7 @@ static uint32_t sum_value(struct workload *w, int64_t sum)
     return text_value(w, text, size);
 }
 
-static int64_t sum_of(const struct workload *w, const struct check_seen *seen, int64_t absent)
+static int64_t sum_of(const struct workload *w, const struct check_kv *seen, int64_t absent)
 {
     if (seen->version == 0)
         return absent;
@@ -139,7 +139,7 @@ static bool make_cas(struct workload_process *p, enum check_target target)
 {
     struct workload *w = p->workload;
     uint32_t key = a_register(p);
-    const struct check_seen *known = &w->known[key];
+    const struct check_kv *known = &w->known[key];
     bool is_made = target == CHECK_VALUE && known->value != 0
                        ? add_compare(w, CHECK_VALUE, key, known->value)
                        : add_compare(w, CHECK_MOD, key, known->mod_revision);
@@ -153,7 +153,7 @@ static bool make_compare(struct workload_process *p)
 {
     struct workload *w = p->workload;
     uint32_t key = a_register(p);
-    const struct check_seen *known = &w->known[key];
+    const struct check_kv *known = &w->known[key];
     struct check_compare c = { .target = (enum check_target)(CHECK_MOD + below(p, 3)),
                                .relation = (enum check_relation)below(p, 4),
                                .key = key,
@@ -371,7 +371,7 @@ bool workload_make(struct workload_process *p)
 
 /* ---- tracking known state ---- */
 
-static void learn_key(struct workload_process *p, const struct check_seen *seen)
+static void learn_key(struct workload_process *p, const struct check_kv *seen)
 {
     p->workload->known[seen->key] = *seen;
     for (uint32_t i = 0; i < p->follow.key_count; i++) {
@@ -388,13 +388,13 @@ static void learn_step(struct workload_process *p, const struct check_op *op,
     for (uint32_t i = 0; i < s->seen_count; i++)
         learn_key(p, &w->history.seen[s->seen_first + i]);
     if (s->kind == CHECK_PUT) /* create revision and version are a best guess */
-        learn_key(p, &(struct check_seen){ .key = s->key,
-                                           .value = s->value,
-                                           .create_revision = w->known[s->key].create_revision,
-                                           .mod_revision = op->revision,
-                                           .version = w->known[s->key].version + 1 });
+        learn_key(p, &(struct check_kv){ .key = s->key,
+                                         .value = s->value,
+                                         .create_revision = w->known[s->key].create_revision,
+                                         .mod_revision = op->revision,
+                                         .version = w->known[s->key].version + 1 });
     else if (is_absent && s->key_end == s->key + 1)
-        w->known[s->key] = (struct check_seen){ .key = s->key };
+        w->known[s->key] = (struct check_kv){ .key = s->key };
 }
 
 void workload_learn(struct workload_process *p)

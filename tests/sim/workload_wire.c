@@ -216,13 +216,13 @@ static bool seen_take(struct workload *w, struct check_step *s, Mvccpb__KeyValue
 {
     for (size_t i = 0; i < count; i++) {
         const Mvccpb__KeyValue *kv = kvs[i];
-        struct check_seen seen = { .create_revision = kv->create_revision,
-                                   .mod_revision = kv->mod_revision,
-                                   .version = kv->version };
+        struct check_kv seen = { .create_revision = kv->create_revision,
+                                 .mod_revision = kv->mod_revision,
+                                 .version = kv->version };
         if (!key_parse(w, kv->key, &seen.key))
             return false;
         seen.value = check_history_value(&w->history, slice_of(kv->value.data, kv->value.len));
-        if (seen.value == 0 || !check_history_see(&w->history, s, &seen))
+        if (seen.value == 0 || !check_history_kv(&w->history, s, &seen))
             return false;
     }
     return true;

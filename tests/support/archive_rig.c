@@ -50,7 +50,7 @@ void archive_rig_fork(struct archive_rig *rig, struct timeline_record timeline)
     put(rig, path_timeline_object(&timeline.id), bytes, size);
     rig->timeline = timeline.id;
     rig->index = timeline.parent_index;
-    rig->sum = 0;
+    rig->checksum = 0;
 }
 
 static int entry_remove(const char *path, const struct stat *st, int kind, struct FTW *where)
@@ -78,7 +78,7 @@ void archive_rig_log(struct archive_rig *rig, size_t count, uint64_t wall_ms)
                                .revision_before = (int64_t)rig->index,
                                .revision =
                                    rig->forgets_revisions ? 0 : (int64_t)(rig->index + count),
-                               .sum_before = rig->sum };
+                               .prev_checksum = rig->checksum };
     for (size_t i = 0; i < count; i++) {
         struct entry_header header = { .type = RAFT_ENTRY_COMMAND,
                                        .pos = { .term = rig->term ? rig->term : 1,
@@ -90,7 +90,7 @@ void archive_rig_log(struct archive_rig *rig, size_t count, uint64_t wall_ms)
                                           .bytes = slice_of(bytes[i], entry_size_bytes(&header)) };
     }
     cr_assert(segment_pack(NULL, &segment, entries, count, &object, &size));
-    rig->sum = segment.sum;
+    rig->checksum = segment.checksum;
     put(rig, path_segment(&rig->timeline, segment.first_index), object, size);
 }
 
@@ -109,7 +109,7 @@ struct base archive_rig_base(struct archive_rig *rig, uint64_t wall_ms)
     struct snapshot_chunk_header header = { .id = base.snapshot_id,
                                             .flags = SNAPSHOT_FIRST | SNAPSHOT_LAST,
                                             .meta_bytes = 1 };
-    snapshot_chunk_seal(chunk, &header, snapshot_chain_start(base.snapshot_id));
+    snapshot_chunk_finish(chunk, &header, snapshot_chain_start(base.snapshot_id));
     cr_assert(base_rows_pack(NULL, &base, 0, slice_of(chunk, sizeof chunk), &bytes, &size));
     base.file_bytes = size;
     put(rig, base_file_name(&base, 0), bytes, size);

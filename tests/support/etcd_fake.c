@@ -31,7 +31,7 @@ struct key {
 struct etcd_fake {
     struct etcd_fake_options options;
     struct grpc_server *server;
-    struct prng chance;
+    struct prng rng;
     int64_t revision, compacted;
     struct key keys[KEYS_MAX];
     uint64_t bugs_shown;
@@ -199,7 +199,7 @@ static bool triggers_bug(struct etcd_fake *f, enum etcd_fake_bug bug)
 {
     /* Few transactions qualify for partial application, so trigger that bug more often. */
     uint64_t one_in = bug == ETCD_FAKE_PARTIAL_TXN ? PARTIAL_ONE_IN : BUG_ONE_IN;
-    bool shows = f->options.bug == bug && prng_below(&f->chance, one_in) == 0;
+    bool shows = f->options.bug == bug && prng_below(&f->rng, one_in) == 0;
     f->bugs_shown += shows;
     return shows;
 }
@@ -370,7 +370,7 @@ static void held_fail(struct held *h, enum grpc_status status, const char *text)
 static void held_execute(struct held *h)
 {
     struct etcd_fake *f = h->fake;
-    uint64_t roll = prng_below(&f->chance, 100);
+    uint64_t roll = prng_below(&f->rng, 100);
     bool is_write = h->request->descriptor != &etcdserverpb__range_request__descriptor &&
                     h->request->descriptor != &etcdserverpb__compaction_request__descriptor;
     if (is_write && triggers_bug(f, ETCD_FAKE_FALSE_REFUSAL)) {
@@ -378,7 +378,7 @@ static void held_execute(struct held *h)
         held_fail(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
     } else if (roll < f->options.refuse_percent) {
         held_fail(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
-    } else if (roll < f->options.refuse_percent + f->options.forget_percent) {
+    } else if (roll < f->options.refuse_percent + f->options.lost_request_percent) {
         held_fail(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
     } else {
         request_execute(h);
@@ -387,7 +387,7 @@ static void held_execute(struct held *h)
             request_execute(h);
             h->response = first;
         }
-        if (roll >= 100 - f->options.hide_percent)
+        if (roll >= 100 - f->options.lost_response_percent)
             held_fail(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
     }
 }
@@ -407,7 +407,7 @@ static void held_respond(struct held *h)
 static void held_wait(struct held *h)
 {
     struct io *io = h->fake->options.io;
-    uint64_t delay_ms = prng_below(&h->fake->chance, DELAY_MS);
+    uint64_t delay_ms = prng_below(&h->fake->rng, DELAY_MS);
     cr_assert(io_timer_set(io, &h->timer, io_now_ms(io) + delay_ms));
 }
 
@@ -423,7 +423,7 @@ static void on_held_timer(void *owner)
     held_wait(h);
 }
 
-static void on_held_gone(void *owner, struct grpc_call *call)
+static void on_held_cancel(void *owner, struct grpc_call *call)
 {
     (void)call;
     struct held *h = owner;
@@ -442,7 +442,7 @@ static void hold(struct etcd_fake *f, struct grpc_call *call, struct slice messa
     h->request = pb_arena_unpack(arena, descriptor, kept);
     cr_assert(h->request);
     timer_init(&h->timer, on_held_timer, h);
-    grpc_call_on_gone(call, on_held_gone, h);
+    grpc_call_on_cancel(call, on_held_cancel, h);
     held_wait(h);
 }
 
@@ -473,7 +473,7 @@ struct etcd_fake *etcd_fake_open(const struct etcd_fake_options *options)
     struct etcd_fake *f = calloc(1, sizeof *f);
     cr_assert(f);
     f->options = *options;
-    f->chance = prng_seeded(options->seed);
+    f->rng = prng_seeded(options->seed);
     f->revision = 1;
     const struct grpc_options grpc = {
         .io = options->io,

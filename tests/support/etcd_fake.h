@@ -5,8 +5,8 @@
  * kept. The seed determines the response delays. One fake may listen on several addresses, like a
  * cluster whose members always agree.
  *
- * Owner: from open until the `fn` of close runs. Until then, the test calls etcd_fake_flush at the
- * end of each turn. */
+ * Lifetime: until etcd_fake_close runs its callback. Until then, the test calls etcd_fake_flush at
+ * the end of each turn. */
 #ifndef TESTS_SUPPORT_ETCD_FAKE_H
 #define TESTS_SUPPORT_ETCD_FAKE_H
 
@@ -14,7 +14,7 @@
 
 /* Bugs that can be injected. The selected bug triggers at random. */
 enum etcd_fake_bug {
-    ETCD_FAKE_SOUND,
+    ETCD_FAKE_NO_BUG,
     ETCD_FAKE_STALE_READ,     /* a linearizable read returns an older state */
     ETCD_FAKE_STALE_VALUE,    /* older values are returned with a new revision */
     ETCD_FAKE_LOST_WRITE,     /* a put is acknowledged but not applied */
@@ -29,9 +29,9 @@ struct etcd_fake_options {
     struct io *io;
     uint64_t seed;
     enum etcd_fake_bug bug;
-    uint32_t refuse_percent; /* "no leader"; not applied */
-    uint32_t forget_percent; /* "request timed out"; not applied */
-    uint32_t hide_percent;   /* "request timed out", but applied */
+    uint32_t refuse_percent;        /* "no leader"; not applied */
+    uint32_t lost_request_percent;  /* "request timed out"; not applied */
+    uint32_t lost_response_percent; /* "request timed out", but applied */
 };
 
 struct etcd_fake;

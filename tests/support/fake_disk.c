@@ -375,14 +375,14 @@ int fake_disk_write(struct fake_disk *d, int fd, struct slice bytes, uint64_t of
 }
 
 static void write_part(struct fake_file *file, struct slice bytes, uint64_t offset,
-                       struct prng *chance)
+                       struct prng *rng)
 {
     /* Write all sectors, none, or a random half: the extremes are where bugs hide. */
-    uint64_t odds = prng_below(chance, 4);
+    uint64_t odds = prng_below(rng, 4);
     for (size_t at = 0; at < bytes.size;) {
         size_t sector_left = FAKE_SECTOR_BYTES - ((size_t)offset + at) % FAKE_SECTOR_BYTES;
         size_t count = sector_left < bytes.size - at ? sector_left : bytes.size - at;
-        if (odds == 3 || (odds != 2 && prng_below(chance, 2) == 0)) {
+        if (odds == 3 || (odds != 2 && prng_below(rng, 2) == 0)) {
             memcpy(file->now + offset + at, bytes.data + at, count);
             file->sectors[((size_t)offset + at) / FAKE_SECTOR_BYTES] = SECTOR_DIRTY;
         }
@@ -391,11 +391,11 @@ static void write_part(struct fake_file *file, struct slice bytes, uint64_t offs
 }
 
 void fake_disk_write_part(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset,
-                          struct prng *chance)
+                          struct prng *rng)
 {
     struct fake_fd *f = fd_find(d, fd);
     if (write_check(d, f, bytes, offset) == 0)
-        write_part(f->file, bytes, offset, chance);
+        write_part(f->file, bytes, offset, rng);
 }
 
 /* ---- writes that outlive their process ---- */
@@ -412,14 +412,14 @@ void fake_disk_write_late(struct fake_disk *d, int fd, struct slice bytes, uint6
     d->late_count++;
 }
 
-/* Completes a late write. If `chance` is given, writes only a random subset of its sectors. */
-static void late_end(struct fake_disk *d, struct fake_late **link, struct prng *chance)
+/* Completes a late write. If `rng` is given, writes only a random subset of its sectors. */
+static void late_end(struct fake_disk *d, struct fake_late **link, struct prng *rng)
 {
     struct fake_late *late = *link;
     *link = late->next;
     d->late_count--;
-    if (chance) {
-        write_part(late->file, slice_of(late->bytes, late->size), late->offset, chance);
+    if (rng) {
+        write_part(late->file, slice_of(late->bytes, late->size), late->offset, rng);
     } else {
         size_t end = (size_t)late->offset + late->size;
         memcpy(late->file->now + late->offset, late->bytes, late->size);
@@ -429,12 +429,12 @@ static void late_end(struct fake_disk *d, struct fake_late **link, struct prng *
     free(late);
 }
 
-bool fake_disk_late_land(struct fake_disk *d, struct prng *chance)
+bool fake_disk_late_land(struct fake_disk *d, struct prng *rng)
 {
     if (!d->late)
         return false;
     struct fake_late **link = &d->late;
-    for (uint64_t i = prng_below(chance, d->late_count); i > 0; i--)
+    for (uint64_t i = prng_below(rng, d->late_count); i > 0; i--)
         link = &(*link)->next;
     late_end(d, link, NULL);
     return true;
@@ -481,16 +481,16 @@ void fake_disk_sync_failed(struct fake_disk *d, int fd)
 
 /* ---- crash ---- */
 
-static void file_crash(struct fake_file *file, struct prng *chance)
+static void file_crash(struct fake_file *file, struct prng *rng)
 {
-    uint64_t odds = prng_below(chance, 4); /* the same odds as in fake_disk_write_part */
+    uint64_t odds = prng_below(rng, 4); /* the same odds as in fake_disk_write_part */
     for (size_t s = 0; s * FAKE_SECTOR_BYTES < file->size; s++) {
-        bool kept = odds == 3 || (odds != 2 && prng_below(chance, 2) == 0);
+        bool kept = odds == 3 || (odds != 2 && prng_below(rng, 2) == 0);
         if (file->sectors[s] == SECTOR_DIRTY && kept)
             sector_persist(file, s);
         file->sectors[s] = SECTOR_CLEAN;
     }
-    if (file->durable_size < file->size && prng_below(chance, 2) == 0)
+    if (file->durable_size < file->size && prng_below(rng, 2) == 0)
         file->durable_size = file->size;
     if (file->capacity > 0) {
         memset(file->durable + file->durable_size, 0, file->capacity - file->durable_size);
@@ -499,9 +499,9 @@ static void file_crash(struct fake_file *file, struct prng *chance)
     file->size = file->durable_size;
 }
 
-static void dir_crash(struct fake_file *dir, struct prng *chance)
+static void dir_crash(struct fake_file *dir, struct prng *rng)
 {
-    size_t kept = (size_t)prng_below(chance, dir->state_count);
+    size_t kept = (size_t)prng_below(rng, dir->state_count);
     dir->states[0] = dir->states[kept];
     dir->state_count = 1;
 }
@@ -517,7 +517,7 @@ static uint64_t used_bytes(const struct fake_file *dir)
     return bytes;
 }
 
-void fake_disk_crash(struct fake_disk *d, enum fake_crash kind, struct prng *chance)
+void fake_disk_crash(struct fake_disk *d, enum fake_crash kind, struct prng *rng)
 {
     for (size_t i = 0; i < d->fd_count; i++)
         d->fds[i].file = NULL;
@@ -525,12 +525,12 @@ void fake_disk_crash(struct fake_disk *d, enum fake_crash kind, struct prng *cha
     if (kind == FAKE_CRASH_PROCESS)
         return;
     while (d->late)
-        late_end(d, &d->late, chance);
+        late_end(d, &d->late, rng);
     for (struct fake_file *file = d->files; file; file = file->next_file) {
         if (file->is_dir)
-            dir_crash(file, chance);
+            dir_crash(file, rng);
         else
-            file_crash(file, chance);
+            file_crash(file, rng);
     }
     d->used_bytes = used_bytes(d->root);
 }

@@ -45,20 +45,20 @@ int fake_disk_remove(struct fake_disk *d, int dir_fd, const char *name);
 
 /* Simulates a torn write: an arbitrary subset of its sectors reaches the cache. */
 void fake_disk_write_part(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset,
-                          struct prng *chance);
+                          struct prng *rng);
 
 /* Queues a write that is still in flight when its process dies. It reaches the cache through one of
  * the next two functions, or in part on a power failure. The bytes are copied. */
 void fake_disk_write_late(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset);
 /* Completes a random late write. Returns false if there is none. */
-bool fake_disk_late_land(struct fake_disk *d, struct prng *chance);
-/* Completes all late writes to this file, as IO_OPEN_OWN does. */
+bool fake_disk_late_land(struct fake_disk *d, struct prng *rng);
+/* Completes all late writes to this file, as IO_OPEN_EXCL does. */
 void fake_disk_own(struct fake_disk *d, int fd);
 
 /* Simulates a failed sync: the dirty data never becomes durable. */
 void fake_disk_sync_failed(struct fake_disk *d, int fd);
 
-void fake_disk_crash(struct fake_disk *d, enum fake_crash kind, struct prng *chance);
+void fake_disk_crash(struct fake_disk *d, enum fake_crash kind, struct prng *rng);
 
 void fake_disk_set_capacity(struct fake_disk *d, uint64_t capacity_bytes);
 

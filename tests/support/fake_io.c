@@ -32,7 +32,7 @@ struct fake_fault {
 struct fake_io {
     struct io io;
     struct fake_disk *disk;
-    struct prng chance;
+    struct prng rng;
     struct timer_heap timers;
     uint64_t now_ms;
     uint64_t now_us_extra;
@@ -59,7 +59,7 @@ static struct fake_io *fake(struct io *io)
 static void op_tear(struct fake_io *f, const struct fake_op *op)
 {
     if (!op->is_sync)
-        fake_disk_write_part(f->disk, op->fd, op->bytes, op->offset, &f->chance);
+        fake_disk_write_part(f->disk, op->fd, op->bytes, op->offset, &f->rng);
 }
 
 void fake_io_crash(struct fake_io *f, enum fake_crash kind)
@@ -68,7 +68,7 @@ void fake_io_crash(struct fake_io *f, enum fake_crash kind)
     for (size_t i = 0; i < FAKE_IO_OPS_MAX; i++)
         if (f->ops[i].in_use)
             op_tear(f, &f->ops[i]);
-    fake_disk_crash(f->disk, kind, &f->chance);
+    fake_disk_crash(f->disk, kind, &f->rng);
     f->dead = true;
     f->crash_left = 0;
 }
@@ -113,7 +113,7 @@ uint64_t fake_io_count(const struct fake_io *f, enum fake_io_kind kind)
     return f->counts[kind];
 }
 
-void fake_io_be_busy(struct fake_io *f, uint64_t n)
+void fake_io_set_busy(struct fake_io *f, uint64_t n)
 {
     f->busy_left = n;
 }
@@ -147,7 +147,7 @@ static uint64_t fake_wall_ms(struct io *io)
 
 static uint64_t fake_random(struct io *io)
 {
-    return prng_next(&fake(io)->chance);
+    return prng_next(&fake(io)->rng);
 }
 
 static bool fake_timer_set(struct io *io, struct timer *t, uint64_t deadline_ms)
@@ -235,7 +235,7 @@ static int32_t op_execute(struct fake_io *f, const struct fake_op *op)
 {
     if (f->dead)
         return -EIO;
-    if (op->cancelled && prng_below(&f->chance, 2) == 0) {
+    if (op->cancelled && prng_below(&f->rng, 2) == 0) {
         op_tear(f, op);
         return -ECANCELED;
     }
@@ -288,7 +288,7 @@ static void job_step(struct fake_io *f)
 {
     bool may_run = !list_is_empty(&f->jobs_to_run);
     bool may_end = !list_is_empty(&f->jobs_done);
-    if (may_run && (!may_end || prng_below(&f->chance, 2) == 0)) {
+    if (may_run && (!may_end || prng_below(&f->rng, 2) == 0)) {
         struct io_job *job = job_pop(&f->jobs_to_run);
         job->run(job);
         list_push_back(&f->jobs_done, &job->link);
@@ -309,7 +309,7 @@ bool fake_io_step(struct fake_io *f)
     if (fake_io_waiting(f) == 0)
         return false;
     IGNORE(crash_is_due(f), "the step continues either way, with -EIO after a crash");
-    size_t pick = (size_t)prng_below(&f->chance, fake_io_waiting(f));
+    size_t pick = (size_t)prng_below(&f->rng, fake_io_waiting(f));
     if (pick < f->op_count)
         op_complete(f, pick);
     else
@@ -365,12 +365,12 @@ static int fake_file_write_now(struct io *io, int fd, struct slice bytes, uint64
     if (f->dead)
         return -EIO;
     if (f->crash_left == 1) /* crash in the middle of the write */
-        fake_disk_write_part(f->disk, fd, bytes, offset, &f->chance);
+        fake_disk_write_part(f->disk, fd, bytes, offset, &f->rng);
     int err = call_begin(f, FAKE_IO_WRITE);
     if (err == 0)
         return fake_disk_write(f->disk, fd, bytes, offset, false);
     if (!f->dead)
-        fake_disk_write_part(f->disk, fd, bytes, offset, &f->chance);
+        fake_disk_write_part(f->disk, fd, bytes, offset, &f->rng);
     return err;
 }
 
@@ -464,7 +464,7 @@ static const struct io_ops fake_ops = {
     .now_ms = fake_now_ms,
     .now_us = fake_now_us,
     .cpu_us = fake_now_us,
-    .page_waits = io_no_page_waits,
+    .page_faults = io_no_page_faults,
     .wall_ms = fake_wall_ms,
     .random = fake_random,
     .timer_set = fake_timer_set,
@@ -501,7 +501,7 @@ struct fake_io *fake_io_new(uint64_t seed)
     ASSERT(f);
     f->io.ops = &fake_ops;
     f->disk = fake_disk_new();
-    f->chance = prng_seeded(seed);
+    f->rng = prng_seeded(seed);
     f->now_ms = 1;
     timer_heap_init(&f->timers, FAKE_IO_TIMERS_MAX);
     list_init(&f->jobs_to_run);
@@ -527,9 +527,9 @@ struct fake_disk *fake_io_disk(struct fake_io *f)
     return f->disk;
 }
 
-struct prng *fake_io_chance(struct fake_io *f)
+struct prng *fake_io_prng(struct fake_io *f)
 {
-    return &f->chance;
+    return &f->rng;
 }
 
 int fake_io_root(struct fake_io *f)

@@ -7,7 +7,7 @@
  * flight complete with -EIO and every new call fails, so that the objects under test can be closed.
  * fake_io_reboot then makes the io usable again.
  *
- * Owner:  fake_io_new .. fake_io_free. Bounds: FAKE_IO_OPS_MAX in flight, then -EAGAIN. */
+ * Lifetime: until fake_io_free. Bounds: FAKE_IO_OPS_MAX in flight, then -EAGAIN. */
 #ifndef TESTS_SUPPORT_FAKE_IO_H
 #define TESTS_SUPPORT_FAKE_IO_H
 
@@ -25,7 +25,7 @@ void fake_io_free(struct fake_io *f); /* nothing may be in flight */
 
 struct io *fake_io_io(struct fake_io *f);
 struct fake_disk *fake_io_disk(struct fake_io *f);
-struct prng *fake_io_chance(struct fake_io *f);
+struct prng *fake_io_prng(struct fake_io *f);
 
 /* Returns a new descriptor of the root directory. */
 int fake_io_root(struct fake_io *f);
@@ -46,7 +46,7 @@ void fake_io_fail(struct fake_io *f, enum fake_io_kind kind, uint64_t nth, int e
 uint64_t fake_io_count(const struct fake_io *f, enum fake_io_kind kind); /* calls so far */
 
 /* Makes the next n attempts to start an operation return -EAGAIN. */
-void fake_io_be_busy(struct fake_io *f, uint64_t n);
+void fake_io_set_busy(struct fake_io *f, uint64_t n);
 
 void fake_io_crash(struct fake_io *f, enum fake_crash kind);
 /* Crashes in the middle of the nth disk call or step from now on; 0: never. */

@@ -34,7 +34,7 @@ struct grpc_fixture {
     bool shut;
     uint32_t grace_ms;
     struct grpc_counters counters;
-    uint64_t gone;
+    uint64_t cancels;
 };
 
 /* ---- the service ---- */
@@ -43,7 +43,7 @@ static void respond(struct grpc_call *call, struct slice bytes)
 {
     uint8_t *payload = grpc_call_send(call, bytes.size);
     if (!payload) {
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room");
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no space");
         return;
     }
     if (bytes.size > 0)
@@ -64,19 +64,19 @@ static void on_fail(void *owner, struct grpc_call *call, struct slice message)
     grpc_call_finish(call, GRPC_NOT_FOUND, "no \x01 100% \xc3\xa9");
 }
 
-static void on_hold_gone(void *owner, struct grpc_call *call)
+static void on_hold_cancel(void *owner, struct grpc_call *call)
 {
     (void)call;
     struct grpc_fixture *f = owner;
     pthread_mutex_lock(&f->mutex);
-    f->gone++;
+    f->cancels++;
     pthread_mutex_unlock(&f->mutex);
 }
 
 static void on_hold(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)message;
-    grpc_call_on_gone(call, on_hold_gone, owner);
+    grpc_call_on_cancel(call, on_hold_cancel, owner);
 }
 
 static void on_later_time(void *owner)
@@ -86,7 +86,7 @@ static void on_later_time(void *owner)
     grpc_call_finish(l->call, GRPC_OK, NULL);
 }
 
-static void on_later_gone(void *owner, struct grpc_call *call)
+static void on_later_cancel(void *owner, struct grpc_call *call)
 {
     (void)call;
     struct later *l = owner;
@@ -107,7 +107,7 @@ static void on_later(void *owner, struct grpc_call *call, struct slice message)
     if (!io_timer_set(f->options.io, &l->timer, io_now_ms(f->options.io) + 1))
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "timer");
     else
-        grpc_call_on_gone(call, on_later_gone, l);
+        grpc_call_on_cancel(call, on_later_cancel, l);
 }
 
 static void repeat_fill(uint8_t *to, size_t size)
@@ -122,7 +122,7 @@ static void on_repeat(void *owner, struct grpc_call *call, struct slice message)
     size_t size = message.size == 4 ? get_be32(message.data) : 0;
     uint8_t *payload = grpc_call_send(call, size);
     if (!payload) {
-        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no room");
+        grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "no space");
         return;
     }
     repeat_fill(payload, size);
@@ -169,7 +169,7 @@ static struct collect **collect_find(const struct grpc_call *call)
     return at;
 }
 
-static void on_collect_gone(void *owner, struct grpc_call *call)
+static void on_collect_cancel(void *owner, struct grpc_call *call)
 {
     (void)owner;
     struct collect **at = collect_find(call);
@@ -183,7 +183,7 @@ static void on_collect(void *owner, struct grpc_call *call, struct slice message
         *at = arena_zalloc(grpc_call_arena(call), sizeof **at);
         cr_assert(*at);
         (*at)->call = call;
-        grpc_call_on_gone(call, on_collect_gone, owner);
+        grpc_call_on_cancel(call, on_collect_cancel, owner);
     }
     (*at)->bytes += message.size;
 }
@@ -193,7 +193,7 @@ static void on_collect_end(void *owner, struct grpc_call *call)
     struct collect **at = collect_find(call);
     uint64_t bytes = *at ? (*at)->bytes : 0;
     if (*at)
-        on_collect_gone(owner, call);
+        on_collect_cancel(owner, call);
     char text[32];
     int size = snprintf(text, sizeof text, "%llu", (unsigned long long)bytes);
     respond(call, slice_of(text, (size_t)size));
@@ -244,7 +244,7 @@ static void on_busy(void *owner, struct grpc_call *call, struct slice message)
 static void on_more(void *owner, struct grpc_call *call, struct slice message)
 {
     struct grpc_fixture *f = owner;
-    grpc_server_take_more(f->server, 1);
+    grpc_server_resume(f->server, 1);
     respond(call, message);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
@@ -407,14 +407,14 @@ void grpc_fixture_shut(struct grpc_fixture *f, uint32_t grace_ms)
     cr_assert_eq(write(f->shut_fd, &one, sizeof one), (ssize_t)sizeof one);
 }
 
-struct grpc_counters grpc_fixture_close(struct grpc_fixture *f, uint64_t *ret_gone)
+struct grpc_counters grpc_fixture_close(struct grpc_fixture *f, uint64_t *ret_cancels)
 {
     if (!f->shut)
         grpc_fixture_shut(f, 0);
     cr_assert_eq(pthread_join(f->thread, NULL), 0);
     struct grpc_counters counters = f->counters;
-    if (ret_gone)
-        *ret_gone = f->gone;
+    if (ret_cancels)
+        *ret_cancels = f->cancels;
     close(f->shut_fd);
     pthread_cond_destroy(&f->turned);
     pthread_mutex_destroy(&f->mutex);

@@ -41,8 +41,8 @@ bool grpc_fixture_await(struct grpc_fixture *f, bool (*predicate)(const struct g
 void grpc_fixture_shut(struct grpc_fixture *f, uint32_t grace_ms);
 
 /* Shuts the server down without a grace period, unless shutdown has already started, and waits for
- * it to exit. Returns the final counters. *ret_gone is the number of Hold calls that were notified
- * that their client was gone. */
-struct grpc_counters grpc_fixture_close(struct grpc_fixture *f, uint64_t *ret_gone);
+ * it to exit. Returns the final counters. *ret_cancels is the number of Hold calls that were
+ * notified of their cancellation. */
+struct grpc_counters grpc_fixture_close(struct grpc_fixture *f, uint64_t *ret_cancels);
 
 #endif

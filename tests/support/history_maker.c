@@ -8,7 +8,7 @@ enum { OPS_MAX = 1 << 20, NS_PER_STEP = 1000 };
 
 struct history_maker {
     struct check_history history;
-    struct check_seen keys[HISTORY_KEYS];
+    struct check_kv keys[HISTORY_KEYS];
     int64_t revision;
     uint64_t now_ns;
     uint64_t next_text;
@@ -100,14 +100,14 @@ static void get_effect(struct history_maker *m, struct check_step *s)
             continue;
         s->count++;
         if (s->limit == 0 || s->seen_count < s->limit)
-            cr_assert(check_history_see(&m->history, s, &m->keys[k]));
+            cr_assert(check_history_kv(&m->history, s, &m->keys[k]));
     }
     s->more = s->count > s->seen_count;
 }
 
 static void put_effect(struct history_maker *m, const struct check_step *s, int64_t revision)
 {
-    struct check_seen *k = &m->keys[s->key];
+    struct check_kv *k = &m->keys[s->key];
     if (k->version++ == 0)
         k->create_revision = revision;
     k->mod_revision = revision;
@@ -119,7 +119,7 @@ static void delete_effect(struct history_maker *m, struct check_step *s)
     s->count = 0;
     for (uint32_t k = s->key; k < s->key_end; k++) {
         s->count += m->keys[k].version > 0;
-        m->keys[k] = (struct check_seen){ .key = k };
+        m->keys[k] = (struct check_kv){ .key = k };
     }
 }
 

@@ -108,7 +108,7 @@ const struct kv_record *kv_model_get(const struct kv_model *m, struct slice key,
 static uint64_t hash_add(uint64_t hash, const struct kv_record *r)
 {
     uint8_t bytes[20];
-    put_le64(bytes, kv_record_sum(r));
+    put_le64(bytes, kv_record_checksum(r));
     put_le64(bytes + 8, (uint64_t)r->mod.main);
     put_le32(bytes + 16, r->mod.sub);
     return checksum(slice_of(bytes, sizeof bytes), hash);

@@ -101,9 +101,9 @@ static void on_link_error(void *owner, uint64_t member, const char *why)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
-    n->complaints++;
-    n->complaint_member = member;
-    text_save(n->complaint_why, slice_of_text(why));
+    n->link_errors++;
+    n->link_error_member = member;
+    text_save(n->link_error_why, slice_of_text(why));
 }
 
 static void on_forward(void *owner, uint64_t member, const struct peer_forward *forward)

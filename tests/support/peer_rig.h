@@ -28,9 +28,9 @@ struct peer_rig_node {
     uint32_t refusals;
     enum peer_rejection refused_as;
     char refused_why[PEER_RIG_TEXT_BYTES];
-    uint32_t complaints;
-    uint64_t complaint_member; /* from the last complaint */
-    char complaint_why[PEER_RIG_TEXT_BYTES];
+    uint32_t link_errors;
+    uint64_t link_error_member; /* from the last complaint */
+    char link_error_why[PEER_RIG_TEXT_BYTES];
     uint32_t raft_count;
     struct raft_msg raft; /* the last message; its entries are no longer valid */
     struct block *kept;   /* block of the last append with entries; holds a reference */

@@ -54,8 +54,8 @@ void cluster_free(struct cluster *c)
             cluster_crash(c, n->id);
         cluster_disk_free(&n->disk);
     }
-    for (uint64_t i = 1; i <= c->truth_count; i++)
-        block_unref(c->truth[i].block);
+    for (uint64_t i = 1; i <= c->committed_count; i++)
+        block_unref(c->committed_log[i].block);
     while (c->event_count > 0) {
         struct cluster_event event = cluster_pop(c);
         if (event.kind == CLUSTER_MESSAGE)
@@ -171,7 +171,7 @@ void cluster_start(struct cluster *c, uint64_t id)
     n->commit_seen = raft_commit_index(n->raft);
     n->hold_index = 0;
     n->is_up = true;
-    n->life++;
+    n->boot_count++;
     cluster_trace(c, id, "start term=%lu last=%lu%s", (unsigned long)n->disk.hard.term,
                   (unsigned long)n->disk.last, n->disk.awaits_repair ? " awaits repair" : "");
     IGNORE(cluster_feed(c, id, (struct raft_event){ .type = RAFT_EV_TICK }), "cannot fail");
@@ -257,7 +257,7 @@ static void execute_ready(struct cluster *c, struct cluster_node *n, const struc
         cluster_schedule(c, (struct cluster_event){ .due_ms = c->now_ms + 1,
                                                     .kind = CLUSTER_FETCHED,
                                                     .node = (uint32_t)n->id - 1,
-                                                    .life = n->life,
+                                                    .boot_count = n->boot_count,
                                                     .fetch = ready->fetches[i] });
     }
     for (uint32_t i = 0; i < ready->snapshot_count; i++)
@@ -266,7 +266,7 @@ static void execute_ready(struct cluster *c, struct cluster_node *n, const struc
         cluster_schedule(c, (struct cluster_event){ .due_ms = c->now_ms + 3,
                                                     .kind = CLUSTER_REPAIRED,
                                                     .node = (uint32_t)n->id - 1,
-                                                    .life = n->life });
+                                                    .boot_count = n->boot_count });
     bool leaves_joint = ready->leave_joint_due && !c->options.stays_joint;
     if (ready->status_changed)
         n->noop_due = ready->status.role == RAFT_LEADER;
@@ -322,7 +322,7 @@ static void on_fetched(struct cluster *c, struct cluster_node *n, const struct r
 static void deliver(struct cluster *c, struct cluster_event *event)
 {
     struct cluster_node *n = &c->nodes[event->node];
-    bool is_current = n->is_up && n->life == event->life;
+    bool is_current = n->is_up && n->boot_count == event->boot_count;
     uint64_t seq;
     switch (event->kind) {
     case CLUSTER_MESSAGE:
@@ -424,7 +424,7 @@ uint64_t cluster_read(struct cluster *c, uint64_t id)
     ASSERT(c->read_count < CLUSTER_READS_MAX);
     uint64_t number = c->read_count++;
     c->reads[number] = (struct cluster_read){ .node = id,
-                                              .life = cluster_node(c, id)->life,
+                                              .boot_count = cluster_node(c, id)->boot_count,
                                               .index_min = c->commit_max };
     IGNORE(cluster_feed(c, id, (struct raft_event){ .type = RAFT_EV_READ, .read = { number } }),
            "cannot fail");
@@ -437,7 +437,7 @@ void cluster_flush(struct cluster *c, uint64_t id)
     struct cluster_node *n = cluster_node(c, id);
     n->disk.flushed = n->applied;
     uint64_t keep = raft_keep_index(n->raft);
-    if (cluster_happens(c, c->options.trim_permille))
+    if (cluster_chance(c, c->options.trim_permille))
         keep = n->disk.flushed + 1;
     if (n->hold_index != 0 && keep > n->hold_index + 1)
         keep = n->hold_index + 1;

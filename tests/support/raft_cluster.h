@@ -54,8 +54,8 @@ struct cluster_disk {
     bool awaits_repair; /* it has lost some durable data */
 
     /* The entries that the last overwrite replaced. Corruption may bring them back. */
-    struct raft_entry *past;
-    uint64_t past_count;
+    struct raft_entry *overwritten;
+    uint64_t overwritten_count;
 
     struct raft_pos *lost; /* the entries it held when it lost data */
     uint64_t lost_count;
@@ -72,7 +72,7 @@ struct cluster_write {
 struct cluster_node {
     uint64_t id;
     bool is_up;
-    uint32_t life; /* number of starts */
+    uint32_t boot_count; /* number of starts */
     struct raft *raft;
     void *memory;
     struct cluster_disk disk;
@@ -100,12 +100,12 @@ enum cluster_event_kind {
     CLUSTER_FETCHED,
     CLUSTER_SNAPSHOT,      /* arrives in full at the receiver */
     CLUSTER_SNAPSHOT_SENT, /* its sender learns the outcome */
-    CLUSTER_REPAIRED,      /* the repair mark has been removed from the disk */
+    CLUSTER_REPAIRED,      /* the repair marker has been removed from the disk */
 };
 
 struct cluster_snapshot {
     uint64_t from;
-    uint32_t from_life;
+    uint32_t from_boot_count;
     uint64_t to;
     uint64_t term; /* the term in which the sender leads */
     struct raft_pos pos;
@@ -118,7 +118,7 @@ struct cluster_event {
     uint64_t order; /* events due at the same time fire in creation order */
     enum cluster_event_kind kind;
     uint32_t node; /* index in nodes */
-    uint32_t life;
+    uint32_t boot_count;
     struct raft_msg msg; /* owns its entries */
     uint64_t seq;
     struct raft_fetch fetch;
@@ -127,7 +127,7 @@ struct cluster_event {
 
 struct cluster_read {
     uint64_t node;
-    uint32_t life;
+    uint32_t boot_count;
     uint64_t index_min; /* the highest commit index of any node when the read was requested */
     bool done;
     bool refused;
@@ -162,8 +162,8 @@ struct cluster {
 
     /* The state of the checkers. */
     struct cluster_seen *seen[CLUSTER_LOG_MAX];
-    struct raft_entry truth[CLUSTER_LOG_MAX]; /* the committed entries */
-    uint64_t truth_count;
+    struct raft_entry committed_log[CLUSTER_LOG_MAX]; /* the committed entries */
+    uint64_t committed_count;
     uint64_t commit_max;
     uint64_t leader_of_term[CLUSTER_TERMS_MAX];
     uint64_t elections;
@@ -205,9 +205,9 @@ enum raft_err cluster_transfer(struct cluster *c, uint64_t id, uint64_t to);
 void cluster_stall(struct cluster *c, uint64_t id, uint64_t for_ms);
 
 /* Corrupts the disk of a stopped node, which loses the entries after `kept`, or its whole log if
- * `kept` is below the flushed index. With `past`, the last overwritten entries come back
- * instead. */
-void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool past);
+ * `kept` is below the flushed index. With `overwritten`, the entries that were last overwritten
+ * come back instead. */
+void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool overwritten);
 void cluster_cut(struct cluster *c, uint64_t from, uint64_t to, bool is_cut);
 void cluster_cut_off(struct cluster *c, uint64_t id, bool is_cut); /* from all nodes, both ways */
 void cluster_link(struct cluster *c, uint64_t at, uint64_t member, bool is_up);

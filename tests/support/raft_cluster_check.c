@@ -86,8 +86,8 @@ static void check_leader(struct cluster *c, struct cluster_node *n,
         return;
     *leader = n->id;
     c->elections++;
-    for (uint64_t i = n->disk.log_start + 1; i <= c->truth_count; i++)
-        if (raft_term_at(n->raft, i) != c->truth[i].pos.term)
+    for (uint64_t i = n->disk.log_start + 1; i <= c->committed_count; i++)
+        if (raft_term_at(n->raft, i) != c->committed_log[i].pos.term)
             cluster_fail(c, n, "a leader lacks a committed entry");
 }
 
@@ -109,7 +109,8 @@ static void check_repaired(struct cluster *c, struct cluster_node *n)
     n->repair_count++;
     for (uint64_t i = 0; i < n->disk.lost_count; i++) {
         struct raft_pos pos = n->disk.lost[i];
-        bool is_committed = pos.index <= c->truth_count && c->truth[pos.index].pos.term == pos.term;
+        bool is_committed =
+            pos.index <= c->committed_count && c->committed_log[pos.index].pos.term == pos.term;
         if (is_committed && !cluster_disk_holds(&n->disk, pos))
             cluster_fail(c, n, "finishes its repair without a committed entry that it had");
     }
@@ -154,13 +155,13 @@ static void check_committed(struct cluster *c, struct cluster_node *n,
             cluster_fail(c, n, "skips or repeats an entry when applying");
         if (!cluster_disk_holds(&n->disk, e->pos))
             cluster_fail(c, n, "applies an entry that is not durable locally");
-        if (i > c->truth_count) {
-            ASSERT(i == c->truth_count + 1);
-            c->truth[i] = *e;
+        if (i > c->committed_count) {
+            ASSERT(i == c->committed_count + 1);
+            c->committed_log[i] = *e;
             block_ref(e->block);
-            c->truth_count = i;
+            c->committed_count = i;
         }
-        if (c->truth[i].pos.term != e->pos.term)
+        if (c->committed_log[i].pos.term != e->pos.term)
             cluster_fail(c, n, "applies a different entry than other nodes did");
     }
 }
@@ -172,7 +173,7 @@ static void check_reads(struct cluster *c, struct cluster_node *n, const struct 
         const struct raft_read_result *result = &ready->reads[i];
         ASSERT(result->context < c->read_count);
         struct cluster_read *read = &c->reads[result->context];
-        if (read->done || read->node != n->id || read->life != n->life)
+        if (read->done || read->node != n->id || read->boot_count != n->boot_count)
             cluster_fail(c, n, "completes a read twice, or on the wrong node");
         read->done = true;
         read->refused = result->refused;

@@ -94,7 +94,7 @@ void cluster_message_done(struct raft_msg *msg)
     free((void *)msg->append.configs);
 }
 
-bool cluster_happens(struct cluster *c, uint32_t permille)
+bool cluster_chance(struct cluster *c, uint32_t permille)
 {
     return permille > 0 && prng_below(&c->prng, 1000) < permille;
 }
@@ -107,12 +107,12 @@ static uint64_t between(struct cluster *c, uint32_t min, uint32_t max)
 void cluster_send(struct cluster *c, const struct raft_msg *msg)
 {
     uint32_t to = (uint32_t)msg->to - 1;
-    if (c->cut[msg->from - 1][to] || cluster_happens(c, c->options.drop_permille))
+    if (c->cut[msg->from - 1][to] || cluster_chance(c, c->options.drop_permille))
         return;
     uint64_t late_ms = 0;
-    if (cluster_happens(c, c->options.late_permille))
+    if (cluster_chance(c, c->options.late_permille))
         late_ms = prng_below(&c->prng, c->options.late_max_ms);
-    uint32_t copies = cluster_happens(c, c->options.duplicate_permille) ? 2 : 1;
+    uint32_t copies = cluster_chance(c, c->options.duplicate_permille) ? 2 : 1;
     for (uint32_t i = 0; i < copies; i++)
         cluster_schedule(c,
                          (struct cluster_event){
@@ -140,30 +140,30 @@ void cluster_disk_truncate(struct cluster_disk *disk, uint64_t last)
         block_unref(disk->log[disk->last].block);
 }
 
-void cluster_disk_forget_past(struct cluster_disk *disk)
+void cluster_disk_forget_overwritten(struct cluster_disk *disk)
 {
-    for (uint64_t i = 0; i < disk->past_count; i++)
-        block_unref(disk->past[i].block);
-    free(disk->past);
-    disk->past = NULL;
-    disk->past_count = 0;
+    for (uint64_t i = 0; i < disk->overwritten_count; i++)
+        block_unref(disk->overwritten[i].block);
+    free(disk->overwritten);
+    disk->overwritten = NULL;
+    disk->overwritten_count = 0;
 }
 
-static void remember_past(struct cluster_disk *disk, uint64_t from)
+static void remember_overwritten(struct cluster_disk *disk, uint64_t from)
 {
-    cluster_disk_forget_past(disk);
-    disk->past_count = disk->last + 1 - from;
-    disk->past = calloc(disk->past_count, sizeof disk->past[0]);
-    ASSERT(disk->past);
-    for (uint64_t i = 0; i < disk->past_count; i++) {
-        disk->past[i] = disk->log[from + i];
-        block_ref(disk->past[i].block);
+    cluster_disk_forget_overwritten(disk);
+    disk->overwritten_count = disk->last + 1 - from;
+    disk->overwritten = calloc(disk->overwritten_count, sizeof disk->overwritten[0]);
+    ASSERT(disk->overwritten);
+    for (uint64_t i = 0; i < disk->overwritten_count; i++) {
+        disk->overwritten[i] = disk->log[from + i];
+        block_ref(disk->overwritten[i].block);
     }
 }
 
 void cluster_disk_free(struct cluster_disk *disk)
 {
-    cluster_disk_forget_past(disk);
+    cluster_disk_forget_overwritten(disk);
     cluster_disk_truncate(disk, 0);
     free(disk->log);
     free(disk->lost);
@@ -175,7 +175,7 @@ void cluster_disk_append(struct cluster_disk *disk, const struct raft_entry *ent
     ASSERT(index <= disk->last + 1 && index < CLUSTER_LOG_MAX);
     ASSERT(index > disk->flushed);
     if (index <= disk->last)
-        remember_past(disk, index);
+        remember_overwritten(disk, index);
     cluster_disk_truncate(disk, index - 1);
     disk->log[index] = *entry;
     block_ref(entry->block);
@@ -219,7 +219,7 @@ void cluster_write(struct cluster *c, struct cluster_node *n, const struct raft_
     cluster_schedule(c, (struct cluster_event){ .due_ms = n->disk_busy_ms,
                                                 .kind = CLUSTER_DURABLE,
                                                 .node = (uint32_t)n->id - 1,
-                                                .life = n->life,
+                                                .boot_count = n->boot_count,
                                                 .seq = w->seq });
 }
 

@@ -25,7 +25,7 @@ uint64_t cluster_writes_finish(struct cluster_node *n);
 
 void cluster_disk_append(struct cluster_disk *disk, const struct raft_entry *entry);
 void cluster_disk_truncate(struct cluster_disk *disk, uint64_t last);
-void cluster_disk_forget_past(struct cluster_disk *disk);
+void cluster_disk_forget_overwritten(struct cluster_disk *disk);
 void cluster_disk_free(struct cluster_disk *disk);
 
 /* ---- raft_cluster_snapshot.c ---- */
@@ -40,6 +40,6 @@ uint64_t cluster_hash_at(const struct cluster *c, uint64_t index);
 struct raft_entry cluster_entry_new(struct raft_pos pos, enum raft_entry_type type, uint64_t value,
                                     uint32_t size_bytes);
 uint64_t cluster_extend_hash(uint64_t hash, const struct raft_entry *entry);
-bool cluster_happens(struct cluster *c, uint32_t permille);
+bool cluster_chance(struct cluster *c, uint32_t permille);
 
 #endif

@@ -11,9 +11,9 @@
 uint64_t cluster_hash_at(const struct cluster *c, uint64_t index)
 {
     uint64_t hash = 0;
-    ASSERT(index <= c->truth_count);
+    ASSERT(index <= c->committed_count);
     for (uint64_t i = 1; i <= index; i++)
-        hash = cluster_extend_hash(hash, &c->truth[i]);
+        hash = cluster_extend_hash(hash, &c->committed_log[i]);
     return hash;
 }
 
@@ -23,10 +23,10 @@ void cluster_snapshot_begin(struct cluster *c, struct cluster_node *n, uint64_t 
 {
     struct cluster_snapshot snapshot = {
         .from = n->id,
-        .from_life = n->life,
+        .from_boot_count = n->boot_count,
         .to = to,
         .term = raft_status(n->raft).term,
-        .pos = c->truth[n->applied].pos,
+        .pos = c->committed_log[n->applied].pos,
     };
     if (n->hold_index == 0 || n->hold_index > n->applied)
         n->hold_index = n->applied;
@@ -60,13 +60,13 @@ void cluster_on_snapshot_sent(struct cluster *c, struct cluster_node *n,
 static void disk_reset(struct cluster *c, struct cluster_node *n, uint64_t index)
 {
     struct cluster_disk *disk = &n->disk;
-    bool is_kept = raft_term_at(n->raft, index) == c->truth[index].pos.term;
+    bool is_kept = raft_term_at(n->raft, index) == c->committed_log[index].pos.term;
     uint64_t last = is_kept ? raft_last_pos(n->raft).index : index;
-    cluster_disk_forget_past(disk);
+    cluster_disk_forget_overwritten(disk);
     cluster_disk_truncate(disk, 0);
     disk->flushed = 0;
     for (uint64_t i = 1; i <= last; i++)
-        cluster_disk_append(disk, i <= index ? &c->truth[i] : raft_entry_at(n->raft, i));
+        cluster_disk_append(disk, i <= index ? &c->committed_log[i] : raft_entry_at(n->raft, i));
     disk->flushed = index;
     disk->log_start = index;
 }
@@ -79,13 +79,13 @@ static void install(struct cluster *c, struct cluster_node *n, struct raft_pos p
     n->state_hash = cluster_hash_at(c, pos.index);
     n->snapshot_count++;
     cluster_trace(c, n->id, "install %lu.%lu", LU(pos.term), LU(pos.index));
-    enum raft_err err =
-        cluster_feed(c, n->id,
-                     (struct raft_event){ .type = RAFT_EV_SNAPSHOT_INSTALLED,
-                                          .snapshot_installed = {
-                                              .pos = pos,
-                                              .config = cluster_config_at(c, c->truth, pos.index),
-                                              .hash = n->state_hash } });
+    enum raft_err err = cluster_feed(
+        c, n->id,
+        (struct raft_event){
+            .type = RAFT_EV_SNAPSHOT_INSTALLED,
+            .snapshot_installed = { .pos = pos,
+                                    .config = cluster_config_at(c, c->committed_log, pos.index),
+                                    .hash = n->state_hash } });
     ASSERT(err == RAFT_OK);
     if (seq != 0)
         IGNORE(cluster_feed(c, n->id,
@@ -99,7 +99,7 @@ static bool is_accepted(struct cluster *c, const struct cluster_snapshot *snapsh
 {
     struct cluster_node *n = cluster_node(c, snapshot->to);
     if (!n->is_up || c->cut[snapshot->from - 1][snapshot->to - 1] ||
-        cluster_happens(c, c->options.snapshot_fail_permille))
+        cluster_chance(c, c->options.snapshot_fail_permille))
         return false;
     return raft_status(n->raft).term >= snapshot->term;
 }
@@ -114,7 +114,7 @@ void cluster_on_snapshot(struct cluster *c, const struct cluster_snapshot *snaps
     cluster_schedule(c, (struct cluster_event){ .due_ms = c->now_ms + c->options.link_max_ms,
                                                 .kind = CLUSTER_SNAPSHOT_SENT,
                                                 .node = (uint32_t)snapshot->from - 1,
-                                                .life = snapshot->from_life,
+                                                .boot_count = snapshot->from_boot_count,
                                                 .snapshot = sent });
 }
 
@@ -129,30 +129,31 @@ static void remember_lost(struct cluster_disk *disk)
 
 static void restore_overwritten(struct cluster_disk *disk)
 {
-    struct raft_entry *past = disk->past;
-    uint64_t count = disk->past_count;
-    disk->past = NULL;
-    disk->past_count = 0;
-    cluster_disk_truncate(disk, past[0].pos.index - 1);
+    struct raft_entry *overwritten = disk->overwritten;
+    uint64_t count = disk->overwritten_count;
+    disk->overwritten = NULL;
+    disk->overwritten_count = 0;
+    cluster_disk_truncate(disk, overwritten[0].pos.index - 1);
     for (uint64_t i = 0; i < count; i++) {
-        cluster_disk_append(disk, &past[i]);
-        block_unref(past[i].block);
+        cluster_disk_append(disk, &overwritten[i]);
+        block_unref(overwritten[i].block);
     }
-    free(past);
+    free(overwritten);
 }
 
-void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool past)
+void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool overwritten)
 {
     struct cluster_node *n = cluster_node(c, id);
     struct cluster_disk *disk = &n->disk;
     ASSERT(!n->is_up);
     if (disk->last > 0)
         remember_lost(disk);
-    bool has_past = disk->past_count > 0 && disk->past[0].pos.index > disk->flushed;
-    if (past && has_past)
+    bool has_overwritten =
+        disk->overwritten_count > 0 && disk->overwritten[0].pos.index > disk->flushed;
+    if (overwritten && has_overwritten)
         restore_overwritten(disk);
-    cluster_disk_forget_past(disk);
-    if (past && has_past) {
+    cluster_disk_forget_overwritten(disk);
+    if (overwritten && has_overwritten) {
         disk->awaits_repair = true;
     } else if (kept >= disk->flushed) {
         cluster_disk_truncate(disk, kept);

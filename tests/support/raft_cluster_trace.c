@@ -40,11 +40,11 @@ static void trace_result(struct cluster *c, const struct raft_msg *m)
 {
     const struct raft_msg_append_result *result = &m->append_result;
     if (!result->rejected)
-        cluster_trace(c, m->from, "accept term=%lu match=%lu to=n%lu", LU(m->term),
+        cluster_trace(c, m->from, "append-resp term=%lu match=%lu to=n%lu", LU(m->term),
                       LU(result->match), LU(m->to));
     else
         cluster_trace(c, m->from, "%s term=%lu prev=%lu hint=%lu.%lu to=n%lu",
-                      result->window_full ? "noroom" : "reject", LU(m->term),
+                      result->window_full ? "append-window-full" : "append-reject", LU(m->term),
                       LU(result->rejected_prev), LU(result->hint.term), LU(result->hint.index),
                       LU(m->to));
 }
@@ -60,8 +60,9 @@ static void trace_vote(struct cluster *c, const struct raft_msg *m)
                                              : "",
                       LU(m->to));
     else
-        cluster_trace(c, m->from, "%s%s term=%lu to=n%lu", m->vote_result.pre_vote ? "pre" : "",
-                      m->vote_result.granted ? "grant" : "refuse", LU(m->term), LU(m->to));
+        cluster_trace(c, m->from, "%svote-%s term=%lu to=n%lu",
+                      m->vote_result.pre_vote ? "pre" : "",
+                      m->vote_result.granted ? "grant" : "reject", LU(m->term), LU(m->to));
 }
 
 static void trace_heartbeat(struct cluster *c, const struct raft_msg *m)
@@ -72,7 +73,7 @@ static void trace_heartbeat(struct cluster *c, const struct raft_msg *m)
         cluster_trace(c, m->from, "heartbeat term=%lu round=%lu commit=%lu to=n%lu", LU(m->term),
                       LU(m->heartbeat.round), LU(m->heartbeat.commit), LU(m->to));
     else
-        cluster_trace(c, m->from, "alive term=%lu round=%lu to=n%lu", LU(m->term),
+        cluster_trace(c, m->from, "heartbeat-resp term=%lu round=%lu to=n%lu", LU(m->term),
                       LU(m->heartbeat_result.round), LU(m->to));
 }
 

@@ -11,5 +11,5 @@ void record_expect_numbers(const struct kv_record *got, const struct kv_record *
     cr_assert_eq(got->lease, want->lease);
     cr_assert_eq(got->tombstone, want->tombstone);
     cr_assert_eq(got->value_bytes, want->value_bytes);
-    cr_assert_eq(got->sum, want->sum);
+    cr_assert_eq(got->checksum, want->checksum);
 }

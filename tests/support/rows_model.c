@@ -42,7 +42,7 @@ void rows_model_change(struct rows_model *m, struct memtable *memtable, int64_t 
     struct kv_record row = { .key = key_of(key, key_bytes),
                              .value = value_of(key, index, value_bytes, value),
                              .tombstone = tombstone };
-    row.sum = kv_record_sum(&row);
+    row.checksum = kv_record_checksum(&row);
     row.mod.main = index;
     ASSERT(memtable_insert_row(memtable, &row));
     m->changes[m->count].key = key;

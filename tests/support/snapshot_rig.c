@@ -25,8 +25,8 @@ bool snapshot_rig_has(const struct store_rig *rig, const char *name)
 
 void snapshot_rig_clear(const struct store_rig *rig)
 {
-    ASSERT(store_discard(snapshot_rig_dir(rig)) == STORE_OK);
-    ASSERT(store_lost_remove(snapshot_rig_dir(rig)) == STORE_OK);
+    ASSERT(store_quarantine(snapshot_rig_dir(rig)) == STORE_OK);
+    ASSERT(store_quarantine_remove(snapshot_rig_dir(rig)) == STORE_OK);
 }
 
 struct snapshot_source *snapshot_rig_source(struct store_rig *rig, uint32_t row_bytes_max)

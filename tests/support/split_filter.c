@@ -7,14 +7,14 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 
-enum { GREETING_BYTES = sizeof SPLIT_FILTER_GREETING - 1 };
+enum { HELLO_BYTES = sizeof SPLIT_FILTER_HELLO - 1 };
 
 struct state {
     struct split_filter *filter;
     struct buffer in; /* unmasked; read up to in_done */
     size_t in_done;
     struct buffer out;
-    bool greeting_sent;
+    bool hello_sent;
 };
 
 static void *split_open(struct wire_filter *filter, enum wire_side side, const char *host)
@@ -52,30 +52,30 @@ static bool put_masked(struct buffer *b, struct slice bytes)
 static enum wire_handshake split_handshake(void *state)
 {
     struct state *s = state;
-    struct slice greeting = slice_of_text(SPLIT_FILTER_GREETING);
+    struct slice hello = slice_of_text(SPLIT_FILTER_HELLO);
     while (s->filter->is_slow)
         sched_yield();
-    if (!s->greeting_sent)
-        ASSERT(put_masked(&s->out, greeting));
-    s->greeting_sent = true;
-    if (s->in.size < GREETING_BYTES)
+    if (!s->hello_sent)
+        ASSERT(put_masked(&s->out, hello));
+    s->hello_sent = true;
+    if (s->in.size < HELLO_BYTES)
         return WIRE_HANDSHAKE_PENDING;
-    if (memcmp(s->in.data, greeting.data, GREETING_BYTES) != 0)
+    if (memcmp(s->in.data, hello.data, HELLO_BYTES) != 0)
         return WIRE_HANDSHAKE_FAILED;
-    s->in_done = GREETING_BYTES;
+    s->in_done = HELLO_BYTES;
     return WIRE_HANDSHAKE_DONE;
 }
 
 static const char *split_why(const void *state)
 {
     (void)state;
-    return "another greeting";
+    return "unexpected hello";
 }
 
 static void split_handshake_done(void *state, bool is_good)
 {
     struct state *s = state;
-    s->filter->greeted += is_good;
+    s->filter->handshakes += is_good;
 }
 
 static bool split_take(void *state, struct slice bytes)
@@ -106,7 +106,7 @@ static bool split_write(void *state, struct slice plain)
 static void split_end(void *state)
 {
     struct state *s = state;
-    ASSERT(put_masked(&s->out, slice_of_text(SPLIT_FILTER_FAREWELL)));
+    ASSERT(put_masked(&s->out, slice_of_text(SPLIT_FILTER_CLOSE_NOTIFY)));
 }
 
 static bool split_drain(void *state, struct buffer *out)

@@ -1,8 +1,8 @@
 /* split_filter.h: a wire filter for tests. It performs a handshake, masks the bytes on the wire,
  * and returns plaintext only a few bytes at a time.
  *
- * Each side sends SPLIT_FILTER_GREETING, and anything else fails the handshake, so a stream that
- * bypasses its filter cannot transfer data. SPLIT_FILTER_FAREWELL is sent last, and reads as
+ * Each side sends SPLIT_FILTER_HELLO, and anything else fails the handshake, so a stream that
+ * bypasses its filter cannot transfer data. SPLIT_FILTER_CLOSE_NOTIFY is sent last, and reads as
  * plaintext. */
 #ifndef TESTS_SUPPORT_SPLIT_FILTER_H
 #define TESTS_SUPPORT_SPLIT_FILTER_H
@@ -11,8 +11,8 @@
 
 #include "rpc/wire/filter.h"
 
-#define SPLIT_FILTER_GREETING "split"
-#define SPLIT_FILTER_FAREWELL "bye"
+#define SPLIT_FILTER_HELLO        "split"
+#define SPLIT_FILTER_CLOSE_NOTIFY "bye"
 
 enum {
     SPLIT_FILTER_BYTES = 7,   /* the most that `read` returns at a time */
@@ -24,7 +24,7 @@ struct split_filter {
     atomic_bool is_slow;       /* handshakes block while this is true */
     const char *host_refused;  /* the only host that proves_host rejects; NULL: none */
     unsigned opened;
-    unsigned greeted;
+    unsigned handshakes;
     unsigned open;
 };
 

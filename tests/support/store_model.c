@@ -82,7 +82,7 @@ static void put_add(struct store_model *m, struct memtable *memtable, struct sli
     if (before != NULL) {
         record.create_revision = before->create_revision;
         record.version = before->version + 1;
-        record.sum = kv_record_sum(&record);
+        record.checksum = kv_record_checksum(&record);
     }
     record_add(m, memtable, record);
 }
@@ -153,7 +153,7 @@ static void record_expect(const struct kv_record *got, const struct kv_record *w
 {
     ASSERT(got->mod.main == want->mod.main);
     ASSERT(got->mod.sub == want->mod.sub);
-    ASSERT(got->sum == want->sum);
+    ASSERT(got->checksum == want->checksum);
     ASSERT(got->tombstone == want->tombstone);
     ASSERT(got->value_bytes == want->value_bytes);
     ASSERT(slice_equal(got->key, want->key));

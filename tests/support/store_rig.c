@@ -140,14 +140,14 @@ struct kv_record store_rig_record(struct slice key, struct slice value, struct k
         .version = 1,
         .value_bytes = (uint32_t)value.size,
     };
-    record.sum = kv_record_sum(&record);
+    record.checksum = kv_record_checksum(&record);
     return record;
 }
 
 struct kv_record store_rig_tombstone(struct slice key, struct kv_revision mod)
 {
     struct kv_record record = { .key = key, .mod = mod, .tombstone = true };
-    record.sum = kv_record_sum(&record);
+    record.checksum = kv_record_checksum(&record);
     return record;
 }
 

@@ -62,7 +62,7 @@ void bench_conn_init(struct bench_conn *c)
     c->out = buffer_growable(OUT_BYTES_MAX);
 }
 
-void bench_conn_hang_up(struct bench_conn *c)
+void bench_conn_close(struct bench_conn *c)
 {
     list_remove(&c->dirty);
     bench_session_close(&c->session);
@@ -76,7 +76,7 @@ void bench_conn_hang_up(struct bench_conn *c)
 
 void bench_conn_done(struct bench_conn *c)
 {
-    bench_conn_hang_up(c);
+    bench_conn_close(c);
     free(c->in);
     buffer_done(&c->out);
 }
@@ -85,7 +85,7 @@ void bench_conn_fail(struct bench_conn *c, const char *why)
 {
     IGNORE(snprintf(c->why, sizeof c->why, "%s", why) < 0, "truncation is harmless");
     bool was_up = c->state == BENCH_CONN_UP;
-    bench_conn_hang_up(c);
+    bench_conn_close(c);
     for (size_t i = 0; i < c->call_count; i++) {
         struct bench_call *call = &c->calls[i];
         if (!call->in_flight)

@@ -147,7 +147,7 @@ void bench_conn_fail(struct bench_conn *c, const char *why);
 uint8_t *bench_conn_out_extend(struct bench_conn *c, size_t size);
 
 /* Closes the connection without notifying the handler. Its memory is kept for the next dial. */
-void bench_conn_hang_up(struct bench_conn *c);
+void bench_conn_close(struct bench_conn *c);
 
 void bench_conn_done(struct bench_conn *c);
 

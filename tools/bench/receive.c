@@ -340,21 +340,21 @@ static const char *on_frame(struct bench_session *s, struct frame *f)
 const char *bench_session_receive(struct bench_session *s, struct slice bytes, size_t *ret_taken)
 {
     size_t at = 0;
-    while (bytes.size - at >= BENCH_FRAME_HEAD_BYTES) {
+    while (bytes.size - at >= FRAME_HEADER_BYTES) {
         const uint8_t *head = bytes.data + at;
         size_t size = get_be32(head) >> 8;
-        if (size > BENCH_FRAME_BYTES_MAX - BENCH_FRAME_HEAD_BYTES)
+        if (size > BENCH_FRAME_BYTES_MAX - FRAME_HEADER_BYTES)
             return "frame is larger than 16 KiB, or the server does not speak HTTP/2";
-        if (bytes.size - at - BENCH_FRAME_HEAD_BYTES < size)
+        if (bytes.size - at - FRAME_HEADER_BYTES < size)
             break;
         struct frame frame = { .type = head[3],
                                .flags = head[4],
                                .id = get_be32(head + 5) & ID_MASK,
-                               .payload = slice_of(head + BENCH_FRAME_HEAD_BYTES, size) };
+                               .payload = slice_of(head + FRAME_HEADER_BYTES, size) };
         const char *why = on_frame(s, &frame);
         if (why)
             return why;
-        at += BENCH_FRAME_HEAD_BYTES + size;
+        at += FRAME_HEADER_BYTES + size;
     }
     *ret_taken = at;
     return NULL;

@@ -7,7 +7,7 @@
 #include "rpc/http/grpc_codec.h"
 
 enum {
-    FIELD_HEAD_BYTES_MAX = 1 + VARINT_BYTES_MAX,
+    FIELD_HEADER_BYTES_MAX = 1 + VARINT_BYTES_MAX,
     FIELDS_MAX = 12, /* most fields in any request here, nested messages included */
     WIRE_VARINT = 0,
     WIRE_BYTES = 2,
@@ -28,7 +28,7 @@ static void put_number_field(struct bench_request *r, uint8_t field, uint64_t va
     put_varint(r, value);
 }
 
-static void put_bytes_head(struct bench_request *r, uint8_t field, size_t size)
+static void put_bytes_header(struct bench_request *r, uint8_t field, size_t size)
 {
     buffer_add_byte(&r->bytes, TAG(field, WIRE_BYTES));
     put_varint(r, size);
@@ -63,7 +63,7 @@ static void add_digits(struct bench_request *r, size_t digits, uint64_t number)
 static size_t put_key_field(struct bench_request *r, uint8_t field, const struct bench_keys *keys,
                             uint64_t number)
 {
-    put_bytes_head(r, field, key_bytes(keys));
+    put_bytes_header(r, field, key_bytes(keys));
     buffer_add(&r->bytes, keys->prefix);
     size_t at = r->bytes.size;
     add_digits(r, keys->digits, number);
@@ -74,7 +74,7 @@ static size_t put_key_field(struct bench_request *r, uint8_t field, const struct
  * and small numbers, and payload_bytes of keys and values. */
 static bool request_begin(struct bench_request *r, size_t payload_bytes)
 {
-    size_t capacity = GRPC_PREFIX_BYTES + FIELDS_MAX * FIELD_HEAD_BYTES_MAX + payload_bytes;
+    size_t capacity = GRPC_PREFIX_BYTES + FIELDS_MAX * FIELD_HEADER_BYTES_MAX + payload_bytes;
     if (!r->bytes.data)
         r->bytes = buffer_growable(BUFFER_UNCAPPED); /* the flags bound keys and values */
     buffer_truncate(&r->bytes, 0);
@@ -104,7 +104,7 @@ bool bench_request_put(struct bench_request *r, const struct bench_keys *keys, s
     if (!request_begin(r, key_bytes(keys) + value.size))
         return false;
     size_t at = put_key_field(r, 1, keys, 0);
-    put_bytes_head(r, 2, value.size);
+    put_bytes_header(r, 2, value.size);
     buffer_add(&r->bytes, value);
     r->digits_at = at;
     return request_end(r);
@@ -117,7 +117,7 @@ static void put_range_end(struct bench_request *r, struct slice prefix)
     size_t size = prefix.size;
     while (size > 0 && prefix.data[size - 1] == 0xff)
         size--;
-    put_bytes_head(r, 2, size > 0 ? size : 1);
+    put_bytes_header(r, 2, size > 0 ? size : 1);
     if (size == 0) {
         buffer_add_byte(&r->bytes, 0);
         return;
@@ -150,7 +150,7 @@ static void put_compare(struct bench_request *r, const struct bench_keys *keys,
 {
     enum { TARGET_MOD = 2 };
     size_t size = 2 + bytes_field_bytes(key_bytes(keys)) + 1 + varint_size(txn->mod_revision);
-    put_bytes_head(r, 1, size);
+    put_bytes_header(r, 1, size);
     put_number_field(r, 2, TARGET_MOD);
     put_key_field(r, 3, keys, txn->key);
     put_number_field(r, 6, txn->mod_revision); /* part of a oneof, so 0 is written too */
@@ -165,17 +165,17 @@ bool bench_request_txn(struct bench_request *r, const struct bench_keys *keys,
     put_compare(r, keys, txn);
 
     size_t change = key + (txn->deletes ? 0 : bytes_field_bytes(txn->value.size));
-    put_bytes_head(r, 2, bytes_field_bytes(change)); /* RequestOp in `success` */
-    put_bytes_head(r, txn->deletes ? 3 : 2, change);
+    put_bytes_header(r, 2, bytes_field_bytes(change)); /* RequestOp in `success` */
+    put_bytes_header(r, txn->deletes ? 3 : 2, change);
     put_key_field(r, 1, keys, txn->key);
     if (!txn->deletes) {
-        put_bytes_head(r, 2, txn->value.size);
+        put_bytes_header(r, 2, txn->value.size);
         buffer_add(&r->bytes, txn->value);
     }
 
     size_t range = key + 2;
-    put_bytes_head(r, 3, bytes_field_bytes(range)); /* RequestOp in `failure` */
-    put_bytes_head(r, 1, range);
+    put_bytes_header(r, 3, bytes_field_bytes(range)); /* RequestOp in `failure` */
+    put_bytes_header(r, 1, range);
     put_key_field(r, 1, keys, txn->key);
     put_number_field(r, 8, 1); /* keys_only */
     return request_end(r);
@@ -215,7 +215,7 @@ bool bench_request_unlock(struct bench_request *r, const struct bench_keys *keys
     int size = snprintf(lease, sizeof lease, "/%llx", (unsigned long long)lock->lease);
     if (!request_begin(r, key_bytes(keys) + sizeof lease))
         return false;
-    put_bytes_head(r, 1, key_bytes(keys) + (size_t)size);
+    put_bytes_header(r, 1, key_bytes(keys) + (size_t)size);
     buffer_add(&r->bytes, keys->prefix);
     add_digits(r, keys->digits, lock->name);
     buffer_add(&r->bytes, slice_of_text(lease));
@@ -226,9 +226,9 @@ bool bench_request_login(struct bench_request *r, struct slice user, struct slic
 {
     if (!request_begin(r, user.size + password.size))
         return false;
-    put_bytes_head(r, 1, user.size);
+    put_bytes_header(r, 1, user.size);
     buffer_add(&r->bytes, user);
-    put_bytes_head(r, 2, password.size);
+    put_bytes_header(r, 2, password.size);
     buffer_add(&r->bytes, password);
     return request_end(r);
 }
@@ -258,7 +258,7 @@ bool bench_request_watches(struct bench_request *r, const struct bench_keys *key
         slice_of(create.bytes.data + GRPC_PREFIX_BYTES, create.bytes.size - GRPC_PREFIX_BYTES);
     bool is_made = request_begin(r, body.size);
     if (is_made) {
-        put_bytes_head(r, 1, body.size);
+        put_bytes_header(r, 1, body.size);
         digits_at += r->bytes.size;
         buffer_add(&r->bytes, body);
         is_made = request_end(r) && repeat(r, watches->count);

@@ -443,8 +443,8 @@ static bool open_endpoints(struct run *r, struct error *error)
                                            .dial_cert_file = o->cert,
                                            .dial_key_file = o->key,
                                            .ca_file = o->cacert,
-                                           .trusts_all = o->skips_verify,
-                                           .speaks_http = true };
+                                           .skip_verify = o->skips_verify,
+                                           .http_alpn = true };
     if (!tls_open(&r->tls, NULL, &settings, error))
         return false;
     r->env.filter = tls_filter(r->tls);

@@ -16,7 +16,7 @@ enum {
     SETTING_BYTES = 6,
 };
 
-void bench_frame_head(uint8_t *to, size_t size, uint8_t type, uint8_t flags, uint32_t id)
+void bench_frame_header(uint8_t *to, size_t size, uint8_t type, uint8_t flags, uint32_t id)
 {
     put_be32(to, (uint32_t)size << 8 | type);
     to[4] = flags;
@@ -25,11 +25,11 @@ void bench_frame_head(uint8_t *to, size_t size, uint8_t type, uint8_t flags, uin
 
 bool bench_session_control(struct bench_session *s, const struct bench_control *frame)
 {
-    uint8_t *space = bench_conn_out_extend(s->conn, BENCH_FRAME_HEAD_BYTES + frame->payload.size);
+    uint8_t *space = bench_conn_out_extend(s->conn, FRAME_HEADER_BYTES + frame->payload.size);
     if (!space)
         return false;
-    bench_frame_head(space, frame->payload.size, frame->type, frame->flags, frame->id);
-    slice_copy(space + BENCH_FRAME_HEAD_BYTES, frame->payload);
+    bench_frame_header(space, frame->payload.size, frame->type, frame->flags, frame->id);
+    slice_copy(space + FRAME_HEADER_BYTES, frame->payload);
     return true;
 }
 
@@ -165,12 +165,12 @@ static bool write_headers(struct bench_session *s, struct bench_call *call)
         c->is_draining = true; /* stream ids are exhausted, so reconnect */
         return true;
     }
-    uint8_t *space = bench_conn_out_extend(c, BENCH_FRAME_HEAD_BYTES + BENCH_BLOCK_BYTES_MAX);
+    uint8_t *space = bench_conn_out_extend(c, FRAME_HEADER_BYTES + BENCH_BLOCK_BYTES_MAX);
     if (!space)
         return false;
     struct bench_common common = { slice_of_text(c->endpoint->authority), c->env->token };
-    size_t size = bench_hpack_request(s, call->path, &common, space + BENCH_FRAME_HEAD_BYTES);
-    bench_frame_head(space, size, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, call->stream_id);
+    size_t size = bench_hpack_request(s, call->path, &common, space + FRAME_HEADER_BYTES);
+    bench_frame_header(space, size, NGHTTP2_HEADERS, NGHTTP2_FLAG_END_HEADERS, call->stream_id);
     buffer_truncate(&c->out, c->out.size - (BENCH_BLOCK_BYTES_MAX - size));
     return true;
 }
@@ -191,13 +191,13 @@ static bool write_data(struct bench_session *s, struct bench_call *call, size_t 
     *ret_size = size;
     if (size == 0)
         return true;
-    uint8_t *space = bench_conn_out_extend(s->conn, BENCH_FRAME_HEAD_BYTES + size);
+    uint8_t *space = bench_conn_out_extend(s->conn, FRAME_HEADER_BYTES + size);
     if (!space)
         return false;
     bool is_last = size == left && !call->watch;
-    bench_frame_head(space, size, NGHTTP2_DATA, is_last ? NGHTTP2_FLAG_END_STREAM : 0,
-                     call->stream_id);
-    memcpy(space + BENCH_FRAME_HEAD_BYTES, call->request.data + call->sent, size);
+    bench_frame_header(space, size, NGHTTP2_DATA, is_last ? NGHTTP2_FLAG_END_STREAM : 0,
+                       call->stream_id);
+    memcpy(space + FRAME_HEADER_BYTES, call->request.data + call->sent, size);
     call->sent += size;
     call->window -= (int64_t)size;
     s->window -= (int64_t)size;

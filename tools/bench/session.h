@@ -22,8 +22,8 @@
 #include "base/slice.h"
 
 enum {
-    BENCH_FRAME_HEAD_BYTES = 9,
-    BENCH_FRAME_BYTES_MAX = 16384 + BENCH_FRAME_HEAD_BYTES,
+    FRAME_HEADER_BYTES = 9,
+    BENCH_FRAME_BYTES_MAX = 16384 + FRAME_HEADER_BYTES,
     BENCH_PATHS_MAX = 8, /* paths kept in the server's table; others are sent as literals */
     BENCH_TOKEN_BYTES_MAX = 2048, /* half of that table */
 };

@@ -16,7 +16,7 @@ struct bench_control {
 bool bench_session_control(struct bench_session *s, const struct bench_control *frame);
 bool bench_session_word(struct bench_session *s, uint8_t type, uint32_t id, uint32_t word);
 
-void bench_frame_head(uint8_t *to, size_t size, uint8_t type, uint8_t flags, uint32_t id);
+void bench_frame_header(uint8_t *to, size_t size, uint8_t type, uint8_t flags, uint32_t id);
 
 /* Returns the call in flight on that stream, or NULL. */
 struct bench_call *bench_session_call(struct bench_session *s, uint32_t id);

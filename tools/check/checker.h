@@ -4,7 +4,7 @@
  * a per-key linearizability check (keys.h) follows, which also places the writes of unknown
  * outcome. Checks of watch events and lease expiry times would also belong here.
  *
- * Thread: any. Owner: nothing is kept. */
+ * Thread: any. Owner: the caller; no arguments are retained. */
 #ifndef TOOLS_CHECK_CHECKER_H
 #define TOOLS_CHECK_CHECKER_H
 

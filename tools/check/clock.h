@@ -2,7 +2,7 @@
  * backwards and gives each write its own revision. The models check groups of keys separately, so
  * they cannot verify this.
  *
- * Thread: any. Owner: nothing is kept. */
+ * Thread: any. Owner: the caller; no arguments are retained. */
 #ifndef TOOLS_CHECK_CLOCK_H
 #define TOOLS_CHECK_CLOCK_H
 

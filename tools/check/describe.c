@@ -50,7 +50,7 @@ static void add_step(struct buffer *out, const struct check_history *h, const st
         buffer_add_format(out, " -> %" PRId64 "%s", s->count, s->more ? " more" : "");
     }
     for (uint32_t i = 0; has_response && i < s->seen_count; i++) {
-        const struct check_seen *seen = &h->seen[s->seen_first + i];
+        const struct check_kv *seen = &h->seen[s->seen_first + i];
         buffer_add_format(out, " [%" PRIu32 ": ", seen->key);
         add_value(out, h, seen->value);
         buffer_add_format(out, " mod %" PRId64 " create %" PRId64 " version %" PRId64 "]",

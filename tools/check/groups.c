@@ -11,7 +11,7 @@ static uint32_t root_of(const struct check_groups *g, uint32_t key)
     return key;
 }
 
-static void places_give(struct check_groups *g, const struct check_calls *c, uint32_t *counts)
+static void indexes_assign(struct check_groups *g, const struct check_calls *c, uint32_t *counts)
 {
     bool *is_placed = (bool *)(counts + c->key_count + 1);
     for (size_t i = 0; i < c->part_count; i++) {
@@ -19,7 +19,7 @@ static void places_give(struct check_groups *g, const struct check_calls *c, uin
         if (is_placed[key])
             continue;
         is_placed[key] = true;
-        g->places[key] = counts[root]++;
+        g->indexes[key] = counts[root]++;
         if (counts[root] > g->key_count_max)
             g->key_count_max = counts[root];
     }
@@ -30,9 +30,9 @@ bool check_groups_open(struct check_groups *g, const struct check_calls *c)
     size_t count = (size_t)c->key_count + 1;
     *g = (struct check_groups){ 0 };
     g->parents = malloc(count * sizeof *g->parents);
-    g->places = calloc(count, sizeof *g->places);
+    g->indexes = calloc(count, sizeof *g->indexes);
     uint32_t *counts = calloc(count, sizeof *counts + sizeof(bool));
-    bool ok = g->parents && g->places && counts;
+    bool ok = g->parents && g->indexes && counts;
     for (uint32_t k = 0; ok && k < count; k++)
         g->parents[k] = k;
     for (size_t i = 0; ok && i < c->count; i++) {
@@ -42,7 +42,7 @@ bool check_groups_open(struct check_groups *g, const struct check_calls *c)
                 root_of(g, c->parts[parts.first].key);
     }
     if (ok)
-        places_give(g, c, counts);
+        indexes_assign(g, c, counts);
     free(counts);
     return ok;
 }
@@ -50,7 +50,7 @@ bool check_groups_open(struct check_groups *g, const struct check_calls *c)
 void check_groups_close(struct check_groups *g)
 {
     free(g->parents);
-    free(g->places);
+    free(g->indexes);
     *g = (struct check_groups){ 0 };
 }
 

@@ -9,7 +9,7 @@
 
 struct check_groups {
     uint32_t *parents; /* by key: another key of its group, or itself */
-    uint32_t *places;  /* by key: its index within its group */
+    uint32_t *indexes; /* by key: its index within its group */
     uint32_t key_count_max;
 };
 

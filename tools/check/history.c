@@ -156,8 +156,7 @@ void check_history_end(struct check_history *h, size_t i, enum check_end end, ui
     h->ops[i].end_ns = now_ns;
 }
 
-bool check_history_see(struct check_history *h, struct check_step *step,
-                       const struct check_seen *seen)
+bool check_history_kv(struct check_history *h, struct check_step *step, const struct check_kv *seen)
 {
     if (!ARRAY_RESERVE(h->seen, h->seen_capacity, h->seen_count + 1))
         return false;

@@ -24,7 +24,7 @@ enum check_end {
 enum check_step_kind { CHECK_GET, CHECK_PUT, CHECK_DELETE, CHECK_STEP_KINDS };
 
 /* A key-value pair as returned in a response. */
-struct check_seen {
+struct check_kv {
     uint32_t key;
     uint32_t value;
     int64_t create_revision;
@@ -97,7 +97,7 @@ struct check_history {
     size_t step_count, step_capacity;
     struct check_compare *compares;
     size_t compare_count, compare_capacity;
-    struct check_seen *seen;
+    struct check_kv *seen;
     size_t seen_count, seen_capacity;
     struct check_value *values; /* [0] stands for no value */
     size_t value_count, value_capacity;
@@ -125,8 +125,8 @@ bool check_history_step(struct check_history *h, bool branch, const struct check
 /* Completes ops[i]. The key-value pairs of its response are added afterwards, one step at a
  * time. */
 void check_history_end(struct check_history *h, size_t i, enum check_end end, uint64_t now_ns);
-bool check_history_see(struct check_history *h, struct check_step *step,
-                       const struct check_seen *seen);
+bool check_history_kv(struct check_history *h, struct check_step *step,
+                      const struct check_kv *seen);
 
 /* Returns the branch that ran or, without compares, the one that would have run. */
 static inline struct check_part check_op_branch(const struct check_op *op)

@@ -43,7 +43,7 @@ static bool versions_gather(struct keys *k)
             if (s->kind == CHECK_PUT)
                 ok = version_put(k, s->key, op->revision, s->value);
             for (uint32_t j = 0; j < s->seen_count && ok; j++) {
-                const struct check_seen *seen = &h->seen[s->seen_first + j];
+                const struct check_kv *seen = &h->seen[s->seen_first + j];
                 ok = version_put(k, seen->key, seen->mod_revision, seen->value);
             }
         }
@@ -77,7 +77,7 @@ static void compare_take(const struct keys *k, const struct check_compare *c, st
 static void get_take(const struct keys *k, const struct check_step *s, uint32_t key,
                      struct effect *e)
 {
-    const struct check_seen *seen = k->history->seen + s->seen_first;
+    const struct check_kv *seen = k->history->seen + s->seen_first;
     for (uint32_t i = 0; i < s->seen_count; i++) {
         if (seen[i].key == key) {
             effect_read(e, seen[i].value);

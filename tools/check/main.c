@@ -8,7 +8,7 @@
 #include "base/buffer.h"
 #include "base/flags.h"
 #include "tools/check/load.h"
-#include "tools/check/walk.h"
+#include "tools/check/scan.h"
 
 enum exit_status { EXIT_VALID = 0, EXIT_VIOLATED = 1, EXIT_USAGE = 2, EXIT_INCONCLUSIVE = 3 };
 
@@ -43,15 +43,15 @@ static const struct {
     { "txn", CHECK_TXN },
 };
 
-static const struct check_walk_model *const walks[] = {
-    &check_walk_set,   &check_walk_queue,      &check_walk_watch,  &check_walk_lock,
-    &check_walk_lease, &check_walk_permission, &check_walk_unique,
+static const struct check_scan_model *const scans[] = {
+    &check_scan_set,   &check_scan_queue,      &check_scan_watch,  &check_scan_lock,
+    &check_scan_lease, &check_scan_permission, &check_scan_unique,
 };
 
 struct options {
     const char *file;
     const char *model;
-    const struct check_walk_model *walk; /* NULL: `kind` is the model */
+    const struct check_scan_model *scan; /* NULL: `kind` is the model */
     enum check_model_kind kind;
     struct check_wgl_budget budget;
     uint64_t memory_mib; /* 0: the default */
@@ -83,16 +83,16 @@ static bool options_parse(struct options *o, int argc, char **argv)
         return false;
     if (o->memory_mib > 0)
         o->budget.memory_bytes = (size_t)o->memory_mib << 20;
-    for (size_t i = 0; o->file && o->model && i < sizeof walks / sizeof walks[0]; i++) {
-        if (strcmp(walks[i]->name, o->model) == 0)
-            o->walk = walks[i];
+    for (size_t i = 0; o->file && o->model && i < sizeof scans / sizeof scans[0]; i++) {
+        if (strcmp(scans[i]->name, o->model) == 0)
+            o->scan = scans[i];
     }
     for (size_t i = 0; o->file && o->model && i < sizeof models / sizeof models[0]; i++) {
         o->kind = models[i].kind;
         if (strcmp(models[i].name, o->model) == 0)
             return true;
     }
-    return o->walk != NULL;
+    return o->scan != NULL;
 }
 
 /* Reads the whole file. Returns NULL on failure. */
@@ -120,8 +120,8 @@ static char *file_read(const char *name, size_t *ret_size)
 static bool check_text(const struct options *o, struct slice text, struct check_report *report,
                        size_t *ret_count, struct error *error)
 {
-    if (o->walk)
-        return check_walk(o->walk, text, report, ret_count, error);
+    if (o->scan)
+        return check_scan(o->scan, text, report, ret_count, error);
     struct check_calls calls;
     bool is_read = check_calls_open(&calls) && check_load(&calls, o->kind, text, error);
     if (is_read)
@@ -142,7 +142,7 @@ static enum exit_status check_and_report(const struct options *o, struct slice t
     }
     switch (report.verdict) {
     case CHECK_VALID:
-        printf("%zu operations, %s as %s\n", count, o->walk ? "valid" : "linearizable", o->model);
+        printf("%zu operations, %s as %s\n", count, o->scan ? "valid" : "linearizable", o->model);
         return EXIT_VALID;
     case CHECK_INVALID:
         printf("%s as %s\n%s\n", report.rule, o->model, report.text);

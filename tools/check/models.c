@@ -213,7 +213,7 @@ static bool state_number(struct check_models *m, uint64_t *ret_number)
 /* Applies the part to the state in m->scratch. Returns false if its result is impossible there. */
 static bool part_step(struct check_models *m, const struct check_call *part, bool *wrote)
 {
-    uint64_t *value = &m->scratch[m->groups.places[part->key]];
+    uint64_t *value = &m->scratch[m->groups.indexes[part->key]];
     switch (part->kind) {
     case CALL_READ:
         return part->is_anything || *value == (uint64_t)part->is;

@@ -29,7 +29,7 @@ bool check_replay_open(struct check_replay *r, const struct check_history *h,
     r->keys = calloc((size_t)h->key_count + 1, sizeof *r->keys);
     for (uint32_t k = 0; r->keys && k < h->key_count; k++) {
         r->keys[k].count = 1;
-        r->keys[k].list[0] = (struct check_seen){ .key = k };
+        r->keys[k].list[0] = (struct check_kv){ .key = k };
     }
     return r->keys != NULL;
 }
@@ -42,33 +42,33 @@ void check_replay_close(struct check_replay *r)
 
 /* ---- the possible states of a key ---- */
 
-static bool seen_equal(const struct check_seen *a, const struct check_seen *b)
+static bool seen_equal(const struct check_kv *a, const struct check_kv *b)
 {
     return a->value == b->value && a->create_revision == b->create_revision &&
            a->mod_revision == b->mod_revision && a->version == b->version;
 }
 
-static void maybe_set(struct check_maybe *m, const struct check_seen *only)
+static void maybe_set(struct check_states *m, const struct check_kv *only)
 {
     m->any = false;
     m->count = 1;
     m->list[0] = *only;
 }
 
-static void maybe_add(struct check_maybe *m, const struct check_seen *more)
+static void maybe_add(struct check_states *m, const struct check_kv *more)
 {
     for (uint32_t i = 0; i < m->count; i++) {
         if (seen_equal(&m->list[i], more))
             return;
     }
-    if (m->count == CHECK_MAYBE_MAX)
+    if (m->count == CHECK_STATES_MAX)
         m->any = true;
     else
         m->list[m->count++] = *more;
 }
 
 /* Narrows the key's states to this one. Returns false if it is impossible. */
-static bool maybe_is(struct check_maybe *m, const struct check_seen *seen)
+static bool maybe_is(struct check_states *m, const struct check_kv *seen)
 {
     bool is_possible = m->any;
     for (uint32_t i = 0; i < m->count && !is_possible; i++)
@@ -79,12 +79,12 @@ static bool maybe_is(struct check_maybe *m, const struct check_seen *seen)
 }
 
 /* Narrows the key's states by whether it exists. Returns false if none remain. */
-static bool maybe_exists(struct check_maybe *m, uint32_t key, bool exists)
+static bool maybe_exists(struct check_states *m, uint32_t key, bool exists)
 {
     if (m->any && exists)
         return true;
     if (!exists)
-        return maybe_is(m, &(struct check_seen){ .key = key });
+        return maybe_is(m, &(struct check_kv){ .key = key });
     uint32_t kept = 0;
     for (uint32_t i = 0; i < m->count; i++) {
         if (m->list[i].version > 0)
@@ -94,7 +94,7 @@ static bool maybe_exists(struct check_maybe *m, uint32_t key, bool exists)
     return kept > 0;
 }
 
-static void maybe_count(const struct check_maybe *m, int64_t *at_least, int64_t *at_most)
+static void maybe_count(const struct check_states *m, int64_t *at_least, int64_t *at_most)
 {
     uint32_t present = 0;
     for (uint32_t i = 0; i < m->count; i++)
@@ -105,12 +105,12 @@ static void maybe_count(const struct check_maybe *m, int64_t *at_least, int64_t 
         ++*at_least;
 }
 
-static void maybe_put(struct check_maybe *m, uint32_t value, int64_t revision)
+static void maybe_put(struct check_states *m, uint32_t value, int64_t revision)
 {
     if (m->any)
         return; /* create revision and version stay unknown until the next read */
     for (uint32_t i = 0; i < m->count; i++) {
-        struct check_seen *s = &m->list[i];
+        struct check_kv *s = &m->list[i];
         if (s->version == 0)
             s->create_revision = revision;
         s->version++;
@@ -121,7 +121,7 @@ static void maybe_put(struct check_maybe *m, uint32_t value, int64_t revision)
 
 /* ---- compares ---- */
 
-static bool compare_holds(const struct check_compare *c, const struct check_seen *s)
+static bool compare_holds(const struct check_compare *c, const struct check_kv *s)
 {
     if (c->target == CHECK_VALUE) /* as in etcd, a value compare on an absent key fails */
         return s->version > 0 && (c->relation == CHECK_EQUAL) == ((int64_t)s->value == c->operand);
@@ -142,7 +142,7 @@ static bool compare_holds(const struct check_compare *c, const struct check_seen
 }
 
 /* Keeps the states in which the compare has this outcome. Returns false if none remain. */
-static bool compare_filter(struct check_maybe *m, const struct check_compare *c, bool holds)
+static bool compare_filter(struct check_states *m, const struct check_compare *c, bool holds)
 {
     if (m->any)
         return true;
@@ -155,7 +155,7 @@ static bool compare_filter(struct check_maybe *m, const struct check_compare *c,
     return kept > 0;
 }
 
-static bool compare_may_fail(const struct check_maybe *m, const struct check_compare *c)
+static bool compare_may_fail(const struct check_states *m, const struct check_compare *c)
 {
     bool may = m->any;
     for (uint32_t i = 0; i < m->count && !may; i++)
@@ -196,7 +196,7 @@ static bool count_is_possible(const struct check_replay *r, const struct check_s
 /* Returns whether the response is self-consistent: sorted, and within its range and limit. */
 static bool get_is_sound(const struct check_replay *r, const struct check_step *s)
 {
-    const struct check_seen *seen = r->history->seen + s->seen_first;
+    const struct check_kv *seen = r->history->seen + s->seen_first;
     for (uint32_t i = 0; i < s->seen_count; i++) {
         if (seen[i].key < s->key || seen[i].key >= s->key_end ||
             (i > 0 && seen[i].key <= seen[i - 1].key))
@@ -211,7 +211,7 @@ static bool get_check(struct check_replay *r, const struct check_step *s)
 {
     if (!get_is_sound(r, s) || !count_is_possible(r, s))
         return false;
-    const struct check_seen *seen = r->history->seen + s->seen_first;
+    const struct check_kv *seen = r->history->seen + s->seen_first;
     uint32_t i = 0;
     for (uint32_t k = s->key; k < s->key_end; k++) {
         if (i < s->seen_count && seen[i].key == k) {
@@ -234,7 +234,7 @@ static bool delete_check(struct check_replay *r, const struct check_step *s, boo
         !maybe_exists(&r->keys[s->key], s->key, s->count > 0))
         return false;
     for (uint32_t k = s->key; k < s->key_end; k++)
-        maybe_set(&r->keys[k], &(struct check_seen){ .key = k });
+        maybe_set(&r->keys[k], &(struct check_kv){ .key = k });
     return true;
 }
 
@@ -262,8 +262,8 @@ static void keys_describe(const struct check_replay *r, uint32_t first, uint32_t
 {
     struct buffer text = buffer_text(to, capacity);
     for (uint32_t k = first; k < end && !text.has_overflowed; k++) {
-        const struct check_maybe *m = &r->keys[k];
-        const struct check_seen *s = &m->list[0];
+        const struct check_states *m = &r->keys[k];
+        const struct check_kv *s = &m->list[0];
         struct slice v = check_history_bytes(r->history, m->count > 0 ? s->value : 0);
         buffer_add_format(&text,
                           " key %" PRIu32 ": %.*s mod %" PRId64 " create %" PRId64
@@ -299,7 +299,7 @@ bool check_replay_op(struct check_replay *r, uint32_t i, bool branch)
     return true;
 }
 
-void check_replay_maybe(struct check_replay *r, const struct check_maybe *before, uint32_t i)
+void check_replay_maybe(struct check_replay *r, const struct check_states *before, uint32_t i)
 {
     const struct check_history *h = r->history;
     for (int branch = 0; branch < 2; branch++) {
@@ -307,11 +307,11 @@ void check_replay_maybe(struct check_replay *r, const struct check_maybe *before
         for (uint32_t n = 0; n < part.count; n++) {
             const struct check_step *s = &h->steps[part.first + n];
             for (uint32_t k = s->key; k < s->key_end && s->kind != CHECK_GET; k++) {
-                struct check_maybe after = before[k];
+                struct check_states after = before[k];
                 if (s->kind == CHECK_PUT)
                     maybe_put(&after, s->value, r->revision);
                 else
-                    maybe_set(&after, &(struct check_seen){ .key = k });
+                    maybe_set(&after, &(struct check_kv){ .key = k });
                 r->keys[k].any = r->keys[k].any || after.any;
                 for (uint32_t m = 0; m < after.count; m++)
                     maybe_add(&r->keys[k], &after.list[m]);

@@ -150,7 +150,7 @@ static bool completed_place(struct order *o)
 }
 
 static bool branch_puts(const struct check_history *h, const struct check_op *op, bool branch,
-                        const struct check_seen *seen)
+                        const struct check_kv *seen)
 {
     struct check_part part = op->branches[branch ? 1 : 0];
     for (uint32_t n = 0; n < part.count; n++) {
@@ -162,7 +162,7 @@ static bool branch_puts(const struct check_history *h, const struct check_op *op
 }
 
 /* Uses a read as evidence: the value identifies the write, and its mod revision places it. */
-static bool evidence_take(struct order *o, uint32_t reader, const struct check_seen *seen)
+static bool evidence_take(struct order *o, uint32_t reader, const struct check_kv *seen)
 {
     const struct check_history *h = o->history;
     struct check_report *report = o->report;
@@ -331,7 +331,7 @@ static bool gap_fill(struct order *o, size_t slot, const uint32_t *unknown, size
                         check_history_branch_writes(h, &h->ops[last], false)))
         return check_replay_op(&o->replay, last,
                                check_history_branch_writes(h, &h->ops[last], true));
-    struct check_maybe *before = malloc(((size_t)h->key_count + 1) * sizeof *before);
+    struct check_states *before = malloc(((size_t)h->key_count + 1) * sizeof *before);
     if (!before)
         return false;
     memcpy(before, o->replay.keys, h->key_count * sizeof *before);

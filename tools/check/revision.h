@@ -16,7 +16,7 @@
  * false one.
  *
  * Requires: all writers of the store are in the history, and each written value is unique.
- * Thread:   any. Owner: nothing is kept. */
+ * Thread:   any. Owner: the caller; no arguments are retained. */
 #ifndef TOOLS_CHECK_REVISION_H
 #define TOOLS_CHECK_REVISION_H
 

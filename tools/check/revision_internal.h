@@ -6,19 +6,19 @@
 #include "base/assert.h"
 #include "tools/check/revision.h"
 
-enum { CHECK_MAYBE_MAX = 32 };
+enum { CHECK_STATES_MAX = 32 };
 
 /* The possible states of a key at the revision that the replay has reached. */
-struct check_maybe {
+struct check_states {
     bool any; /* too many states to list */
     uint32_t count;
-    struct check_seen list[CHECK_MAYBE_MAX]; /* version 0: the key is absent */
+    struct check_kv list[CHECK_STATES_MAX]; /* version 0: the key is absent */
 };
 
 struct check_replay {
     const struct check_history *history;
     struct check_report *report;
-    struct check_maybe *keys;
+    struct check_states *keys;
     int64_t revision;
 };
 
@@ -33,7 +33,7 @@ bool check_replay_op(struct check_replay *r, uint32_t op, bool branch);
 
 /* Replays an operation that may have created this revision, in either branch. `before` holds the
  * states of all keys before the revision. */
-void check_replay_maybe(struct check_replay *r, const struct check_maybe *before, uint32_t op);
+void check_replay_maybe(struct check_replay *r, const struct check_states *before, uint32_t op);
 
 /* Reports a violation. Always returns false. */
 bool check_violation(const struct check_history *h, struct check_report *report, const char *rule,

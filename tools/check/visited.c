@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 
-enum { SLOTS_FIRST = 1024, HEAD_WORDS = 3 };
+enum { SLOTS_FIRST = 1024, HEADER_WORDS = 3 };
 
 static bool bits_open(struct check_bits *b, size_t count)
 {
@@ -43,8 +43,8 @@ bool check_visited_open(struct check_visited *t, size_t known_count, size_t unkn
     *t = (struct check_visited){ .bytes_max = bytes_max, .slot_count = SLOTS_FIRST };
     t->slots = calloc(t->slot_count, sizeof *t->slots);
     if (t->slots && bits_open(&t->known, known_count) && bits_open(&t->unknown, unknown_count)) {
-        t->scratch =
-            malloc((HEAD_WORDS + t->known.word_count + t->unknown.word_count) * sizeof *t->scratch);
+        t->scratch = malloc((HEADER_WORDS + t->known.word_count + t->unknown.word_count) *
+                            sizeof *t->scratch);
         if (t->scratch)
             return true;
     }
@@ -71,10 +71,10 @@ static size_t configuration(struct check_visited *t, uint64_t state)
     t->scratch[1] = k->low;
     t->scratch[2] = known;
     if (known > 0)
-        memcpy(t->scratch + HEAD_WORDS, k->words + k->low, known * sizeof *k->words);
+        memcpy(t->scratch + HEADER_WORDS, k->words + k->low, known * sizeof *k->words);
     if (unknown > 0)
-        memcpy(t->scratch + HEAD_WORDS + known, u->words, unknown * sizeof *u->words);
-    return HEAD_WORDS + known + unknown;
+        memcpy(t->scratch + HEADER_WORDS + known, u->words, unknown * sizeof *u->words);
+    return HEADER_WORDS + known + unknown;
 }
 
 static struct slice kept_at(const struct check_visited *t, size_t place)

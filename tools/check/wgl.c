@@ -167,7 +167,7 @@ static struct entry *unknown_before(const struct search *s, struct entry *e)
     return NULL;
 }
 
-static void stuck_note(struct search *s, struct entry *e)
+static void stuck_update(struct search *s, struct entry *e)
 {
     if (!s->stuck || e->i > s->stuck->i)
         s->stuck = e;
@@ -189,7 +189,7 @@ static struct entry *choice_after(struct search *s, struct entry *e)
     while (s->unknown_last && !e->is_end && !e->end);
     if (!e->is_end)
         return e;
-    stuck_note(s, e);
+    stuck_update(s, e);
     return s->unknown_last ? unknown_before(s, e) : NULL;
 }
 

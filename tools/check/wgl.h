@@ -6,7 +6,7 @@
  * The search is exponential in the worst case, so it has a budget, and returns CHECK_UNKNOWN when
  * that is exhausted.
  *
- * Thread: any. Owner: nothing is kept. */
+ * Thread: any. Owner: the caller; no arguments are retained. */
 #ifndef TOOLS_CHECK_WGL_H
 #define TOOLS_CHECK_WGL_H
 

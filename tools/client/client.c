@@ -104,8 +104,8 @@ static bool tls_ready(struct client *c, struct client_error *ret_error)
         .dial_cert_file = tls->cert_file,
         .dial_key_file = tls->key_file,
         .ca_file = tls->ca_file,
-        .trusts_all = tls->skips_verify,
-        .speaks_http = true,
+        .skip_verify = tls->skips_verify,
+        .http_alpn = true,
     };
     struct error error = { 0 };
     if (is_given(tls->cert_file) != is_given(tls->key_file))

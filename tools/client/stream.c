@@ -81,7 +81,7 @@ enum client_stream_event client_stream_next(struct client_stream *s, uint64_t de
         return CLIENT_STREAM_ENDED;
     }
     if (!client_h2_has_ended(s->h2))
-        return CLIENT_STREAM_QUIET;
+        return CLIENT_STREAM_TIMEOUT;
     struct client_h2_result result;
     client_h2_finish(s->h2, &result);
     *ret_error = result.error;

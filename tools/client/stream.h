@@ -15,8 +15,8 @@ struct client_stream;
 
 enum client_stream_event {
     CLIENT_STREAM_MESSAGE,
-    CLIENT_STREAM_QUIET, /* no message arrived by the deadline */
-    CLIENT_STREAM_ENDED, /* see the error; GRPC_OK: the stream ended normally */
+    CLIENT_STREAM_TIMEOUT, /* no message arrived by the deadline */
+    CLIENT_STREAM_ENDED,   /* see the error; GRPC_OK: the stream ended normally */
 };
 
 /* Connects using the client's timeouts and endpoints. The stream itself has no deadline. */
@@ -36,7 +36,7 @@ enum client_stream_event client_stream_next(struct client_stream *s, uint64_t de
                                             struct client_error *ret_error);
 
 /* Returns the socket, for polling. Messages may already be buffered, so before polling, call
- * client_stream_next with deadline 0 until it returns CLIENT_STREAM_QUIET. */
+ * client_stream_next with deadline 0 until it returns CLIENT_STREAM_TIMEOUT. */
 int client_stream_fd(const struct client_stream *s);
 
 #endif

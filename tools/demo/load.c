@@ -138,7 +138,7 @@ uint64_t demo_load_acknowledged(struct demo_load *load)
     return count;
 }
 
-void demo_load_watch(struct demo_load *load)
+void demo_load_gap_reset(struct demo_load *load)
 {
     pthread_mutex_lock(&load->lock);
     load->gap_us = 0;
@@ -180,8 +180,8 @@ struct demo_found {
     uint64_t count;
 };
 
-static void found_note(struct demo_found *found, const struct demo_load *load,
-                       const Mvccpb__KeyValue *kv)
+static void found_add(struct demo_found *found, const struct demo_load *load,
+                      const Mvccpb__KeyValue *kv)
 {
     char key[KEY_BYTES_MAX];
     char value[VALUE_BYTES_MAX];
@@ -222,7 +222,7 @@ static bool found_read(struct demo_found *found, const struct demo_load *load,
         }
         const Etcdserverpb__RangeResponse *page = (const Etcdserverpb__RangeResponse *)response;
         for (size_t i = 0; i < page->n_kvs; i++)
-            found_note(found, load, page->kvs[i]);
+            found_add(found, load, page->kvs[i]);
         more = page->more && page->n_kvs > 0 && page->kvs[page->n_kvs - 1]->key.len < KEY_BYTES_MAX;
         if (more) {
             const ProtobufCBinaryData last = page->kvs[page->n_kvs - 1]->key;

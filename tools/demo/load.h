@@ -34,7 +34,7 @@ struct demo_load {
     uint64_t acknowledged_count;
     uint64_t unknown_count; /* not acknowledged, and possibly written */
     uint64_t last_us;       /* time of the last acknowledgement */
-    uint64_t gap_us;        /* longest time without an acknowledgement since demo_load_watch */
+    uint64_t gap_us;        /* longest time without an acknowledgement since demo_load_gap_reset */
 };
 
 bool demo_load_start(struct demo_load *load, const struct demo_nodes *nodes) MUST_USE;
@@ -42,7 +42,7 @@ bool demo_load_start(struct demo_load *load, const struct demo_nodes *nodes) MUS
 uint64_t demo_load_acknowledged(struct demo_load *load);
 
 /* Starts measuring the longest gap between acknowledged writes, which demo_load_gap_ms returns. */
-void demo_load_watch(struct demo_load *load);
+void demo_load_gap_reset(struct demo_load *load);
 uint64_t demo_load_gap_ms(struct demo_load *load);
 
 void demo_load_stop(struct demo_load *load);

@@ -137,7 +137,7 @@ static bool step_kill_leader(struct demo_nodes *nodes, struct demo_load *load,
     struct demo_node *leader = await_leader(nodes, &term);
     if (leader == NULL)
         return false;
-    demo_load_watch(load);
+    demo_load_gap_reset(load);
     demo_node_kill(leader);
     *ret_killed = leader;
     demo_print(DEMO_BOLD, "kill -9 %s, the leader, after %" PRIu64 " acknowledged writes",
@@ -164,7 +164,7 @@ static bool step_kill_follower(struct demo_nodes *nodes, struct demo_load *load,
     }
     if (follower == NULL)
         return false;
-    demo_load_watch(load);
+    demo_load_gap_reset(load);
     demo_node_kill(follower);
     *ret_killed = follower;
     demo_print(DEMO_BOLD, "kill -9 %s, a follower", follower->name);

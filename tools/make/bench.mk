@@ -1,6 +1,6 @@
 ##@ Benchmarks (docs/performance.md)
 
-.PHONY: bench bench-compare perf-check measure crowds full-size
+.PHONY: bench bench-compare perf-check measure scalability full-size
 
 bench: all ## the main workloads on three local members; about two minutes
 	@tests/perf/bench $(B)
@@ -39,8 +39,8 @@ measure: KEYS    := 1000000
 measure: e2e-tools ## the cost of an idle cluster, and startup time with KEYS=1000000
 	@HOLDFAST_BUILD=$(B) tests/e2e/measure.py $(SECONDS) $(KEYS)
 
-crowds: e2e-tools ## a million watches, 100,000 expiring leases, 500 logins a second: T=NAME
-	@HOLDFAST_BUILD=$(B) tests/e2e/crowds.py $(T)
+scalability: e2e-tools ## a million watches, 100,000 expiring leases, 500 logins a second: T=NAME
+	@HOLDFAST_BUILD=$(B) tests/e2e/scalability.py $(T)
 
 full-size: e2e-tools ## replace, snapshot, restore and migrate 1 GB under load: T=NAME
 	@HOLDFAST_BUILD=$(B) tests/e2e/full_size.py $(T)

@@ -143,9 +143,9 @@ e2e: deps ## end-to-end tests: all, or T=test_watch.py, or T=test_watch.py::TEST
 # the clients' operations for holdfast-check.
 sim: SEED    := 1
 sim: NODES   := 3
-sim: PROFILE := usual
+sim: PROFILE := default
 sim: SECONDS := 30
-sim: ## one simulator run: SEED=1 NODES=3 PROFILE=usual; TRACE=1 prints its events
+sim: ## one simulator run: SEED=1 NODES=3 PROFILE=default; TRACE=1 prints its events
 	+@$(BUILD) sim-bin
 	@$(B)/holdfast-sim --seed $(SEED) --nodes $(NODES) --profile $(PROFILE) --seconds $(SECONDS) \
 		$(if $(STEPS),--steps $(STEPS)) $(if $(CLIENTS),--clients $(CLIENTS)) \

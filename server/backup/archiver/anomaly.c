@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "server/backup/format/note.h"
+#include "server/backup/format/meta.h"
 #include "storage/snapshot/format.h"
 #include "storage/tree/rev.h"
 
@@ -92,20 +92,20 @@ static bool profile_get(struct repository *r, const struct backup_keys *keys,
     size_t size, content_bytes;
     Holdfastpb__ArchiveObject *head;
     if (repository_get_whole(r, profile_name(timeline, index).text,
-                             SEALED_FIRST_BYTES + PROFILE_BYTES_MAX, &object,
+                             CONTAINER_PREFIX_BYTES + PROFILE_BYTES_MAX, &object,
                              &size) != REPOSITORY_OK)
         return false;
-    enum sealed_err err =
+    enum container_err err =
         object_unpack(keys, slice_of(object, size), HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_PROFILE,
                       PROFILE_BYTES_MAX, &head, &content, &content_bytes);
     free(object);
-    if (err != SEALED_OK)
+    if (err != CONTAINER_OK)
         return false;
     *ret_revision = head->profile->revision;
     bool ok = head->profile->index == index && head->profile->cluster_id == timeline->cluster_id &&
               strcmp(head->profile->timeline, timeline->name) == 0 &&
               profile_decode(slice_of(content, content_bytes), ret_profile);
-    object_head_free(head);
+    object_header_free(head);
     free(content);
     return ok;
 }
@@ -179,15 +179,15 @@ static void restore_point_create(struct anomaly *anomaly, struct repository *r,
     struct error error;
     struct restore_point restore_point = { .revision = revision,
                                            .index = index,
-                                           .made_ms = base->wall_ms };
+                                           .created_ms = base->wall_ms };
     anomaly_describe(&anomaly->finding, restore_point.reason);
     anomaly->restore_point_revision = revision;
     for (int64_t i = 0; i <= RESTORE_POINTS_MAX; i++) {
         snprintf(restore_point.name, sizeof restore_point.name, RESTORE_POINT_PREFIX "%" PRId64,
                  base->revision + i);
         struct restore_point found = restore_point;
-        if (restore_point_put(r, &base->timeline, &restore_point, &error) != STORED_DAMAGED ||
-            (restore_point_read(r, &base->timeline, &found, &error) == STORED_OK &&
+        if (restore_point_put(r, &base->timeline, &restore_point, &error) != FETCH_DAMAGED ||
+            (restore_point_read(r, &base->timeline, &found, &error) == FETCH_OK &&
              is_alarm(&found)))
             return;
     }
@@ -208,7 +208,7 @@ bool anomaly_end(struct anomaly *anomaly, struct repository *r, const struct bas
     struct error cause;
     int64_t revision;
     if (before != NULL &&
-        stored_base_newest(r, &base->timeline, base->pos.index, &previous, &cause) == STORED_OK &&
+        fetch_base_newest(r, &base->timeline, base->pos.index, &previous, &cause) == FETCH_OK &&
         profile_get(r, &keys, &base->timeline, previous.pos.index, before, &revision)) {
         anomaly->finding = profile_compare_all(before, anomaly->profile, &anomaly->others);
         profile_learn(before, anomaly->profile);
@@ -263,7 +263,7 @@ bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline
     *ret_alarm = (struct anomaly_alarm){ .revision = 0 };
     if (repository_list(r, path_restore_point(timeline, RESTORE_POINT_PREFIX).text, "",
                         on_restore_point_name, &found) != REPOSITORY_OK ||
-        (found.count > 0 && note_read(r, timeline, NOTE_ACCEPTED, &accepted) != REPOSITORY_OK))
+        (found.count > 0 && meta_read(r, timeline, META_ACCEPTED, &accepted) != REPOSITORY_OK))
         return error_set(error, "%s", repository_error(r));
     if (found.count > RESTORE_POINTS_MAX)
         return error_set(error, "%s has more than %d restore points: remove some of them", dir.text,
@@ -275,10 +275,10 @@ bool anomaly_alarm_find(struct repository *r, const struct timeline_id *timeline
             continue;
         snprintf(restore_point.name, sizeof restore_point.name, RESTORE_POINT_PREFIX "%" PRIu64,
                  revision);
-        enum stored_err err = restore_point_read(r, timeline, &restore_point, error);
-        if (err == STORED_FAILED || err == STORED_ABSENT)
+        enum fetch_err err = restore_point_read(r, timeline, &restore_point, error);
+        if (err == FETCH_FAILED || err == FETCH_ABSENT)
             return false;
-        if (err != STORED_OK || !is_alarm(&restore_point))
+        if (err != FETCH_OK || !is_alarm(&restore_point))
             continue;
         ret_alarm->count++;
         if (revision > ret_alarm->revision)

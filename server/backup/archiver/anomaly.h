@@ -48,7 +48,7 @@ struct anomaly_alarm {
     uint32_t count;                     /* of open alarms; the fields above describe the newest */
 };
 
-/* Finds the newest anomaly that the operator has not accepted (server/backup/format/note.h).
+/* Finds the newest anomaly that the operator has not accepted (server/backup/format/meta.h).
  * Blocks. */
 bool anomaly_alarm_find(struct repository *repository, const struct timeline_id *timeline,
                         struct anomaly_alarm *ret_alarm, struct error *error) MUST_USE;

@@ -8,9 +8,9 @@
 
 enum { RETRY_MS_MIN = 250, RETRY_MS_MAX = 5000 };
 
-const struct machine_log_slot *archive_slot(const struct archive *a)
+const struct replication_slot *archive_slot(const struct archive *a)
 {
-    return machine_log_slot_find(node_log_slots(a->options.node), a->options.slot);
+    return replication_slot_find(node_repl_slots(a->options.node), a->options.slot);
 }
 
 /* ---- the slot ---- */
@@ -18,13 +18,13 @@ const struct machine_log_slot *archive_slot(const struct archive *a)
 static void on_slot_moved(struct request *request)
 {
     struct archive *a = LIST_ENTRY(request, struct archive, slot_request);
-    a->slot_is_moving = false; /* after a failure, the next turn retries */
+    a->slot_in_flight = false; /* after a failure, the next turn retries */
 }
 
 bool archive_slot_lags(const struct archive *a)
 {
-    const struct machine_log_slot *slot = archive_slot(a);
-    const struct machine_log_slot *wanted = &a->wanted;
+    const struct replication_slot *slot = archive_slot(a);
+    const struct replication_slot *wanted = &a->wanted;
     if (wanted->timeline[0] == '\0')
         return false;
     return !slot || strcmp(slot->timeline, wanted->timeline) != 0 || slot->index < wanted->index ||
@@ -33,15 +33,15 @@ bool archive_slot_lags(const struct archive *a)
 
 static void slot_turn(struct archive *a)
 {
-    const struct machine_log_slot *slot = archive_slot(a);
+    const struct replication_slot *slot = archive_slot(a);
     bool is_due = archive_slot_lags(a) || (a->slot_needs_entry && a->wanted.timeline[0] != '\0');
-    if (a->slot_is_moving || !is_due || !node_leads(a->options.node))
+    if (a->slot_in_flight || !is_due || !node_leads(a->options.node))
         return;
     a->slot_needs_entry = false;
     a->slot_request = (struct request){ .done = on_slot_moved };
     a->slot_request.command =
-        machine_log_slot_command(&a->wanted, slot ? slot->timeline : "", a->slot_command);
-    a->slot_is_moving = true;
+        replication_slot_command(&a->wanted, slot ? slot->timeline : "", a->slot_command);
+    a->slot_in_flight = true;
     node_submit(a->options.node, &a->slot_request);
 }
 
@@ -135,7 +135,7 @@ void archive_on_job_end(struct archive *a)
 
 /* Returns the time at which the oldest unarchived change was proposed. If that entry is no longer
  * in memory, returns the time of the newest archived entry instead. */
-static uint64_t oldest_waiting_ms(const struct archive *a, const struct machine_log_slot *slot)
+static uint64_t oldest_waiting_ms(const struct archive *a, const struct replication_slot *slot)
 {
     const struct raft_entry *entry;
     for (uint64_t i = slot->index + 1; (entry = node_log_entry(a->options.node, i)); i++) {
@@ -144,13 +144,13 @@ static uint64_t oldest_waiting_ms(const struct archive *a, const struct machine_
         size_t size;
         enum entry_err err = entry_decode(entry->bytes, &header, &payload, &size);
         ASSERT(err == ENTRY_OK); /* it was verified before it was applied */
-        if (!machine_moves_log_slot(payload))
+        if (!machine_advances_slot(payload))
             return header.wall_ms;
     }
     return slot->wall_ms;
 }
 
-static uint64_t restorable_until_ms(const struct archive *a, const struct machine_log_slot *slot,
+static uint64_t restorable_until_ms(const struct archive *a, const struct replication_slot *slot,
                                     uint64_t now_ms)
 {
     if (!slot || slot->has_ended || slot->base_index == 0)
@@ -165,7 +165,7 @@ static uint64_t restorable_until_ms(const struct archive *a, const struct machin
 
 struct archive_status archive_status(const struct archive *a)
 {
-    const struct machine_log_slot *slot = archive_slot(a);
+    const struct replication_slot *slot = archive_slot(a);
     uint64_t now_ms = a->options.io->ops->wall_ms(a->options.io);
     struct archive_status status = { .counters = a->counters, .last_error = "" };
     if (slot) {

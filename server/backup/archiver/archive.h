@@ -1,7 +1,7 @@
 /* archive.h: continuously archives the cluster's log to a repository, with about a second of lag.
  *
  * The leader ships committed entries in segments of one second or 1 MiB (ship.c), and periodically
- * uploads a base backup (upload.c). A replication slot (server/machine/log_slot.h) records how much
+ * uploads a base backup (upload.c). A replication slot (server/machine/slot.h) records how much
  * of the log the repository has, and members retain the rest. Clients never wait for the archive.
  *
  * Owner:    the daemon.

@@ -56,18 +56,18 @@ static bool is_in_path(const Holdfastpb__ArchiveClaim *m, const struct timeline_
 static bool claim_read(struct repository *r, const struct timeline_id *timeline, uint32_t number,
                        struct claim *claim, struct error *error)
 {
-    uint8_t bytes[SEALED_FIRST_BYTES];
+    uint8_t bytes[CONTAINER_PREFIX_BYTES];
     struct repository_got got;
     Holdfastpb__ArchiveObject *head;
     const struct backup_keys *keys = repository_keys(r);
     struct object_path name = path_claim(timeline, number);
     if (repository_get(r, name.text, 0, bytes, sizeof bytes, &got) != REPOSITORY_OK)
         return error_set(error, "%s", repository_error(r));
-    enum sealed_err err = object_head(keys, slice_of(bytes, got.size),
-                                      HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM, &head);
-    if (err != SEALED_OK)
-        return (keys_can_verify(keys) && err != SEALED_E_NOMEM) ||
-               error_set(error, "%s: %s", name.text, sealed_strerror(err));
+    enum container_err err = object_header(keys, slice_of(bytes, got.size),
+                                           HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_CLAIM, &head);
+    if (err != CONTAINER_OK)
+        return (keys_can_verify(keys) && err != CONTAINER_E_NOMEM) ||
+               error_set(error, "%s: %s", name.text, container_strerror(err));
     if (!keys_can_verify(keys) || is_in_path(head->claim, timeline, number)) {
         claim_set_holder(claim, head->claim->name, head->claim->peer_url);
         claim->number = number;
@@ -75,7 +75,7 @@ static bool claim_read(struct repository *r, const struct timeline_id *timeline,
         claim->first_term = head->claim->first_term;
         claim->claimed_ms = head->claim->claimed_ms;
     }
-    object_head_free(head);
+    object_header_free(head);
     return true;
 }
 
@@ -193,13 +193,13 @@ bool claim_take(struct repository *r, const struct timeline_id *timeline, const 
 
 uint64_t claim_first_term(uint64_t term, const char *instead_of)
 {
-    return instead_of[0] == '\0' ? era_agreed(term) : era_next_claimed(era_agreed(term));
+    return instead_of[0] == '\0' ? era_coordinated(term) : era_next_claimed(era_coordinated(term));
 }
 
 static bool is_rival(uint64_t first_term, const struct claim *ours)
 {
     return era_of(first_term) != era_of(ours->first_term) &&
-           !era_overrules(ours->first_term, first_term);
+           !era_supersedes(ours->first_term, first_term);
 }
 
 /* The number is chosen before the search for a rival, so of two clusters that race, one either

@@ -66,7 +66,7 @@ bool claim_take(struct repository *r, const struct timeline_id *timeline, const 
 uint64_t claim_first_term(uint64_t term, const char *instead_of);
 
 /* Called by a promoted cluster when it starts its timeline. Sets *ret_is_preempted if another
- * promotion has stored a timeline record that ours does not overrule (era_overrules). Otherwise
+ * promotion has stored a timeline record that ours does not overrule (era_supersedes). Otherwise
  * stores our claim if it is missing, and fails while another running cluster holds one. */
 bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
                    const struct claim *ours, bool *ret_is_preempted, struct error *error) MUST_USE;

@@ -7,7 +7,7 @@
 #define SERVER_BACKUP_ARCHIVER_FENCE_CHECK_H
 
 #include "base/error.h"
-#include "server/backup/format/stored.h"
+#include "server/backup/format/fetch.h"
 
 /* The result arrives with the job that also uploads a segment, so this allows for a slow upload. */
 enum { FENCE_CHECK_GRACE_MS = 15000 };

@@ -73,7 +73,7 @@ enum ship_step {
 
 /* scan.c */
 struct scan_target {
-    struct machine_log_slot slot; /* the position that the repository should have reached */
+    struct replication_slot slot; /* the position that the repository should have reached */
     struct segment since;         /* the newest segment at the last scan; last.index 0: none */
     uint64_t new_segments;        /* segments uploaded after `since`, by any writer */
     uint64_t scan_count;          /* scans that this leader has completed */
@@ -138,7 +138,7 @@ struct ship {
     uint64_t begin_index;     /* the log restarts after this entry; 0: it is contiguous */
     uint64_t known_index;     /* the slot's index at the last scan */
     bool is_after_gap;        /* not uploaded, because the previous segment is missing */
-    uint64_t compared_sum;    /* of our entries up to the log's next index */
+    uint64_t own_checksum;    /* of our entries up to the log's next index */
     struct read leader_read;  /* confirms leadership with a quorum */
     bool is_confirming;       /* leader_read is pending */
     bool is_confirmed_leader; /* confirmed after `theirs` was read */
@@ -152,15 +152,15 @@ struct archive {
     struct ship ship;
     struct upload upload;
     /* The slot's target value. The replicated slot catches up as its commands commit. */
-    struct machine_log_slot wanted;
+    struct replication_slot wanted;
     struct request slot_request;
-    uint8_t slot_command[LOG_SLOT_COMMAND_BYTES_MAX];
-    bool slot_is_moving;
+    uint8_t slot_command[REPL_SLOT_COMMAND_BYTES_MAX];
+    bool slot_in_flight;
     bool slot_needs_entry; /* write it even if it is up to date, to advance the log */
     uint64_t opened_ms;    /* wall clock */
     struct request moved_request;
     uint8_t moved_command[MACHINE_ALARM_COMMAND_BYTES_MAX];
-    bool is_moving;
+    bool is_fencing;
     uint64_t verified_ms; /* time of the last verification, or the timeline's start */
     uint64_t wake_ms;     /* when the next turn is needed */
     bool is_stopped;
@@ -178,7 +178,7 @@ static inline struct archive *archive_of(const struct repository_job *job)
 }
 
 /* Returns the current slot, or NULL if there is none yet. */
-const struct machine_log_slot *archive_slot(const struct archive *a);
+const struct replication_slot *archive_slot(const struct archive *a);
 
 /* Whether the slot has yet to reach `wanted`. */
 bool archive_slot_lags(const struct archive *a);

@@ -49,10 +49,10 @@ static bool segment_find(struct repository_job *job, const struct timeline_id *t
 static bool base_find(struct repository_job *job, const struct timeline_id *timeline,
                       uint64_t index, struct scan_result *found)
 {
-    enum stored_err err =
-        stored_base_newest(job->repository, timeline, UINT64_MAX, &found->base, &job->error);
-    found->has_base = err == STORED_OK && found->base.pos.index >= index;
-    return err != STORED_FAILED;
+    enum fetch_err err =
+        fetch_base_newest(job->repository, timeline, UINT64_MAX, &found->base, &job->error);
+    found->has_base = err == FETCH_OK && found->base.pos.index >= index;
+    return err != FETCH_FAILED;
 }
 
 /* The newest segments up to an entry: about twice as many as are uploaded between two scans. */
@@ -93,10 +93,10 @@ static bool inherited_gap_find(struct repository_job *job, const struct timeline
         struct segment head;
         uint64_t next_index = i.first_indexes[(i.count - back) % INHERITED_MAX];
         uint64_t first_index = i.first_indexes[(i.count - back - 1) % INHERITED_MAX];
-        enum stored_err err =
-            stored_segment_head(job->repository, timeline, first_index, &head, &job->error);
-        if (err != STORED_OK) /* it may have been merged into a bundle meanwhile */
-            return err != STORED_FAILED;
+        enum fetch_err err =
+            fetch_segment_header(job->repository, timeline, first_index, &head, &job->error);
+        if (err != FETCH_OK) /* it may have been merged into a bundle meanwhile */
+            return err != FETCH_FAILED;
         found->has_all = head.last.index + 1 >= next_index;
     }
     return true;
@@ -148,8 +148,8 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
     /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
     if (!fence_find(job, id, ret_found))
         return false;
-    enum stored_err err = stored_timeline(job->repository, id, &timeline, &ret_found->why);
-    if (err == STORED_OK) {
+    enum fetch_err err = fetch_timeline(job->repository, id, &timeline, &ret_found->why);
+    if (err == FETCH_OK) {
         if (!verification_age_find(job, &timeline, &ret_found->verified_ms) ||
             !segment_find(job, id, expected, &last) ||
             !base_find(job, id, expected->slot.base_index, ret_found))
@@ -163,13 +163,13 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
         ret_found->history = timeline.history;
         ret_found->last.last.index = timeline.begin_index;
         if (last.first_index > 0)
-            err = stored_segment_head(job->repository, id, last.first_index, &ret_found->last,
-                                      &ret_found->why);
+            err = fetch_segment_header(job->repository, id, last.first_index, &ret_found->last,
+                                       &ret_found->why);
     }
-    ret_found->has_timeline = err == STORED_OK;
-    if (err == STORED_FAILED)
+    ret_found->has_timeline = err == FETCH_OK;
+    if (err == FETCH_FAILED)
         job->error = ret_found->why;
-    return err != STORED_FAILED;
+    return err != FETCH_FAILED;
 }
 
 void observed_update(struct observed_state *observed, const struct scan_target *expected,

@@ -64,7 +64,7 @@ static uint64_t first_term(const struct archive *a, uint64_t parent_index)
 
 static bool is_fenced(const struct archive *a)
 {
-    return a->is_moving ||
+    return a->is_fencing ||
            machine_alarm_is_on(node_alarms(a->options.node), 0, MACHINE_ALARM_MOVED);
 }
 
@@ -84,11 +84,11 @@ static void begin_timeline(struct archive *a, const char *parent, uint64_t paren
 {
     struct io *io = a->options.io;
     uint64_t cluster_id = node_status(a->options.node).cluster_id;
-    const struct machine_log_slot *slot = archive_slot(a);
+    const struct replication_slot *slot = archive_slot(a);
     struct timeline_record timeline =
         timeline_begin(cluster_id, parent ? parent : "", io->ops->wall_ms(io), io->ops->random(io));
     timeline.archive = a->options.position;
-    timeline.history = node_log_slots(a->options.node)->history;
+    timeline.history = node_repl_slots(a->options.node)->history;
     timeline.continues = slot && !slot->has_ended;
     if (timeline.continues && is_fenced(a)) {
         pause_fenced(a);
@@ -159,7 +159,7 @@ static void begin_turn(struct archive *a)
     if (!ship_from(a, begin + 1))
         return; /* retried in the next turn */
     a->options.begins_timeline = false;
-    a->wanted = (struct machine_log_slot){ .index = begin, .wall_ms = u->base.wall_ms };
+    a->wanted = (struct replication_slot){ .index = begin, .wall_ms = u->base.wall_ms };
     memcpy(a->wanted.name, a->options.slot, strlen(a->options.slot) + 1);
     memcpy(a->wanted.timeline, timeline_id_text(&s->timeline).text, sizeof a->wanted.timeline);
 }
@@ -169,7 +169,7 @@ static void begin_turn(struct archive *a)
 static void on_moved(struct request *request)
 {
     struct archive *a = LIST_ENTRY(request, struct archive, moved_request);
-    a->is_moving = false; /* after a failure, the next scan raises the alarm again */
+    a->is_fencing = false; /* after a failure, the next scan raises the alarm again */
 }
 
 /* Any further write to this cluster would be lost. Archiving continues, to save the last writes. */
@@ -183,7 +183,7 @@ void ship_raise_moved(struct archive *a)
               log_text("timeline", a->ship.timeline.name));
     a->moved_request = (struct request){ .done = on_moved };
     a->moved_request.command = machine_alarm_command(&alarm, true, a->moved_command);
-    a->is_moving = true;
+    a->is_fencing = true;
     node_submit(a->options.node, &a->moved_request);
 }
 
@@ -233,7 +233,7 @@ static void losses_report(struct archive *a)
 }
 
 /* Adopts a newer synthetic backup (synthetic.h), which saves the leader an upload. */
-static void base_note(struct archive *a)
+static void base_adopt(struct archive *a)
 {
     const struct scan_result *found = &a->ship.found;
     if (!found->has_base || found->base.pos.index <= a->wanted.base_index)
@@ -249,7 +249,7 @@ static void on_scanned(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
     struct ship *s = &a->ship;
-    const struct machine_log_slot *slot = archive_slot(a);
+    const struct replication_slot *slot = archive_slot(a);
     fence_end(a, job->error.message);
     if (s->found.is_superseded)
         ship_raise_moved(a);
@@ -263,16 +263,16 @@ static void on_scanned(struct repository_job *job, bool ok)
         return;
     }
     /* A forced cluster may have restarted before it started its timeline. */
-    if (history_compare(&s->found.history, &node_log_slots(a->options.node)->history) !=
+    if (history_compare(&s->found.history, &node_repl_slots(a->options.node)->history) !=
         HISTORY_SAME) {
-        begin_timeline(a, slot->timeline, node_log_fork(a->options.node, slot->index));
+        begin_timeline(a, slot->timeline, node_log_branch_point(a->options.node, slot->index));
         return;
     }
     s->previous = s->found.last;
     s->begin_index = 0;
     s->known_index = slot->index;
     a->verified_ms = s->found.verified_ms;
-    base_note(a);
+    base_adopt(a);
     losses_report(a);
     if (s->slot_only.first_index == s->previous.last.index + 1) /* the scan stops at the slot */
         s->previous = s->slot_only;
@@ -284,7 +284,7 @@ static void on_scanned(struct repository_job *job, bool ok)
 static void scan_turn(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
-    const struct machine_log_slot *slot = archive_slot(a);
+    const struct replication_slot *slot = archive_slot(a);
     if (node_machine_state(a->options.node)->applied.term != s->term)
         return; /* the history ID may be about to change */
     if (now_ms < s->resume_ms && is_fenced(a)) {
@@ -297,7 +297,7 @@ static void scan_turn(struct archive *a, uint64_t now_ms)
     if (!slot || slot->has_ended || a->options.begins_timeline ||
         !timeline_id_parse(slot->timeline, &s->timeline)) {
         begin_timeline(a, slot ? slot->timeline : NULL,
-                       slot ? node_log_fork(a->options.node, slot->index) : 0);
+                       slot ? node_log_branch_point(a->options.node, slot->index) : 0);
         return;
     }
     a->wanted = *slot;
@@ -317,10 +317,10 @@ static bool gap_find(struct repository_job *job)
     s->is_after_gap = false;
     if (s->previous.first_index == 0)
         return true; /* the first segment of the timeline, or after a base backup */
-    enum stored_err err = stored_segment_head(job->repository, &s->timeline,
+    enum fetch_err err = fetch_segment_header(job->repository, &s->timeline,
                                               s->previous.first_index, &there, &job->error);
-    s->is_after_gap = err == STORED_ABSENT;
-    return err != STORED_FAILED;
+    s->is_after_gap = err == FETCH_ABSENT;
+    return err != FETCH_FAILED;
 }
 
 /* Whether a rival of the promotion that started this timeline may still store its record. */
@@ -341,7 +341,7 @@ static bool may_be_claimed(struct repository *r, struct timeline_id id)
     struct timeline_record timeline;
     struct error ignored;
     while (claim_find(r, &id, &claim, &ignored) && claim.number == 0 &&
-           stored_timeline(r, &id, &timeline, &ignored) == STORED_OK) {
+           fetch_timeline(r, &id, &timeline, &ignored) == FETCH_OK) {
         if (!timeline.continues)
             return is_contested(r, &timeline);
         if (!timeline_id_parse(timeline.parent.text, &id) || strcmp(id.name, timeline.id.name) >= 0)
@@ -382,15 +382,15 @@ static bool put_run(struct repository_job *job)
     if (err != REPOSITORY_E_EXISTS && err != REPOSITORY_E_OBSTRUCTED)
         return err == REPOSITORY_OK || repository_job_fail(job);
     s->is_taken = true;
-    enum stored_err read =
+    enum fetch_err read =
         err == REPOSITORY_E_OBSTRUCTED
-            ? STORED_DAMAGED
-            : stored_segment_head(job->repository, &s->timeline, s->segment.first_index, &s->theirs,
-                                  &job->error);
-    if (read == STORED_DAMAGED) /* force a new timeline: no log has this last index */
+            ? FETCH_DAMAGED
+            : fetch_segment_header(job->repository, &s->timeline, s->segment.first_index,
+                                   &s->theirs, &job->error);
+    if (read == FETCH_DAMAGED) /* force a new timeline: no log has this last index */
         s->theirs =
             (struct segment){ .first_index = s->segment.first_index, .last.index = UINT64_MAX };
-    return read == STORED_OK || read == STORED_DAMAGED;
+    return read == FETCH_OK || read == FETCH_DAMAGED;
 }
 
 /* Records that the timeline matches our log up to the end of this segment. */
@@ -431,7 +431,7 @@ static void on_put(struct repository_job *job, bool ok)
     } else if (ok) {
         a->counters.conflicts++;
         leadership_forget(a);
-        s->compared_sum = s->theirs.sum_before;
+        s->own_checksum = s->theirs.prev_checksum;
         s->step = SHIP_COMPARE;
     }
 }
@@ -478,7 +478,7 @@ static bool is_due(struct archive *a, uint64_t now_ms)
  * overlap ours, so the slot is updated before the first segment is shipped. */
 static bool begin_is_known(const struct archive *a)
 {
-    const struct machine_log_slot *slot = archive_slot(a);
+    const struct replication_slot *slot = archive_slot(a);
     return a->ship.begin_index == 0 || (slot && strcmp(slot->timeline, a->wanted.timeline) == 0 &&
                                         slot->index >= a->ship.begin_index);
 }
@@ -521,7 +521,7 @@ static void run_turn(struct archive *a, uint64_t now_ms)
             .first_index = log_reader_next(s->log),
             .revision_before = s->previous.revision,
             .revision = s->batch.digest.revision,
-            .sum_before = s->previous.sum,
+            .prev_checksum = s->previous.checksum,
             .state_hash = s->batch.digest.state_hash,
         };
         s->checks_claim = now_ms >= s->claim_ms;
@@ -531,9 +531,9 @@ static void run_turn(struct archive *a, uint64_t now_ms)
         }
         repository_job_begin(&s->job, put_run, on_put);
         break;
-    case LOG_READER_LATER:
+    case LOG_READER_AGAIN:
         break;
-    case LOG_READER_GONE:
+    case LOG_READER_TRIMMED:
         on_gap(a);
         break;
     }
@@ -569,7 +569,7 @@ static bool is_confirmed_leader(struct archive *a)
 static bool may_be_ours(const struct archive *a)
 {
     const struct ship *s = &a->ship;
-    return (s->theirs.sum_before == s->previous.sum || s->theirs.sum_before == 0) &&
+    return (s->theirs.prev_checksum == s->previous.checksum || s->theirs.prev_checksum == 0) &&
            s->theirs.last.index <= node_status(a->options.node).last_index;
 }
 
@@ -583,18 +583,18 @@ static void compare_turn(struct archive *a)
         return;
     }
     enum log_reader_outcome outcome = log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &batch);
-    if (outcome == LOG_READER_GONE)
+    if (outcome == LOG_READER_TRIMMED)
         on_gap(a);
     if (outcome != LOG_READER_BATCH)
         return;
     uint64_t next = log_reader_next(s->log);
     size_t left = (size_t)(s->theirs.last.index + 1 - next);
     size_t count = batch.count < left ? batch.count : left;
-    s->compared_sum = segment_sum(s->compared_sum, batch.entries, count);
+    s->own_checksum = segment_checksum(s->own_checksum, batch.entries, count);
     log_reader_return(s->log, next + count);
     if (count < left) {
         a->wake_ms = 0; /* continue in the next turn */
-    } else if (s->compared_sum == s->theirs.sum) {
+    } else if (s->own_checksum == s->theirs.checksum) {
         advance_past(a, &s->theirs);
         s->step = SHIP_RUN;
     } else {

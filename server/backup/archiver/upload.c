@@ -217,7 +217,7 @@ static void on_timeline(struct repository_job *job, bool ok)
 static bool timeline_is_known(const struct archive *a)
 {
     const struct upload *u = &a->upload;
-    const struct machine_log_slot *slot = archive_slot(a);
+    const struct replication_slot *slot = archive_slot(a);
     return !u->begins_timeline ||
            (slot && strcmp(slot->timeline, timeline_id_text(&u->timeline.id).text) == 0);
 }
@@ -231,11 +231,11 @@ static bool timeline_is_abandoned(const struct archive *a)
            strcmp(a->wanted.timeline, timeline_id_text(&u->timeline.id).text) != 0;
 }
 
-/* ---- the hold on the store ---- */
+/* ---- the export, which pins the store ---- */
 
 /* Repository jobs use only data that was already read, so this need not wait for them. A timeline
  * whose record is being stored still starts, and gets its base backup from the next attempt. */
-static void hold_abandon(struct archive *a, const char *why, uint64_t now_ms)
+static void export_abort(struct archive *a, const char *why, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
     uint32_t doublings = u->abandoned < RETRY_DOUBLINGS_MAX ? u->abandoned : RETRY_DOUBLINGS_MAX;
@@ -250,7 +250,7 @@ static void hold_abandon(struct archive *a, const char *why, uint64_t now_ms)
 
 /* Runs in every turn, even while a repository job hangs. Requests abort only one attempt per base
  * backup, or a periodic physical compaction would keep a slow upload from ever completing. */
-static void hold_review(struct archive *a, uint64_t now_ms)
+static void export_check(struct archive *a, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
     if (!u->export.source || u->is_reading)
@@ -263,29 +263,29 @@ static void hold_review(struct archive *a, uint64_t now_ms)
             break;
         u->has_yielded = now_ms >= u->exported_ms + GRACE_MS;
         if (u->has_yielded)
-            hold_abandon(a, "it delays a compaction or defragmentation request", now_ms);
+            export_abort(a, "it delays a compaction or defragmentation request", now_ms);
         else if (u->exported_ms + GRACE_MS < a->wake_ms)
             a->wake_ms = u->exported_ms + GRACE_MS;
         break;
     case EXPORT_PRESSURE_SPACE:
-        hold_abandon(a, "it delays compaction, and the store is using up its quota or disk",
+        export_abort(a, "it delays compaction, and the store is using up its quota or disk",
                      now_ms);
         break;
     case EXPORT_PRESSURE_REPLACED:
-        hold_abandon(a, "a snapshot replaces this member's store", now_ms);
+        export_abort(a, "a snapshot replaces this member's store", now_ms);
         break;
     }
 }
 
 /* Returns false if the attempt cannot continue. */
-static bool hold_extend(struct archive *a, uint64_t now_ms)
+static bool export_renew(struct archive *a, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
     if (u->step < UPLOAD_READ)
         return true;
     if (u->job.failures > FAILURES_MAX) {
         u->job.failures = 1; /* still failing, but the next attempt gets its own retries */
-        hold_abandon(a, "the repository keeps failing", now_ms);
+        export_abort(a, "the repository keeps failing", now_ms);
         return false;
     }
     return u->has_last ||
@@ -499,11 +499,11 @@ static void file_turn(struct archive *a, uint64_t now_ms)
 void upload_turn(struct archive *a, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
-    hold_review(a, now_ms);
+    export_check(a, now_ms);
     if (is_busy(u) || !repository_job_may_begin(&u->job, now_ms, &a->wake_ms))
         return;
     if (u->step != UPLOAD_IDLE &&
-        (u->is_dropped || timeline_is_abandoned(a) || !hold_extend(a, now_ms)))
+        (u->is_dropped || timeline_is_abandoned(a) || !export_renew(a, now_ms)))
         upload_end(u);
     switch (u->step) {
     case UPLOAD_IDLE:

@@ -184,7 +184,7 @@ static bool recipient_print(FILE *out, const struct age_recipient *recipient,
 }
 
 static bool header_print(FILE *out, char *const *text, const struct age_recipient *recipients,
-                         size_t recipient_count, const struct age_note *note,
+                         size_t recipient_count, const struct age_stanza *custom,
                          struct age_payload_key *ret_key)
 {
     uint8_t file_key[FILE_KEY_BYTES], nonce[AGE_NONCE_BYTES], hmac[HMAC_BYTES];
@@ -196,9 +196,9 @@ static bool header_print(FILE *out, char *const *text, const struct age_recipien
         if (!recipient_print(out, &recipients[i], file_key))
             return false;
     }
-    if (note->type != NULL) {
-        fprintf(out, STANZA_BEGINS "%s\n", note->type);
-        body_print(out, note->bytes);
+    if (custom->type != NULL) {
+        fprintf(out, STANZA_BEGINS "%s\n", custom->type);
+        body_print(out, custom->bytes);
     }
     fprintf(out, HMAC_BEGINS);
     if (fflush(out) != 0 || !hmac_make(file_key, slice_of_text(*text), hmac))
@@ -210,8 +210,8 @@ static bool header_print(FILE *out, char *const *text, const struct age_recipien
 }
 
 enum age_err age_header_make(const struct age_recipient *recipients, size_t recipient_count,
-                             const struct age_note *note, uint8_t **ret_header, size_t *ret_size,
-                             struct age_payload_key *ret_key)
+                             const struct age_stanza *custom, uint8_t **ret_header,
+                             size_t *ret_size, struct age_payload_key *ret_key)
 {
     ASSERT(recipient_count > 0);
     char *text = NULL;
@@ -219,7 +219,7 @@ enum age_err age_header_make(const struct age_recipient *recipients, size_t reci
     FILE *out = open_memstream(&text, &size);
     if (out == NULL)
         return AGE_E_FAILED;
-    bool ok = header_print(out, &text, recipients, recipient_count, note, ret_key);
+    bool ok = header_print(out, &text, recipients, recipient_count, custom, ret_key);
     ok = !ferror(out) && ok;
     if (fclose(out) != 0 || !ok) {
         free(text);
@@ -421,7 +421,7 @@ enum age_err age_header_open(struct slice bytes, const struct age_identity *iden
     return payload_key_make(file_key, bytes.data + r.at, ret_key) ? AGE_OK : AGE_E_FAILED;
 }
 
-enum age_err age_header_note(struct slice bytes, const char *type, uint8_t **ret_note,
+enum age_err age_header_find(struct slice bytes, const char *type, uint8_t **ret_body,
                              size_t *ret_size)
 {
     struct reader r = { .bytes = bytes };
@@ -434,14 +434,14 @@ enum age_err age_header_note(struct slice bytes, const char *type, uint8_t **ret
     }
     if (err != AGE_OK)
         return err;
-    struct buffer note =
+    struct buffer custom =
         buffer_growable(r.at - stanza.body_at); /* base64 is longer than what it encodes */
     r.at = stanza.body_at;
-    if (!buffer_reserve(&note, note.size_max) || !body_read(&r, &note)) {
-        buffer_done(&note);
+    if (!buffer_reserve(&custom, custom.size_max) || !body_read(&r, &custom)) {
+        buffer_done(&custom);
         return AGE_E_FAILED;
     }
-    *ret_note = note.data;
-    *ret_size = note.size;
+    *ret_body = custom.data;
+    *ret_size = custom.size;
     return AGE_OK;
 }

@@ -1,7 +1,7 @@
 /* age_header.h: the header of an age file, which holds the file key encrypted to each recipient.
  *
- * A header may also carry a note: plaintext in a custom stanza, which other programs skip. Only a
- * reader that can decrypt the file can detect a modified header, so a note must carry its own
+ * A header may also carry a custom stanza of plaintext, which other programs skip. Only a reader
+ * that can decrypt the file can detect a modified header, so that stanza must carry its own
  * authentication.
  *
  * Thread: any; no state. */
@@ -30,16 +30,16 @@ struct age_payload_key {
     uint8_t key[32];
 };
 
-struct age_note {
-    const char *type; /* the stanza type; NULL: no note */
+struct age_stanza {
+    const char *type; /* NULL: no custom stanza */
     struct slice bytes;
 };
 
 /* Generates a file key, and the bytes that precede the first chunk. Requires at least one recipient
  * (ASSERT). The caller frees *ret_header. */
 enum age_err age_header_make(const struct age_recipient *recipients, size_t recipient_count,
-                             const struct age_note *note, uint8_t **ret_header, size_t *ret_size,
-                             struct age_payload_key *ret_key) MUST_USE;
+                             const struct age_stanza *custom, uint8_t **ret_header,
+                             size_t *ret_size, struct age_payload_key *ret_key) MUST_USE;
 
 /* Parses the header at the start of `bytes`, which may include payload. *ret_size is the offset of
  * the first chunk. Also returns AGE_E_SYNTAX if the header does not end within `bytes`. */
@@ -47,9 +47,9 @@ enum age_err age_header_open(struct slice bytes, const struct age_identity *iden
                              size_t identity_count, size_t *ret_size,
                              struct age_payload_key *ret_key) MUST_USE;
 
-/* Reads the note of this type, which needs no key. The caller frees *ret_note. Also returns
- * AGE_E_SYNTAX if there is no such note. */
-enum age_err age_header_note(struct slice bytes, const char *type, uint8_t **ret_note,
+/* Reads the stanza of this type, which needs no key. The caller frees *ret_body. Also returns
+ * AGE_E_SYNTAX if there is no such stanza. */
+enum age_err age_header_find(struct slice bytes, const char *type, uint8_t **ret_body,
                              size_t *ret_size) MUST_USE;
 
 #endif

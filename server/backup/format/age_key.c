@@ -5,33 +5,33 @@
 
 #include "server/backup/format/bech32.h"
 
-#define RECIPIENT_WORD "age"
-#define IDENTITY_WORD  "AGE-SECRET-KEY-"
+#define RECIPIENT_PREFIX "age"
+#define IDENTITY_PREFIX  "AGE-SECRET-KEY-"
 
 _Static_assert((int)AGE_KEY_BYTES == (int)BECH32_KEY_BYTES, "");
-_Static_assert(sizeof RECIPIENT_WORD + BECH32_LETTERS == AGE_RECIPIENT_TEXT_BYTES, "");
-_Static_assert(sizeof IDENTITY_WORD + BECH32_LETTERS == AGE_IDENTITY_TEXT_BYTES, "");
+_Static_assert(sizeof RECIPIENT_PREFIX + BECH32_CHARS == AGE_RECIPIENT_TEXT_BYTES, "");
+_Static_assert(sizeof IDENTITY_PREFIX + BECH32_CHARS == AGE_IDENTITY_TEXT_BYTES, "");
 
 bool age_recipient_parse(const char *text, struct age_recipient *ret_recipient)
 {
-    return bech32_parse(RECIPIENT_WORD, text, ret_recipient->key);
+    return bech32_parse(RECIPIENT_PREFIX, text, ret_recipient->key);
 }
 
 bool age_identity_parse(const char *text, struct age_identity *ret_identity)
 {
-    return bech32_parse(IDENTITY_WORD, text, ret_identity->key);
+    return bech32_parse(IDENTITY_PREFIX, text, ret_identity->key);
 }
 
 void age_recipient_format(const struct age_recipient *recipient,
                           char ret_text[AGE_RECIPIENT_TEXT_BYTES])
 {
-    bech32_format(RECIPIENT_WORD, recipient->key, ret_text);
+    bech32_format(RECIPIENT_PREFIX, recipient->key, ret_text);
 }
 
 void age_identity_format(const struct age_identity *identity,
                          char ret_text[AGE_IDENTITY_TEXT_BYTES])
 {
-    bech32_format(IDENTITY_WORD, identity->key, ret_text);
+    bech32_format(IDENTITY_PREFIX, identity->key, ret_text);
 }
 
 /* ---- X25519 ---- */

@@ -32,23 +32,23 @@ bool base_rows_pack(const struct backup_keys *keys, const struct base *base, uin
     return object_pack(keys, &head, &chunks, 1, ret_bytes, ret_size);
 }
 
-enum sealed_err base_rows_unpack(const struct backup_keys *keys, struct slice bytes,
-                                 const struct base *base, uint32_t number, uint8_t **ret_chunks,
-                                 size_t *ret_size)
+enum container_err base_rows_unpack(const struct backup_keys *keys, struct slice bytes,
+                                    const struct base *base, uint32_t number, uint8_t **ret_chunks,
+                                    size_t *ret_size)
 {
     Holdfastpb__ArchiveObject *head;
-    enum sealed_err err = object_unpack(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_ROWS,
-                                        OBJECT_CONTENT_BYTES_MAX, &head, ret_chunks, ret_size);
-    if (err != SEALED_OK)
+    enum container_err err = object_unpack(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_ROWS,
+                                           OBJECT_CONTENT_BYTES_MAX, &head, ret_chunks, ret_size);
+    if (err != CONTAINER_OK)
         return err;
     const Holdfastpb__ArchiveRows *m = head->rows;
-    bool is_it = m->cluster_id == base->timeline.cluster_id &&
-                 strcmp(m->timeline, base->timeline.name) == 0 &&
-                 m->snapshot_id == base->snapshot_id && m->number == number;
-    object_head_free(head);
-    if (!is_it)
+    bool matches = m->cluster_id == base->timeline.cluster_id &&
+                   strcmp(m->timeline, base->timeline.name) == 0 &&
+                   m->snapshot_id == base->snapshot_id && m->number == number;
+    object_header_free(head);
+    if (!matches)
         free(*ret_chunks);
-    return is_it ? SEALED_OK : SEALED_E_FOREIGN;
+    return matches ? CONTAINER_OK : CONTAINER_E_FOREIGN;
 }
 
 /* ---- the manifest ---- */
@@ -77,7 +77,7 @@ bool base_manifest_pack(const struct backup_keys *keys, const struct base *base,
     return ok;
 }
 
-static enum sealed_err manifest_read(const Holdfastpb__ArchiveBase *m, struct base *ret_base)
+static enum container_err manifest_read(const Holdfastpb__ArchiveBase *m, struct base *ret_base)
 {
     *ret_base = (struct base){
         .snapshot_id = m->snapshot_id,
@@ -91,20 +91,20 @@ static enum sealed_err manifest_read(const Holdfastpb__ArchiveBase *m, struct ba
     };
     bool is_valid = m->index > 0 && m->revision > 0 && m->file_count > 0 &&
                     timeline_id_of(m->cluster_id, m->timeline, &ret_base->timeline);
-    return is_valid ? SEALED_OK : SEALED_E_DAMAGED;
+    return is_valid ? CONTAINER_OK : CONTAINER_E_DAMAGED;
 }
 
-enum sealed_err base_manifest_unpack(const struct backup_keys *keys, struct slice bytes,
-                                     struct base *ret_base)
+enum container_err base_manifest_unpack(const struct backup_keys *keys, struct slice bytes,
+                                        struct base *ret_base)
 {
     Holdfastpb__ArchiveObject *head;
-    enum sealed_err err =
-        object_head(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_MANIFEST, &head);
-    if (err != SEALED_OK)
+    enum container_err err =
+        object_header(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_MANIFEST, &head);
+    if (err != CONTAINER_OK)
         return err;
     err = manifest_read(head->manifest, ret_base);
-    if (err == SEALED_OK)
+    if (err == CONTAINER_OK)
         err = private_hash_unpack(keys, head->manifest->private_state_hash, &ret_base->state_hash);
-    object_head_free(head);
+    object_header_free(head);
     return err;
 }

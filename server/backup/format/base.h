@@ -5,7 +5,7 @@
  * last, and makes the base backup valid.
  *
  * Thread:   any; no state.
- * Errors:   as in sealed.h. */
+ * Errors:   as in container.h. */
 #ifndef SERVER_BACKUP_FORMAT_BASE_H
 #define SERVER_BACKUP_FORMAT_BASE_H
 
@@ -36,12 +36,12 @@ bool base_rows_pack(const struct backup_keys *keys, const struct base *base, uin
 bool base_manifest_pack(const struct backup_keys *keys, const struct base *base,
                         uint8_t **ret_bytes, size_t *ret_size) MUST_USE;
 
-enum sealed_err base_manifest_unpack(const struct backup_keys *keys, struct slice bytes,
-                                     struct base *ret_base) MUST_USE;
+enum container_err base_manifest_unpack(const struct backup_keys *keys, struct slice bytes,
+                                        struct base *ret_base) MUST_USE;
 
 /* Unpacks a file, and checks that it is file `number` of `base`. The caller frees *ret_chunks. */
-enum sealed_err base_rows_unpack(const struct backup_keys *keys, struct slice bytes,
-                                 const struct base *base, uint32_t number, uint8_t **ret_chunks,
-                                 size_t *ret_size) MUST_USE;
+enum container_err base_rows_unpack(const struct backup_keys *keys, struct slice bytes,
+                                    const struct base *base, uint32_t number, uint8_t **ret_chunks,
+                                    size_t *ret_size) MUST_USE;
 
 #endif

@@ -1,4 +1,4 @@
-/* bech32.h: encodes a 32-byte key as Bech32 (BIP 173): a prefix (`word`) that identifies the type
+/* bech32.h: encodes a 32-byte key as Bech32 (BIP 173): a prefix that identifies the type
  * of key, a "1", the key, and a checksum that catches typos.
  *
  * Thread: any. Errors: false. */
@@ -10,14 +10,14 @@
 
 enum {
     BECH32_KEY_BYTES = 32,
-    BECH32_LETTERS = 59, /* after the prefix: "1", five bits per character, six of checksum */
+    BECH32_CHARS = 59, /* after the prefix: "1", five bits per character, six of checksum */
     BECH32_TEXT_BYTES_MAX = 96,
 };
 
-/* Writes strlen(word) + BECH32_LETTERS characters and a NUL, in upper case if `word` is. */
-void bech32_format(const char *word, const uint8_t key[BECH32_KEY_BYTES], char *ret_text);
+/* Writes strlen(prefix) + BECH32_CHARS characters and a NUL, in upper case if `prefix` is. */
+void bech32_format(const char *prefix, const uint8_t key[BECH32_KEY_BYTES], char *ret_text);
 
 /* Accepts only what bech32_format would write, including case, checksum and padding bits. */
-bool bech32_parse(const char *word, const char *text, uint8_t ret_key[BECH32_KEY_BYTES]) MUST_USE;
+bool bech32_parse(const char *prefix, const char *text, uint8_t ret_key[BECH32_KEY_BYTES]) MUST_USE;
 
 #endif

@@ -8,7 +8,7 @@
 
 /* ---- writing ---- */
 
-bool bundle_takes(const struct bundle *bundle, const struct segment *segment)
+bool bundle_fits(const struct bundle *bundle, const struct segment *segment)
 {
     uint64_t added = OBJECT_STORED_BYTES(segment->entry_bytes) + 4 * TAR_BLOCK_BYTES;
     return bundle->count == 0 ||
@@ -22,7 +22,7 @@ bool bundle_add(struct bundle *bundle, const struct segment *segment, struct sli
     char name[TAR_NAME_BYTES_MAX];
     snprintf(name, sizeof name, "%020" PRIu64 ".seg", segment->first_index);
     if (bundle->file.data == NULL)
-        bundle->file = buffer_growable(BUFFER_UNCAPPED); /* bundle_takes bounds it */
+        bundle->file = buffer_growable(BUFFER_UNCAPPED); /* bundle_fits bounds it */
     if (!tar_add(&bundle->file, name, object))
         return false;
     if (bundle->count++ == 0)
@@ -54,8 +54,8 @@ bool bundle_has(struct slice file, struct slice object)
     return false;
 }
 
-typedef enum sealed_err part_read_fn(const struct backup_keys *keys, struct slice part,
-                                     struct segment *ret_segment, struct buffer *entries);
+typedef enum container_err part_read_fn(const struct backup_keys *keys, struct slice part,
+                                        struct segment *ret_segment, struct buffer *entries);
 
 /* The caller checks only the first part's timeline against the bundle's path. */
 static bool part_follows(const struct segment *part, const struct segment *before)
@@ -65,65 +65,65 @@ static bool part_follows(const struct segment *part, const struct segment *befor
            segment_continues(part, before);
 }
 
-static enum sealed_err parts_read(const struct backup_keys *keys, struct slice file,
-                                  part_read_fn *read, struct segment *ret_all,
-                                  struct buffer *entries)
+static enum container_err parts_read(const struct backup_keys *keys, struct slice file,
+                                     part_read_fn *read, struct segment *ret_all,
+                                     struct buffer *entries)
 {
     struct slice part;
     struct segment segment;
     size_t count = 0;
-    enum sealed_err err = SEALED_OK;
+    enum container_err err = CONTAINER_OK;
     enum tar_found found;
     while ((found = tar_next(&file, &part)) == TAR_FILE) {
         err = read(keys, part, &segment, entries);
-        if (err == SEALED_OK && count > 0 && !part_follows(&segment, ret_all))
-            err = SEALED_E_DAMAGED;
-        if (err != SEALED_OK)
+        if (err == CONTAINER_OK && count > 0 && !part_follows(&segment, ret_all))
+            err = CONTAINER_E_DAMAGED;
+        if (err != CONTAINER_OK)
             return err;
         if (count++ == 0)
             *ret_all = segment;
         else
             segment_join(ret_all, &segment);
     }
-    return found == TAR_END && count > 0 ? SEALED_OK : SEALED_E_DAMAGED;
+    return found == TAR_END && count > 0 ? CONTAINER_OK : CONTAINER_E_DAMAGED;
 }
 
-static enum sealed_err head_read(const struct backup_keys *keys, struct slice part,
-                                 struct segment *ret_segment, struct buffer *entries)
+static enum container_err header_read(const struct backup_keys *keys, struct slice part,
+                                      struct segment *ret_segment, struct buffer *entries)
 {
     (void)entries;
-    return segment_head(keys, part, ret_segment);
+    return segment_peek(keys, part, ret_segment);
 }
 
-enum sealed_err bundle_head(const struct backup_keys *keys, struct slice file,
-                            struct segment *ret_all)
+enum container_err bundle_peek(const struct backup_keys *keys, struct slice file,
+                               struct segment *ret_all)
 {
-    return parts_read(keys, file, head_read, ret_all, NULL);
+    return parts_read(keys, file, header_read, ret_all, NULL);
 }
 
-static enum sealed_err entries_read(const struct backup_keys *keys, struct slice part,
-                                    struct segment *ret_segment, struct buffer *entries)
+static enum container_err entries_read(const struct backup_keys *keys, struct slice part,
+                                       struct segment *ret_segment, struct buffer *entries)
 {
     uint8_t *bytes;
     size_t size;
-    enum sealed_err err =
+    enum container_err err =
         segment_unpack(keys, part, BUNDLE_ENTRY_BYTES_MAX, ret_segment, &bytes, &size);
-    if (err != SEALED_OK)
+    if (err != CONTAINER_OK)
         return err;
     if (size > buffer_space(entries))
-        err = SEALED_E_TOO_LARGE;
+        err = CONTAINER_E_TOO_LARGE;
     else if (!buffer_add(entries, slice_of(bytes, size)))
-        err = SEALED_E_NOMEM;
+        err = CONTAINER_E_NOMEM;
     free(bytes);
     return err;
 }
 
-enum sealed_err bundle_unpack(const struct backup_keys *keys, struct slice file,
-                              struct segment *ret_all, uint8_t **ret_entries, size_t *ret_size)
+enum container_err bundle_unpack(const struct backup_keys *keys, struct slice file,
+                                 struct segment *ret_all, uint8_t **ret_entries, size_t *ret_size)
 {
     struct buffer entries = buffer_growable(BUNDLE_ENTRY_BYTES_MAX);
-    enum sealed_err err = parts_read(keys, file, entries_read, ret_all, &entries);
-    if (err == SEALED_OK) {
+    enum container_err err = parts_read(keys, file, entries_read, ret_all, &entries);
+    if (err == CONTAINER_OK) {
         *ret_entries = entries.data;
         *ret_size = entries.size;
     } else {
@@ -144,7 +144,7 @@ bool bundle_salvage(const struct backup_keys *keys, struct slice file, struct se
     bool ok = true;
     while (ok && tar_next(&file, &part) == TAR_FILE &&
            segment_unpack(keys, part, BUNDLE_ENTRY_BYTES_MAX, &segment, &bytes, &size) ==
-               SEALED_OK) {
+               CONTAINER_OK) {
         ok = (count == 0 || part_follows(&segment, ret_all)) &&
              buffer_add(&entries, slice_of(bytes, size));
         free(bytes);

@@ -7,7 +7,7 @@
  * Owner:    the caller, in place; bundle_done frees it.
  * Bounds:   BUNDLE_ENTRY_BYTES_MAX, since readers hold all entries in memory. They reject a file
  *           that exceeds this or BUNDLE_FILE_BYTES_MAX.
- * Errors:   as in sealed.h. */
+ * Errors:   as in container.h. */
 #ifndef SERVER_BACKUP_FORMAT_BUNDLE_H
 #define SERVER_BACKUP_FORMAT_BUNDLE_H
 
@@ -26,7 +26,7 @@ struct bundle {
 };
 
 /* Whether the segment continues the bundle and fits in it. */
-bool bundle_takes(const struct bundle *bundle, const struct segment *segment);
+bool bundle_fits(const struct bundle *bundle, const struct segment *segment);
 /* `object` is the segment as stored. Returns false if out of memory. */
 bool bundle_add(struct bundle *bundle, const struct segment *segment, struct slice object) MUST_USE;
 /* Call after adding the last segment. */
@@ -37,12 +37,12 @@ void bundle_done(struct bundle *bundle); /* accepts a zeroed bundle */
 bool bundle_has(struct slice file, struct slice object);
 
 /* Reads only the segment headers, which needs no decryption key. */
-enum sealed_err bundle_head(const struct backup_keys *keys, struct slice file,
-                            struct segment *ret_all) MUST_USE;
+enum container_err bundle_peek(const struct backup_keys *keys, struct slice file,
+                               struct segment *ret_all) MUST_USE;
 
 /* Reads the entries of all segments. The caller frees *ret_entries. */
-enum sealed_err bundle_unpack(const struct backup_keys *keys, struct slice file,
-                              struct segment *ret_all, uint8_t **ret_entries, size_t *ret_size)
+enum container_err bundle_unpack(const struct backup_keys *keys, struct slice file,
+                                 struct segment *ret_all, uint8_t **ret_entries, size_t *ret_size)
     MUST_USE;
 
 /* Reads the entries that precede the first damaged segment. Returns false if there are none. */

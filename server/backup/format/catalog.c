@@ -37,10 +37,10 @@ static bool timelines_authenticate(const struct catalog *c, struct timeline_list
     size_t kept = from;
     for (size_t i = from; i < list->count; i++) {
         struct timeline_record timeline;
-        enum stored_err err = stored_timeline(c->repository, &list->items[i], &timeline, c->error);
-        if (err == STORED_FAILED)
+        enum fetch_err err = fetch_timeline(c->repository, &list->items[i], &timeline, c->error);
+        if (err == FETCH_FAILED)
             return false;
-        if (err == STORED_OK)
+        if (err == FETCH_OK)
             list->items[kept++] = list->items[i];
     }
     list->count = kept;
@@ -135,12 +135,12 @@ static bool bases_read(struct catalog *c, const struct indexes *found)
         if (!array_reserve_one(&items, c->base_count, sizeof *c->bases))
             return error_set(c->error, "out of memory");
         c->bases = items;
-        enum stored_err err = stored_base(c->repository, &c->timeline.id, found->items[i],
-                                          &c->bases[c->base_count], c->error);
-        if (err == STORED_FAILED)
+        enum fetch_err err = fetch_base(c->repository, &c->timeline.id, found->items[i],
+                                        &c->bases[c->base_count], c->error);
+        if (err == FETCH_FAILED)
             return false;
-        c->base_count += err == STORED_OK;
-        if (err != STORED_OK)
+        c->base_count += err == FETCH_OK;
+        if (err != FETCH_OK)
             c->damaged = *c->error;
     }
     return true;
@@ -264,7 +264,7 @@ bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_f
     *ret_found = false;
     if (c->is_chosen)
         return true;
-    if (stored_timeline(repository, &c->timeline.id, &timeline, error) != STORED_OK)
+    if (fetch_timeline(repository, &c->timeline.id, &timeline, error) != FETCH_OK)
         return false;
     if (!timeline_id_parse(timeline.parent.text, &parent))
         return true; /* this is the cluster's first timeline */
@@ -275,7 +275,7 @@ bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_f
     if (!timeline_read(c, &parent))
         return false;
     *ret_found = c->base_count == 0 &&
-                 stored_timeline(repository, &parent, &timeline, error) == STORED_OK &&
+                 fetch_timeline(repository, &parent, &timeline, error) == FETCH_OK &&
                  timeline.parent.text[0] != '\0';
     if (*ret_found)
         return true;
@@ -314,7 +314,7 @@ struct catalog_end catalog_end(const struct catalog *c)
 /* ---- revision bump ---- */
 
 /* Raises *revision to the newest revision of the timeline, which may have no base backup. */
-static void revision_note(const struct catalog *c, uint64_t *revision)
+static void revision_raise(const struct catalog *c, uint64_t *revision)
 {
     uint64_t newest = (uint64_t)c->last.revision;
     if (c->base_count > 0) {
@@ -347,10 +347,10 @@ static bool families_find(const struct catalog *c, const struct timeline_list *l
     for (size_t i = 0; i < list->count; i++) {
         struct timeline_record timeline;
         struct timeline_id parent;
-        enum stored_err err = stored_timeline(c->repository, &list->items[i], &timeline, c->error);
-        if (err == STORED_FAILED)
+        enum fetch_err err = fetch_timeline(c->repository, &list->items[i], &timeline, c->error);
+        if (err == FETCH_FAILED)
             return false;
-        if (err != STORED_OK || !timeline_id_parse(timeline.parent.text, &parent))
+        if (err != FETCH_OK || !timeline_id_parse(timeline.parent.text, &parent))
             continue;
         uint64_t from = families[i], to = family_of(list, families, parent.cluster_id);
         for (size_t k = 0; k < list->count; k++)
@@ -368,14 +368,14 @@ bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_
     if (list == NULL)
         return error_set(c->error, "out of memory");
     bool ok = timelines_list(c, list) && families_find(c, list, families);
-    revision_note(c, &newest);
+    revision_raise(c, &newest);
     for (size_t i = 0; i < list->count && ok; i++) {
         struct catalog other = { .repository = c->repository, .error = c->error };
         if (families[i] != family_of(list, families, c->timeline.id.cluster_id) ||
             strcmp(list->items[i].name, c->timeline.id.name) == 0)
             continue;
         ok = timeline_read(&other, &list->items[i]) && catalog_log_list(&other);
-        revision_note(&other, &newest);
+        revision_raise(&other, &newest);
         catalog_done(&other);
     }
     free(list);

@@ -10,7 +10,7 @@
 #define SERVER_BACKUP_FORMAT_CATALOG_H
 
 #include "base/error.h"
-#include "server/backup/format/stored.h"
+#include "server/backup/format/fetch.h"
 
 struct catalog_segment {
     struct path_log file;
@@ -89,9 +89,9 @@ bool catalog_log_list(struct catalog *c) MUST_USE;
 bool catalog_log_avoid(struct catalog *c, struct path_log file);
 
 /* Finds the last file that starts at or before an entry, skipping damaged files that others
- * replace. Returns STORED_ABSENT if there is none. Needs the keys that decrypt the log. */
-enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
-                                   struct segment *ret_head) MUST_USE;
+ * replace. Returns FETCH_ABSENT if there is none. Needs the keys that decrypt the log. */
+enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
+                                  struct segment *ret_head) MUST_USE;
 
 /* The revision, time and entry up to which this timeline can be restored. */
 struct catalog_end {

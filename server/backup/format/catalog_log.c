@@ -80,19 +80,19 @@ static bool is_avoided(const struct catalog *c, struct path_log file)
 }
 
 /* Fills in signed_index, or records the damage. A file is read at most once per listing. */
-static enum stored_err head_check(struct catalog *c, struct catalog_segment *segment)
+static enum fetch_err header_check(struct catalog *c, struct catalog_segment *segment)
 {
     struct segment head;
     struct error error;
     if (is_avoided(c, segment->file))
-        return STORED_DAMAGED;
+        return FETCH_DAMAGED;
     if (segment->signed_index > 0)
-        return STORED_OK;
-    enum stored_err err =
-        stored_log_head(c->repository, &c->timeline.id, segment->file, &head, &error);
-    if (err == STORED_OK)
+        return FETCH_OK;
+    enum fetch_err err =
+        fetch_log_header(c->repository, &c->timeline.id, segment->file, &head, &error);
+    if (err == FETCH_OK)
         segment->signed_index = head.last.index;
-    if (err == STORED_DAMAGED)
+    if (err == FETCH_DAMAGED)
         catalog_log_avoid(c, segment->file);
     return err;
 }
@@ -100,10 +100,10 @@ static enum stored_err head_check(struct catalog *c, struct catalog_segment *seg
 /* Whether the last valid file among the first `kept` ones contains the entry. */
 static bool is_in_kept_file(struct catalog *c, size_t kept, uint64_t index)
 {
-    enum stored_err err = STORED_DAMAGED;
-    while (kept > 0 && err == STORED_DAMAGED && !c->has_too_much_damage)
-        err = head_check(c, &c->segments[--kept]);
-    return err == STORED_OK && c->segments[kept].signed_index >= index;
+    enum fetch_err err = FETCH_DAMAGED;
+    while (kept > 0 && err == FETCH_DAMAGED && !c->has_too_much_damage)
+        err = header_check(c, &c->segments[--kept]);
+    return err == FETCH_OK && c->segments[kept].signed_index >= index;
 }
 
 /* history_drop goes by names, which anyone can plant. The files that it dropped were unnecessary
@@ -124,7 +124,7 @@ static bool is_damaged_file(struct catalog *c, size_t number)
     struct catalog_segment *segment = &c->segments[number];
     bool hides_next =
         number + 1 < c->segment_count && segment[1].file.first_index <= segment->file.last_index;
-    return hides_next && c->damaged_log_count > 0 ? head_check(c, segment) == STORED_DAMAGED
+    return hides_next && c->damaged_log_count > 0 ? header_check(c, segment) == FETCH_DAMAGED
                                                   : is_avoided(c, segment->file);
 }
 
@@ -200,17 +200,17 @@ static bool files_list(struct catalog *c)
 /* Reads the last valid header into c->last. A damaged one hides what is after it, not before. */
 static bool last_find(struct catalog *c)
 {
-    enum stored_err err = STORED_ABSENT;
+    enum fetch_err err = FETCH_ABSENT;
     c->last = (struct segment){ 0 };
-    for (size_t i = c->segment_count; i > 0 && err != STORED_OK && !c->has_too_much_damage;) {
+    for (size_t i = c->segment_count; i > 0 && err != FETCH_OK && !c->has_too_much_damage;) {
         struct segment head;
         struct path_log file = c->segments[--i].file;
-        err = stored_log_head(c->repository, &c->timeline.id, file, &head, c->error);
-        if (err == STORED_FAILED)
+        err = fetch_log_header(c->repository, &c->timeline.id, file, &head, c->error);
+        if (err == FETCH_FAILED)
             return false;
-        if (err == STORED_OK)
+        if (err == FETCH_OK)
             c->last = head;
-        if (err == STORED_DAMAGED && file.last_index > 0)
+        if (err == FETCH_DAMAGED && file.last_index > 0)
             catalog_log_avoid(c, file);
     }
     return true;
@@ -234,8 +234,8 @@ bool catalog_log_list(struct catalog *c)
     }
 }
 
-enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
-                                   struct segment *ret_head)
+enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path_log *ret_file,
+                                  struct segment *ret_head)
 {
     for (size_t i = catalog_find(c, index); i < c->segment_count; i = catalog_find(c, index)) {
         uint8_t *entries = NULL;
@@ -243,18 +243,18 @@ enum stored_err catalog_log_locate(struct catalog *c, uint64_t index, struct pat
         struct repository *r = c->repository;
         *ret_file = c->segments[i].file;
         /* Anyone can build a bundle from valid headers, so its content must be verified. */
-        enum stored_err err =
+        enum fetch_err err =
             ret_file->last_index > 0
-                ? stored_log(r, &c->timeline.id, *ret_file, ret_head, &entries, &size, c->error)
-                : stored_log_head(r, &c->timeline.id, *ret_file, ret_head, c->error);
-        if (err == STORED_OK)
+                ? fetch_log(r, &c->timeline.id, *ret_file, ret_head, &entries, &size, c->error)
+                : fetch_log_header(r, &c->timeline.id, *ret_file, ret_head, c->error);
+        if (err == FETCH_OK)
             free(entries);
-        if (err != STORED_DAMAGED || !catalog_log_avoid(c, *ret_file))
+        if (err != FETCH_DAMAGED || !catalog_log_avoid(c, *ret_file))
             return err;
         if (!redundant_partition(c))
-            return STORED_FAILED;
+            return FETCH_FAILED;
     }
-    return STORED_ABSENT;
+    return FETCH_ABSENT;
 }
 
 bool catalog_log_avoid(struct catalog *c, struct path_log file)

@@ -9,43 +9,43 @@
 
 #include "server/backup/format/bech32.h"
 
-#define SIGNER_WORD      "holdfast"
-#define SIGNING_KEY_WORD "HOLDFAST-SECRET-KEY-"
+#define SIGNER_PREFIX      "holdfast"
+#define SIGNING_KEY_PREFIX "HOLDFAST-SECRET-KEY-"
 
 void signer_format(const struct signer *signer, char ret_text[KEYS_TEXT_BYTES])
 {
-    bech32_format(SIGNER_WORD, signer->key, ret_text);
+    bech32_format(SIGNER_PREFIX, signer->key, ret_text);
 }
 
 void signing_key_format(const struct signing_key *key, char ret_text[KEYS_TEXT_BYTES])
 {
-    bech32_format(SIGNING_KEY_WORD, key->secret, ret_text);
+    bech32_format(SIGNING_KEY_PREFIX, key->secret, ret_text);
 }
 
 /* ---- lines ---- */
 
 static bool signer_add(struct backup_keys *keys, const char *text)
 {
-    return keys->signer_count < SEALED_RECIPIENTS_MAX &&
-           bech32_parse(SIGNER_WORD, text, keys->signers[keys->signer_count++].key);
+    return keys->signer_count < CONTAINER_RECIPIENTS_MAX &&
+           bech32_parse(SIGNER_PREFIX, text, keys->signers[keys->signer_count++].key);
 }
 
 bool keys_add(struct backup_keys *keys, const char *line)
 {
-    if (text_has_prefix(line, "# " SIGNER_WORD "1"))
+    if (text_has_prefix(line, "# " SIGNER_PREFIX "1"))
         return signer_add(keys, line + 2);
     if (line[0] == '#' || line[0] == '\0')
         return true;
-    if (text_has_prefix(line, SIGNER_WORD "1"))
+    if (text_has_prefix(line, SIGNER_PREFIX "1"))
         return signer_add(keys, line);
     if (text_has_prefix(line, "age1"))
-        return keys->recipient_count < SEALED_RECIPIENTS_MAX &&
+        return keys->recipient_count < CONTAINER_RECIPIENTS_MAX &&
                age_recipient_parse(line, &keys->recipients[keys->recipient_count++]);
     if (text_has_prefix(line, "AGE-SECRET-KEY-1"))
-        return keys->identity_count < SEALED_RECIPIENTS_MAX &&
+        return keys->identity_count < CONTAINER_RECIPIENTS_MAX &&
                age_identity_parse(line, &keys->identities[keys->identity_count++]);
-    if (keys->can_sign || keys->signer_count == SEALED_RECIPIENTS_MAX ||
-        !bech32_parse(SIGNING_KEY_WORD, line, keys->signing_key.secret))
+    if (keys->can_sign || keys->signer_count == CONTAINER_RECIPIENTS_MAX ||
+        !bech32_parse(SIGNING_KEY_PREFIX, line, keys->signing_key.secret))
         return false;
     keys->can_sign = true;
     return signing_key_signer(&keys->signing_key, &keys->signers[keys->signer_count++]);
@@ -56,8 +56,8 @@ struct backup_keys keys_with_own(const struct backup_keys *keys)
     static const char purpose[] = "holdfast: what members read again";
     uint8_t text[sizeof purpose + SIGNATURE_KEY_BYTES];
     struct backup_keys all = *keys;
-    if (!keys->can_sign || all.recipient_count == SEALED_RECIPIENTS_MAX ||
-        all.identity_count == SEALED_RECIPIENTS_MAX || all.recipient_count == 0)
+    if (!keys->can_sign || all.recipient_count == CONTAINER_RECIPIENTS_MAX ||
+        all.identity_count == CONTAINER_RECIPIENTS_MAX || all.recipient_count == 0)
         return all;
     memcpy(text, purpose, sizeof purpose);
     memcpy(text + sizeof purpose, keys->signing_key.secret, SIGNATURE_KEY_BYTES);

@@ -10,22 +10,22 @@
  *
  * Owner:    the caller, in place.
  * Thread:   any.
- * Bounds:   SEALED_RECIPIENTS_MAX keys of each kind, and one signing key.
+ * Bounds:   CONTAINER_RECIPIENTS_MAX keys of each kind, and one signing key.
  * Errors:   false, with a message in `error`. */
 #ifndef SERVER_BACKUP_FORMAT_KEYS_H
 #define SERVER_BACKUP_FORMAT_KEYS_H
 
 #include "base/error.h"
-#include "server/backup/format/sealed.h"
+#include "server/backup/format/container.h"
 
 enum { KEYS_TEXT_BYTES = 96 };
 
 struct backup_keys {
-    struct age_recipient recipients[SEALED_RECIPIENTS_MAX];
+    struct age_recipient recipients[CONTAINER_RECIPIENTS_MAX];
     size_t recipient_count;
-    struct age_identity identities[SEALED_RECIPIENTS_MAX];
+    struct age_identity identities[CONTAINER_RECIPIENTS_MAX];
     size_t identity_count;
-    struct signer signers[SEALED_RECIPIENTS_MAX];
+    struct signer signers[CONTAINER_RECIPIENTS_MAX];
     size_t signer_count;
     struct signing_key signing_key;
     bool can_sign;

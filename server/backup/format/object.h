@@ -1,11 +1,11 @@
-/* object.h: the format of archive objects: a sealed file (sealed.h) whose header is a message from
+/* object.h: the format of archive objects: a container (container.h) whose header is a message from
  * proto/archive.proto that describes the content.
  *
  * `keys` encrypt, decrypt, sign and verify, depending on which keys are present. It may be NULL.
  *
  * Thread:   any; no state.
- * Bounds:   OBJECT_CONTENT_BYTES_MAX. Memory: the object, its content, and what sealed.h needs.
- * Errors:   as in sealed.h. */
+ * Bounds:   OBJECT_CONTENT_BYTES_MAX. Memory: the object, its content, and what container.h needs.
+ * Errors:   as in container.h. */
 #ifndef SERVER_BACKUP_FORMAT_OBJECT_H
 #define SERVER_BACKUP_FORMAT_OBJECT_H
 
@@ -17,7 +17,7 @@
 
 /* The largest stored size of an object with this much content. Framing adds far less than 1/64. */
 #define OBJECT_STORED_BYTES(content_bytes) \
-    (SEALED_FIRST_BYTES + (content_bytes) + (content_bytes) / 64)
+    (CONTAINER_PREFIX_BYTES + (content_bytes) + (content_bytes) / 64)
 
 typedef Holdfastpb__ArchiveObject__ObjectCase object_kind;
 
@@ -27,17 +27,18 @@ bool object_pack(const struct backup_keys *keys, const Holdfastpb__ArchiveObject
                  const struct slice *parts, size_t part_count, uint8_t **ret_bytes,
                  size_t *ret_size) MUST_USE;
 
-/* Reads the header from the first SEALED_FIRST_BYTES of an object, or all of a shorter one. The
+/* Reads the header from the first CONTAINER_PREFIX_BYTES of an object, or all of a shorter one. The
  * caller frees *ret_head. */
-enum sealed_err object_head(const struct backup_keys *keys, struct slice first_bytes,
-                            object_kind kind, Holdfastpb__ArchiveObject **ret_head) MUST_USE;
+enum container_err object_header(const struct backup_keys *keys, struct slice prefix,
+                                 object_kind kind, Holdfastpb__ArchiveObject **ret_head) MUST_USE;
 
 /* Reads a whole object, whose content has at most size_max bytes. The caller frees *ret_head and
  * *ret_content, which is not NULL. */
-enum sealed_err object_unpack(const struct backup_keys *keys, struct slice bytes, object_kind kind,
-                              uint64_t size_max, Holdfastpb__ArchiveObject **ret_head,
-                              uint8_t **ret_content, size_t *ret_size) MUST_USE;
+enum container_err object_unpack(const struct backup_keys *keys, struct slice bytes,
+                                 object_kind kind, uint64_t size_max,
+                                 Holdfastpb__ArchiveObject **ret_head, uint8_t **ret_content,
+                                 size_t *ret_size) MUST_USE;
 
-void object_head_free(Holdfastpb__ArchiveObject *head);
+void object_header_free(Holdfastpb__ArchiveObject *head);
 
 #endif

@@ -90,9 +90,9 @@ struct object_path path_verification(const struct timeline_id *timeline, uint64_
                    wall_ms);
 }
 
-struct object_path path_note(const struct timeline_id *timeline, const char *note, uint64_t number)
+struct object_path path_numbered(const struct timeline_id *timeline, const char *dir, uint64_t n)
 {
-    return name_of(CLUSTER "/%s/%s/" NUMBER, timeline->cluster_id, timeline->name, note, number);
+    return name_of(CLUSTER "/%s/%s/" NUMBER, timeline->cluster_id, timeline->name, dir, n);
 }
 
 struct object_path path_claim(const struct timeline_id *timeline, uint32_t number)
@@ -214,5 +214,5 @@ bool path_parse_numbered(const char *name, const char *dir, uint64_t *ret_number
     const char *at = after_dir(name, name_of("/%s/", dir).text, &timeline);
     at = at != NULL ? number_read(at, NUMBER_DIGITS, 10, "", ret_number) : NULL;
     return at != NULL && *ret_number <= INT64_MAX &&
-           is_canonical(name, path_note(&timeline, dir, *ret_number));
+           is_canonical(name, path_numbered(&timeline, dir, *ret_number));
 }

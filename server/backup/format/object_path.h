@@ -9,7 +9,7 @@
  *   restore-points/<name>          a restore point (restore_point.h)
  *   verifications/<Unix ms>        a verification record (verification.h)
  *   claim/<number>                 a promotion claim (server/backup/archiver/claim.h)
- *   <note>/<number>                state kept by `backup prune` (note.h)
+ *   <key>/<number>                 state kept by `backup prune` (meta.h)
  *
  * A base backup is named after its last entry rather than its revision, because leases and users
  * change without a new revision. Cluster IDs have 16 hexadecimal digits and indexes 20 decimal
@@ -23,9 +23,9 @@
 #define SERVER_BACKUP_FORMAT_OBJECT_PATH_H
 
 #include "server/backup/repository/repository.h"
-#include "server/machine/log_slot.h"
+#include "server/machine/slot.h"
 
-enum { TIMELINE_NAME_BYTES_MAX = LOG_SLOT_TIMELINE_BYTES_MAX - 17 }; /* without the cluster ID */
+enum { TIMELINE_NAME_BYTES_MAX = REPL_SLOT_TIMELINE_BYTES_MAX - 17 }; /* without the cluster ID */
 
 enum { PATH_CLAIM_MAX = 9999 }; /* a claim number has four digits */
 
@@ -39,7 +39,7 @@ bool timeline_id_of(uint64_t cluster_id, const char *name, struct timeline_id *r
 
 /* A timeline ID as text: "1c5e9a07d3b2f481/20261221T040102Z-0badcafe". */
 struct timeline_text {
-    char text[LOG_SLOT_TIMELINE_BYTES_MAX + 1];
+    char text[REPL_SLOT_TIMELINE_BYTES_MAX + 1];
 };
 struct timeline_text timeline_id_text(const struct timeline_id *timeline);
 bool timeline_id_parse(const char *text, struct timeline_id *ret_timeline);
@@ -63,7 +63,7 @@ struct object_path path_base_file(const struct timeline_id *timeline, uint64_t i
 struct object_path path_base_manifest(const struct timeline_id *timeline, uint64_t index);
 struct object_path path_restore_point(const struct timeline_id *timeline, const char *name);
 struct object_path path_verification(const struct timeline_id *timeline, uint64_t wall_ms);
-struct object_path path_note(const struct timeline_id *timeline, const char *note, uint64_t number);
+struct object_path path_numbered(const struct timeline_id *timeline, const char *dir, uint64_t n);
 struct object_path path_claim(const struct timeline_id *timeline, uint32_t number);
 
 /* Returns false if this is not the directory of a cluster. */
@@ -77,7 +77,7 @@ bool path_parse_bundle(const char *name, struct path_log *ret_log);
 bool path_parse_base_file(const char *name, uint64_t *ret_index);
 bool path_parse_base(const char *name, uint64_t *ret_index);
 bool path_parse_claim(const char *name, uint32_t *ret_number);
-/* Extracts the number of a verification record or note in this subdirectory of a timeline. Returns
+/* Extracts the number of a numbered object in this subdirectory of a timeline. Returns
  * false if the name has another form, or the number exceeds INT64_MAX. */
 bool path_parse_numbered(const char *name, const char *dir, uint64_t *ret_number);
 

@@ -14,8 +14,9 @@ static bool encrypt_to(struct buffer *field, const struct backup_keys *keys, str
     struct age_payload_key key;
     uint8_t *header, chunk[PRIVATE_BYTES_MAX + AGE_TAG_BYTES];
     size_t header_bytes;
-    if (age_header_make(keys->recipients, keys->recipient_count, &(struct age_note){ .type = NULL },
-                        &header, &header_bytes, &key) != AGE_OK)
+    if (age_header_make(keys->recipients, keys->recipient_count,
+                        &(struct age_stanza){ .type = NULL }, &header, &header_bytes,
+                        &key) != AGE_OK)
         return false;
     struct age_stream *stream = age_stream_open(&key);
     bool ok = stream != NULL && age_chunk_seal(stream, only_chunk, plain, chunk) == AGE_OK &&
@@ -30,7 +31,7 @@ bool private_pack(const struct backup_keys *keys, struct slice plain,
                   ProtobufCBinaryData *ret_field)
 {
     ASSERT(plain.size <= PRIVATE_BYTES_MAX);
-    struct buffer field = buffer_growable(SEALED_HEADER_BYTES_MAX);
+    struct buffer field = buffer_growable(CONTAINER_HEADER_BYTES_MAX);
     bool ok = keys != NULL && keys->recipient_count > 0 ? encrypt_to(&field, keys, plain)
                                                         : buffer_add(&field, plain);
     if (ok)
@@ -40,33 +41,33 @@ bool private_pack(const struct backup_keys *keys, struct slice plain,
     return ok;
 }
 
-enum sealed_err private_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
-                               uint8_t *to, size_t size)
+enum container_err private_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
+                                  uint8_t *to, size_t size)
 {
     struct age_payload_key key;
     size_t at;
     if (field.len < size)
-        return SEALED_E_DAMAGED;
+        return CONTAINER_E_DAMAGED;
     if (field.len == size) { /* encryption always makes it longer */
         memcpy(to, field.data, size);
-        return SEALED_OK;
+        return CONTAINER_OK;
     }
     if (keys == NULL || keys->identity_count == 0)
-        return SEALED_E_NO_KEY;
+        return CONTAINER_E_NO_KEY;
     enum age_err err = age_header_open(slice_of(field.data, field.len), keys->identities,
                                        keys->identity_count, &at, &key);
     if (err == AGE_E_NO_KEY)
-        return SEALED_E_NO_KEY;
+        return CONTAINER_E_NO_KEY;
     if (err == AGE_E_FAILED)
-        return SEALED_E_NOMEM;
+        return CONTAINER_E_NOMEM;
     if (err != AGE_OK || field.len - at != size + AGE_TAG_BYTES)
-        return SEALED_E_DAMAGED;
+        return CONTAINER_E_DAMAGED;
     struct age_stream *stream = age_stream_open(&key);
     if (stream == NULL)
-        return SEALED_E_NOMEM;
+        return CONTAINER_E_NOMEM;
     err = age_chunk_open(stream, only_chunk, slice_of(field.data + at, field.len - at), to);
     age_stream_close(stream);
-    return err == AGE_OK ? SEALED_OK : SEALED_E_DAMAGED;
+    return err == AGE_OK ? CONTAINER_OK : CONTAINER_E_DAMAGED;
 }
 
 bool private_hash_pack(const struct backup_keys *keys, uint64_t hash,
@@ -77,11 +78,11 @@ bool private_hash_pack(const struct backup_keys *keys, uint64_t hash,
     return private_pack(keys, slice_of(bytes, sizeof bytes), ret_field);
 }
 
-enum sealed_err private_hash_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
-                                    uint64_t *ret_hash)
+enum container_err private_hash_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
+                                       uint64_t *ret_hash)
 {
     uint8_t bytes[sizeof *ret_hash];
-    enum sealed_err err = private_unpack(keys, field, bytes, sizeof bytes);
-    *ret_hash = err == SEALED_OK ? get_le64(bytes) : 0;
-    return err == SEALED_E_NO_KEY ? SEALED_OK : err;
+    enum container_err err = private_unpack(keys, field, bytes, sizeof bytes);
+    *ret_hash = err == CONTAINER_OK ? get_le64(bytes) : 0;
+    return err == CONTAINER_E_NO_KEY ? CONTAINER_OK : err;
 }

@@ -7,7 +7,7 @@
  *
  * Thread:   any; no state.
  * Bounds:   the plaintext has a fixed size of at most PRIVATE_BYTES_MAX (ASSERT).
- * Errors:   as in sealed.h. */
+ * Errors:   as in container.h. */
 #ifndef SERVER_BACKUP_FORMAT_PRIVATE_H
 #define SERVER_BACKUP_FORMAT_PRIVATE_H
 
@@ -21,15 +21,15 @@ enum { PRIVATE_BYTES_MAX = 256 };
 bool private_pack(const struct backup_keys *keys, struct slice plain,
                   ProtobufCBinaryData *ret_field) MUST_USE;
 
-/* Writes exactly `size` bytes. Returns SEALED_E_NO_KEY if the keys cannot decrypt the field, as is
- * the case on members. */
-enum sealed_err private_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
-                               uint8_t *to, size_t size) MUST_USE;
+/* Writes exactly `size` bytes. Returns CONTAINER_E_NO_KEY if the keys cannot decrypt the field, as
+ * is the case on members. */
+enum container_err private_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
+                                  uint8_t *to, size_t size) MUST_USE;
 
 /* Likewise for a state hash. A reader that cannot decrypt it gets 0, which means "unknown". */
 bool private_hash_pack(const struct backup_keys *keys, uint64_t hash,
                        ProtobufCBinaryData *ret_field) MUST_USE;
-enum sealed_err private_hash_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
-                                    uint64_t *ret_hash) MUST_USE;
+enum container_err private_hash_unpack(const struct backup_keys *keys, ProtobufCBinaryData field,
+                                       uint64_t *ret_hash) MUST_USE;
 
 #endif

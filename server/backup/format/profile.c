@@ -209,7 +209,7 @@ static void sketch_add(struct profile_prefix *row, struct adding *a)
 
 /* Frees space in a full table. Many sibling prefixes are usually entity names, like
  * "users/ann/". */
-static void table_thin(struct profile *p)
+static void table_collapse(struct profile *p)
 {
     size_t most = 0, at = 0, end = 1;
     for (size_t i = 0; i < p->prefix_count; i++) {
@@ -234,7 +234,7 @@ static void table_add(struct profile *p, struct adding *a)
     char name[PROFILE_PREFIX_BYTES] = "";
     struct profile_prefix *row = &p->prefixes[0];
     while (p->prefix_count + 2 > PROFILE_PREFIXES)
-        table_thin(p);
+        table_collapse(p);
     sketch_add(row, a);
     for (size_t i = 0; a->prefix[i] != '\0' && !row->is_collapsed; i++) {
         size_t at;

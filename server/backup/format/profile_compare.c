@@ -149,9 +149,9 @@ static bool has_successor(const struct comparison *c, const char *name)
     memcpy(parent, name, sizeof parent);
     if (!profile_prefix_shorten(parent) || parent[0] == '\0')
         return false;
-    double gone = keys_only_in(c->before, c->after, parent);
-    double come = keys_only_in(c->after, c->before, parent);
-    return come * 3 > gone && gone * 3 > come;
+    double removed = keys_only_in(c->before, c->after, parent);
+    double added = keys_only_in(c->after, c->before, parent);
+    return added * 3 > removed && removed * 3 > added;
 }
 
 static void prefix_check(struct comparison *c, const char *name)

@@ -5,9 +5,9 @@
 
 #include "server/backup/format/private.h"
 
-static enum stored_err failed(const struct repository *r, struct error *error)
+static enum fetch_err failed(const struct repository *r, struct error *error)
 {
-    return FAIL(error, STORED_FAILED, "%s", repository_error(r));
+    return FAIL(error, FETCH_FAILED, "%s", repository_error(r));
 }
 
 /* The reason names a key prefix. The padding hides its length. */
@@ -19,8 +19,8 @@ static bool reason_pack(const struct backup_keys *keys, const struct restore_poi
     return padded[0] == 0 || private_pack(keys, slice_of(padded, sizeof padded), ret_field);
 }
 
-enum stored_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
-                                  const struct restore_point *restore_point, struct error *error)
+enum fetch_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
+                                 const struct restore_point *restore_point, struct error *error)
 {
     uint8_t *bytes;
     size_t size;
@@ -31,22 +31,22 @@ enum stored_err restore_point_put(struct repository *r, const struct timeline_id
     m.name = (char *)(uintptr_t)restore_point->name;
     m.revision = restore_point->revision;
     m.index = restore_point->index;
-    m.made_ms = restore_point->made_ms;
+    m.created_ms = restore_point->created_ms;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_RESTORE_POINT;
     head.restore_point = &m;
     bool ok = reason_pack(repository_keys(r), restore_point, &m.private_reason) &&
               object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size);
     free(m.private_reason.data);
     if (!ok)
-        return FAIL(error, STORED_FAILED, "out of memory");
+        return FAIL(error, FETCH_FAILED, "out of memory");
     enum repository_err err = repository_create(
         r, path_restore_point(timeline, restore_point->name).text, slice_of(bytes, size));
     free(bytes);
     if (err == REPOSITORY_OK)
-        return STORED_OK;
+        return FETCH_OK;
     failed(r, error);
-    return err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED ? STORED_DAMAGED
-                                                                        : STORED_FAILED;
+    return err == REPOSITORY_E_EXISTS || err == REPOSITORY_E_OBSTRUCTED ? FETCH_DAMAGED
+                                                                        : FETCH_FAILED;
 }
 
 /* ---- reading ---- */
@@ -76,71 +76,72 @@ static void reason_unpack(const struct backup_keys *keys, ProtobufCBinaryData fi
 {
     restore_point->reason[0] = '\0';
     if (field.len > 0 && private_unpack(keys, field, (uint8_t *)restore_point->reason,
-                                        sizeof restore_point->reason) != SEALED_OK)
+                                        sizeof restore_point->reason) != CONTAINER_OK)
         snprintf(restore_point->reason, sizeof restore_point->reason,
                  "an anomaly was detected (the details need the recovery key)");
     restore_point->reason[sizeof restore_point->reason - 1] = '\0';
     repository_text_sanitize(restore_point->reason);
 }
 
-enum stored_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
-                                   struct restore_point *restore_point, struct error *error)
+enum fetch_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
+                                  struct restore_point *restore_point, struct error *error)
 {
-    uint8_t bytes[SEALED_FIRST_BYTES];
+    uint8_t bytes[CONTAINER_PREFIX_BYTES];
     struct repository_got got;
     Holdfastpb__ArchiveObject *head;
     struct object_path name = path_restore_point(timeline, restore_point->name);
     enum repository_err get_err = repository_get(r, name.text, 0, bytes, sizeof bytes, &got);
     if (get_err != REPOSITORY_OK) {
         failed(r, error);
-        return get_err == REPOSITORY_E_ABSENT ? STORED_ABSENT : STORED_FAILED;
+        return get_err == REPOSITORY_E_ABSENT ? FETCH_ABSENT : FETCH_FAILED;
     }
     const object_kind kind = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_RESTORE_POINT;
-    enum sealed_err err = object_head(repository_keys(r), slice_of(bytes, got.size), kind, &head);
-    bool is_signed = err == SEALED_OK;
+    enum container_err err =
+        object_header(repository_keys(r), slice_of(bytes, got.size), kind, &head);
+    bool is_signed = err == CONTAINER_OK;
     if (!is_signed)
-        err = object_head(NULL, slice_of(bytes, got.size), kind, &head);
-    if (err != SEALED_OK)
-        return FAIL(error, STORED_DAMAGED, "%s: %s", name.text, sealed_strerror(err));
+        err = object_header(NULL, slice_of(bytes, got.size), kind, &head);
+    if (err != CONTAINER_OK)
+        return FAIL(error, FETCH_DAMAGED, "%s: %s", name.text, container_strerror(err));
     restore_point->is_authentic = is_signed &&
                                   strcmp(head->restore_point->name, restore_point->name) == 0 &&
                                   head->restore_point->cluster_id == timeline->cluster_id &&
                                   strcmp(head->restore_point->timeline, timeline->name) == 0;
     restore_point->revision = head->restore_point->revision;
     restore_point->index = head->restore_point->index;
-    restore_point->made_ms = head->restore_point->made_ms;
+    restore_point->created_ms = head->restore_point->created_ms;
     reason_unpack(repository_keys(r), head->restore_point->private_reason, restore_point);
-    object_head_free(head);
-    return STORED_OK;
+    object_header_free(head);
+    return FETCH_OK;
 }
 
-enum stored_err restore_points_read(struct repository *r, const struct timeline_id *timeline,
-                                    struct restore_point **ret_restore_points, size_t *ret_count,
-                                    struct error *error)
+enum fetch_err restore_points_read(struct repository *r, const struct timeline_id *timeline,
+                                   struct restore_point **ret_restore_points, size_t *ret_count,
+                                   struct error *error)
 {
     struct object_path dir = path_dir(timeline, "restore-points");
     struct names names = { .restore_points =
                                calloc(RESTORE_POINTS_MAX, sizeof *names.restore_points),
                            .prefix_bytes = strlen(dir.text) };
     if (names.restore_points == NULL)
-        return FAIL(error, STORED_FAILED, "out of memory");
-    enum stored_err err = repository_list(r, dir.text, "", on_name, &names) == REPOSITORY_OK
-                              ? STORED_OK
-                              : failed(r, error);
+        return FAIL(error, FETCH_FAILED, "out of memory");
+    enum fetch_err err = repository_list(r, dir.text, "", on_name, &names) == REPOSITORY_OK
+                             ? FETCH_OK
+                             : failed(r, error);
     if (names.are_too_many) {
         error_set(error, "%s has more than %d restore points: remove some of them", dir.text,
                   (int)RESTORE_POINTS_MAX);
-        err = STORED_FAILED;
+        err = FETCH_FAILED;
     }
-    for (size_t i = 0; i < names.count && err == STORED_OK; i++)
+    for (size_t i = 0; i < names.count && err == FETCH_OK; i++)
         err = restore_point_read(r, timeline, &names.restore_points[i], error);
-    if (err != STORED_OK) {
+    if (err != FETCH_OK) {
         free(names.restore_points);
         return err;
     }
     *ret_restore_points = names.restore_points;
     *ret_count = names.count;
-    return STORED_OK;
+    return FETCH_OK;
 }
 
 /* Searches the timeline and its ancestors. */
@@ -154,11 +155,11 @@ static bool history_has_restore_point(struct repository *r, const struct timelin
         struct timeline_record read;
         struct error error;
         snprintf(restore_point.name, sizeof restore_point.name, "%s", name);
-        enum stored_err err = restore_point_read(r, &id, &restore_point, &error);
-        if (must_be_authentic ? err == STORED_OK && restore_point.is_authentic
-                              : err == STORED_OK || err == STORED_DAMAGED)
+        enum fetch_err err = restore_point_read(r, &id, &restore_point, &error);
+        if (must_be_authentic ? err == FETCH_OK && restore_point.is_authentic
+                              : err == FETCH_OK || err == FETCH_DAMAGED)
             return true;
-        if (stored_timeline(r, &id, &read, &error) != STORED_OK ||
+        if (fetch_timeline(r, &id, &read, &error) != FETCH_OK ||
             !timeline_id_parse(read.parent.text, &id))
             break;
     }

@@ -6,19 +6,19 @@
  * it.
  *
  * Thread:   that of the repository handle; blocking.
- * Errors:   as in stored.h. */
+ * Errors:   as in fetch.h. */
 #ifndef SERVER_BACKUP_FORMAT_RESTORE_POINT_H
 #define SERVER_BACKUP_FORMAT_RESTORE_POINT_H
 
 #include "base/error.h"
-#include "server/backup/format/stored.h"
+#include "server/backup/format/fetch.h"
 
 enum { RESTORE_POINT_NAME_BYTES = 64, RESTORE_POINT_REASON_BYTES = 160, RESTORE_POINTS_MAX = 1024 };
 
 struct restore_point {
     char name[RESTORE_POINT_NAME_BYTES];
     int64_t revision;
-    uint64_t made_ms;
+    uint64_t created_ms;
     char reason[RESTORE_POINT_REASON_BYTES]; /* set only by anomaly detection; stored encrypted */
     bool is_authentic; /* set by reads: it matches its path, and is signed if there is a signer */
     /* The last log entry that it includes. A revision alone would omit later changes to users,
@@ -26,22 +26,22 @@ struct restore_point {
     uint64_t index;
 };
 
-/* Returns STORED_DAMAGED if the timeline already has a different restore point of this name. */
-enum stored_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
-                                  const struct restore_point *restore_point, struct error *error)
+/* Returns FETCH_DAMAGED if the timeline already has a different restore point of this name. */
+enum fetch_err restore_point_put(struct repository *r, const struct timeline_id *timeline,
+                                 const struct restore_point *restore_point, struct error *error)
     MUST_USE;
 
-/* Reads the restore point named restore_point->name. Returns STORED_ABSENT if there is none. */
-enum stored_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
-                                   struct restore_point *restore_point, struct error *error)
+/* Reads the restore point named restore_point->name. Returns FETCH_ABSENT if there is none. */
+enum fetch_err restore_point_read(struct repository *r, const struct timeline_id *timeline,
+                                  struct restore_point *restore_point, struct error *error)
     MUST_USE;
 
 /* Reads all restore points of a timeline, sorted by name. The caller frees *ret_restore_points.
  * Fails if one is damaged or there are more than RESTORE_POINTS_MAX, because pruning would
  * otherwise remove too much. */
-enum stored_err restore_points_read(struct repository *r, const struct timeline_id *timeline,
-                                    struct restore_point **ret_restore_points, size_t *ret_count,
-                                    struct error *error) MUST_USE;
+enum fetch_err restore_points_read(struct repository *r, const struct timeline_id *timeline,
+                                   struct restore_point **ret_restore_points, size_t *ret_count,
+                                   struct error *error) MUST_USE;
 
 /* Whether this timeline or an ancestor has a restore point of this name. False after an error. */
 bool restore_point_is_known(struct repository *r, const struct timeline_id *timeline,

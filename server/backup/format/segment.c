@@ -32,7 +32,7 @@ static uint64_t sum_extend(uint64_t sum, const struct entry_header *header)
     return checksum(slice_of(identity, sizeof identity), sum);
 }
 
-uint64_t segment_sum(uint64_t sum, const struct raft_entry *entries, size_t count)
+uint64_t segment_checksum(uint64_t sum, const struct raft_entry *entries, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         struct entry_header header = header_of(&entries[i]);
@@ -41,10 +41,10 @@ uint64_t segment_sum(uint64_t sum, const struct raft_entry *entries, size_t coun
     return sum;
 }
 
-/* Returns the checksum up to `index`, or sum_before if that precedes the segment. */
+/* Returns the checksum up to `index`, or prev_checksum if that precedes the segment. */
 static uint64_t sum_at(const struct segment *segment, struct slice entries, uint64_t index)
 {
-    uint64_t sum = segment->sum_before;
+    uint64_t sum = segment->prev_checksum;
     while (entries.size > 0) {
         struct entry_header header;
         struct slice payload;
@@ -64,13 +64,14 @@ bool segment_extends(const struct segment *segment, struct slice entries, uint64
 {
     if (segment->first_index > index + 1)
         return false;
-    return (segment->first_index == index + 1 && segment->sum_before == 0) ||
+    return (segment->first_index == index + 1 && segment->prev_checksum == 0) ||
            sum_at(segment, entries, index) == sum;
 }
 
 bool segment_continues(const struct segment *segment, const struct segment *before)
 {
-    return segment->first_index == before->last.index + 1 && segment->sum_before == before->sum;
+    return segment->first_index == before->last.index + 1 &&
+           segment->prev_checksum == before->checksum;
 }
 
 void segment_join(struct segment *before, const struct segment *segment)
@@ -81,7 +82,7 @@ void segment_join(struct segment *before, const struct segment *segment)
     before->revision = segment->revision;
     before->wall_min_ms = min_u64(before->wall_min_ms, segment->wall_min_ms);
     before->wall_max_ms = max_u64(before->wall_max_ms, segment->wall_max_ms);
-    before->sum = segment->sum;
+    before->checksum = segment->checksum;
     before->state_hash = segment->state_hash;
     before->entry_bytes += segment->entry_bytes;
 }
@@ -91,20 +92,20 @@ static void segment_fill(struct segment *segment, const struct raft_entry *entri
     segment->first_index = entries[0].pos.index;
     segment->last = entries[count - 1].pos;
     ASSERT(segment->last.index - segment->first_index == count - 1);
-    segment->sum = segment->sum_before;
+    segment->checksum = segment->prev_checksum;
     segment->wall_min_ms = UINT64_MAX;
     segment->wall_max_ms = 0;
     segment->entry_bytes = 0;
     for (size_t i = 0; i < count; i++) {
         struct entry_header header = header_of(&entries[i]);
-        segment->sum = sum_extend(segment->sum, &header);
+        segment->checksum = sum_extend(segment->checksum, &header);
         segment->wall_min_ms = min_u64(segment->wall_min_ms, header.wall_ms);
         segment->wall_max_ms = max_u64(segment->wall_max_ms, header.wall_ms);
         segment->entry_bytes += entries[i].bytes.size;
     }
 }
 
-static Holdfastpb__ArchiveSegment head_of(const struct segment *segment)
+static Holdfastpb__ArchiveSegment message_of(const struct segment *segment)
 {
     Holdfastpb__ArchiveSegment m = HOLDFASTPB__ARCHIVE_SEGMENT__INIT;
     m.cluster_id = segment->timeline.cluster_id;
@@ -117,8 +118,8 @@ static Holdfastpb__ArchiveSegment head_of(const struct segment *segment)
     m.revision = segment->revision;
     m.wall_min_ms = segment->wall_min_ms;
     m.wall_max_ms = segment->wall_max_ms;
-    m.sum_before = segment->sum_before;
-    m.sum = segment->sum;
+    m.prev_checksum = segment->prev_checksum;
+    m.checksum = segment->checksum;
     m.entry_bytes = segment->entry_bytes;
     return m;
 }
@@ -129,7 +130,7 @@ bool segment_pack(const struct backup_keys *keys, struct segment *segment,
 {
     ASSERT(count > 0);
     segment_fill(segment, entries, count);
-    Holdfastpb__ArchiveSegment m = head_of(segment);
+    Holdfastpb__ArchiveSegment m = message_of(segment);
     Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT;
     head.segment = &m;
@@ -149,7 +150,8 @@ bool segment_pack(const struct backup_keys *keys, struct segment *segment,
 
 /* ---- reading ---- */
 
-static enum sealed_err head_read(const Holdfastpb__ArchiveSegment *m, struct segment *ret_segment)
+static enum container_err head_read(const Holdfastpb__ArchiveSegment *m,
+                                    struct segment *ret_segment)
 {
     *ret_segment = (struct segment){
         .first_index = m->first_index,
@@ -159,33 +161,33 @@ static enum sealed_err head_read(const Holdfastpb__ArchiveSegment *m, struct seg
         .revision = m->revision,
         .wall_min_ms = m->wall_min_ms,
         .wall_max_ms = m->wall_max_ms,
-        .sum_before = m->sum_before,
-        .sum = m->sum,
+        .prev_checksum = m->prev_checksum,
+        .checksum = m->checksum,
         .entry_bytes = m->entry_bytes,
     };
     bool is_valid = m->first_index > 0 && m->last_index >= m->first_index &&
                     timeline_id_of(m->cluster_id, m->timeline, &ret_segment->timeline);
-    return is_valid ? SEALED_OK : SEALED_E_DAMAGED;
+    return is_valid ? CONTAINER_OK : CONTAINER_E_DAMAGED;
 }
 
-enum sealed_err segment_head(const struct backup_keys *keys, struct slice first_bytes,
-                             struct segment *ret_segment)
+enum container_err segment_peek(const struct backup_keys *keys, struct slice prefix,
+                                struct segment *ret_segment)
 {
     Holdfastpb__ArchiveObject *head;
-    enum sealed_err err =
-        object_head(keys, first_bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT, &head);
-    if (err != SEALED_OK)
+    enum container_err err =
+        object_header(keys, prefix, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT, &head);
+    if (err != CONTAINER_OK)
         return err;
     err = head_read(head->segment, ret_segment);
-    object_head_free(head);
+    object_header_free(head);
     return err;
 }
 
 /* Checks that the content matches the header. */
-static enum sealed_err entries_check(const struct segment *segment, struct slice content)
+static enum container_err entries_check(const struct segment *segment, struct slice content)
 {
     uint64_t index = segment->first_index;
-    uint64_t sum = segment->sum_before;
+    uint64_t sum = segment->prev_checksum;
     struct raft_pos last = { 0 };
     while (content.size > 0) {
         struct entry_header header;
@@ -193,46 +195,47 @@ static enum sealed_err entries_check(const struct segment *segment, struct slice
         size_t size;
         enum entry_err err = entry_decode(content, &header, &payload, &size);
         if (err == ENTRY_E_VERSION || err == ENTRY_E_TYPE)
-            return SEALED_E_VERSION;
+            return CONTAINER_E_VERSION;
         if (err != ENTRY_OK || header.pos.index != index++)
-            return SEALED_E_DAMAGED;
+            return CONTAINER_E_DAMAGED;
         sum = sum_extend(sum, &header);
         content = slice_of(content.data + size, content.size - size);
         last = header.pos;
     }
     return last.index == segment->last.index && last.term == segment->last.term &&
-                   sum == segment->sum
-               ? SEALED_OK
-               : SEALED_E_DAMAGED;
+                   sum == segment->checksum
+               ? CONTAINER_OK
+               : CONTAINER_E_DAMAGED;
 }
 
 /* Reads the trailer, and subtracts it from *size. */
-static enum sealed_err trailer_take(struct segment *segment, const uint8_t *content, size_t *size)
+static enum container_err trailer_take(struct segment *segment, const uint8_t *content,
+                                       size_t *size)
 {
     if (*size < TRAILER_BYTES)
-        return SEALED_E_DAMAGED;
+        return CONTAINER_E_DAMAGED;
     *size -= TRAILER_BYTES;
     segment->state_hash_before = get_le64(content + *size + TRAILER_AT_HASH_BEFORE);
     segment->state_hash = get_le64(content + *size + TRAILER_AT_HASH);
-    return SEALED_OK;
+    return CONTAINER_OK;
 }
 
-enum sealed_err segment_unpack(const struct backup_keys *keys, struct slice bytes,
-                               uint64_t size_max, struct segment *ret_segment,
-                               uint8_t **ret_entries, size_t *ret_size)
+enum container_err segment_unpack(const struct backup_keys *keys, struct slice bytes,
+                                  uint64_t size_max, struct segment *ret_segment,
+                                  uint8_t **ret_entries, size_t *ret_size)
 {
     Holdfastpb__ArchiveObject *head;
-    enum sealed_err err = object_unpack(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT,
-                                        size_max + TRAILER_BYTES, &head, ret_entries, ret_size);
-    if (err != SEALED_OK)
+    enum container_err err = object_unpack(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT,
+                                           size_max + TRAILER_BYTES, &head, ret_entries, ret_size);
+    if (err != CONTAINER_OK)
         return err;
     err = head_read(head->segment, ret_segment);
-    object_head_free(head);
-    if (err == SEALED_OK)
+    object_header_free(head);
+    if (err == CONTAINER_OK)
         err = trailer_take(ret_segment, *ret_entries, ret_size);
-    if (err == SEALED_OK)
+    if (err == CONTAINER_OK)
         err = entries_check(ret_segment, slice_of(*ret_entries, *ret_size));
-    if (err != SEALED_OK)
+    if (err != CONTAINER_OK)
         free(*ret_entries);
     return err;
 }

@@ -2,15 +2,15 @@
  *
  * The content is the entries in log format (proto/entry.h), followed by state_hash_before and
  * state_hash (8 bytes each, little-endian). The header identifies the entries, and has a checksum
- * that is chained to the previous segment. Two members therefore compute equal sums exactly if they
- * have the same history since the start of the timeline.
+ * that is chained to the previous segment. Two members therefore compute equal checksums only if
+ * they have the same history since the start of the timeline.
  *
- * The sum is not encrypted, because members and tools compare it without being able to decrypt. It
+ * The checksum is not encrypted, because members and tools compare it without the recovery key. It
  * therefore covers only what identifies an entry: its position, its random request ID and the
  * leader's timestamp. The payload is protected by the entry's checksums and the file's signature.
  *
  * Thread:   any; no state.
- * Errors:   as in sealed.h. */
+ * Errors:   as in container.h. */
 #ifndef SERVER_BACKUP_FORMAT_SEGMENT_H
 #define SERVER_BACKUP_FORMAT_SEGMENT_H
 
@@ -26,11 +26,11 @@ struct segment {
     int64_t revision;        /* after the last entry */
     uint64_t wall_min_ms;    /* when the entries were proposed */
     uint64_t wall_max_ms;
-    uint64_t sum_before; /* the `sum` of the previous segment; 0: none */
-    uint64_t sum;
+    uint64_t prev_checksum; /* of the previous segment; 0: none */
+    uint64_t checksum;
     uint64_t entry_bytes;
     bool is_tail; /* see tail.h; never valid as part of the log */
-    /* These are in the content, so segment_head leaves them 0, which means "unknown". */
+    /* These are in the content, so segment_peek leaves them 0, which means "unknown". */
     uint64_t state_hash_before; /* before the first entry; set only by the log sender */
     uint64_t state_hash;        /* after the last entry */
 };
@@ -38,11 +38,11 @@ struct segment {
 /* Returns the number in the name of a log tail. Identical entries yield the same number. */
 static inline uint64_t segment_tail_number(const struct segment *tail)
 {
-    return tail->sum & INT64_MAX;
+    return tail->checksum & INT64_MAX;
 }
 
 /* Extends a timeline's checksum over more entries. */
-uint64_t segment_sum(uint64_t sum, const struct raft_entry *entries, size_t count);
+uint64_t segment_checksum(uint64_t sum, const struct raft_entry *entries, size_t count);
 
 /* Whether the segment continues a log that ends at `index` with checksum `sum`. The segment may
  * overlap that log. After a gap the checksum restarts at 0, as it does in a segment that fills the
@@ -62,14 +62,14 @@ bool segment_pack(const struct backup_keys *keys, struct segment *segment,
                   const struct raft_entry *entries, size_t count, uint8_t **ret_bytes,
                   size_t *ret_size) MUST_USE;
 
-/* Reads the header of a segment from its first SEALED_FIRST_BYTES. */
-enum sealed_err segment_head(const struct backup_keys *keys, struct slice first_bytes,
-                             struct segment *ret_segment) MUST_USE;
+/* Reads the header of a segment from its first CONTAINER_PREFIX_BYTES. */
+enum container_err segment_peek(const struct backup_keys *keys, struct slice prefix,
+                                struct segment *ret_segment) MUST_USE;
 
 /* Unpacks a segment with at most size_max bytes of entries, and checks that they match the header.
  * The caller frees *ret_entries. */
-enum sealed_err segment_unpack(const struct backup_keys *keys, struct slice bytes,
-                               uint64_t size_max, struct segment *ret_segment,
-                               uint8_t **ret_entries, size_t *ret_size) MUST_USE;
+enum container_err segment_unpack(const struct backup_keys *keys, struct slice bytes,
+                                  uint64_t size_max, struct segment *ret_segment,
+                                  uint8_t **ret_entries, size_t *ret_size) MUST_USE;
 
 #endif

@@ -9,19 +9,21 @@ bool tail_put(struct repository *r, struct segment *end, const struct raft_entry
 {
     uint8_t *bytes;
     size_t size;
-    struct segment tail = { .timeline = end->timeline, .sum_before = end->sum, .is_tail = true };
+    struct segment tail = { .timeline = end->timeline,
+                            .prev_checksum = end->checksum,
+                            .is_tail = true };
     ASSERT(count > 0 && entries[0].pos.index == end->last.index + 1);
     if (!segment_pack(repository_keys(r), &tail, entries, count, &bytes, &size))
         return error_set(error, "out of memory");
     uint64_t number = segment_tail_number(&tail);
-    struct object_path name = path_note(&tail.timeline, "tail", number);
+    struct object_path name = path_numbered(&tail.timeline, "tail", number);
     enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
     if (err != REPOSITORY_OK && err != REPOSITORY_E_EXISTS)
         return error_set(error, "%s", repository_error(r));
     struct segment other;
     if (err != REPOSITORY_OK &&
-        stored_tail_head(r, &tail.timeline, number, &other, error) != STORED_OK)
+        fetch_tail_header(r, &tail.timeline, number, &other, error) != FETCH_OK)
         return false;
     *end = tail;
     return true;
@@ -55,10 +57,10 @@ bool tails_list(struct repository *r, const struct timeline_id *timeline, struct
     for (size_t i = 0; i < ret_tails->count; i++) {
         struct segment head;
         uint64_t number = ret_tails->items[i].number;
-        enum stored_err err = stored_tail_head(r, timeline, number, &head, &ret_tails->damaged);
-        if (err == STORED_FAILED)
+        enum fetch_err err = fetch_tail_header(r, timeline, number, &head, &ret_tails->damaged);
+        if (err == FETCH_FAILED)
             return error_set(error, "%s", ret_tails->damaged.message);
-        if (err == STORED_OK)
+        if (err == FETCH_OK)
             ret_tails->items[kept++] = (struct tail){ number, head.first_index, head.last };
     }
     ret_tails->count = kept;

@@ -12,12 +12,12 @@
 #define SERVER_BACKUP_FORMAT_TAIL_H
 
 #include "base/error.h"
-#include "server/backup/format/stored.h"
+#include "server/backup/format/fetch.h"
 
 enum { TAILS_MAX = 1024 };
 
 struct tail {
-    uint64_t number; /* for stored_tail */
+    uint64_t number; /* for fetch_tail */
     uint64_t first_index;
     struct raft_pos last;
 };

@@ -57,7 +57,7 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     m.begin_index = timeline->begin_index;
     m.began_ms = timeline->began_ms;
     m.is_failover = timeline->is_failover;
-    m.gives_way = timeline->is_preempted;
+    m.is_preempted = timeline->is_preempted;
     m.continues = timeline->continues;
     m.archive = timeline->archive;
     m.first_term = timeline->first_term;
@@ -70,13 +70,13 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     return ok;
 }
 
-enum sealed_err timeline_unpack(const struct backup_keys *keys, struct slice bytes,
-                                struct timeline_record *ret_timeline)
+enum container_err timeline_unpack(const struct backup_keys *keys, struct slice bytes,
+                                   struct timeline_record *ret_timeline)
 {
     Holdfastpb__ArchiveObject *head;
-    enum sealed_err err =
-        object_head(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_TIMELINE, &head);
-    if (err != SEALED_OK)
+    enum container_err err =
+        object_header(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_TIMELINE, &head);
+    if (err != CONTAINER_OK)
         return err;
     const Holdfastpb__ArchiveTimeline *m = head->timeline;
     *ret_timeline = (struct timeline_record){ .parent_index = m->parent_index,
@@ -84,7 +84,7 @@ enum sealed_err timeline_unpack(const struct backup_keys *keys, struct slice byt
                                               .begin_index = m->begin_index,
                                               .began_ms = m->began_ms,
                                               .is_failover = m->is_failover,
-                                              .is_preempted = m->gives_way,
+                                              .is_preempted = m->is_preempted,
                                               .continues = m->continues,
                                               .archive = m->archive,
                                               .first_term = m->first_term };
@@ -96,6 +96,6 @@ enum sealed_err timeline_unpack(const struct backup_keys *keys, struct slice byt
               parent_bytes < sizeof ret_timeline->parent.text;
     if (ok)
         memcpy(ret_timeline->parent.text, m->parent, parent_bytes + 1);
-    object_head_free(head);
-    return ok ? err : SEALED_E_DAMAGED;
+    object_header_free(head);
+    return ok ? err : CONTAINER_E_DAMAGED;
 }

@@ -5,7 +5,7 @@
  * timeline. Two histories therefore never mix.
  *
  * Thread:   any; no state.
- * Errors:   as in sealed.h. */
+ * Errors:   as in container.h. */
 #ifndef SERVER_BACKUP_FORMAT_TIMELINE_H
 #define SERVER_BACKUP_FORMAT_TIMELINE_H
 
@@ -44,7 +44,7 @@ struct timeline_record timeline_begin(uint64_t cluster_id, const char *parent, u
 /* The caller frees *ret_bytes. Returns false if out of memory. */
 bool timeline_pack(const struct backup_keys *keys, const struct timeline_record *timeline,
                    uint8_t **ret_bytes, size_t *ret_size) MUST_USE;
-enum sealed_err timeline_unpack(const struct backup_keys *keys, struct slice bytes,
-                                struct timeline_record *ret_timeline) MUST_USE;
+enum container_err timeline_unpack(const struct backup_keys *keys, struct slice bytes,
+                                   struct timeline_record *ret_timeline) MUST_USE;
 
 #endif

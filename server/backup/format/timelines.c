@@ -133,7 +133,7 @@ static const struct timeline_record *promotion_find(const struct timelines *t,
     for (size_t i = 0; i < t->count; i++) {
         const struct timeline_record *record = &t->items[i].record;
         if (record->is_failover && strcmp(t->items[i].source.name, origin->name) == 0 &&
-            (!found || (era_overrules(record->first_term, found->first_term) &&
+            (!found || (era_supersedes(record->first_term, found->first_term) &&
                         is_child_of(t, record, origin))))
             found = record;
     }
@@ -159,7 +159,7 @@ static struct timeline item_derive(const struct timelines *t, const struct timel
         item.source = parent.has_lost ? parent.source : parent.origin;
         item.has_lost = record->is_preempted || parent.has_lost ||
                         (first && (strcmp(first->parent.text, record->parent.text) != 0 ||
-                                   era_overrules(first->first_term, record->first_term)));
+                                   era_supersedes(first->first_term, record->first_term)));
     }
     return item;
 }
@@ -199,18 +199,18 @@ bool timelines_read(struct timelines *t, struct repository *r, uint64_t cluster_
         struct error cause;
         if (!path_parse_timeline(name, &id))
             continue;
-        enum stored_err err = stored_timeline(r, &id, &record, &cause);
-        if (err == STORED_OK && t->count == TIMELINES_MAX) {
+        enum fetch_err err = fetch_timeline(r, &id, &record, &cause);
+        if (err == FETCH_OK && t->count == TIMELINES_MAX) {
             error_set(error, "%s has more than %d timelines: remove the directories of old ones",
                       cluster, TIMELINES_MAX);
             is_complete = false;
             break;
         }
-        if (err == STORED_OK && !item_add(t, &record)) {
+        if (err == FETCH_OK && !item_add(t, &record)) {
             error_set(&cause, "out of memory");
-            err = STORED_FAILED;
+            err = FETCH_FAILED;
         }
-        if (err == STORED_FAILED) {
+        if (err == FETCH_FAILED) {
             *error = cause;
             is_complete = false;
         }
@@ -330,9 +330,9 @@ static bool restored_find(struct repository *r, const char *cluster, uint64_t so
     for (const char *name; *ret_id == 0 && (name = dirs_next(&dirs)) != NULL;) {
         struct timeline_id id, parent;
         struct timeline_record record;
-        if (path_parse_timeline(name, &id) &&
-            stored_timeline(r, &id, &record, &error) == STORED_OK && record.began_ms > after_ms &&
-            timeline_id_parse(record.parent.text, &parent) && parent.cluster_id == source_id)
+        if (path_parse_timeline(name, &id) && fetch_timeline(r, &id, &record, &error) == FETCH_OK &&
+            record.began_ms > after_ms && timeline_id_parse(record.parent.text, &parent) &&
+            parent.cluster_id == source_id)
             *ret_id = id.cluster_id;
     }
     return dirs_end(&dirs);
@@ -362,9 +362,9 @@ static bool on_content(void *owner, const struct repository_entry *entry)
     return false;
 }
 
-/* Also returns STORED_ABSENT for a name that is not that of a segment, bundle or manifest. */
-static enum stored_err content_check(struct repository *r, const struct timeline_id *id,
-                                     const char *name)
+/* Also returns FETCH_ABSENT for a name that is not that of a segment, bundle or manifest. */
+static enum fetch_err content_check(struct repository *r, const struct timeline_id *id,
+                                    const char *name)
 {
     struct error error;
     struct path_log log = { 0 };
@@ -372,8 +372,8 @@ static enum stored_err content_check(struct repository *r, const struct timeline
     struct base base;
     uint64_t index;
     if (path_parse_segment(name, &log.first_index) || path_parse_bundle(name, &log))
-        return stored_log_head(r, id, log, &head, &error);
-    return path_parse_base(name, &index) ? stored_base(r, id, index, &base, &error) : STORED_ABSENT;
+        return fetch_log_header(r, id, log, &head, &error);
+    return path_parse_base(name, &index) ? fetch_base(r, id, index, &base, &error) : FETCH_ABSENT;
 }
 
 /* Only valid objects count, so that a planted file cannot make an empty timeline current. */
@@ -387,10 +387,10 @@ static enum repository_err content_find(struct repository *r, const struct timel
             repository_list(r, path_dir(id, "").text, after.text, on_content, &name);
         if (err != REPOSITORY_OK || name.text[0] == '\0')
             return err;
-        enum stored_err checked = content_check(r, id, name.text);
-        if (checked == STORED_FAILED)
+        enum fetch_err checked = content_check(r, id, name.text);
+        if (checked == FETCH_FAILED)
             return REPOSITORY_E_IO;
-        *ret_found = checked == STORED_OK;
+        *ret_found = checked == FETCH_OK;
         after = name;
     }
     return REPOSITORY_OK;
@@ -429,15 +429,15 @@ static bool end_find(struct repository *r, const struct timeline_record *record,
                          .error = error,
                          .timeline = *record,
                          .window = catalog_window_from(UINT64_MAX) };
-    enum stored_err err = catalog_log_list(&c)
-                              ? stored_base_newest(r, &record->id, UINT64_MAX, &base, error)
-                              : STORED_FAILED;
+    enum fetch_err err = catalog_log_list(&c)
+                             ? fetch_base_newest(r, &record->id, UINT64_MAX, &base, error)
+                             : FETCH_FAILED;
     *ret_end = (struct raft_pos){ record->parent_term, record->parent_index };
     position_raise(ret_end, c.last.last);
-    if (err == STORED_OK)
+    if (err == FETCH_OK)
         position_raise(ret_end, base.pos);
     catalog_done(&c);
-    return err != STORED_FAILED;
+    return err != FETCH_FAILED;
 }
 
 static bool choice_refuse(const struct timelines *t, const struct timeline_id *id,

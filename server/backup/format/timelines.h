@@ -26,7 +26,7 @@
 #define SERVER_BACKUP_FORMAT_TIMELINES_H
 
 #include "base/error.h"
-#include "server/backup/format/stored.h"
+#include "server/backup/format/fetch.h"
 
 struct timeline {
     struct timeline_record record;

@@ -1,4 +1,4 @@
-/* verification.h: verification records, which note when a backup was last verified successfully.
+/* verification.h: verification records, which show when a backup was last verified successfully.
  *
  * Members cannot decrypt what they archive. These records show them that the operator still has the
  * recovery key, and an alert fires when the newest one gets old. A record is named after its time.

@@ -60,8 +60,8 @@ enum repository_err repository_open(struct repository **ret_repository, const ch
 
 void repository_close(struct repository *repository); /* accepts NULL */
 
-/* The keys that seal objects. The repository only stores the pointer, for the code that packs and
- * unpacks its objects. Borrowed; initially NULL. */
+/* The keys that encrypt and sign objects. The repository only stores the pointer, for the code
+ * that packs and unpacks them. Borrowed; initially NULL. */
 struct backup_keys;
 void repository_keys_set(struct repository *repository, const struct backup_keys *keys);
 const struct backup_keys *repository_keys(const struct repository *repository);

@@ -351,7 +351,7 @@ static bool credentials_get(const struct s3_client *c, struct credentials *ret_c
 {
     if (credentials_find(ret_credentials, c->credentials_file, error) ||
         (c->credentials_file == NULL &&
-         role_find(ret_credentials, c->region, c->is_cancelled, error)))
+         iam_role_find(ret_credentials, c->region, c->is_cancelled, error)))
         return true;
     *ret_credentials = (struct credentials){ 0 };
     return false;

@@ -119,7 +119,7 @@ static enum repository_err upload_begin(struct s3_put *put, const struct s3_key 
 }
 
 /* Adds a part to the body of CompleteMultipartUpload. */
-static bool part_note(struct s3_put *put, const char *etag)
+static bool part_add(struct s3_put *put, const char *etag)
 {
     if (put->parts.size == 0)
         buffer_add_text(&put->parts, "<CompleteMultipartUpload>");
@@ -151,7 +151,7 @@ static enum repository_err part_put(struct s3_put *put)
     if (err != S3_OK)
         return s3_fail(r, err, "put", put->base.name);
     const char *etag = s3_header(r->client, "etag");
-    if (etag == NULL || !part_note(put, etag))
+    if (etag == NULL || !part_add(put, etag))
         return repository_fail(&r->base, REPOSITORY_E_IO,
                                "the server returned no valid ETag for a part of %s",
                                put->base.name);

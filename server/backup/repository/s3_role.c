@@ -181,8 +181,8 @@ static bool instance_fetch(struct fetcher *a, struct credentials *c)
 
 /* ---- choosing the source ---- */
 
-bool role_find(struct credentials *ret_credentials, const char *region,
-               const atomic_bool *is_cancelled, struct error *error)
+bool iam_role_find(struct credentials *ret_credentials, const char *region,
+                   const atomic_bool *is_cancelled, struct error *error)
 {
     bool is_web = environment("AWS_WEB_IDENTITY_TOKEN_FILE") != NULL;
     bool is_container = environment("AWS_CONTAINER_CREDENTIALS_FULL_URI") != NULL ||

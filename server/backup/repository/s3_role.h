@@ -18,7 +18,7 @@
 
 /* Returns false if the service does not exist or refuses. Sets `error` only if there is a
  * service. */
-bool role_find(struct credentials *ret_credentials, const char *region,
-               const atomic_bool *is_cancelled, struct error *error) MUST_USE;
+bool iam_role_find(struct credentials *ret_credentials, const char *region,
+                   const atomic_bool *is_cancelled, struct error *error) MUST_USE;
 
 #endif

@@ -105,7 +105,7 @@ struct history_pos bootstrap_newest_base(const struct catalog *c)
     struct timeline_record timeline;
     struct error ignored;
     struct history_pos base = { .pos = c->bases[c->base_count - 1].pos };
-    if (stored_timeline(c->repository, &c->timeline.id, &timeline, &ignored) == STORED_OK)
+    if (fetch_timeline(c->repository, &c->timeline.id, &timeline, &ignored) == FETCH_OK)
         base.id = timeline_history(&timeline);
     return base;
 }

@@ -13,7 +13,7 @@ struct bootstrap_options {
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     const char *cluster;            /* "": the only one in the repository */
     const char *data_dir;
-    const char *encryption_key;  /* of the data directory, as for keyring_owner_read; "": none */
+    const char *encryption_key;  /* of the data directory, as for operator_keys_read; "": none */
     struct history_pos replaces; /* a standby's copy must be later than this; zero: a first copy */
 };
 

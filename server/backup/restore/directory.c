@@ -13,7 +13,7 @@
 #include "server/members/era.h"
 #include "server/members/formation.h"
 #include "storage/disk/identity.h"
-#include "storage/disk/keyring_owner.h"
+#include "storage/disk/operator_keys.h"
 #include "storage/disk/role.h"
 #include "storage/journal/journal.h"
 
@@ -68,7 +68,7 @@ void directory_open_copy(struct directory *d, const struct directory_options *op
 {
     directory_init(d, options, error);
     d->cluster_id = cluster_id;
-    d->member_id = identity_copy_id(d->incarnation);
+    d->member_id = identity_replica_id(d->incarnation);
     d->is_copy = true;
 }
 
@@ -88,11 +88,11 @@ void directory_remove(const char *path)
 
 static bool keys_make(struct directory *d)
 {
-    struct keyring_owner owner;
+    struct operator_keys owner;
     const char *source = d->options->encryption_key;
     if (!source || source[0] == '\0')
         return true;
-    if (!keyring_owner_read(source, &owner, d->error))
+    if (!operator_keys_read(source, &owner, d->error))
         return false;
     d->keys = &d->made_keys;
     enum keyring_err err = keyring_create(d->io, d->dir_fd, &owner, &d->made_keys);

@@ -33,7 +33,7 @@ struct directory_options {
     const char *initial_cluster;
     const char *initial_cluster_token;
     const char *initial_advertise_peer_urls;
-    const char *encryption_key; /* as for keyring_owner_read; NULL or "": not encrypted */
+    const char *encryption_key; /* as for operator_keys_read; NULL or "": not encrypted */
 };
 
 struct directory {

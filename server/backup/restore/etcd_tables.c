@@ -113,20 +113,20 @@ static enum bolt_err keys_attach(struct tables *p)
 
 /* ---- users and roles, whose rows have etcd's format ---- */
 
-static bool row_is_sound(const struct etcd_table *table, struct slice key, struct slice value)
+static bool row_is_valid(const struct etcd_table *table, struct slice key, struct slice value)
 {
     struct arena arena;
-    bool is_sound =
+    bool is_valid =
         key.size > 0 && key.size <= AUTH_NAME_BYTES_MAX && value.size <= KV_ROW_BYTES_MAX;
     const ProtobufCMessageDescriptor *message =
         table->number == KEYSPACE_TABLE_USERS   ? &authpb__user__descriptor
         : table->number == KEYSPACE_TABLE_ROLES ? &authpb__role__descriptor
                                                 : NULL;
     arena_init(&arena, SIZE_MAX); /* as in struct auth_reader */
-    if (is_sound && message)
-        is_sound = pb_arena_unpack(&arena, message, value) != NULL;
+    if (is_valid && message)
+        is_valid = pb_arena_unpack(&arena, message, value) != NULL;
     arena_done(&arena);
-    return is_sound;
+    return is_valid;
 }
 
 static enum bolt_err bucket_copy(struct tables *p, const struct etcd_table *table)
@@ -140,7 +140,7 @@ static enum bolt_err bucket_copy(struct tables *p, const struct etcd_table *tabl
         err = bolt_walk_next(&walk, &key, &value, &found);
         if (err != BOLT_OK || !found)
             break;
-        if (!row_is_sound(table, key, value)) {
+        if (!row_is_valid(table, key, value)) {
             error_set(&p->file->bolt.error,
                       "bucket %s has an invalid row, or a name that is too long", table->bucket);
             err = BOLT_E_DAMAGED;

@@ -6,15 +6,15 @@
 /* An older base backup does not help if the disk is full or the repository is unreachable. */
 static bool is_damaged(struct repository *r, const struct base *base, struct error *error)
 {
-    enum stored_err err = STORED_OK;
-    for (uint32_t i = 0; i < base->file_count && err == STORED_OK; i++) {
+    enum fetch_err err = FETCH_OK;
+    for (uint32_t i = 0; i < base->file_count && err == FETCH_OK; i++) {
         uint8_t *chunks;
         size_t size;
-        err = stored_base_rows(r, base, i, &chunks, &size, error);
-        if (err == STORED_OK)
+        err = fetch_base_rows(r, base, i, &chunks, &size, error);
+        if (err == FETCH_OK)
             free(chunks);
     }
-    return err == STORED_ABSENT || err == STORED_DAMAGED;
+    return err == FETCH_ABSENT || err == FETCH_DAMAGED;
 }
 
 static bool fail_without_older(const struct catalog *c, const struct base *wanted,

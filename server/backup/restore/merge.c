@@ -24,7 +24,7 @@ struct merge {
 
 /* A segment as stored. */
 struct single {
-    enum stored_err err;
+    enum fetch_err err;
     struct segment segment;
     uint8_t *bytes;
     size_t size;
@@ -36,8 +36,8 @@ static void single_read(void *owner, struct repository *r, size_t number, void *
     const struct merge *m = owner;
     const struct catalog *c = m->catalog;
     struct single *single = item;
-    single->err = stored_log_file(r, &c->timeline.id, c->segments[m->numbers[number]].file,
-                                  &single->segment, &single->bytes, &single->size, &single->why);
+    single->err = fetch_log_file(r, &c->timeline.id, c->segments[m->numbers[number]].file,
+                                 &single->segment, &single->bytes, &single->size, &single->why);
 }
 
 static bool singles_read(struct merge *m, bool (*take)(void *owner, size_t number, void *item))
@@ -66,19 +66,19 @@ static void head_read(void *owner, struct repository *r, size_t number, void *it
     const struct catalog *c = ((const struct merge *)owner)->catalog;
     struct single *single = item;
     single->err =
-        stored_log_head(r, &c->timeline.id, c->segments[c->segment_count - 1 - number].file,
-                        &single->segment, &single->why);
+        fetch_log_header(r, &c->timeline.id, c->segments[c->segment_count - 1 - number].file,
+                         &single->segment, &single->why);
 }
 
-static bool on_head(void *owner, size_t number, void *item)
+static bool on_header(void *owner, size_t number, void *item)
 {
     struct merge *m = owner;
     const struct single *single = item;
     if (!m->is_read || m->newest_count == m->options->segments_max)
         return false;
-    if (single->err == STORED_FAILED)
+    if (single->err == FETCH_FAILED)
         m->is_read = error_set(m->error, "%s", single->why.message);
-    if (single->err == STORED_OK && ++m->newest_count == m->options->segments_max)
+    if (single->err == FETCH_OK && ++m->newest_count == m->options->segments_max)
         m->old_count = m->catalog->segment_count - 1 - number;
     return m->is_read;
 }
@@ -89,7 +89,7 @@ static bool old_count_find(struct merge *m)
     const struct worker_pool_task task = { .count = m->catalog->segment_count,
                                            .item_bytes = sizeof(struct single),
                                            .run = head_read,
-                                           .take = on_head,
+                                           .take = on_header,
                                            .owner = m };
     m->is_read = true;
     return task.count <= m->options->segments_max ||
@@ -104,12 +104,12 @@ static bool on_single(void *owner, size_t number, void *item)
     (void)number;
     struct merge *m = owner;
     const struct single *single = item;
-    if (single->err == STORED_FAILED && !m->is_full)
+    if (single->err == FETCH_FAILED && !m->is_full)
         m->is_read = error_set(m->error, "%s", single->why.message);
-    m->is_full = m->is_full || single->err != STORED_OK ||
-                 !bundle_takes(&m->bundle, &single->segment) ||
+    m->is_full = m->is_full || single->err != FETCH_OK ||
+                 !bundle_fits(&m->bundle, &single->segment) ||
                  !bundle_add(&m->bundle, &single->segment, slice_of(single->bytes, single->size));
-    if (single->err == STORED_OK)
+    if (single->err == FETCH_OK)
         free(single->bytes);
     return !m->is_full;
 }
@@ -130,9 +130,9 @@ static bool file_put(struct merge *m)
         err = repository_get_whole(r, name.text, file.size, &bytes, &size);
     if (err != REPOSITORY_OK)
         return error_set(m->error, "%s", repository_error(r));
-    bool is_it = slice_equal(slice_of(bytes, size), file);
+    bool matches = slice_equal(slice_of(bytes, size), file);
     free(bytes);
-    return is_it ||
+    return matches ||
            error_set(m->error, "%s is damaged; remove it and run this command again", name.text);
 }
 
@@ -183,11 +183,11 @@ static bool on_duplicate(void *owner, size_t number, void *item)
 {
     struct merge *m = owner;
     const struct single *single = item;
-    if (single->err == STORED_FAILED)
+    if (single->err == FETCH_FAILED)
         return error_set(m->error, "%s", single->why.message);
-    if (single->err == STORED_OK && bundle_has(m->file, slice_of(single->bytes, single->size)))
+    if (single->err == FETCH_OK && bundle_has(m->file, slice_of(single->bytes, single->size)))
         m->numbers[m->same++] = m->numbers[number];
-    if (single->err == STORED_OK)
+    if (single->err == FETCH_OK)
         free(single->bytes);
     return true;
 }
@@ -214,8 +214,8 @@ static bool duplicates_remove(struct merge *m, struct path_log log)
     if (m->count == 0)
         return true;
     struct catalog *c = m->catalog;
-    if (stored_log_file(c->repository, &c->timeline.id, log, &all, &bytes, &size, m->error) !=
-        STORED_OK)
+    if (fetch_log_file(c->repository, &c->timeline.id, log, &all, &bytes, &size, m->error) !=
+        FETCH_OK)
         return false;
     m->file = slice_of(bytes, size);
     m->same = 0;

@@ -5,7 +5,7 @@
  * After an interruption, every entry is thus in at least one file, and the next run removes the
  * leftovers. Concurrent readers list the log again when a segment disappears.
  *
- * Segments are removed only for a bundle whose whole content stored_log_file has verified (the rule
+ * Segments are removed only for a bundle whose whole content fetch_log_file has verified (the rule
  * in prune.h).
  *
  * The newest segments are never merged, because the leader checks for them (archiver/scan.c).

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "server/backup/archiver/anomaly.h"
-#include "server/backup/format/note.h"
+#include "server/backup/format/meta.h"
 #include "server/backup/restore/catalog_remove.h"
 #include "server/backup/restore/verify.h"
 
@@ -23,11 +23,11 @@ struct prune {
 
 /* ---- preconditions ---- */
 
-static bool remember(struct prune *p, const char *note, uint64_t value)
+static bool meta_save(struct prune *p, const char *key, uint64_t value)
 {
     struct repository *r = p->catalog->repository;
     return p->options->is_dry ||
-           note_put(r, &p->catalog->timeline.id, note, value) == REPOSITORY_OK ||
+           meta_write(r, &p->catalog->timeline.id, key, value) == REPOSITORY_OK ||
            error_set(p->error, "%s", repository_error(r));
 }
 
@@ -61,7 +61,7 @@ static bool window_check(struct prune *p)
 {
     struct repository *r = p->catalog->repository;
     uint64_t before_ms = p->options->first_window_ms, window_ms = p->options->rules.window_ms;
-    if (note_read(r, &p->catalog->timeline.id, NOTE_WINDOW, &before_ms) != REPOSITORY_OK)
+    if (meta_read(r, &p->catalog->timeline.id, META_WINDOW, &before_ms) != REPOSITORY_OK)
         return error_set(p->error, "%s", repository_error(r));
     if (window_ms < before_ms && !p->options->is_forced)
         return error_set(
@@ -72,10 +72,10 @@ static bool window_check(struct prune *p)
 }
 
 /* Notes are stored last, because a full repository has no space for them until then. */
-static bool notes_put(struct prune *p)
+static bool meta_commit(struct prune *p)
 {
-    return (p->accepted == 0 || remember(p, NOTE_ACCEPTED, p->accepted)) &&
-           (!p->has_new_window || remember(p, NOTE_WINDOW, p->options->rules.window_ms));
+    return (p->accepted == 0 || meta_save(p, META_ACCEPTED, p->accepted)) &&
+           (!p->has_new_window || meta_save(p, META_WINDOW, p->options->rules.window_ms));
 }
 
 /* ---- what is kept ---- */
@@ -91,8 +91,8 @@ static bool index_find(struct prune *p, size_t base, int64_t revision, uint64_t 
     while (begin < end) {
         size_t middle = begin + (end - begin) / 2;
         struct segment segment;
-        if (stored_log_head(c->repository, &c->timeline.id, c->segments[middle].file, &segment,
-                            p->error) != STORED_OK)
+        if (fetch_log_header(c->repository, &c->timeline.id, c->segments[middle].file, &segment,
+                             p->error) != FETCH_OK)
             return false;
         if (segment.revision == 0)
             return true;
@@ -128,7 +128,7 @@ static bool restore_points_find(struct prune *p)
 {
     struct restore_point *restore_points;
     if (restore_points_read(p->catalog->repository, &p->catalog->timeline.id, &restore_points,
-                            &p->restore_point_count, p->error) != STORED_OK)
+                            &p->restore_point_count, p->error) != FETCH_OK)
         return false;
     p->restore_points = calloc(p->restore_point_count + 1, sizeof *p->restore_points);
     bool ok = p->restore_points != NULL || error_set(p->error, "out of memory");
@@ -289,12 +289,12 @@ static size_t *old_log_find(const struct prune *p, size_t *ret_count)
         if (!stays && is_at_boundary) {
             struct segment head;
             struct error error;
-            enum stored_err err =
-                stored_log_head(c->repository, &c->timeline.id, file, &head, &error);
-            is_at_boundary = err != STORED_OK;
-            stays = err == STORED_FAILED ||
-                    (err == STORED_OK && retention_keeps_log(p->bases, c->base_count,
-                                                             file.first_index, head.last.index));
+            enum fetch_err err =
+                fetch_log_header(c->repository, &c->timeline.id, file, &head, &error);
+            is_at_boundary = err != FETCH_OK;
+            stays = err == FETCH_FAILED ||
+                    (err == FETCH_OK && retention_keeps_log(p->bases, c->base_count,
+                                                            file.first_index, head.last.index));
         }
         is_at_boundary |= stays;
         if (!stays)
@@ -397,7 +397,7 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
     struct prune p = { .options = options, .catalog = options->catalog, .error = error };
     bool ok = order_check(&p) && alarm_check(&p) && window_check(&p) && restore_points_find(&p) &&
               retention_decide(&p) && replacements_verify(&p) && bases_remove(&p) &&
-              log_remove(&p) && verifications_remove(&p) && notes_put(&p);
+              log_remove(&p) && verifications_remove(&p) && meta_commit(&p);
     free(p.old_log);
     free(p.bases);
     free(p.restore_points);

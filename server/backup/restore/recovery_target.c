@@ -60,7 +60,7 @@ bool recovery_target_follows(const struct recovery_target *target, const struct 
 
 /* What a restore undid was the cluster's real state until then, and its revisions are never reused,
  * so it remains a valid target. */
-static void fork_note(struct recovery_target *target, const struct timeline_record *child)
+static void fork_record(struct recovery_target *target, const struct timeline_record *child)
 {
     bool is_restore = !child->continues && !child->is_failover && !child->is_preempted;
     bool is_earlier = target->kind != RECOVERY_TARGET_TIME || target->wall_ms < child->began_ms;
@@ -73,15 +73,15 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
     bool found = true;
     if (target->kind != RECOVERY_TARGET_LATEST &&
         strcmp(c->first_newer.parent.text, timeline_id_text(&c->timeline.id).text) == 0)
-        fork_note(target, &c->first_newer);
+        fork_record(target, &c->first_newer);
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT)
         return true; /* on another timeline, its index would name another entry */
     while (found && !c->is_chosen && !recovery_target_follows(target, &c->bases[0])) {
         struct timeline_record child;
-        if (stored_timeline(c->repository, &c->timeline.id, &child, c->error) != STORED_OK ||
+        if (fetch_timeline(c->repository, &c->timeline.id, &child, c->error) != FETCH_OK ||
             !catalog_open_parent(c, &index, &found))
             return false;
-        fork_note(target, &child);
+        fork_record(target, &child);
     }
     return true;
 }
@@ -95,10 +95,9 @@ static bool restore_point_lookup(const char *name, const struct catalog *c,
     if (strlen(name) >= sizeof restore_point.name)
         return true;
     memcpy(restore_point.name, name, strlen(name) + 1);
-    enum stored_err err =
-        restore_point_read(c->repository, &c->timeline.id, &restore_point, &error);
-    if (err == STORED_ABSENT ||
-        (err == STORED_OK &&
+    enum fetch_err err = restore_point_read(c->repository, &c->timeline.id, &restore_point, &error);
+    if (err == FETCH_ABSENT ||
+        (err == FETCH_OK &&
          restore_point_is_overridden(c->repository, &c->timeline.id, &restore_point)))
         return true;
     *target =
@@ -107,7 +106,7 @@ static bool restore_point_lookup(const char *name, const struct catalog *c,
                                   .revision = restore_point.revision,
                                   .index = restore_point.index,
                                   .is_unsigned = !restore_point.is_authentic };
-    return err == STORED_OK || error_set(c->error, "%s", error.message);
+    return err == FETCH_OK || error_set(c->error, "%s", error.message);
 }
 
 bool recovery_target_restore_point_find(const char *name, struct catalog *c,

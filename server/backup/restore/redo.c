@@ -28,7 +28,7 @@ static bool log_has(const struct catalog *c, uint64_t index)
     struct path_log file = c->segments[i].file;
     if (file.last_index > 0)
         return file.last_index >= index;
-    return stored_log_head(c->repository, &c->timeline.id, file, &head, &error) == STORED_OK &&
+    return fetch_log_header(c->repository, &c->timeline.id, file, &head, &error) == FETCH_OK &&
            head.last.index >= index;
 }
 
@@ -108,10 +108,10 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
     if (target->kind == RECOVERY_TARGET_REVISION || target->kind == RECOVERY_TARGET_RESTORE_POINT ||
         c->newer.name[0] == '\0')
         return true;
-    if (stored_timeline(c->repository, &c->newer, &newer, error) != STORED_OK)
+    if (fetch_timeline(c->repository, &c->newer, &newer, error) != FETCH_OK)
         return false;
     if ((target->kind == RECOVERY_TARGET_TIME && target->wall_ms < c->first_newer.began_ms) ||
-        (stored_timeline(c->repository, &c->timeline.id, &present, error) == STORED_OK &&
+        (fetch_timeline(c->repository, &c->timeline.id, &present, error) == FETCH_OK &&
          timelines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
          is_abandoned))
         return true;
@@ -156,7 +156,7 @@ struct reader {
     struct wait wait;
     struct io_job job;
     /* Filled by the job. */
-    enum stored_err err;
+    enum fetch_err err;
     struct segment segment;
     uint8_t *entries;
     size_t size;
@@ -167,8 +167,8 @@ static void reader_run(struct io_job *job)
 {
     struct reader *r = LIST_ENTRY(job, struct reader, job);
     const struct catalog *c = r->options->catalog;
-    r->err = stored_log(r->repository, &c->timeline.id, r->file, &r->segment, &r->entries, &r->size,
-                        &r->error);
+    r->err = fetch_log(r->repository, &c->timeline.id, r->file, &r->segment, &r->entries, &r->size,
+                       &r->error);
 }
 
 static void reader_done(struct io_job *job)
@@ -193,7 +193,7 @@ static void reader_end(struct reader *r)
     if (!r->is_used)
         return;
     IGNORE(!wait_for(&r->wait), "the result is discarded");
-    if (r->err == STORED_OK)
+    if (r->err == FETCH_OK)
         free(r->entries);
 }
 
@@ -223,8 +223,8 @@ struct redo {
     struct replay *replay;
     struct error *error;
     struct redo_result result;
-    uint64_t sum; /* of the log so far; 0: unknown */
-    bool has_sum;
+    uint64_t checksum; /* of the log so far; 0: unknown */
+    bool has_checksum;
     bool is_over;
     uint64_t done_bytes;
     size_t state;            /* the next base backup in the catalog */
@@ -290,7 +290,7 @@ static bool is_expiry(struct slice payload)
 }
 
 /* Call for a command that has changed the state. */
-static void change_note(struct redo *p, uint64_t index, struct slice payload)
+static void change_track(struct redo *p, uint64_t index, struct slice payload)
 {
     uint64_t kind = machine_command_case(payload);
     if (kind == HOLDFASTPB__COMMAND__COMMAND_AUTH)
@@ -316,7 +316,7 @@ static bool entry_redo(struct redo *p, const struct entry_header *header, struct
     if (!replay_apply(p->replay, header, payload) || !state_check(p))
         return false;
     if (replay_state(p->replay)->state_hash != hash_before)
-        change_note(p, header->pos.index, payload);
+        change_track(p, header->pos.index, payload);
     p->result.entries++;
     p->result.wall_ms = header->wall_ms;
     if (p->sources != NULL && replay_state(p->replay)->revision > before)
@@ -334,7 +334,7 @@ static bool entries_redo(struct redo *p, struct slice entries)
         for (; count < KV_PREFETCH_MAX && entries.size > 0; count++) {
             size_t size;
             enum entry_err err = entry_decode(entries, &headers[count], &payloads[count], &size);
-            ASSERT(err == ENTRY_OK); /* stored_segment has checked it */
+            ASSERT(err == ENTRY_OK); /* fetch_segment has checked it */
             entries = slice_of(entries.data + size, entries.size - size);
         }
         replay_prefetch(p->replay, payloads, count);
@@ -385,9 +385,9 @@ static bool chain_check(struct redo *p, const struct segment *segment, struct sl
 {
     char what[REPOSITORY_NAME_BYTES_MAX + 64];
     uint64_t index = replay_state(p->replay)->applied.index;
-    bool holds = !p->has_sum || segment_extends(segment, entries, index, p->sum);
-    p->sum = segment->sum;
-    p->has_sum = true;
+    bool holds = !p->has_checksum || segment_extends(segment, entries, index, p->checksum);
+    p->checksum = segment->checksum;
+    p->has_checksum = true;
     snprintf(what, sizeof what, "%s: the file does not continue the preceding log",
              path_segment(&segment->timeline, segment->first_index).text);
     return holds || fail_broken_log(p, what);
@@ -438,7 +438,7 @@ static bool damaged_redo(struct redo *p, const struct reader *got)
     struct segment segment;
     uint8_t *entries;
     size_t size;
-    if (stored_log_salvage(got->repository, timeline, got->file, &segment, &entries, &size)) {
+    if (fetch_log_salvage(got->repository, timeline, got->file, &segment, &entries, &size)) {
         bool ok = segment_redo(p, &segment, slice_of(entries, size));
         free(entries);
         if (!ok || p->is_over || recovery_target_is_reached(p))
@@ -453,15 +453,15 @@ static bool file_redo(struct redo *p, const struct reader *got)
 {
     uint64_t index = replay_state(p->replay)->applied.index;
     switch (got->err) {
-    case STORED_OK:
+    case FETCH_OK:
         return segment_redo(p, &got->segment, slice_of(got->entries, got->size));
-    case STORED_FAILED:
+    case FETCH_FAILED:
         return error_set(p->error, "%s", got->error.message);
-    case STORED_ABSENT:
+    case FETCH_ABSENT:
         p->is_stale = p->relisted_index != index;
         p->relisted_index = index;
         return p->is_stale || fail_broken_log(p, got->error.message);
-    case STORED_DAMAGED:
+    case FETCH_DAMAGED:
         p->is_stale = catalog_log_avoid(p->options->catalog, got->file);
         return p->is_stale || damaged_redo(p, got);
     }
@@ -483,10 +483,10 @@ static bool files_redo(struct redo *p, struct reader *readers, size_t reader_cou
         if (!wait_for(&reader->wait))
             return error_set(p->error, "the event loop failed");
         struct reader got = *reader;
-        if (got.err == STORED_OK) /* after a failure, the handle may be needed for salvaging */
+        if (got.err == FETCH_OK) /* after a failure, the handle may be needed for salvaging */
             reader_begin(reader, at + reader_count);
         ok = file_redo(p, &got);
-        if (got.err == STORED_OK)
+        if (got.err == FETCH_OK)
             free(got.entries);
         p->done_bytes += c->segments[at].bytes;
         if (p->options->progress != NULL)
@@ -516,14 +516,14 @@ static bool tail_redo(struct redo *p, const struct tail *tail, struct segment *e
     struct segment segment;
     uint8_t *bytes;
     size_t size;
-    if (stored_tail(c->repository, &c->timeline.id, tail->number, &segment, &bytes, &size,
-                    p->error) != STORED_OK)
+    if (fetch_tail(c->repository, &c->timeline.id, tail->number, &segment, &bytes, &size,
+                   p->error) != FETCH_OK)
         return false;
     struct slice entries = slice_of(bytes, size);
     bool ok = true;
-    if (segment_extends(&segment, entries, end->last.index, end->sum)) {
+    if (segment_extends(&segment, entries, end->last.index, end->checksum)) {
         *end = segment;
-        p->has_sum = false; /* already compared above */
+        p->has_checksum = false; /* already compared above */
         ok = segment_redo(p, &segment, entries);
     }
     free(bytes);

@@ -92,8 +92,8 @@ static bool file_next(struct replay *r)
     if (r->file_number == base->file_count)
         return error_set(r->error, "%s: the base backup is truncated",
                          path_base_manifest(&base->timeline, base->pos.index).text);
-    return stored_base_rows(r->options.repository, base, r->file_number++, &r->chunks,
-                            &r->chunks_bytes, r->error) == STORED_OK;
+    return fetch_base_rows(r->options.repository, base, r->file_number++, &r->chunks,
+                           &r->chunks_bytes, r->error) == FETCH_OK;
 }
 
 /* build_store checks the chunks. */

@@ -14,7 +14,7 @@
 #define SERVER_BACKUP_RESTORE_REPLAY_H
 
 #include "base/error.h"
-#include "server/backup/format/stored.h"
+#include "server/backup/format/fetch.h"
 #include "server/machine/machine.h"
 #include "storage/snapshot/source.h"
 

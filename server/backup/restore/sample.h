@@ -12,7 +12,7 @@
 #include "server/backup/format/catalog.h"
 
 enum {
-    SAMPLE_HEADS_MAX = 8192, /* over two hours, at one segment per second */
+    SAMPLE_HEADERS_MAX = 8192, /* over two hours, at one segment per second */
 };
 
 struct sample {
@@ -22,7 +22,7 @@ struct sample {
 
 enum sample_depth {
     SAMPLE_NAME,
-    SAMPLE_HEAD, /* the header of a segment */
+    SAMPLE_HEADER, /* the header of a segment */
     SAMPLE_WHOLE,
 };
 

@@ -74,7 +74,7 @@ static void on_check_progress(void *owner, uint64_t bytes)
 {
     const struct restore *r = owner;
     if (r->options->progress != NULL)
-        r->options->progress(r->options->progress_owner, RESTORE_CHECKS_FILE, bytes,
+        r->options->progress(r->options->progress_owner, RESTORE_CHECK_FILE, bytes,
                              r->file.file_bytes);
 }
 
@@ -113,8 +113,8 @@ static bool file_fail(struct restore *r, enum bolt_err err)
 static void on_rows_progress(void *owner, uint64_t bytes)
 {
     struct restore *r = owner;
-    uint64_t total = r->stage == RESTORE_READS_ROWS ? r->file.file_bytes : r->rows_bytes;
-    if (r->stage == RESTORE_READS_ROWS)
+    uint64_t total = r->stage == RESTORE_READ_ROWS ? r->file.file_bytes : r->rows_bytes;
+    if (r->stage == RESTORE_READ_ROWS)
         r->rows_bytes = bytes;
     if (r->options->progress != NULL)
         r->options->progress(r->options->progress_owner, r->stage, bytes, total);
@@ -135,14 +135,14 @@ static bool import_open(struct restore *r)
         .progress = on_rows_progress,
         .progress_owner = r,
     };
-    r->stage = RESTORE_READS_ROWS;
+    r->stage = RESTORE_READ_ROWS;
     enum bolt_err err = BOLT_E_NOMEM;
     if (membership_encode(&r->directory.members, &arena, &options.membership))
         err = snapshot_import_open(&r->import, &r->file, &options);
     arena_done(&arena);
     if (err != BOLT_OK)
         return file_fail(r, err);
-    r->stage = RESTORE_WRITES_ROWS;
+    r->stage = RESTORE_WRITE_ROWS;
     r->state = *snapshot_import_state(r->import);
     return true;
 }

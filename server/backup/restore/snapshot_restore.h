@@ -15,9 +15,9 @@
 #define RESTORE_BUMP_REVISIONS ((uint64_t)1000000000)
 
 enum restore_stage {
-    RESTORE_CHECKS_FILE, /* checks the file's hash */
-    RESTORE_READS_ROWS,  /* reads all rows, before anything is written */
-    RESTORE_WRITES_ROWS,
+    RESTORE_CHECK_FILE, /* checks the file's hash */
+    RESTORE_READ_ROWS,  /* reads all rows, before anything is written */
+    RESTORE_WRITE_ROWS,
 };
 
 struct restore_options {

@@ -18,13 +18,13 @@ static bool on_name(void *owner, const struct repository_entry *entry)
 static bool timeline_check_unsigned(struct repository *r, const struct timeline_id *timeline,
                                     struct error *error)
 {
-    uint8_t bytes[SEALED_FIRST_BYTES];
+    uint8_t bytes[CONTAINER_PREFIX_BYTES];
     struct repository_got got;
     enum repository_err err =
         repository_get(r, path_timeline_object(timeline).text, 0, bytes, sizeof bytes, &got);
     if (err != REPOSITORY_OK)
         return err == REPOSITORY_E_ABSENT || error_set(error, "%s", repository_error(r));
-    return !sealed_is_signed(slice_of(bytes, got.size)) ||
+    return !container_is_signed(slice_of(bytes, got.size)) ||
            error_set(error, "the backup is signed, but there is no key to check its signatures: "
                             "pass the recovery key, or a file with its holdfast1… line, as "
                             "--keys (holdfastd: --backup-keys)");

@@ -1,6 +1,6 @@
 /* trust.h: decides whether a reader may use a repository with the keys that it was given.
  *
- * With a signer, every object must carry that signer's signature (sealed.h), so removing or
+ * With a signer, every object must carry that signer's signature (container.h), so removing or
  * replacing signatures achieves nothing. Without one, nothing can be authenticated. That is
  * acceptable only for a repository that was never meant to be signed, so any evidence to the
  * contrary, such as a key file or a signed timeline, is an error.

@@ -23,7 +23,7 @@ struct verify {
     uint64_t total;          /* bytes of all objects */
     bool *is_intact;         /* for each base backup */
     struct segment last;     /* the last intact log file; last.last.index 0: none yet */
-    bool last_has_sum;       /* more than its name was read */
+    bool last_has_checksum;  /* more than its name was read */
     uint64_t from_index;     /* the log has no gap after this entry */
     uint64_t until_index;    /* reachable from the newest intact base backup; 0: there is none */
     uint64_t base_index;     /* of that base backup */
@@ -60,18 +60,18 @@ static void count(struct verify *v, uint64_t bytes)
 
 /* Reports a bad object. Returns false if the repository failed, which says nothing about the
  * object. */
-static bool err_report(struct verify *v, enum stored_err err, const char *why)
+static bool err_report(struct verify *v, enum fetch_err err, const char *why)
 {
-    if (err == STORED_FAILED)
+    if (err == FETCH_FAILED)
         return error_set(v->error, "%s", why);
-    if (err != STORED_OK)
+    if (err != FETCH_OK)
         problem(v, "%s", why);
     return true;
 }
 
 /* The result of reading an object. */
 struct item {
-    enum stored_err err;
+    enum fetch_err err;
     enum sample_depth depth;
     uint8_t *content; /* only after a successful full read */
     size_t size;
@@ -102,7 +102,7 @@ static void chunks_check(struct chain *chain, struct slice chunks)
             err = snapshot_chunk_decode(slice_of(chunks.data, size), &header, &meta, &rows);
         chain->has_unknown_format = err == SNAPSHOT_E_VERSION;
         chain->is_broken =
-            err != SNAPSHOT_OK || !snapshot_chain_holds(&header, meta, rows, chain->end);
+            err != SNAPSHOT_OK || !snapshot_chain_check(&header, meta, rows, chain->end);
         if (chain->is_broken)
             break;
         chain->end = header.chain;
@@ -117,7 +117,7 @@ static void file_read(void *owner, struct repository *r, size_t number, void *it
     const struct verify *v = owner;
     struct item *file = item;
     file->err =
-        stored_base_rows(r, v->base, (uint32_t)number, &file->content, &file->size, &file->why);
+        fetch_base_rows(r, v->base, (uint32_t)number, &file->content, &file->size, &file->why);
 }
 
 static bool file_take(void *owner, size_t number, void *item)
@@ -126,7 +126,7 @@ static bool file_take(void *owner, size_t number, void *item)
     struct verify *v = owner;
     const struct item *file = item;
     count(v, v->base->file_bytes / v->base->file_count);
-    if (file->err == STORED_OK) {
+    if (file->err == FETCH_OK) {
         chunks_check(&v->chain, slice_of(file->content, file->size));
         free(file->content);
         return true;
@@ -223,14 +223,14 @@ static bool is_contiguous(const struct verify *v, const struct item *item)
 {
     const struct segment *last = &v->last;
     const struct segment *segment = &item->segment;
-    bool has_sums = v->last_has_sum && item->depth != SAMPLE_NAME;
-    if (has_sums && item->depth == SAMPLE_WHOLE)
+    bool has_checksums = v->last_has_checksum && item->depth != SAMPLE_NAME;
+    if (has_checksums && item->depth == SAMPLE_WHOLE)
         return segment_extends(segment, slice_of(item->content, item->size), last->last.index,
-                               last->sum);
-    if (!has_sums || segment->first_index <= last->last.index)
+                               last->checksum);
+    if (!has_checksums || segment->first_index <= last->last.index)
         return segment->first_index <= last->last.index + 1;
     return segment_continues(segment, last) ||
-           (segment->first_index == last->last.index + 1 && segment->sum_before == 0);
+           (segment->first_index == last->last.index + 1 && segment->prev_checksum == 0);
 }
 
 static void order_check(struct verify *v, const struct item *item)
@@ -254,7 +254,7 @@ static void order_check(struct verify *v, const struct item *item)
 
 /* Follows the log after the newest intact base backup up to its first gap. Call after
  * order_check. */
-static void until_move(struct verify *v, const struct segment *segment)
+static void until_advance(struct verify *v, const struct segment *segment)
 {
     if (v->until_index == 0 || v->from_index > v->base_index ||
         segment->last.index <= v->until_index)
@@ -291,12 +291,12 @@ static void segment_read(void *owner, struct repository *r, size_t number, void 
     case SAMPLE_NAME:
         segment->segment = segment_of_name(c, v->first + number);
         break;
-    case SAMPLE_HEAD:
-        segment->err = stored_log_head(r, &c->timeline.id, file, &segment->segment, &segment->why);
+    case SAMPLE_HEADER:
+        segment->err = fetch_log_header(r, &c->timeline.id, file, &segment->segment, &segment->why);
         break;
     case SAMPLE_WHOLE:
-        segment->err = stored_log(r, &c->timeline.id, file, &segment->segment, &segment->content,
-                                  &segment->size, &segment->why);
+        segment->err = fetch_log(r, &c->timeline.id, file, &segment->segment, &segment->content,
+                                 &segment->size, &segment->why);
         break;
     }
 }
@@ -305,25 +305,25 @@ static bool segment_take(void *owner, size_t number, void *item)
 {
     struct verify *v = owner;
     const struct item *segment = item;
-    if (segment->err == STORED_ABSENT && v->relisted_index != v->last.last.index)
+    if (segment->err == FETCH_ABSENT && v->relisted_index != v->last.last.index)
         v->is_stale = true;
     if (v->is_stale) {
-        if (segment->err == STORED_OK)
+        if (segment->err == FETCH_OK)
             free(segment->content);
         return false;
     }
     if (segment->depth == SAMPLE_WHOLE)
         count(v, v->catalog->segments[v->first + number].bytes);
     struct path_log file = v->catalog->segments[v->first + number].file;
-    if (segment->err == STORED_DAMAGED && file.last_index > 0)
+    if (segment->err == FETCH_DAMAGED && file.last_index > 0)
         v->is_stale = catalog_log_avoid(v->options->catalog, file);
-    if (segment->err != STORED_OK)
+    if (segment->err != FETCH_OK)
         return err_report(v, segment->err, segment->why.message) && !v->is_stale;
     order_check(v, segment);
-    until_move(v, &segment->segment);
+    until_advance(v, &segment->segment);
     free(segment->content);
     v->last = segment->segment;
-    v->last_has_sum = segment->depth != SAMPLE_NAME;
+    v->last_has_checksum = segment->depth != SAMPLE_NAME;
     return true;
 }
 

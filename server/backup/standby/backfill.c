@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "server/backup/archiver/archive.h"
-#include "server/backup/format/stored.h"
+#include "server/backup/format/fetch.h"
 
 enum { SEGMENT_BYTES_MAX = 4 << 20 };
 
@@ -11,7 +11,8 @@ enum { SEGMENT_BYTES_MAX = 4 << 20 };
  * the archive resumes. */
 static bool is_lacking(const struct node *node, const struct segment *end)
 {
-    const struct machine_log_slot *slot = machine_log_slot_find(node_log_slots(node), ARCHIVE_SLOT);
+    const struct replication_slot *slot =
+        replication_slot_find(node_repl_slots(node), ARCHIVE_SLOT);
     uint64_t term = node_log_term(node, end->last.index);
     return term != 0 && (end->last.term == 0 || end->last.term == term) &&
            end->last.index < node_machine_state(node)->applied.index && slot &&
@@ -29,12 +30,12 @@ enum backfill_step backfill_prepare(struct backfill *backfill, struct node *node
     if (is_wanted && !backfill->log)
         backfill->log = log_reader_open(node, end->last.index + 1);
     switch (backfill->log ? log_reader_borrow(backfill->log, SEGMENT_BYTES_MAX, &backfill->batch)
-                          : LOG_READER_GONE) {
+                          : LOG_READER_TRIMMED) {
     case LOG_READER_BATCH:
         return BACKFILL_READY;
-    case LOG_READER_LATER:
+    case LOG_READER_AGAIN:
         return BACKFILL_LATER;
-    case LOG_READER_GONE:
+    case LOG_READER_TRIMMED:
         break;
     }
     return BACKFILL_NOTHING;
@@ -54,7 +55,7 @@ bool backfill_put(struct repository *r, const struct segment *end,
     struct segment segment = { .timeline = end->timeline,
                                .revision_before = end->revision,
                                .revision = batch->digest.revision,
-                               .sum_before = end->sum,
+                               .prev_checksum = end->checksum,
                                .state_hash = batch->digest.state_hash };
     if (!segment_pack(repository_keys(r), &segment, batch->entries, batch->count, &bytes, &size))
         return error_set(error, "out of memory");
@@ -62,7 +63,7 @@ bool backfill_put(struct repository *r, const struct segment *end,
     enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
     if (err == REPOSITORY_E_EXISTS) /* the leader or another standby may have won the race */
-        return stored_segment_head(r, &end->timeline, segment.first_index, &segment, error) ==
-               STORED_OK;
+        return fetch_segment_header(r, &end->timeline, segment.first_index, &segment, error) ==
+               FETCH_OK;
     return err == REPOSITORY_OK || error_set(error, "%s", repository_error(r));
 }

@@ -58,15 +58,15 @@ static bool entries_take(struct demotion *d, uint64_t index)
     return true;
 }
 
-static uint64_t first_wanted(const struct demotion *d, const struct machine_log_slot *slot)
+static uint64_t first_wanted(const struct demotion *d, const struct replication_slot *slot)
 {
     return slot->index + 1 > d->next_index ? slot->index + 1 : d->next_index;
 }
 
 static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake_ms)
 {
-    const struct machine_log_slot *slot =
-        machine_log_slot_find(node_log_slots(d->config->node), ARCHIVE_SLOT);
+    const struct replication_slot *slot =
+        replication_slot_find(node_repl_slots(d->config->node), ARCHIVE_SLOT);
     *ret_wake_ms = now_ms + POLL_MS;
     if (now_ms < d->job.not_before_ms)
         *ret_wake_ms = d->job.not_before_ms;

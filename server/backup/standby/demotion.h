@@ -4,7 +4,7 @@
  * while it has no leader, and for a while after startup. If its cluster is superseded, it stores
  * the tail of its log (server/backup/format/tail.h) and then changes its role.
  *
- * Owner:    the role driver, in place.
+ * Owner:    the role manager, in place.
  * Lifetime: demotion_init; demotion_stop before the node closes; demotion_done once it is idle.
  * Thread:   the loop's; the repository is used in jobs.
  * Bounds:   memory: one segment.

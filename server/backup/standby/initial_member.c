@@ -5,12 +5,12 @@
 #include "server/cluster/force.h"
 #include "server/members/era.h"
 
-enum { INVITE_INTERVAL_MS = 500 };
+enum { RESEND_MS = 500 };
 
-static void invite(struct initial_member *m, const struct membership_member *other)
+static void promote_send(struct initial_member *m, const struct membership_member *other)
 {
     struct peer_join_query query = {
-        .kind = m->role.raises ? PEER_JOIN_PROMOTE_BUMP : PEER_JOIN_PROMOTE,
+        .kind = m->role.bumps ? PEER_JOIN_PROMOTE_BUMP : PEER_JOIN_PROMOTE,
         .first_term = m->role.first_term,
         .point = m->role.point,
     };
@@ -19,28 +19,28 @@ static void invite(struct initial_member *m, const struct membership_member *oth
         m->is_late |= response.member_id != 0 && response.member_id != m->member_id;
 }
 
-static void invites_run(struct io_job *job)
+static void send_run(struct io_job *job)
 {
     struct initial_member *m = LIST_ENTRY(job, struct initial_member, job);
     const struct membership *group = m->config->group;
     const struct membership_member *self = membership_by_name(group, m->config->name);
     for (uint32_t i = 0; i < group->member_count; i++)
         if (&group->members[i] != self)
-            invite(m, &group->members[i]);
+            promote_send(m, &group->members[i]);
 }
 
-static void invites_done(struct io_job *job)
+static void send_done(struct io_job *job)
 {
     struct initial_member *m = LIST_ENTRY(job, struct initial_member, job);
-    m->is_inviting = false;
-    m->not_before_ms = io_now_ms(m->config->io) + INVITE_INTERVAL_MS;
+    m->is_sending = false;
+    m->not_before_ms = io_now_ms(m->config->io) + RESEND_MS;
 }
 
-static void invites_begin(struct initial_member *m)
+static void send_begin(struct initial_member *m)
 {
     m->member_id = node_status(m->config->node).member_id;
-    m->is_inviting = true;
-    io_job_start(m->config->io, &m->job, IO_LANE_REMOTE, invites_run, invites_done);
+    m->is_sending = true;
+    io_job_start(m->config->io, &m->job, IO_LANE_REMOTE, send_run, send_done);
 }
 
 /* Without a claim, standbys of one group that are promoted concurrently can start different
@@ -48,7 +48,7 @@ static void invites_begin(struct initial_member *m)
 static bool yield_to_rival(struct initial_member *m)
 {
     uint64_t own = m->role.first_term;
-    return !era_is_claimed(own) && node_invitation(m->config->node)->first_term > own &&
+    return !era_is_claimed(own) && node_promotion_request(m->config->node)->first_term > own &&
            node_force_withdraw(m->config->node);
 }
 
@@ -60,16 +60,16 @@ void initial_member_init(struct initial_member *m, const struct role_config *con
 
 bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms)
 {
-    if (m->is_inviting || role_change_is_pending(&m->change, now_ms))
+    if (m->is_sending || role_change_is_pending(&m->change, now_ms))
         return false;
     if (!node_status(m->config->node).is_forced)
         return true;
     if (m->is_late || yield_to_rival(m)) {
-        /* As a standby, it will be invited by the rival, or join late. */
+        /* As a standby, it will be promoted by the rival, or join late. */
         m->state = INITIAL_MEMBER_WITHDRAWING;
         role_change_begin(&m->change, &(struct role){ .kind = ROLE_STANDBY });
     } else if (now_ms >= m->not_before_ms) {
-        invites_begin(m);
+        send_begin(m);
     } else {
         io_wake_at(m->config->io, m->not_before_ms);
     }
@@ -83,5 +83,5 @@ void initial_member_stop(struct initial_member *m)
 
 bool initial_member_is_idle(const struct initial_member *m)
 {
-    return !m->is_inviting && !m->change.is_running;
+    return !m->is_sending && !m->change.is_running;
 }

@@ -1,13 +1,13 @@
 /* initial_member.h: the role of a promoted standby until its group has formed the new cluster.
  *
- * It keeps inviting the other standbys of the group (promotion.h), since some may be down. It
- * reverts to a standby if they have formed a cluster without it, or if a rival promotion wins.
+ * It keeps sending PROMOTE requests to its group (promotion.h), since some standbys may be down.
+ * It reverts to a standby if they have formed a cluster without it, or if a rival promotion wins.
  *
- * Owner:    the role driver, in place.
+ * Owner:    the role manager, in place.
  * Lifetime: initial_member_init; initial_member_stop before the node closes; it may be freed once
  *           it is idle.
- * Thread:   the loop's; invitations are sent in a job.
- * Errors:   a standby that does not respond is invited again. */
+ * Thread:   the loop's; requests are sent in a job.
+ * Errors:   a request that gets no response is retried. */
 #ifndef SERVER_BACKUP_STANDBY_INITIAL_MEMBER_H
 #define SERVER_BACKUP_STANDBY_INITIAL_MEMBER_H
 
@@ -23,9 +23,9 @@ struct initial_member {
     enum initial_member_state state;
     struct role role; /* as loaded: the first term and the promotion point */
     struct role_change change;
-    uint64_t not_before_ms; /* for the next round of invitations */
-    bool is_inviting;
-    /* Owned by the job while is_inviting. */
+    uint64_t not_before_ms; /* for the next round of requests */
+    bool is_sending;
+    /* Owned by the job while is_sending. */
     struct io_job job;
     uint64_t member_id;
     bool is_late; /* the others have formed another cluster, which lists this standby */

@@ -24,7 +24,7 @@ enum standby_state {
 enum promotion_state {
     PROMOTION_NONE,
     PROMOTION_REQUESTED, /* by the operator */
-    PROMOTION_INVITED, /* by another standby of the group, whose promotion point is in next_role */
+    PROMOTION_BY_PEER, /* by another standby of the group, whose promotion point is in next_role */
 };
 
 struct pending_promotion {
@@ -66,7 +66,7 @@ struct standby {
     uint32_t empty_polls;           /* consecutive polls that found no new segment */
     uint32_t promotion_empty_polls; /* empty polls since the promotion was requested */
     uint64_t progress_ms;  /* like responded_ms, but ignores responses that leave the end unknown */
-    uint64_t responded_ms; /* time of the last archive response or invitation */
+    uint64_t responded_ms; /* time of the last archive response or PROMOTE request */
     uint64_t era_min;      /* members of an older era have been superseded */
     uint64_t backfill_ms;  /* earliest retry after a failed backfill */
     bool has_followed;     /* since startup */
@@ -85,7 +85,7 @@ struct standby {
     /* Set after TIMELINE_HISTORY_GONE and TIMELINE_HISTORY_DIVERGED; zero: none. */
     struct history_pos newest_base;
     enum timeline_history_err timeline_history_err;
-    enum stored_err err;
+    enum fetch_err err;
     struct claim ours;               /* the claim to store */
     char replaced[CLAIM_NAME_BYTES]; /* the standby whose claim it replaces */
     struct claim claim;              /* the claim in effect */
@@ -101,7 +101,7 @@ static inline bool standby_is_promoted(const struct standby *s)
 
 /* ---- standby.c ---- */
 
-/* The life cycle, for the role driver. `s` must be zeroed. */
+/* The life cycle, for the role manager. `s` must be zeroed. */
 void standby_init(struct standby *s, const struct role_config *config);
 void standby_turn_end(struct standby *s, uint64_t now_ms);
 void standby_stop(struct standby *s);

@@ -11,7 +11,7 @@
 
 void lineage_capture(struct lineage *l, const struct node *node)
 {
-    l->slots = *node_log_slots(node);
+    l->slots = *node_repl_slots(node);
     l->applied_index = node_machine_state(node)->applied.index;
     l->last_term = node_follow_last_term(node);
 }
@@ -106,7 +106,7 @@ void lineage_load(struct lineage *l)
 
 int lineage_save_own(struct lineage *l)
 {
-    const struct machine_log_slot *slot = machine_log_slot_find(&l->slots, ARCHIVE_SLOT);
+    const struct replication_slot *slot = replication_slot_find(&l->slots, ARCHIVE_SLOT);
     struct timeline_text name;
     if (!slot)
         return 0;

@@ -19,7 +19,7 @@
 struct lineage {
     struct io *io;
     const char *data_dir;
-    struct machine_log_slots slots;
+    struct replication_slots slots;
     uint64_t applied_index;
     uint64_t last_term;         /* in the log, which may extend beyond applied_index */
     struct timeline_text saved; /* the file's content; "": not read yet, or there is no file */

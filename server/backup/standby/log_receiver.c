@@ -79,18 +79,18 @@ static void candidate_select(struct log_receiver *t, uint32_t candidate)
  * which the operator named. */
 static void fail(struct log_receiver *t, const char *why)
 {
-    bool is_round = url_at(t, ++t->failures) == NULL;
+    bool tried_all = url_at(t, ++t->failures) == NULL;
     if (t->candidate == 0)
-        error_set(&t->why_not_first, "%.200s: %.300s", t->url, why);
-    if (is_round && !error_is_set(&t->last_error))
+        error_set(&t->first_error, "%.200s: %.300s", t->url, why);
+    if (tried_all && !error_is_set(&t->last_error))
         LOG_WARNF("cannot stream the log from any member; following the archive and retrying",
-                  log_text("why", t->why_not_first.message));
-    if (is_round) {
-        t->last_error = t->why_not_first;
+                  log_text("why", t->first_error.message));
+    if (tried_all) {
+        t->last_error = t->first_error;
         t->failures = 0;
         t->responded_ms = 0;
     }
-    t->not_before_ms = now_ms(t) + (is_round ? RETRY_MS : NEXT_MS);
+    t->not_before_ms = now_ms(t) + (tried_all ? RETRY_MS : NEXT_MS);
     candidate_select(t, t->candidate + 1);
 }
 
@@ -98,7 +98,7 @@ static void fail(struct log_receiver *t, const char *why)
 static bool shares_history(const struct log_receiver *t)
 {
     return t->has_history &&
-           history_compare(&t->history, &node_log_slots(t->options.node)->history) == HISTORY_SAME;
+           history_compare(&t->history, &node_repl_slots(t->options.node)->history) == HISTORY_SAME;
 }
 
 static void succeed(struct log_receiver *t)
@@ -135,12 +135,12 @@ static void open_run(struct io_job *job)
     struct log_receiver *t = LIST_ENTRY(job, struct log_receiver, job);
     uint8_t *content;
     size_t size;
-    t->err = segment_unpack(t->options.keys, t->sealed, CONTENT_BYTES_MAX,
+    t->err = segment_unpack(t->options.keys, t->encoded, CONTENT_BYTES_MAX,
                             &t->pending_segment.segment, &content, &size);
-    if (t->err != SEALED_OK)
+    if (t->err != CONTAINER_OK)
         return;
     if (!pending_segment_fill(&t->pending_segment, slice_of(content, size), UINT64_MAX))
-        t->err = SEALED_E_NOMEM;
+        t->err = CONTAINER_E_NOMEM;
     free(content);
 }
 
@@ -161,8 +161,8 @@ static const char *why_rejected(const struct log_receiver *t)
 {
     const struct segment *segment = &t->pending_segment.segment;
     const struct peer_log_query *query = &t->request.query;
-    if (t->err != SEALED_OK)
-        return sealed_strerror(t->err);
+    if (t->err != CONTAINER_OK)
+        return container_strerror(t->err);
     if (segment->timeline.cluster_id != query->cluster_id ||
         segment->first_index != query->after.index + 1)
         return "it sent entries that were not requested";
@@ -221,7 +221,7 @@ static void on_response(struct peer_log_request *request, const struct peer_log_
     t->has_history = response->history.size == HISTORY_ID_BYTES;
     if (t->has_history)
         t->history = history_id_decode(response->history.data);
-    probe_note(t->options.probe, t->url, response);
+    probe_record(t->options.probe, t->url, response);
     if (response->refusal[0] != '\0') {
         fail(t, response->refusal);
     } else if (response->segment.size == 0 && !response->is_caught_up) {
@@ -234,7 +234,7 @@ static void on_response(struct peer_log_request *request, const struct peer_log_
         succeed(t);
     } else {
         t->block = block_ref(response->block);
-        t->sealed = response->segment;
+        t->encoded = response->segment;
         t->is_running = true;
         t->job = (struct io_job){
             .run = open_run, .done = open_done, .lane = IO_LANE_CHUNK, .is_first = true
@@ -266,7 +266,7 @@ static void query_send(struct log_receiver *t)
 
 static void disconnect(struct log_receiver *t)
 {
-    node_log_hang_up(t->options.node, t->request.channel);
+    node_log_close(t->options.node, t->request.channel);
     t->is_querying = false;
     t->responded_ms = 0;
     if (!t->is_running)

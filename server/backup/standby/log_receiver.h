@@ -45,7 +45,7 @@ struct log_receiver {
     uint64_t not_before_ms;
     uint64_t responded_ms; /* time of the last response; 0: no member responds */
     uint32_t candidate;    /* position of `url` among the candidates */
-    struct error why_not_first;
+    struct error first_error;
     bool is_fenced; /* by a MOVED alarm: apply only segments that may lift or renew it */
     bool is_querying;
     bool is_caught_up; /* according to the response being processed */
@@ -56,8 +56,8 @@ struct log_receiver {
     /* Owned by the job while it runs. */
     struct io_job job;
     struct block *block;
-    struct slice sealed;
-    enum sealed_err err;
+    struct slice encoded;
+    enum container_err err;
     struct pending_segment pending_segment;
 };
 

@@ -72,7 +72,7 @@ static void response_send(struct node *node, uint64_t reader,
     struct peer_log_response sent = *response;
     uint8_t history[HISTORY_ID_BYTES];
     if (node_auth_refusal(node) != ETCD_E_CORRUPT) {
-        history_id_encode(&node_log_slots(node)->history, history);
+        history_id_encode(&node_repl_slots(node)->history, history);
         sent.history = slice_of(history, sizeof history);
         sent.applied = node_machine_state(node)->applied;
         sent.auth_epoch = node_auth_epoch(node);
@@ -167,7 +167,8 @@ static void query_wait_end(struct query *q)
 static const char *log_open(struct query *q)
 {
     struct node *node = q->log_sender->options.node;
-    const struct machine_log_slot *slot = machine_log_slot_find(node_log_slots(node), ARCHIVE_SLOT);
+    const struct replication_slot *slot =
+        replication_slot_find(node_repl_slots(node), ARCHIVE_SLOT);
     if (!slot || !timeline_id_parse(slot->timeline, &q->segment.timeline))
         return "it has not started archiving yet";
     q->log = log_reader_open(node, q->after.index + 1);
@@ -191,14 +192,14 @@ static void query_turn(struct query *q, uint64_t now_ms)
     if (q->log && q->log_sender->packing)
         return;
     switch (q->log ? log_reader_borrow(q->log, LOG_SENDER_SEGMENT_BYTES_MAX, &q->batch)
-                   : LOG_READER_LATER) {
+                   : LOG_READER_AGAIN) {
     case LOG_READER_BATCH:
         pack_begin(q);
         break;
-    case LOG_READER_GONE:
+    case LOG_READER_TRIMMED:
         query_refuse(q, log_gone_text);
         break;
-    case LOG_READER_LATER:
+    case LOG_READER_AGAIN:
         if (!q->log && now_ms >= q->deadline_ms)
             query_wait_end(q);
         break;

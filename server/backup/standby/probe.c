@@ -47,7 +47,7 @@ static void clients_refuse(struct probe *p, const struct probe_report *report)
     node_auth_state_on_superseded(p->node);
 }
 
-void probe_note(struct probe *p, const char *url, const struct peer_log_response *response)
+void probe_record(struct probe *p, const char *url, const struct peer_log_response *response)
 {
     if (response->history.size != HISTORY_ID_BYTES)
         return;
@@ -79,7 +79,7 @@ void probe_note(struct probe *p, const char *url, const struct peer_log_response
     }
 }
 
-static void reports_review(struct probe *p, uint64_t now_ms)
+static void reports_check(struct probe *p, uint64_t now_ms)
 {
     p->is_ahead = p->is_ahead && lacks_position(p, &p->ahead);
     p->is_pending = p->is_pending && lacks_auth(p, &p->pending);
@@ -94,10 +94,10 @@ static void reports_review(struct probe *p, uint64_t now_ms)
 
 /* ---- polling ---- */
 
-static bool has_heard_all(const struct probe *p)
+static bool has_polled_all(const struct probe *p)
 {
     for (size_t i = 0; i < p->member_count; i++)
-        if (!p->members[i].is_heard)
+        if (!p->members[i].is_polled)
             return false;
     return true;
 }
@@ -106,16 +106,16 @@ static void member_end(struct probe_member *m)
 {
     struct probe *p = m->probe;
     m->is_querying = false;
-    m->is_heard = true;
+    m->is_polled = true;
     m->not_before_ms = io_now_ms(p->io) + PROBE_INTERVAL_MS;
-    if (has_heard_all(p))
+    if (has_polled_all(p))
         node_auth_state_hold(p->node, false);
 }
 
 static void on_response(struct peer_log_request *request, const struct peer_log_response *response)
 {
     struct probe_member *m = LIST_ENTRY(request, struct probe_member, request);
-    probe_note(m->probe, request->url, response);
+    probe_record(m->probe, request->url, response);
     member_end(m);
 }
 
@@ -132,7 +132,7 @@ static void member_query(struct probe_member *m)
 void probe_turn_end(struct probe *p)
 {
     uint64_t now_ms = io_now_ms(p->io);
-    reports_review(p, now_ms);
+    reports_check(p, now_ms);
     if (p->is_pending)
         io_wake_at(p->io, p->pending.at_ms + PROBE_GRACE_MS);
     for (size_t i = 0; i < p->member_count; i++) {
@@ -148,14 +148,14 @@ void probe_turn_end(struct probe *p)
 void probe_refresh(struct probe *p)
 {
     for (size_t i = 0; i < p->member_count; i++) {
-        p->members[i].is_heard = false;
+        p->members[i].is_polled = false;
         p->members[i].not_before_ms = 0;
     }
 }
 
-bool probe_is_settled(const struct probe *p)
+bool probe_is_done(const struct probe *p)
 {
-    return has_heard_all(p) && !p->is_pending;
+    return has_polled_all(p) && !p->is_pending;
 }
 
 uint64_t probe_behind_since_ms(const struct probe *p)
@@ -180,5 +180,5 @@ void probe_init(struct probe *p, struct io *io, struct node *node, const char *c
 void probe_stop(struct probe *p)
 {
     for (size_t i = 0; i < p->member_count; i++)
-        node_log_hang_up(p->node, p->members[i].request.channel);
+        node_log_close(p->node, p->members[i].request.channel);
 }

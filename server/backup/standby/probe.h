@@ -32,7 +32,7 @@ struct probe_member {
     struct peer_log_request request;
     uint64_t not_before_ms;
     bool is_querying;
-    bool is_heard; /* it has responded or failed since startup or probe_refresh */
+    bool is_polled; /* it has responded or failed since startup or probe_refresh */
 };
 
 /* What a member has reported. */
@@ -60,14 +60,14 @@ void probe_turn_end(struct probe *p); /* after node_turn_end */
 void probe_stop(struct probe *p);
 
 /* Applies the rules to any member's response, including those that the log receiver gets. */
-void probe_note(struct probe *p, const char *url, const struct peer_log_response *response);
+void probe_record(struct probe *p, const char *url, const struct peer_log_response *response);
 
 /* Polls every member again now. */
 void probe_refresh(struct probe *p);
 
 /* Whether every member has responded or failed since probe_refresh, and no grace period is
  * running. */
-bool probe_is_settled(const struct probe *p);
+bool probe_is_done(const struct probe *p);
 
 /* Returns when a member reported a position that the standby still lacks, or UINT64_MAX. */
 uint64_t probe_behind_since_ms(const struct probe *p);

@@ -27,8 +27,8 @@ uint64_t promotion_term_without_claim(const struct membership *initial_members,
 {
     uint64_t initial_member =
         initial_members->member_count > 0 ? initial_members->members[0].id : 0;
-    return era_alone(point->pos.term,
-                     initial_member ^ point->timeline ^ (point->pos.term << 32) ^ point->pos.index);
+    return era_unilateral(point->pos.term, initial_member ^ point->timeline ^
+                                               (point->pos.term << 32) ^ point->pos.index);
 }
 
 void promotion_point_make(const struct node *node, const char *timeline,

@@ -1,7 +1,7 @@
-/* promotion.h: a promoted standby invites the other standbys of its group to form a cluster.
+/* promotion.h: a promoted standby sends PROMOTE requests to its group, to form a cluster.
  *
- * Each of them reads the rest of the archive, restarts, and joins the election
- * (server/cluster/force.c). Invitations are repeated until the cluster has formed, since a standby
+ * Each standby reads the rest of the archive, restarts, and joins the election
+ * (server/cluster/force.c). Requests are repeated until the cluster has formed, since a standby
  * may be down. If the others have formed a cluster without this standby, their responses say so.
  *
  * The standby that the operator promoted defines the new cluster's history, by its promotion point.

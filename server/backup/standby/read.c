@@ -81,19 +81,19 @@ static bool segment_run(struct repository_job *job)
         s->newest_base = newest_base_find(s);
     if (s->timeline_history_err != TIMELINE_HISTORY_OK)
         return false;
-    s->err = stored_log(s->job.repository, &s->timeline_history.timeline, s->timeline_history.file,
-                        &s->pending_segment.segment, &bytes, &size, &s->job.error);
-    if (s->err == STORED_ABSENT && s->seeks_restored)
+    s->err = fetch_log(s->job.repository, &s->timeline_history.timeline, s->timeline_history.file,
+                       &s->pending_segment.segment, &bytes, &size, &s->job.error);
+    if (s->err == FETCH_ABSENT && s->seeks_restored)
         restored_find(s);
-    if (s->err != STORED_OK)
+    if (s->err != FETCH_OK)
         return false;
     if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size),
                               s->timeline_history.last_index)) {
-        s->err = STORED_FAILED;
+        s->err = FETCH_FAILED;
         error_set(&s->job.error, "out of memory");
     }
     free(bytes);
-    return s->err == STORED_OK;
+    return s->err == FETCH_OK;
 }
 
 /* ---- on the loop ---- */
@@ -112,7 +112,7 @@ static void copy_request(struct standby *s, const char *why)
 }
 
 /* A member may still have the missing entries, so all of them are tried first. */
-static void on_log_gone(struct standby *s)
+static void on_log_missing(struct standby *s)
 {
     standby_fail(s, s->job.error.message);
     if (s->config->member_count == 0 || !standby_may_follow_members(s) || standby_is_fenced(s) ||
@@ -126,13 +126,13 @@ static void on_log_gone(struct standby *s)
  * Otherwise it needs a new copy. */
 static void on_diverged(struct standby *s, uint64_t now_ms)
 {
-    if (history_compare(&s->timeline_history.history, &node_log_slots(s->config->node)->history) !=
+    if (history_compare(&s->timeline_history.history, &node_repl_slots(s->config->node)->history) !=
         HISTORY_LATER) {
         error_set(&s->job.error,
                   "timeline %s does not continue this standby's data, and it needs a newer base "
                   "backup",
                   s->timeline_history.timeline.name);
-        on_log_gone(s);
+        on_log_missing(s);
         return;
     }
     if (s->has_followed || s->log_receiver.wall_ms != 0) {
@@ -281,8 +281,8 @@ static void on_absent(struct standby *s, uint64_t now_ms)
 static bool has_progressed(const struct standby *s)
 {
     struct error error;
-    return s->err == STORED_OK ||
-           (s->err == STORED_ABSENT &&
+    return s->err == FETCH_OK ||
+           (s->err == FETCH_ABSENT &&
             timeline_history_check_end(&s->timeline_history, s->at.index, &error) ==
                 TIMELINE_HISTORY_END_REACHED);
 }
@@ -292,7 +292,7 @@ static bool precedes_later_history(const struct standby *s)
 {
     return s->timeline_history.last_index != UINT64_MAX &&
            history_compare(&s->timeline_history.history,
-                           &node_log_slots(s->config->node)->history) != HISTORY_SAME;
+                           &node_repl_slots(s->config->node)->history) != HISTORY_SAME;
 }
 
 static void segment_done(struct repository_job *job, bool ok)
@@ -305,7 +305,7 @@ static void segment_done(struct repository_job *job, bool ok)
         s->era_min =
             precedes_later_history(s) ? UINT64_MAX : era_of(s->timeline_history.first_term);
     }
-    if (s->err == STORED_OK || s->err == STORED_ABSENT)
+    if (s->err == FETCH_OK || s->err == FETCH_ABSENT)
         s->responded_ms = now_ms;
     if (has_progressed(s))
         s->progress_ms = now_ms;
@@ -314,12 +314,12 @@ static void segment_done(struct repository_job *job, bool ok)
     } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE && has_moved(s)) {
         s->job.not_before_ms = now_ms + ROLE_POLL_MS; /* a member may have bridged the gap */
     } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE) {
-        on_log_gone(s);
+        on_log_missing(s);
     } else if (s->timeline_history_err == TIMELINE_HISTORY_DIVERGED) {
         on_diverged(s, now_ms);
-    } else if (s->err == STORED_OK && !fork_check(s)) {
+    } else if (s->err == FETCH_OK && !fork_check(s)) {
         pending_segment_drop(&s->pending_segment);
-    } else if (s->err == STORED_ABSENT) {
+    } else if (s->err == FETCH_ABSENT) {
         on_absent(s, now_ms);
     } else if (!ok) {
         pending_segment_drop(&s->pending_segment);
@@ -349,7 +349,7 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
         s->needs_rescan && !standby_is_promoted(s) && !log_receiver_follows(&s->log_receiver);
     s->seeks_base = s->seeks_restored && s->empty_polls >= RESCAN_POLLS &&
                     !node_min_point_is_reached(s->config->node);
-    s->err = STORED_FAILED; /* unless the job gets far enough to say otherwise */
+    s->err = FETCH_FAILED; /* unless the job gets far enough to say otherwise */
     s->timeline_history_err = TIMELINE_HISTORY_FAILED;
     repository_job_begin(&s->job, segment_run, segment_done);
 }

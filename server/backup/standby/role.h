@@ -1,7 +1,7 @@
-/* role.h: what the roles in role_driver.h share: their configuration, and role changes, which
+/* role.h: what the roles in role_manager.h share: their configuration, and role changes, which
  * replace the `role` file (storage/disk/role.h) and restart the process.
  *
- * Owner:    each role has a role_change in place, and borrows the driver's role_config.
+ * Owner:    each role has a role_change in place, and borrows the manager's role_config.
  * Lifetime: role_change_stop before the node closes; it may be freed once is_running is false.
  * Thread:   the loop's. The file is written in a job.
  * Errors:   a failed write is logged, and may be retried after ROLE_RETRY_MS. */

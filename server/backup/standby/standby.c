@@ -11,9 +11,9 @@
 
 enum {
     LOG_FULL_MS = 10, /* while the log has no space for the rest of a segment */
-    /* An invited standby waits this long for a failing archive, which may save a snapshot
+    /* If promoted by a peer, it waits this long for a failing archive, which may save a snapshot
      * transfer. */
-    INVITED_TIMEOUT_MS = 5000,
+    BY_PEER_TIMEOUT_MS = 5000,
 };
 
 void standby_fail(struct standby *s, const char *why)
@@ -37,25 +37,25 @@ static void on_role_change_failure(struct role_change *change, const char *why)
     repository_job_defer(&s->job, ROLE_RETRY_MS, why);
 }
 
-/* An invitation replaces this standby's own promotion, unless that already has its first term. */
-static void invitation_take(struct standby *s)
+/* A peer's promotion replaces this standby's own, unless that already has its first term. */
+static void peer_promotion_take(struct standby *s)
 {
-    const struct node_invitation *invitation = node_invitation(s->config->node);
-    if (invitation->first_term == 0 || s->next_role.first_term != 0)
+    const struct node_promotion_request *request = node_promotion_request(s->config->node);
+    if (request->first_term == 0 || s->next_role.first_term != 0)
         return;
     LOG_INFOF("joining the cluster that another promoted standby is forming",
-              log_number("index", invitation->point.pos.index));
+              log_number("index", request->point.pos.index));
     if (!standby_is_promoted(s))
         standby_promote(s, &(struct standby_promotion){ .instead_of = "" });
-    s->promotion.state = PROMOTION_INVITED;
+    s->promotion.state = PROMOTION_BY_PEER;
     s->promotion.fence = (struct raft_pos){ 0 };
     s->next_role = (struct role){ .kind = ROLE_INITIAL_MEMBER,
-                                  .first_term = invitation->first_term,
-                                  .raises = invitation->raises,
-                                  .point = invitation->point };
+                                  .first_term = request->first_term,
+                                  .bumps = request->bumps,
+                                  .point = request->point };
     s->progress_ms = s->responded_ms = io_now_ms(s->config->io);
-    if (s->promotion.archive_timeout_ms > INVITED_TIMEOUT_MS)
-        s->promotion.archive_timeout_ms = INVITED_TIMEOUT_MS;
+    if (s->promotion.archive_timeout_ms > BY_PEER_TIMEOUT_MS)
+        s->promotion.archive_timeout_ms = BY_PEER_TIMEOUT_MS;
 }
 
 /* The node remembers only recent hashes, and the archive may extend far beyond the promotion
@@ -63,7 +63,7 @@ static void invitation_take(struct standby *s)
 static void point_hash_keep(struct standby *s)
 {
     struct node_digest digest;
-    if (s->promotion.state == PROMOTION_INVITED &&
+    if (s->promotion.state == PROMOTION_BY_PEER &&
         node_digest_at(s->config->node, s->next_role.point.pos.index, &digest))
         s->promotion.hash_at_point = digest.state_hash;
 }
@@ -72,14 +72,14 @@ static void point_hash_keep(struct standby *s)
  * authorised until the new role is being saved. */
 static bool is_revocable(const struct standby *s)
 {
-    return s->next_role.kind == ROLE_INITIAL_MEMBER && s->promotion.state != PROMOTION_INVITED &&
+    return s->next_role.kind == ROLE_INITIAL_MEMBER && s->promotion.state != PROMOTION_BY_PEER &&
            s->change.role.kind != ROLE_INITIAL_MEMBER;
 }
 
 /* A member may know that the caller has been revoked. */
 static bool awaits_probe(const struct standby *s)
 {
-    return is_revocable(s) && s->promotion.caller.is_client && !probe_is_settled(&s->probe);
+    return is_revocable(s) && s->promotion.caller.is_client && !probe_is_done(&s->probe);
 }
 
 /* Requires two empty polls, because only the poll after the first one rescans the archive. They
@@ -94,7 +94,7 @@ static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 
 /* Detects that the group formed a cluster while this standby was down: the log then lists it as a
  * member that has never started. Before the fork, the log lists the old cluster's members instead.
- * A standby that is invited to form another cluster does not join; one that is merely promoted
+ * A standby that a peer has promoted does not join; one that only the operator has promoted
  * does, or it would wait for the others forever. Returns the member ID, or 0. */
 static uint64_t late_join_find(const struct standby *s)
 {
@@ -145,7 +145,7 @@ static void promotion_abandon(struct standby *s)
     s->next_role = (struct role){ .kind = ROLE_MEMBER };
 }
 
-/* If the winner is in this group, it will invite this standby soon. */
+/* If the winner is in this group, it will promote this standby soon. */
 static void refuse(struct standby *s)
 {
     claim_explain(&s->claim, s->finds_claim, &s->promotion.refusal);
@@ -250,13 +250,13 @@ static void initial_member_role_begin(struct standby *s)
     if (!node_follow_commit_all(s->config->node) || !role_await_min_point(s->config))
         return;
     promotion_point_make(s->config->node, s->lineage.saved.text, &own);
-    const char *why = s->promotion.state == PROMOTION_INVITED
+    const char *why = s->promotion.state == PROMOTION_BY_PEER
                           ? promotion_compare(&next->point, &own, s->promotion.hash_at_point)
                           : NULL;
     next->discards = why != NULL;
     if (why)
         LOG_WARNF("this standby sets its data aside to join the new cluster", log_text("why", why));
-    if (s->promotion.state != PROMOTION_INVITED)
+    if (s->promotion.state != PROMOTION_BY_PEER)
         next->point = own;
     if (next->first_term == 0)
         next->first_term = promotion_term_without_claim(s->config->group, &own);
@@ -266,12 +266,12 @@ static void initial_member_role_begin(struct standby *s)
 static void role_take(struct standby *s, uint64_t now_ms)
 {
     struct role *next = &s->next_role;
-    bool is_silent = error_is_set(&s->job.last_error) &&
+    bool timed_out = error_is_set(&s->job.last_error) &&
                      now_ms - s->responded_ms >= s->promotion.archive_timeout_ms;
     if (is_revocable(s) &&
         (!promotion_is_authorised(s) || (next->first_term == 0 && !fence_holds(s))))
         return;
-    if (next->kind == ROLE_INITIAL_MEMBER && next->first_term == 0 && !is_silent) {
+    if (next->kind == ROLE_INITIAL_MEMBER && next->first_term == 0 && !timed_out) {
         claim_begin(s);
         return;
     }
@@ -300,7 +300,7 @@ static void follow_step(struct standby *s, uint64_t now_ms)
 
 static void follow_turn(struct standby *s, uint64_t now_ms)
 {
-    invitation_take(s);
+    peer_promotion_take(s);
     point_hash_keep(s);
     if (s->pending_segment.block)
         standby_read_feed(s);
@@ -400,7 +400,7 @@ static void caller_keep(struct standby *s, const struct node_caller *caller)
 
 void standby_promote(struct standby *s, const struct standby_promotion *request)
 {
-    if (s->promotion.state == PROMOTION_INVITED) { /* the other standby's promotion wins */
+    if (s->promotion.state == PROMOTION_BY_PEER) { /* the other standby's promotion wins */
         s->promotion.archive_timeout_ms =
             request->without_archive ? 0 : s->promotion.archive_timeout_ms;
         return;
@@ -418,14 +418,14 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     snprintf(s->promotion.instead_of, sizeof s->promotion.instead_of, "%s", request->instead_of);
     s->promotion.archive_timeout_ms = request->without_archive ? 0 : UINT64_MAX;
     s->next_role.kind = ROLE_INITIAL_MEMBER;
-    s->next_role.raises = !request->keeps_revisions;
+    s->next_role.bumps = !request->keeps_revisions;
     /* Only an operator who accepts data loss waives the fence of a pending switchover. */
     if (request->fence.index > s->promotion.fence.index ||
         (request->fence.index == 0 && request->without_archive))
         s->promotion.fence = request->fence;
 }
 
-/* An initial member gets its first term before it saves its role or invites its group, and a
+/* An initial member gets its first term before it saves its role or contacts its group, and a
  * running job may be about to obtain one. A joiner is about to enter a cluster that already
  * exists. */
 bool standby_cancel_promotion(struct standby *s)

@@ -6,7 +6,7 @@
  * watches. standby_promote turns it into a cluster, together with the rest of its group
  * (promotion.h). Until then, the standbys of a group replicate independently.
  *
- * Owner:    the role driver (role_driver.h), which also sets its lifetime.
+ * Owner:    the role manager (role_manager.h), which also sets its lifetime.
  * Thread:   the loop's. The repository is used only in jobs.
  * Bounds:   memory: one segment per source, and two while one is being read.
  * Errors:   failed operations are retried, and reported by standby_status. */

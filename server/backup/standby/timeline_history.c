@@ -57,9 +57,9 @@ static enum timeline_history_err gap_check(struct repository *r, const struct ti
     for (const struct timeline_record *later = current; later != timeline;
          later = timelines_parent(timelines, later)) {
         struct base base;
-        enum stored_err err = stored_base_newest(r, &later->id, UINT64_MAX, &base, error);
-        if (err != STORED_ABSENT)
-            return err == STORED_OK ? gone(at, error) : TIMELINE_HISTORY_FAILED;
+        enum fetch_err err = fetch_base_newest(r, &later->id, UINT64_MAX, &base, error);
+        if (err != FETCH_ABSENT)
+            return err == FETCH_OK ? gone(at, error) : TIMELINE_HISTORY_FAILED;
     }
     return TIMELINE_HISTORY_OK;
 }
@@ -92,8 +92,8 @@ static enum timeline_history_err file_find(struct repository *r,
         return TIMELINE_HISTORY_FAILED;
     }
     uint64_t next = at.index + 1;
-    enum stored_err err = catalog_log_locate(&c, next, &timeline_history->file, &head);
-    if (err != STORED_OK || head.last.index < next)
+    enum fetch_err err = catalog_log_locate(&c, next, &timeline_history->file, &head);
+    if (err != FETCH_OK || head.last.index < next)
         timeline_history->file = (struct path_log){ .first_index = next };
     timeline_history->end = c.segment_count > 0
                                 ? c.last
@@ -108,9 +108,9 @@ static enum timeline_history_err file_find(struct repository *r,
         timeline_history->file.first_index = timeline_history->end.last.index + 1;
     if (c.last.last.index < timeline_history->last_index)
         known_add(timeline_history, c.last.last);
-    bool has_it = err == STORED_OK && head.last.index >= next;
+    bool has_it = err == FETCH_OK && head.last.index >= next;
     catalog_done(&c);
-    if (err == STORED_FAILED)
+    if (err == FETCH_FAILED)
         return TIMELINE_HISTORY_FAILED;
     return has_it || is_at_end ? TIMELINE_HISTORY_OK : gone(at, error);
 }

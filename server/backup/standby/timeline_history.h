@@ -12,7 +12,7 @@
 #define SERVER_BACKUP_STANDBY_TIMELINE_HISTORY_H
 
 #include "base/error.h"
-#include "server/backup/format/stored.h"
+#include "server/backup/format/fetch.h"
 
 enum { TIMELINE_HISTORY_KNOWN_MAX = 8 };
 

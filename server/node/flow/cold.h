@@ -18,25 +18,25 @@ enum { COLD_PROBES = 256 };
 
 struct cold {
     bool is_cold;
-    uint32_t warm_reads; /* consecutive reads since the last fault */
-    uint64_t loop_waits; /* the event loop's fault count as of its last turn */
+    uint32_t warm_reads;  /* consecutive reads since the last fault */
+    uint64_t loop_faults; /* the event loop's fault count as of its last turn */
 };
 
 /* Call during or at the end of a turn with the event loop's fault count. Stale counts are
  * ignored. */
-static inline void cold_on_turn(struct cold *c, uint64_t loop_waits)
+static inline void cold_on_turn(struct cold *c, uint64_t loop_faults)
 {
-    if (loop_waits <= c->loop_waits)
+    if (loop_faults <= c->loop_faults)
         return;
     c->is_cold = true;
     c->warm_reads = 0;
-    c->loop_waits = loop_waits;
+    c->loop_faults = loop_faults;
 }
 
 /* Call when a job has completed `reads` reads. */
-static inline void cold_on_reads(struct cold *c, uint32_t reads, bool has_waited)
+static inline void cold_on_reads(struct cold *c, uint32_t reads, bool has_faulted)
 {
-    c->warm_reads = has_waited ? 0 : c->warm_reads + reads;
+    c->warm_reads = has_faulted ? 0 : c->warm_reads + reads;
     if (c->warm_reads >= COLD_PROBES)
         c->is_cold = false;
 }

@@ -9,8 +9,8 @@ uint32_t flush_capacity_limit(uint32_t held, uint32_t progress)
         PACED = 400,
         ALL = 1000
     }; /* permille of the memory not held by the flush; the rest is headroom */
-    bool holds_most = held > FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_MIN;
-    uint64_t left = holds_most ? FLUSH_CAPACITY_MIN : FLUSH_CAPACITY_WHOLE - held;
+    bool holds_most = held > FLUSH_CAPACITY_TOTAL - FLUSH_CAPACITY_MIN;
+    uint64_t left = holds_most ? FLUSH_CAPACITY_MIN : FLUSH_CAPACITY_TOTAL - held;
     uint64_t limit = left * (FREE + (uint64_t)progress * PACED / ALL) / ALL;
     return limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX;
 }

@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 enum {
-    FLUSH_CAPACITY_WHOLE = 3000, /* all memory */
+    FLUSH_CAPACITY_TOTAL = 3000, /* all memory */
     /* The minimum that may be added during a flush that holds nearly all memory, as after a replay.
      * Total allocation is bounded elsewhere (raft_log_free_bytes, admits_proposals). */
     FLUSH_CAPACITY_MIN = 500,

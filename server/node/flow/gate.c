@@ -46,7 +46,7 @@ void gate_leave(struct gate *gate, enum gate_activity activity)
         gate->busy &= ~(1u << activity);
 }
 
-bool gate_is_quiet(const struct gate *gate)
+bool gate_is_idle(const struct gate *gate)
 {
     return (gate->busy & JOBS) == 0;
 }

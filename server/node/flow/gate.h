@@ -42,6 +42,6 @@ static inline bool gate_is_busy(const struct gate *gate, enum gate_activity acti
 }
 
 /* Whether no job is running. */
-bool gate_is_quiet(const struct gate *gate);
+bool gate_is_idle(const struct gate *gate);
 
 #endif

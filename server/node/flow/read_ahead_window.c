@@ -28,10 +28,10 @@ int read_ahead_window_begin(struct read_ahead_window *t, uint64_t last)
     return job;
 }
 
-void read_ahead_window_end(struct read_ahead_window *t, int job, bool has_waited)
+void read_ahead_window_end(struct read_ahead_window *t, int job, bool has_faulted)
 {
     ASSERT(t->jobs[job].count > 0);
-    cold_on_reads(&t->cold, t->jobs[job].count, has_waited);
+    cold_on_reads(&t->cold, t->jobs[job].count, has_faulted);
     t->jobs[job].count = 0;
     t->running--;
 }

@@ -35,8 +35,8 @@ bool read_ahead_window_is_due(struct read_ahead_window *t, uint64_t applied, uin
 /* Assigns the next entries to a job and returns its number. Call only when one is due. */
 int read_ahead_window_begin(struct read_ahead_window *t, uint64_t last);
 
-/* Records that a job has finished. `has_waited` means that a page was not in memory. */
-void read_ahead_window_end(struct read_ahead_window *t, int job, bool has_waited);
+/* Records that a job has finished. `has_faulted` means that a page was not in memory. */
+void read_ahead_window_end(struct read_ahead_window *t, int job, bool has_faulted);
 
 /* Returns the last index that may be applied, at most `last`. */
 uint64_t read_ahead_window_limit(const struct read_ahead_window *t, uint64_t last);

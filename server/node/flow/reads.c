@@ -169,7 +169,7 @@ bool reads_on_applied(struct reads *set, uint64_t index)
     return true;
 }
 
-bool reads_on_detached(struct reads *set, uint64_t index)
+bool reads_overtake(struct reads *set, uint64_t index)
 {
     struct read *read;
     uint64_t end_us = 0;

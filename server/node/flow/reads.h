@@ -84,7 +84,7 @@ bool reads_on_applied(struct reads *set, uint64_t index);
 
 /* Completes the reads that may overtake a background delete, when all other entries up to `index`
  * are applied. Stops and returns like reads_on_applied, which must have returned true. */
-bool reads_on_detached(struct reads *set, uint64_t index);
+bool reads_overtake(struct reads *set, uint64_t index);
 
 void reads_cancel(struct reads *set, struct read *read);
 void reads_fail_all(struct reads *set, enum etcd_error error);

@@ -8,7 +8,7 @@ void requests_init(struct requests *set, struct io *io, size_t count_max, uint32
     map_init(&set->by_id, hash_seed_random(io), count_max);
     list_init(&set->queued);
     list_init(&set->sent);
-    list_init(&set->detached);
+    list_init(&set->background);
     /* Start at random, so that two processes do not use the same ID in one log. ID 0 marks an entry
      * that no request waits for. */
     set->next_id = io->ops->random(io);
@@ -121,7 +121,7 @@ void requests_on_refused(struct requests *set, uint64_t id, uint64_t term)
         request_requeue(set, request);
 }
 
-void requests_on_impossible(struct requests *set, uint64_t id, uint64_t term, enum etcd_error error)
+void requests_on_failed(struct requests *set, uint64_t id, uint64_t term, enum etcd_error error)
 {
     struct request *request = refused_find(set, id, term);
     if (!request)
@@ -135,10 +135,10 @@ struct request *requests_find(const struct requests *set, uint64_t id)
     return id == 0 ? NULL : map_get(&set->by_id, id);
 }
 
-void requests_on_detached(struct requests *set, struct request *request)
+void requests_on_background(struct requests *set, struct request *request)
 {
-    list_move_back(&set->detached, &request->link);
-    request->state = REQUEST_DETACHED;
+    list_move_back(&set->background, &request->link);
+    request->state = REQUEST_BACKGROUND;
 }
 
 void requests_finish(struct requests *set, struct request *request)
@@ -197,8 +197,8 @@ void requests_on_skipped(struct requests *set, uint64_t term)
     /* Unlink them first, because `done` may append new requests to the list. */
     struct list skipped;
     list_init(&skipped);
-    while (!list_is_empty(&set->detached))
-        list_push_back(&skipped, list_pop_front(&set->detached));
+    while (!list_is_empty(&set->background))
+        list_push_back(&skipped, list_pop_front(&set->background));
     while (!list_is_empty(&set->sent)) {
         struct request *request = LIST_ENTRY(set->sent.next, struct request, link);
         if (request->term > term)
@@ -231,5 +231,5 @@ void requests_fail_all(struct requests *set, enum etcd_error error)
 {
     fail_list(set, &set->queued, error);
     fail_list(set, &set->sent, error);
-    fail_list(set, &set->detached, error);
+    fail_list(set, &set->background, error);
 }

@@ -23,7 +23,7 @@
 #include "server/keyspace/cost.h"
 #include "server/machine/machine.h"
 
-enum request_state { REQUEST_IDLE, REQUEST_QUEUED, REQUEST_SENT, REQUEST_DETACHED };
+enum request_state { REQUEST_IDLE, REQUEST_QUEUED, REQUEST_SENT, REQUEST_BACKGROUND };
 
 struct request {
     struct slice command;      /* an encoded holdfastpb.Command */
@@ -53,7 +53,7 @@ struct requests {
     struct map by_id;
     struct list queued;
     struct list sent;
-    struct list detached; /* applied as background deletes that are still running */
+    struct list background; /* applied as background deletes that are still running */
     uint64_t next_id;
     uint32_t timeout_ms;
     uint64_t losses; /* number of times a link to a leader was lost */
@@ -90,8 +90,7 @@ void requests_sent(struct requests *set, struct request *request, uint64_t term)
 void requests_on_refused(struct requests *set, uint64_t id, uint64_t term);
 
 /* Fails a request that the leader has rejected permanently. Also ignores stale rejections. */
-void requests_on_impossible(struct requests *set, uint64_t id, uint64_t term,
-                            enum etcd_error error);
+void requests_on_failed(struct requests *set, uint64_t id, uint64_t term, enum etcd_error error);
 
 /* Returns the local request with this ID, or NULL. */
 struct request *requests_find(const struct requests *set, uint64_t id);
@@ -99,7 +98,7 @@ struct request *requests_find(const struct requests *set, uint64_t id);
 /* Records that the request's entry is running as a background delete, which later entries may
  * overtake (server/keyspace/background_delete.h). The request is not lost, whatever is applied
  * next. */
-void requests_on_detached(struct requests *set, struct request *request);
+void requests_on_background(struct requests *set, struct request *request);
 
 /* Removes the request and runs its `done`. reply.error must be set. */
 void requests_finish(struct requests *set, struct request *request);

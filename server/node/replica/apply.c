@@ -26,23 +26,23 @@ struct node_apply {
     uint64_t to_index; /* committed and locally durable, so it may be applied */
     uint64_t term;     /* of the last applied entry */
     uint64_t unflushed_bytes;
-    uint64_t unflushed_us;     /* apply time since the last flush started */
-    uint64_t copied_bytes;     /* the machine's count when the last flush started */
-    uint64_t overtaking_bytes; /* of entries that overtook a background delete; flushed after it */
-    uint64_t delete_index;     /* of the background delete; 0: none */
-    uint64_t next_slice_ms;    /* the delete is paused until then */
-    bool is_held;              /* the next entry must wait for the delete */
-    bool has_more;             /* the last slice ended only to yield, */
-    uint64_t yielded_us;       /* at this time */
-    uint64_t behind_us;        /* since when has_more has been set after every turn */
+    uint64_t unflushed_us;       /* apply time since the last flush started */
+    uint64_t copied_bytes;       /* the machine's count when the last flush started */
+    uint64_t overtaking_bytes;   /* applied during a background delete; left for a later flush */
+    uint64_t delete_index;       /* of the background delete; 0: none */
+    uint64_t next_slice_ms;      /* the delete is paused until then */
+    bool is_held;                /* the next entry must wait for the delete */
+    bool has_more;               /* the last slice ended only to yield, */
+    uint64_t yielded_us;         /* at this time */
+    uint64_t behind_us;          /* since when has_more has been set after every turn */
     uint64_t membership_changes; /* the machine's count when modules were last notified */
     struct raft_state_hash hashes[NODE_HASHES];
     int64_t revisions[NODE_HASHES]; /* parallel to `hashes` */
     struct node_log_progress progress;
     struct node_log_progress newest; /* includes entries that overtook a background delete */
     struct raft_state_hash expected; /* the leader's, not yet reached; index 0: none */
-    uint64_t disputed_by;            /* the leader whose hash differed from ours; 0: none */
-    uint64_t disputed_index;
+    uint64_t mismatch_by;            /* the leader whose hash differed from ours; 0: none */
+    uint64_t mismatch_index;
     struct agreement agreement; /* on the leader: which members' state matches ours */
     struct time_share user_times[WRITE_ORDER_USER_QUEUES];
     struct time_share expiry_time;
@@ -75,15 +75,15 @@ static void report_mismatch(struct node *node, uint64_t member, struct raft_stat
     node->is_corrupt = true;
     if (node->status.role == RAFT_LEADER)
         return;
-    node->apply->disputed_by = member;
-    node->apply->disputed_index = ours.index;
+    node->apply->mismatch_by = member;
+    node->apply->mismatch_index = ours.index;
 }
 
 /* Matching hashes from before the mismatch prove nothing. */
 static void report_agreement(struct node *node, uint64_t index)
 {
-    if (index >= node->apply->disputed_index)
-        node->apply->disputed_by = 0;
+    if (index >= node->apply->mismatch_index)
+        node->apply->mismatch_by = 0;
 }
 
 static void remember_hash(struct node *node, struct raft_state_hash ours)
@@ -118,7 +118,7 @@ void node_apply_compare(struct node *node, uint64_t member, struct raft_state_ha
     else
         report_agreement(node, ours.index);
     if (node->status.role == RAFT_LEADER)
-        agreement_note(&node->apply->agreement, member, theirs.index, differs);
+        agreement_record(&node->apply->agreement, member, theirs.index, differs);
 }
 
 uint64_t node_diverged_member(const struct node *node)
@@ -129,9 +129,9 @@ uint64_t node_diverged_member(const struct node *node)
                : 0;
 }
 
-bool node_apply_is_disputed(const struct node *node)
+bool node_has_hash_mismatch(const struct node *node)
 {
-    uint64_t other = node->apply->disputed_by;
+    uint64_t other = node->apply->mismatch_by;
     if (!node->is_corrupt)
         return false;
     return node_diverged_member(node) == node->identity.member_id ||
@@ -173,12 +173,12 @@ static struct slice open_entry(const struct node *node, uint64_t index,
     return payload;
 }
 
-static void note_applied(struct node *node, uint64_t index, struct slice payload)
+static void record_applied(struct node *node, uint64_t index, struct slice payload)
 {
     struct node_apply *a = node->apply;
     uint64_t bytes = raft_entry_at(node->raft, index)->bytes.size;
-    *(kv_has_lower(node->kv) ? &a->overtaking_bytes : &a->unflushed_bytes) += bytes;
-    if (!machine_moves_log_slot(payload)) {
+    *(kv_has_older_memtable(node->kv) ? &a->overtaking_bytes : &a->unflushed_bytes) += bytes;
+    if (!machine_advances_slot(payload)) {
         a->newest.index = index;
         a->newest.bytes += bytes;
     }
@@ -192,7 +192,7 @@ static void note_applied(struct node *node, uint64_t index, struct slice payload
 static void notify_applied(struct node *node, const struct entry_header *header,
                            struct slice payload)
 {
-    note_applied(node, header->pos.index, payload);
+    record_applied(node, header->pos.index, payload);
     if (header->type == RAFT_ENTRY_CONFIG)
         node_modules_on_config(node, header->pos);
     uint64_t changes = machine_membership_changes(node->machine);
@@ -231,7 +231,7 @@ static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *n
     uint64_t spent_us = *now_us - began_us;
     if (header.user.size > 0 && (is_local || node->status.role == RAFT_LEADER))
         time_share_spend(node_apply_time_of(node, header.user), *now_us, spent_us);
-    else if (is_local && is_expiry(&header, payload)) /* doubled, so the share is a quarter */
+    else if (is_local && is_expiry(&header, payload)) /* charged double: caps expiry at 25% */
         time_share_spend(&node->apply->expiry_time, *now_us, 2 * spent_us);
     return err;
 }
@@ -291,7 +291,7 @@ static void notify_raft(struct node *node)
 
 uint32_t node_apply_spill_memtables(const struct node *node)
 {
-    return kv_has_lower(node->kv) || gate_is_busy(&node->gate, GATE_FLUSH) ? 1 : 2;
+    return kv_has_older_memtable(node->kv) || gate_is_busy(&node->gate, GATE_FLUSH) ? 1 : 2;
 }
 
 /* A put with ignore_value is small in the log, so the log's limits do not bound what it copies. */
@@ -308,7 +308,8 @@ static bool waits_for_flush(const struct node *node)
     size_t bytes = kv_active_bytes(node->kv);
     size_t bytes_max = node->options.memtable_bytes_max;
     return machine_awaits_flush(node->machine) ||
-           (bytes >= bytes_max && (kv_has_lower(node->kv) || copies_fill_memtable(node))) ||
+           (bytes >= bytes_max &&
+            (kv_has_older_memtable(node->kv) || copies_fill_memtable(node))) ||
            (machine_may_spill(node->machine) &&
             bytes >= bytes_max * node_apply_spill_memtables(node));
 }
@@ -317,17 +318,17 @@ static bool waits_for_flush(const struct node *node)
 
 /* Turns the pending entry into a background delete if it qualifies. This cannot be postponed: if
  * the delete spills at the end of this turn, it can no longer be detached. */
-static void delete_detach(struct node *node)
+static void delete_to_background(struct node *node)
 {
     if (!machine_start_background_delete(node->machine))
         return;
     struct entry_header header;
     uint64_t index = machine_newest(node->machine)->applied.index;
     node->apply->delete_index = index;
-    note_applied(node, index, open_entry(node, index, &header));
+    record_applied(node, index, open_entry(node, index, &header));
     struct request *request = requests_find(&node->requests, header.request_id);
     if (request)
-        requests_on_detached(&node->requests, request);
+        requests_on_background(&node->requests, request);
     node->counters.background_deletes++;
     notify_raft(node);
 }
@@ -411,14 +412,14 @@ static uint64_t apply_batch(struct node *node)
         return took_us;
     if (machine_newest(node->machine)->applied.index > before)
         notify_raft(node);
-    delete_detach(node);
+    delete_to_background(node);
     return took_us;
 }
 
-/* Every write, linearizable read and probe waits for apply. With only one slice per turn, a client
- * could slow apply at will by making turns long. While apply is behind, it therefore runs for as
- * long as it just had to wait. A follower cannot throttle what it is sent, so if it stays behind,
- * apply gets several times that, up to a small fraction of the election timeout. */
+/* Returns the time budget for apply in this turn. Writes, linearizable reads and probes all wait
+ * for apply, so a client must not be able to starve it by making turns long. When apply is behind,
+ * it gets as much time as other work took since it last ran. A follower that stays behind cannot
+ * slow the leader, so it gets several times that, up to a tenth of the election timeout. */
 static uint64_t share_us_of(const struct node *node, uint64_t now_us)
 {
     const struct node_apply *a = node->apply;
@@ -515,7 +516,7 @@ void node_apply_on_flush_begun(struct node *node)
     a->copied_bytes = keyspace_counts(node->keyspace)->copied_bytes;
     a->unflushed_bytes = 0;
     a->unflushed_us = 0;
-    if (!kv_has_lower(node->kv)) {
+    if (!kv_has_older_memtable(node->kv)) {
         a->unflushed_bytes = a->overtaking_bytes;
         a->overtaking_bytes = 0;
     }
@@ -524,7 +525,7 @@ void node_apply_on_flush_begun(struct node *node)
         node_want_turn(node); /* memory is available again */
 }
 
-static void apply_on_replaced(struct node *node, struct raft_pos pos)
+static void apply_on_snapshot_installed(struct node *node, struct raft_pos pos)
 {
     struct raft_state_hash expected = node->apply->expected;
     *node->apply = (struct node_apply){
@@ -550,6 +551,6 @@ static void apply_done(struct node *node)
 
 const struct node_module node_apply_module = {
     .open = apply_open,
-    .on_replaced = apply_on_replaced,
+    .on_snapshot_installed = apply_on_snapshot_installed,
     .done = apply_done,
 };

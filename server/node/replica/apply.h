@@ -19,7 +19,7 @@ void node_apply_committed(struct node *node);
 void node_apply_compare(struct node *node, uint64_t member, struct raft_state_hash theirs);
 /* Whether a majority disagrees with this leader's hash, or a leader without a CORRUPT alarm has
  * disagreed with this member's. A diverged member may never apply its own alarm. */
-bool node_apply_is_disputed(const struct node *node);
+bool node_has_hash_mismatch(const struct node *node);
 /* Returns the NODE_HASHES most recent hashes, each at index % NODE_HASHES. */
 const struct raft_state_hash *node_apply_hashes(const struct node *node);
 

@@ -198,7 +198,7 @@ bool node_config_should_log_refusal(struct node *node, uint64_t id, struct slice
 {
     uint32_t i = link_find(node, id);
     return i == node->config->link_count ||
-           log_limit_passes(&node->config->links[i].refusals, text, io_now_ms(node->io));
+           log_limit_allows(&node->config->links[i].refusals, text, io_now_ms(node->io));
 }
 
 /* ---- unknown peers ---- */

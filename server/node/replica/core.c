@@ -69,8 +69,9 @@ static void adjust_hard_state(const struct node *node, struct raft_hard_state *h
         hard->commit = 0;
     if (!node->is_forced)
         return;
-    uint64_t first = node_promoted_group(node) ? node->options.start.promoted.first_term
-                                               : era_alone(hard->term, node->identity.member_id);
+    uint64_t first = node_promoted_group(node)
+                         ? node->options.start.promoted.first_term
+                         : era_unilateral(hard->term, node->identity.member_id);
     if (hard->term < first) /* otherwise the initial members have already voted */
         *hard = (struct raft_hard_state){ .term = first };
 }

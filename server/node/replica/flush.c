@@ -70,7 +70,7 @@ static uint32_t max_of(uint32_t a, uint32_t b)
 }
 
 /* Flushes shrink with the free space. Unflushed changes count against it several times over
- * (node_flush_owed_bytes), and would otherwise raise the alarm on a small disk. This limit also
+ * (node_reserved_bytes), and would otherwise raise the alarm on a small disk. This limit also
  * bounds what the requests allowed under NOSPACE add to the journal and the log store. */
 static uint64_t unflushed_bytes_max(const struct node *node)
 {
@@ -82,7 +82,7 @@ static uint64_t unflushed_bytes_max(const struct node *node)
 }
 
 /* Returns the memory used by entries after `from_index`. A flush is due at 1000, and memory is
- * exhausted at FLUSH_CAPACITY_WHOLE. */
+ * exhausted at FLUSH_CAPACITY_TOTAL. */
 static uint32_t memory_fill(const struct node *node, uint64_t from_index)
 {
     uint64_t entries = machine_flush_pos(node->machine).index - from_index;
@@ -167,15 +167,15 @@ static void flush_free(struct node_flush *f)
 
 static bool has_slot(const struct node *node)
 {
-    return !node_is_read_only(node) && node->options.log_slot_count > 0 &&
-           machine_log_slots(node->machine)->count > 0;
+    return !node_is_read_only(node) && node->options.repl_slot_count > 0 &&
+           replication_slots(node->machine)->count > 0;
 }
 
 static bool is_archived(const struct node *node, uint64_t index)
 {
     const struct node_options *o = &node->options;
-    return !has_slot(node) || machine_log_slots_next(machine_log_slots(node->machine), o->log_slots,
-                                                     o->log_slot_count) > index;
+    return !has_slot(node) || replication_slots_next(replication_slots(node->machine),
+                                                     o->repl_slots, o->repl_slot_count) > index;
 }
 
 /* A stopping member flushes only if this holds, because a failover may happen while it is down. */
@@ -185,7 +185,7 @@ static bool is_fully_archived(const struct node *node)
     return !has_slot(node) || (!is_moved && is_archived(node, node_log_progress(node).index));
 }
 
-static void hold_end(struct node *node)
+static void archive_wait_end(struct node *node)
 {
     struct node_flush *f = node->flush;
     f->is_held = false;
@@ -212,12 +212,11 @@ static bool quota_is_near(const struct node *node)
 static bool disk_alarm_is_near(const struct node *node)
 {
     return node_flush_disk_space(node) <
-           node_flush_owed_bytes(node) +
-               COPIES_ON_DISK * (uint64_t)node->options.memtable_bytes_max;
+           node_reserved_bytes(node) + COPIES_ON_DISK * (uint64_t)node->options.memtable_bytes_max;
 }
 
-/* Returns whether the flush is still held. */
-static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
+/* Returns whether the flush is still waiting for its entries to be archived. */
+static bool archive_wait_update(struct node *node, bool is_awaited, uint32_t fill)
 {
     const struct node_flush *f = node->flush;
     uint64_t held_us = node->io->ops->now_us(node->io) - f->began_us;
@@ -229,10 +228,10 @@ static bool hold_review(struct node *node, bool is_awaited, uint32_t fill)
                      : held_us < (uint64_t)HOLD_MS * 1000 && !is_archived(node, f->archive_index) &&
                            !quota_is_near(node) && !disk_alarm_is_near(node);
     /* Without capacity, even the entry that advances the replication slot cannot be proposed. */
-    bool lacks_capacity = fill >= HOLD_FILL || f->fill + fill >= FLUSH_CAPACITY_WHOLE ||
+    bool lacks_capacity = fill >= HOLD_FILL || f->fill + fill >= FLUSH_CAPACITY_TOTAL ||
                           (node->status.role == RAFT_LEADER && node_flush_capacity(node) == 0);
     if (is_awaited || lacks_capacity || !waits) {
-        hold_end(node);
+        archive_wait_end(node);
         return false;
     }
     node_want_turn_in(node, HOLD_MS);
@@ -247,7 +246,7 @@ void node_flush_pace(struct node *node)
                       gate_is_busy(&node->gate, GATE_INSTALL_WAITS) ||
                       node_flush_has_reclaim_requests(node) || node_modules_await_flush(node);
     uint32_t fill = memory_fill(node, node->flush->flush.state.applied.index);
-    if (!hold_review(node, is_awaited, fill))
+    if (!archive_wait_update(node, is_awaited, fill))
         store_flush_demand(node->store, is_awaited ? 1000 : fill);
 }
 
@@ -274,7 +273,7 @@ uint64_t node_flush_capacity(struct node *node)
     struct node_flush *f = node->flush;
     /* Memory used by a background delete does not throttle the writes that overtake it. They have
      * their own memtable, and wait when that is full. */
-    if (!gate_is_busy(&node->gate, GATE_FLUSH) || kv_has_lower(node->kv))
+    if (!gate_is_busy(&node->gate, GATE_FLUSH) || kv_has_older_memtable(node->kv))
         return UINT64_MAX;
     uint64_t flushing = f->flush.state.applied.index;
     return flush_capacity_entries(flush_capacity_limit(f->fill, flush_progress(node)),
@@ -391,7 +390,7 @@ bool node_flush_has_reclaim_requests(const struct node *node)
     return !list_is_empty(&node->flush->waits) || !list_is_empty(&node->flush->reclaims);
 }
 
-uint64_t node_flush_owed_bytes(const struct node *node)
+uint64_t node_reserved_bytes(const struct node *node)
 {
     return store_published(node->store)->tombstone_bytes +
            COPIES_ON_DISK * (uint64_t)kv_unflushed_bytes(node->kv);
@@ -416,7 +415,7 @@ void node_flush_on_disk_space(struct node *node, uint64_t free_bytes)
     free_bytes -= reserved < free_bytes ? reserved : free_bytes;
     f->knows_disk_space = true;
     f->disk_space_bytes = free_bytes;
-    f->slot_retention.bytes_max = log_bytes_max(node->options.log_slot_bytes_max, free_bytes);
+    f->slot_retention.bytes_max = log_bytes_max(node->options.repl_slot_bytes_max, free_bytes);
     f->retention.bytes_max = log_bytes_max(node->options.log_retain_bytes_max, free_bytes);
     f->recent.bytes_max = f->retention.bytes_max;
     f->send_retention.bytes_max = log_bytes_max(UINT64_MAX, free_bytes);
@@ -441,10 +440,10 @@ static bool log_fits_disk(const struct node *node, uint64_t first, uint64_t appl
 static uint64_t slot_keep_index(const struct node *node, uint64_t applied_index)
 {
     const struct node_options *o = &node->options;
-    if (o->log_slot_count == 0)
+    if (o->repl_slot_count == 0)
         return UINT64_MAX;
     uint64_t keep =
-        machine_log_slots_next(machine_log_slots(node->machine), o->log_slots, o->log_slot_count);
+        replication_slots_next(replication_slots(node->machine), o->repl_slots, o->repl_slot_count);
     if (!log_fits_disk(node, keep, applied_index))
         return UINT64_MAX;
     uint64_t floor = retention_floor(&node->flush->slot_retention, applied_index);
@@ -513,8 +512,8 @@ static bool flush_prepare(struct node *node, struct node_flush *f)
     retention_on_flush(&f->send_retention, index, flushed_bytes);
     /* Replication slots may have advanced past a background delete, whose flush does not publish
      * that. After a crash, their consumers resume from the position in the published state. */
-    f->flush.log_keep_index =
-        kv_has_lower(node->kv) ? published->log_start.index + 1 : log_keep_index(node, index);
+    f->flush.log_keep_index = kv_has_older_memtable(node->kv) ? published->log_start.index + 1
+                                                              : log_keep_index(node, index);
     if (!take_entries(node, f))
         return false;
     struct slice membership;
@@ -625,7 +624,7 @@ void node_flush_for_space(struct node *node)
 void node_flush_last(struct node *node)
 {
     uint64_t applied = machine_state(node->machine)->applied.index;
-    bool was_dropped = kv_frozen(node->kv) != NULL; /* a held flush; see hold_end */
+    bool was_dropped = kv_frozen(node->kv) != NULL; /* a held flush; see archive_wait_end */
     if (gate_admits(&node->gate, GATE_FLUSH) && is_fully_archived(node) && !was_dropped &&
         applied > store_published(node->store)->applied.index)
         flush_begin(node);
@@ -633,7 +632,7 @@ void node_flush_last(struct node *node)
 
 /* ---- module hooks ---- */
 
-static void flush_on_replaced(struct node *node, struct raft_pos pos)
+static void flush_on_snapshot_installed(struct node *node, struct raft_pos pos)
 {
     (void)pos;
     retention_reset(&node->flush->retention);
@@ -652,8 +651,8 @@ static bool flush_open(struct node *node)
                    node->options.log_retain_bytes_max);
     retention_init(&node->flush->recent, UINT64_MAX, node->options.log_retain_bytes_max);
     retention_init(&node->flush->send_retention, UINT64_MAX, UINT64_MAX);
-    if (node->options.log_slot_count > 0)
-        retention_init(&node->flush->slot_retention, UINT64_MAX, node->options.log_slot_bytes_max);
+    if (node->options.repl_slot_count > 0)
+        retention_init(&node->flush->slot_retention, UINT64_MAX, node->options.repl_slot_bytes_max);
     list_init(&node->flush->waits);
     list_init(&node->flush->reclaims);
     return true;
@@ -666,6 +665,6 @@ static void flush_done(struct node *node)
 
 const struct node_module node_flush_module = {
     .open = flush_open,
-    .on_replaced = flush_on_replaced,
+    .on_snapshot_installed = flush_on_snapshot_installed,
     .done = flush_done,
 };

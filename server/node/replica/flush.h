@@ -33,9 +33,9 @@ void node_flush_last(struct node *node);
 void node_flush_on_disk_space(struct node *node, uint64_t free_bytes);
 uint64_t node_flush_disk_space(const struct node *node); /* as last reported, or UINT64_MAX */
 
-/* Returns the disk space owed to writes that cannot be rejected: flushing what is in memory, and
- * deleting every key. */
-uint64_t node_flush_owed_bytes(const struct node *node);
+/* Returns the disk space reserved for writes that cannot be rejected: flushing what is in memory,
+ * and deleting every key. */
+uint64_t node_reserved_bytes(const struct node *node);
 
 /* Whether a physical Compact or a Defragment is waiting. */
 bool node_flush_has_reclaim_requests(const struct node *node);

@@ -15,7 +15,7 @@ uint64_t node_log_term(const struct node *node, uint64_t index)
     return raft_term_at(node->raft, index);
 }
 
-uint64_t node_log_fork(const struct node *node, uint64_t index)
+uint64_t node_log_branch_point(const struct node *node, uint64_t index)
 {
     struct raft_term_start runs[RUNS_MAX];
     uint64_t term = node_log_term(node, index);

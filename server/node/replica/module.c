@@ -10,15 +10,15 @@
 
 bool node_modules_open(struct node *node)
 {
-    size_t proposing = 0, turning = 0;
+    size_t proposal_hooks = 0, turn_hooks = 0;
     for (const struct node_module *const *m = node->options.modules; *m; m++) {
         if ((*m)->open && !(*m)->open(node))
             return false;
         if ((*m)->before_proposals)
-            node->proposing[proposing++] = *m;
+            node->proposal_hooks[proposal_hooks++] = *m;
         if ((*m)->on_turn)
-            node->turning[turning++] = *m;
-        ASSERT(proposing < NODE_TURN_HOOKS_MAX && turning < NODE_TURN_HOOKS_MAX);
+            node->turn_hooks[turn_hooks++] = *m;
+        ASSERT(proposal_hooks < NODE_TURN_HOOKS_MAX && turn_hooks < NODE_TURN_HOOKS_MAX);
     }
     return true;
 }
@@ -110,10 +110,10 @@ void node_modules_on_members(struct node *node)
         (*m)->on_members(node);
 }
 
-void node_modules_on_replaced(struct node *node, struct raft_pos pos)
+void node_modules_on_snapshot_installed(struct node *node, struct raft_pos pos)
 {
-    FOR_EACH_HOOK (m, on_replaced)
-        (*m)->on_replaced(node, pos);
+    FOR_EACH_HOOK (m, on_snapshot_installed)
+        (*m)->on_snapshot_installed(node, pos);
 }
 
 void node_modules_on_flushed(struct node *node)
@@ -122,10 +122,10 @@ void node_modules_on_flushed(struct node *node)
         (*m)->on_flushed(node);
 }
 
-void node_modules_leave(struct node *node)
+void node_modules_drain(struct node *node)
 {
-    FOR_EACH_HOOK (m, leave)
-        (*m)->leave(node);
+    FOR_EACH_HOOK (m, drain)
+        (*m)->drain(node);
 }
 
 void node_modules_stop(struct node *node)
@@ -142,7 +142,7 @@ void node_modules_done(struct node *node)
 
 bool node_modules_before_proposals(struct node *node)
 {
-    for (const struct node_module *const *m = node->proposing; *m; m++)
+    for (const struct node_module *const *m = node->proposal_hooks; *m; m++)
         if ((*m)->before_proposals(node))
             return true;
     return false;
@@ -150,7 +150,7 @@ bool node_modules_before_proposals(struct node *node)
 
 void node_modules_on_turn(struct node *node)
 {
-    for (const struct node_module *const *m = node->turning; *m; m++)
+    for (const struct node_module *const *m = node->turn_hooks; *m; m++)
         (*m)->on_turn(node);
 }
 

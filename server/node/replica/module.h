@@ -41,7 +41,7 @@ struct node_module {
     void (*on_config)(struct node *node, struct raft_pos pos); /* a configuration was applied */
     void (*on_members)(struct node *node); /* the applied membership has changed */
     /* A snapshot has replaced the applied state. The Raft core has not been notified yet. */
-    void (*on_replaced)(struct node *node, struct raft_pos pos);
+    void (*on_snapshot_installed)(struct node *node, struct raft_pos pos);
     void (*on_flushed)(struct node *node);
 
     /* Runs in each turn before client requests are proposed, and may propose an entry itself.
@@ -53,7 +53,7 @@ struct node_module {
     bool (*awaits_flush)(const struct node *node);   /* the running flush is urgent */
     bool (*is_ready)(const struct node *node);       /* false delays node_options.on_serving */
 
-    void (*leave)(struct node *node); /* node_close was called; before the leadership transfer */
+    void (*drain)(struct node *node); /* node_close was called; before the leadership transfer */
     void (*stop)(struct node *node);  /* start no new work, and fail pending requests */
     void (*done)(struct node *node);  /* frees the state, which may be NULL */
 };
@@ -74,9 +74,9 @@ void node_modules_on_raft_refused(struct node *node, const struct raft_msg *msg)
 void node_modules_on_status(struct node *node, const struct raft_status *before);
 void node_modules_on_config(struct node *node, struct raft_pos pos);
 void node_modules_on_members(struct node *node);
-void node_modules_on_replaced(struct node *node, struct raft_pos pos);
+void node_modules_on_snapshot_installed(struct node *node, struct raft_pos pos);
 void node_modules_on_flushed(struct node *node);
-void node_modules_leave(struct node *node);
+void node_modules_drain(struct node *node);
 void node_modules_stop(struct node *node);
 void node_modules_done(struct node *node);
 bool node_modules_before_proposals(struct node *node);

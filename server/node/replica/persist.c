@@ -66,7 +66,7 @@ void node_persist_add(struct node *node, const struct raft_ready *ready)
     ASSERT(p->range.first <= ready->persist.first);
 }
 
-static void note_time(struct node *node)
+static void record_latency(struct node *node)
 {
     struct node_persist *p = node->persist;
     uint64_t now_us = node->io->ops->now_us(node->io);
@@ -94,7 +94,7 @@ static void on_written(void *owner, enum journal_err err)
         node_fail(node, code, "a journal write failed", journal_strerror(err));
         return;
     }
-    note_time(node);
+    record_latency(node);
     gate_leave(&node->gate, GATE_JOURNAL);
     p->has_logged_full = false;
     if (p->is_rewriting) {

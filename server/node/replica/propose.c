@@ -114,12 +114,12 @@ bool node_propose_level(struct node *node, uint32_t level)
     return propose_small(node, &command);
 }
 
-bool node_propose_raise(struct node *node, uint64_t by)
+bool node_propose_bump(struct node *node, uint64_t by)
 {
-    Holdfastpb__RaiseRevision raise = HOLDFASTPB__RAISE_REVISION__INIT;
+    Holdfastpb__BumpRevision raise = HOLDFASTPB__BUMP_REVISION__INIT;
     raise.by = by;
     raise.auth_random = node->io->ops->random(node->io);
-    Holdfastpb__Command command = PB_COMMAND(RAISE_REVISION, raise_revision, &raise);
+    Holdfastpb__Command command = PB_COMMAND(BUMP_REVISION, bump_revision, &raise);
     return propose_small(node, &command);
 }
 
@@ -480,7 +480,7 @@ static void propose_as_leader(struct node *node)
         if (capacity < b->count_max)
             b->count_max = (uint32_t)capacity;
         b->store_bytes = node_used_bytes(node);
-        node_throttle_review(node, &node->propose->throttle);
+        node_throttle_update(node, &node->propose->throttle);
         node->propose->awaits_apply = false;
         serve_writes(node, gather_one);
         uint64_t term = node->status.term;
@@ -548,8 +548,7 @@ void node_on_forward_refused(void *owner, uint64_t member,
     struct node *node = owner;
     (void)member;
     if (refused->why == PEER_REFUSED_LEVEL) {
-        requests_on_impossible(&node->requests, refused->request_id, refused->term,
-                               ETCD_E_NOT_CAPABLE);
+        requests_on_failed(&node->requests, refused->request_id, refused->term, ETCD_E_NOT_CAPABLE);
         return;
     }
     /* Only the affected user backs off, or a stream of rejections would delay everyone's writes. */

@@ -28,7 +28,7 @@ static void read_ahead_run(struct io_job *io_job)
 {
     struct read_ahead_job *job = LIST_ENTRY(io_job, struct read_ahead_job, job);
     struct io *io = job->node->io;
-    uint64_t waits = io->ops->page_waits(io);
+    uint64_t waits = io->ops->page_faults(io);
     struct arena scratch;
     arena_init(&scratch, SCRATCH_BYTES_MAX);
     for (uint32_t i = 0; i < job->entry_count; i++) {
@@ -36,7 +36,7 @@ static void read_ahead_run(struct io_job *io_job)
             keyspace_read_ahead(job->view, entry_payload(job->entries[i].bytes), &scratch);
     }
     arena_done(&scratch);
-    job->has_waited = io->ops->page_waits(io) != waits;
+    job->has_waited = io->ops->page_faults(io) != waits;
 }
 
 static void read_ahead_done(struct io_job *io_job)
@@ -99,12 +99,12 @@ uint64_t node_read_ahead_limit(const struct node *node, uint64_t last)
 
 void node_read_ahead_on_turn(struct node *node)
 {
-    cold_on_turn(&node->read_ahead->window.cold, node->io->ops->page_waits(node->io));
+    cold_on_turn(&node->read_ahead->window.cold, node->io->ops->page_faults(node->io));
 }
 
-uint64_t node_page_waits(const struct node *node)
+uint64_t node_page_faults(const struct node *node)
 {
-    return node->read_ahead->window.cold.loop_waits;
+    return node->read_ahead->window.cold.loop_faults;
 }
 
 /* ---- module hooks ---- */

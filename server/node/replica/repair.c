@@ -11,10 +11,10 @@
 
 struct node_repair {
     struct node *node;
-    struct io_job job; /* saves or clears the mark */
+    struct io_job job; /* saves or clears the marker */
     bool is_saving;
     bool is_finished; /* the repair is done, but Raft has not been notified */
-    enum repair_mark_err err;
+    enum repair_marker_err err;
     struct error text; /* the reason, for on_fatal */
 };
 
@@ -48,14 +48,14 @@ static void job_end(struct node *node)
 static void mark_run(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
-    node->repairing->err = repair_mark_save(node->io, node->dir_fd, &node->repair);
+    node->repairing->err = repair_marker_save(node->io, node->dir_fd, &node->repair);
 }
 
 static void mark_done(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
     job_end(node);
-    bool is_marked = node->repairing->err == REPAIR_MARK_OK;
+    bool is_marked = node->repairing->err == REPAIR_MARKER_OK;
     node->options.on_fatal(node->options.owner, is_marked ? EXIT_CODE_REPAIR : EXIT_CODE_CORRUPT,
                            node->repairing->text.message);
 }
@@ -69,10 +69,10 @@ static void fail_marked(struct node *node, enum repair_cause cause, const char *
         node_fail(node, EXIT_CODE_CORRUPT, what, why);
         return;
     }
-    node->has_failed = true; /* stop all output now, before the mark is written */
+    node->has_failed = true; /* stop all output now, before the marker is written */
     error_set(&node->repairing->text,
               "%s: %s; restarting this node to repair its data from the other members", what, why);
-    node->repair = (struct repair_mark){ REPAIR_STORE_LOST, cause };
+    node->repair = (struct repair_marker){ REPAIR_QUARANTINE, cause };
     if (!node->repairing->is_saving)
         job_begin(node, mark_run, mark_done); /* otherwise clear_done starts it */
 }
@@ -119,27 +119,27 @@ bool node_repair_is_needed(const struct node *node)
 
 /* ---- completing a repair ---- */
 
-/* Remove the old data before the mark, or the next start could reinstate that data. This node does
- * not vote while the mark exists, so reverting to an older state is harmless until then. */
+/* Remove the old data before the marker, or the next start could reinstate that data. This node
+ * does not vote while the marker exists, so reverting to an older state is harmless until then. */
 static void clear_run(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
-    bool ok = journal_lost_remove(node->io, node->dir_fd) == JOURNAL_OK &&
-              store_lost_remove(node->store_parent) == STORE_OK;
-    node->repairing->err = ok ? repair_mark_clear(node->io, node->dir_fd) : REPAIR_MARK_E_IO;
+    bool ok = journal_quarantine_remove(node->io, node->dir_fd) == JOURNAL_OK &&
+              store_quarantine_remove(node->store_parent) == STORE_OK;
+    node->repairing->err = ok ? repair_marker_clear(node->io, node->dir_fd) : REPAIR_MARKER_E_IO;
 }
 
 static void clear_done(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
     job_end(node);
-    if (node->has_failed && node->repair.state == REPAIR_STORE_LOST) {
+    if (node->has_failed && node->repair.state == REPAIR_QUARANTINE) {
         job_begin(node, mark_run, mark_done); /* damage was found in the meantime */
         return;
     }
-    if (node->repairing->err != REPAIR_MARK_OK) {
-        node_fail(node, EXIT_CODE_IO, "cannot remove the repair mark",
-                  repair_mark_strerror(node->repairing->err));
+    if (node->repairing->err != REPAIR_MARKER_OK) {
+        node_fail(node, EXIT_CODE_IO, "cannot remove the repair marker",
+                  repair_marker_strerror(node->repairing->err));
         return;
     }
     node->repair.state = REPAIR_NONE;
@@ -157,7 +157,7 @@ static void repair_on_turn(struct node *node)
     struct raft_event repaired = { .type = RAFT_EV_REPAIRED };
     if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) && !node->is_forced &&
         !node_is_read_only(node) && !node->repairing->is_saving && !node->has_failed &&
-        !node->is_leaving && membership_by_id(&node->membership, node->identity.member_id))
+        !node->is_draining && membership_by_id(&node->membership, node->identity.member_id))
         node_repair_on_caught_up(node); /* it has applied the new cluster's first configuration */
     if (!node->repairing->is_finished || !node_step(node, &repaired))
         return;

@@ -16,11 +16,11 @@ void node_fail_diverged(struct node *node);
 /* Whether the node may have lost entries that it acknowledged, and so must not vote. */
 bool node_repair_is_needed(const struct node *node);
 
-/* Call once Raft has recovered all data. Removes the data that was set aside, then the mark, and
+/* Call once Raft has recovered all data. Removes the data that was set aside, then the marker, and
  * then notifies Raft. */
 void node_repair_on_caught_up(struct node *node);
 
-/* Whether a job is writing or removing the mark. */
+/* Whether a job is writing or removing the marker. */
 bool node_repair_is_saving(const struct node *node);
 
 extern const struct node_module node_repair_module;

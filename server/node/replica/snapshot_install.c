@@ -128,7 +128,7 @@ static bool is_installable(const struct node *node, const struct node_received *
 static void install_advance(struct node *node)
 {
     struct node_received received = node_snapshot_received(node);
-    if (node->status.role == RAFT_LEADER || node_snapshot_is_needless(node, received.pos)) {
+    if (node->status.role == RAFT_LEADER || node_snapshot_is_obsolete(node, received.pos)) {
         install_drop(node, PEER_SNAPSHOT_INSTALLED);
         return;
     }
@@ -222,7 +222,7 @@ static void install_finish(struct node *node)
     /* The snapshot may include a forwarded write that the leader has already applied. This node
      * never sees that entry, so resending the write could apply it twice. */
     requests_on_skipped(&node->requests, pos.term);
-    node_modules_on_replaced(node, pos);
+    node_modules_on_snapshot_installed(node, pos);
     notify_core(node);
     journal_release(node->journal, pos.index);
     node_modules_on_members(node);
@@ -267,7 +267,7 @@ static void switch_begin(struct node *node)
 
 /* ---- module hooks ---- */
 
-bool node_snapshot_install_switches(const struct node *node)
+bool node_snapshot_is_switching(const struct node *node)
 {
     return node->snapshot_install->is_switching;
 }

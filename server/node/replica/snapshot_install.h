@@ -5,7 +5,7 @@
 #include "server/node/replica/module.h"
 
 /* Whether the journal has been reset and a job is switching to the new store. */
-bool node_snapshot_install_switches(const struct node *node);
+bool node_snapshot_is_switching(const struct node *node);
 
 /* Whether jobs are still reading the old store, possibly for requests that have already ended. */
 bool node_snapshot_old_store_is_read(const struct node *node);

@@ -9,7 +9,7 @@
 #include "server/node/replica/state.h"
 
 enum {
-    SILENT_MS = 5000,   /* idle time after which another snapshot may replace it */
+    STALL_MS = 5000,    /* idle time after which another snapshot may replace it */
     GIVE_UP_MS = 60000, /* idle time after which it is dropped */
 };
 
@@ -252,7 +252,7 @@ static void receive_begin(struct node *node, uint64_t member,
 
 /* The snapshot is not needed if its position is committed here, or if the log contains the position
  * and therefore everything before it (Raft §5.3). */
-bool node_snapshot_is_needless(const struct node *node, struct raft_pos pos)
+bool node_snapshot_is_obsolete(const struct node *node, struct raft_pos pos)
 {
     return pos.index <= raft_commit_index(node->raft) ||
            raft_term_at(node->raft, pos.index) == pos.term;
@@ -268,7 +268,7 @@ static void on_other(struct node *node, uint64_t member, const struct peer_snaps
         send_ack(node, member, chunk->snapshot_id, 0,
                  PEER_SNAPSHOT_FAILED); /* its start was lost */
     } else if (r->state == RECEIVE_RUNNING &&
-               (chunk->term > r->term || io_now_ms(node->io) - r->heard_ms >= SILENT_MS)) {
+               (chunk->term > r->term || io_now_ms(node->io) - r->heard_ms >= STALL_MS)) {
         /* The sender's retry starts the new one. */
         receive_drop(node, "it was superseded by another snapshot");
     } else if (r->state == RECEIVE_RUNNING) {
@@ -279,7 +279,8 @@ static void on_other(struct node *node, uint64_t member, const struct peer_snaps
 void node_on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snapshot_chunk *chunk)
 {
     struct node *node = owner;
-    if (node->has_failed || node->is_leaving || !node->may_vote || chunk->term != node->status.term)
+    if (node->has_failed || node->is_draining || !node->may_vote ||
+        chunk->term != node->status.term)
         return; /* resent once we have seen this leader's heartbeat */
     if (node->status.role == RAFT_LEADER)
         return;
@@ -292,7 +293,7 @@ void node_on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snap
         accept_chunk(node, chunk);
     else if (is_current)
         return; /* it is being installed or dropped */
-    else if (node_snapshot_is_needless(node, chunk->pos))
+    else if (node_snapshot_is_obsolete(node, chunk->pos))
         send_ack(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_INSTALLED);
     else
         on_other(node, member, chunk);

@@ -22,7 +22,7 @@ struct node_received node_snapshot_received(const struct node *node);
 void node_snapshot_receive_end(struct node *node, bool keep);
 
 /* Whether the position is already in the log or committed locally. */
-bool node_snapshot_is_needless(const struct node *node, struct raft_pos pos);
+bool node_snapshot_is_obsolete(const struct node *node, struct raft_pos pos);
 
 /* Returns the number of chunks received so far, or 0 if no snapshot is being received. */
 uint64_t node_snapshot_receive_chunks(const struct node *node);

@@ -21,8 +21,8 @@ enum send_state {
     SEND_NONE,
     SEND_QUEUED, /* waiting for another session to end */
     SEND_RUNNING,
-    SEND_TRAILING, /* installed; the log is retained until the member catches up */
-    SEND_CLOSING,  /* ends once its pending read completes */
+    SEND_RETAINING, /* installed; the log is retained until the member catches up */
+    SEND_CLOSING,   /* ends once its pending read completes */
 };
 
 struct node_snapshot_send {
@@ -40,11 +40,11 @@ struct node_snapshot_send {
     uint64_t next_seq;  /* the next chunk to read and send */
     uint64_t acked_seq; /* the member has all chunks before this one */
     uint64_t began_ms;
-    uint64_t trail_ms;    /* deadline for retaining the log */
-    uint64_t trail_index; /* the member's next index when last checked */
-    uint64_t resumed_ms;  /* when sending last rewound to an earlier chunk */
-    uint64_t progress_ms; /* when the receiver last made progress */
-    uint64_t pace_ms;     /* the rate limit allows no chunk before this time */
+    uint64_t retain_ms;    /* deadline for retaining the log */
+    uint64_t retain_index; /* the member's next index when last checked */
+    uint64_t resumed_ms;   /* when sending last rewound to an earlier chunk */
+    uint64_t progress_ms;  /* when the receiver last made progress */
+    uint64_t pace_ms;      /* the rate limit allows no chunk before this time */
     struct timer timer;
 };
 
@@ -75,21 +75,21 @@ static void start_queued(struct node *node);
  *   3. the member needs another snapshot, and so on.
  * The log is therefore retained for twice as long as the transfer took, which is enough for a
  * member that accepts entries 1.5 times as fast as they are written. */
-static void trail_begin(struct node_snapshot_send *s)
+static void retain_begin(struct node_snapshot_send *s)
 {
     uint64_t now_ms = io_now_ms(s->node->io);
     uint64_t took_ms = now_ms - s->began_ms;
     snapshot_source_close(s->source);
     s->source = NULL;
-    s->state = SEND_TRAILING;
-    s->trail_ms = now_ms + (2 * took_ms > GIVE_UP_MS ? 2 * took_ms : GIVE_UP_MS);
+    s->state = SEND_RETAINING;
+    s->retain_ms = now_ms + (2 * took_ms > GIVE_UP_MS ? 2 * took_ms : GIVE_UP_MS);
     s->progress_ms = now_ms;
     timer_set(s, now_ms + RETRY_MS);
 }
 
 /* Finds the next index that the member needs. Returns false if ordinary log retention is enough for
  * it, or if the log cannot help it. */
-static bool trail_next(const struct node_snapshot_send *s, uint64_t *ret_index)
+static bool retain_next(const struct node_snapshot_send *s, uint64_t *ret_index)
 {
     const struct node *node = s->node;
     struct raft_member_progress progress;
@@ -100,15 +100,15 @@ static bool trail_next(const struct node_snapshot_send *s, uint64_t *ret_index)
     return has + node->options.log_keep_entries < machine_state(node->machine)->applied.index;
 }
 
-static void trail_on_timer(struct node_snapshot_send *s)
+static void retain_on_timer(struct node_snapshot_send *s)
 {
     uint64_t now_ms = io_now_ms(s->node->io);
-    uint64_t next = s->trail_index;
-    bool is_needed = trail_next(s, &next);
-    if (next > s->trail_index)
+    uint64_t next = s->retain_index;
+    bool is_needed = retain_next(s, &next);
+    if (next > s->retain_index)
         s->progress_ms = now_ms;
-    s->trail_index = next;
-    if (is_needed && now_ms < s->trail_ms && now_ms - s->progress_ms < GIVE_UP_MS)
+    s->retain_index = next;
+    if (is_needed && now_ms < s->retain_ms && now_ms - s->progress_ms < GIVE_UP_MS)
         timer_set(s, now_ms + RETRY_MS);
     else
         send_free(s);
@@ -135,7 +135,7 @@ static void send_end(struct node_snapshot_send *s, const char *why)
     if (s->is_reading)
         s->state = SEND_CLOSING;
     else if (!why && was_current)
-        trail_begin(s);
+        retain_begin(s);
     else
         send_free(s);
     if (was_current)
@@ -382,8 +382,8 @@ static void on_any_timer(void *owner)
         send_start(s);
     else if (s->state == SEND_RUNNING)
         on_timer(s);
-    else if (s->state == SEND_TRAILING)
-        trail_on_timer(s);
+    else if (s->state == SEND_RETAINING)
+        retain_on_timer(s);
 }
 
 /* Whether the session was ready to start, but was blocked by a flush. */
@@ -410,14 +410,14 @@ static void send_on_flushed(struct node *node)
     }
 }
 
-/* Returns NULL if no session is free. Ends any trailing session for the same member, since the log
+/* Returns NULL if no session is free. Ends any earlier session for the same member, since the log
  * retained for it was not enough. */
 static struct node_snapshot_send *send_new(struct node *node, uint64_t member)
 {
     struct node_snapshot_send *found = NULL;
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         struct node_snapshot_send *s = &node->snapshot_send[i];
-        if (s->state == SEND_TRAILING && s->member == member)
+        if (s->state == SEND_RETAINING && s->member == member)
             send_free(s);
         if (s->state == SEND_NONE)
             found = s;
@@ -447,7 +447,7 @@ static bool is_obsolete(const struct node *node, const struct node_snapshot_send
            node->status.term != s->term || !membership_by_id(node_config_in_force(node), s->member);
 }
 
-static void send_review(struct node *node)
+static void drop_obsolete(struct node *node)
 {
     for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         struct node_snapshot_send *s = &node->snapshot_send[i];
@@ -463,7 +463,7 @@ static uint64_t send_keep_index(const struct node *node)
         const struct node_snapshot_send *s = &node->snapshot_send[i];
         uint64_t next = s->pos.index + 1;
         bool holds =
-            s->state == SEND_RUNNING || (s->state == SEND_TRAILING && trail_next(s, &next));
+            s->state == SEND_RUNNING || (s->state == SEND_RETAINING && retain_next(s, &next));
         if (holds && next < keep)
             keep = next;
     }
@@ -475,7 +475,7 @@ static uint64_t send_keep_index(const struct node *node)
 static void send_on_status(struct node *node, const struct raft_status *before)
 {
     (void)before;
-    send_review(node);
+    drop_obsolete(node);
 }
 
 static bool send_open(struct node *node)
@@ -498,6 +498,6 @@ const struct node_module node_snapshot_send_module = {
     .on_flushed = send_on_flushed,
     .keep_index = send_keep_index,
     .awaits_flush = send_awaits_flush,
-    .stop = send_review,
+    .stop = drop_obsolete,
     .done = send_done,
 };

@@ -11,7 +11,7 @@
 #include "server/node/node.h"
 #include "storage/disk/cipher.h"
 #include "storage/disk/identity.h"
-#include "storage/disk/repair_mark.h"
+#include "storage/disk/repair_marker.h"
 #include "storage/journal/journal.h"
 #include "storage/kv/kv.h"
 
@@ -36,8 +36,8 @@ struct node {
     int lock_fd;
     char store_parent[NODE_PATH_BYTES_MAX]; /* holds the store and any incoming snapshot */
     struct identity identity;
-    struct cipher_keys keys;   /* of the data directory; empty if unencrypted */
-    struct repair_mark repair; /* mirrors the file on disk */
+    struct cipher_keys keys;     /* of the data directory; empty if unencrypted */
+    struct repair_marker repair; /* mirrors the file on disk */
 
     /* The first two are replaced when a snapshot is installed. */
     struct store *store;
@@ -56,8 +56,8 @@ struct node {
     struct gate gate;
     const struct core_effects *effects; /* callbacks for the core's effects */
     /* NULL-terminated lists of the modules that have a per-turn hook. */
-    const struct node_module *proposing[NODE_TURN_HOOKS_MAX];
-    const struct node_module *turning[NODE_TURN_HOOKS_MAX];
+    const struct node_module *proposal_hooks[NODE_TURN_HOOKS_MAX];
+    const struct node_module *turn_hooks[NODE_TURN_HOOKS_MAX];
     struct node_core *core;
     struct node_propose *propose;
     struct node_persist *persist;
@@ -95,8 +95,8 @@ struct node {
     bool is_announced; /* on_serving has been called */
     bool is_corrupt;   /* a state hash differed from another member's (I5) */
     bool has_failed;
-    bool is_leaving; /* node_close was called: no new work is accepted */
-    bool is_closing; /* any leadership transfer is over; modules are stopping */
+    bool is_draining; /* node_close was called: no new work is accepted */
+    bool is_closing;  /* any leadership transfer is over; modules are stopping */
     struct timer close_timer;
     void (*closed)(void *owner);
     void *closed_owner;

@@ -74,7 +74,7 @@ static bool voter_is_awaited(struct node *node, uint64_t id, struct voter_progre
 /* A voter that falls behind the retained log needs a snapshot, and a low disk has no space for one
  * next to the old data. The retained log shrinks with the free space, well before the disk is
  * low. */
-void node_throttle_review(struct node *node, struct write_throttle *t)
+void node_throttle_update(struct node *node, struct write_throttle *t)
 {
     const struct membership *m = &node->membership;
     t->is_paced = space_is_short(node);

@@ -30,7 +30,7 @@ struct write_throttle {
 };
 
 /* Call before each batch. */
-void node_throttle_review(struct node *node, struct write_throttle *t);
+void node_throttle_update(struct node *node, struct write_throttle *t);
 
 /* Returns false if the write has to wait, and schedules a turn to retry. */
 bool node_throttle_admits(struct node *node, struct write_throttle *t,

@@ -524,7 +524,7 @@ const char *clients_request(enum principal principal, const char *path, const ch
     reconnect(c);
     for (unsigned i = 0; i < CLIENTS && c->fd < 0; i++) { /* the harness is out of connections */
         hang_up(&clients.all[i]);
-        harness_pass(TICK_MS);
+        harness_advance(TICK_MS);
         reconnect(c);
     }
     put_format("POST %s", path);
@@ -537,7 +537,7 @@ const char *clients_request(enum principal principal, const char *path, const ch
     for (unsigned i = 0; harness_output(HARNESS_CLIENTS, c->fd).size == 0 && !harness_has_stopped();
          i++) {
         ASSERT(i < RESPONSE_TICKS_MAX);
-        harness_pass(TICK_MS);
+        harness_advance(TICK_MS);
     }
     struct slice output = harness_output(HARNESS_CLIENTS, c->fd);
     snprintf(response, sizeof response, "%.*s", (int)output.size,

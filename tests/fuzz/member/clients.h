@@ -3,7 +3,7 @@
  * Each client has a fixed principal and protocol, and at most one connection, opened on demand. All
  * output from the member can therefore be attributed to a principal.
  *
- * Lifetime: clients_open .. harness_close. Thread: one. */
+ * Lifetime: from clients_open to harness_close. Thread: one. */
 #ifndef TESTS_FUZZ_MEMBER_CLIENTS_H
 #define TESTS_FUZZ_MEMBER_CLIENTS_H
 

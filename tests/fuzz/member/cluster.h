@@ -12,7 +12,7 @@
  * 4. No secret reaches a principal that may not read it, as long as permissions are unchanged.
  * 5. Each line of the audit log is a JSON object in UTF-8, and contains no key's value.
  *
- * Lifetime: cluster_open .. cluster_close; one at a time. Thread: one. */
+ * Lifetime: from cluster_open to cluster_close; one at a time. Thread: one. */
 #ifndef TESTS_FUZZ_MEMBER_CLUSTER_H
 #define TESTS_FUZZ_MEMBER_CLUSTER_H
 

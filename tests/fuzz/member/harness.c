@@ -340,7 +340,7 @@ void harness_mount_repository(void)
     ASSERT(mkdir(strstr(harness.repository_flag, harness.dir), 0700) == 0 || errno == EEXIST);
 }
 
-void harness_pass(uint64_t ms)
+void harness_advance(uint64_t ms)
 {
     fake_io_advance(harness.io, ms);
     harness_settle();
@@ -399,7 +399,7 @@ static void dir_create(void)
 
 void harness_open(void)
 {
-    static const struct keyring_owner encryption = { .count = 1, .keys = { { 1 } } };
+    static const struct operator_keys encryption = { .count = 1, .keys = { { 1 } } };
     char *arguments[] = { "holdfastd",
                           "--data-dir=data",
                           "--listen-client-urls=http://127.0.0.1:2379",
@@ -442,7 +442,7 @@ void harness_open(void)
                     node_machine_state(harness_node())->feature_level < machine_level_max();
          i++) {
         ASSERT(i < TURNS_MAX);
-        harness_pass(TICK_MS);
+        harness_advance(TICK_MS);
     }
 }
 
@@ -477,7 +477,7 @@ void harness_close(void (*check)(struct slice audit_log))
     daemon_close(harness.daemon, 0, on_closed, NULL);
     for (int i = 0; harness.daemon; i++) {
         ASSERT(i < TURNS_MAX);
-        harness_pass(TICK_MS);
+        harness_advance(TICK_MS);
     }
     for (int side = 0; side < HARNESS_SIDES; side++)
         fake_net_done(&harness.nets[side]);

@@ -4,7 +4,7 @@
  * Each input gets a fresh member, so a failure can be reproduced from that input alone. Time, files
  * and connections are faked; LMDB and the archive use a real directory in memory. Host names are
  * not resolved, and a checksum stands in for bcrypt.
- * Owner:  harness_open .. harness_close; one member at a time. Thread: one.
+ * Lifetime: from harness_open to harness_close; one member at a time. Thread: one.
  * Errors: aborts if the member fails to start or close, or stops without harness_allow_stop. */
 #ifndef TESTS_FUZZ_MEMBER_HARNESS_H
 #define TESTS_FUZZ_MEMBER_HARNESS_H
@@ -49,6 +49,6 @@ void harness_mount_repository(void);
 
 void harness_turn(void);
 void harness_settle(void); /* runs turns until the member is idle */
-void harness_pass(uint64_t ms);
+void harness_advance(uint64_t ms);
 
 #endif

@@ -42,7 +42,7 @@ static enum step_kind kind_pick(struct prng *prng, enum principal principal)
 {
     enum step_kind kind =
         prng_below(prng, 2) == 0 ? STEP_CALL : (enum step_kind)prng_below(prng, STEP_KINDS);
-    bool is_peer = kind >= STEP_PEER_REQUEST && kind < STEP_PASS;
+    bool is_peer = kind >= STEP_PEER_REQUEST && kind < STEP_ADVANCE;
     bool is_slow = kind == STEP_CALL_EACH || kind == STEP_REPEAT;
     if ((is_peer && principal != PRINCIPAL_ROOT) || (is_slow && prng_below(prng, 4) > 0))
         return STEP_CALL;

@@ -10,7 +10,7 @@
 #include "tests/fuzz/member/clients.h"
 #include "tests/fuzz/member/harness.h"
 
-enum { LEARNER_ID = 2, LEARNER_HOST = 8, STRANGER_HOST = 9, FRAME_BYTES_MAX = 1 << 20 };
+enum { LEARNER_ID = 2, LEARNER_HOST = 8, UNKNOWN_HOST = 9, FRAME_BYTES_MAX = 1 << 20 };
 
 static struct peers {
     bool has_learner;
@@ -74,7 +74,7 @@ static int learner_connection(void)
                                                     .done = on_added };
         node_change_members(harness_node(), &peers.add);
         harness_settle();
-        harness_pass(100);
+        harness_advance(100);
         hello_send(HARNESS_DIALLED, 0);
         harness_settle();
     }
@@ -142,9 +142,9 @@ void peer_step_message(struct recipe *r)
     message_send(HARNESS_PEERS, learner_connection(), r);
 }
 
-void peer_step_stranger(struct recipe *r)
+void peer_step_unknown(struct recipe *r)
 {
-    message_send(HARNESS_PEERS, harness_connect(HARNESS_PEERS, STRANGER_HOST), r);
+    message_send(HARNESS_PEERS, harness_connect(HARNESS_PEERS, UNKNOWN_HOST), r);
 }
 
 void peer_step_dialled(struct recipe *r)

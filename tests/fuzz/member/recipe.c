@@ -17,7 +17,7 @@
 enum { OP_FIELD = 0, OP_END = 0xb0, OP_REPEAT = 0xd8, OP_NEST = 0xec, OP_RAW = 0xfc };
 enum { NUMBER_SMALL = 0, NUMBER_STATE = 0x90, NUMBER_EDGE = 0xa8, NUMBER_POWER = 0xc0 };
 enum { NUMBER_LITERAL = 0xf8 };
-enum { TEXT_SUITED = 0, TEXT_WORD = 0x80, TEXT_LONG = 0x98, TEXT_LITERAL = 0xc0 };
+enum { TEXT_FOR_FIELD = 0, TEXT_WORD = 0x80, TEXT_LONG = 0x98, TEXT_LITERAL = 0xc0 };
 
 enum {
     TEXT_BITS = 14,

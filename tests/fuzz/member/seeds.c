@@ -94,7 +94,7 @@ static void client_step_begin(enum step_kind kind, enum principal principal, enu
 
 static void seed_end(const char *name)
 {
-    step_begin(STEP_PASS);
+    step_begin(STEP_ADVANCE);
     fuzz_put_u8(&seeds.w, 70);
     seeds.add(seeds.owner, name, slice_of(seeds.w.bytes, seeds.w.size));
     seeds.w.size = 0;
@@ -214,9 +214,9 @@ static void peer_seeds(void)
                   "{'raft':{'term':1,'append_result':{'match':4,'window_free_bytes':99999}}}");
     each_field_seed("peer-messages", STEP_PEER_MESSAGE, message);
     json_step_put(
-        STEP_PEER_STRANGER, message,
+        STEP_PEER_UNKNOWN, message,
         "{'join_query':{'protocol_version':2,'name':'n','kind':1,'peer_urls':['http://a:5']}}");
-    each_field_seed("peer-strangers", STEP_PEER_STRANGER, message);
+    each_field_seed("peer-strangers", STEP_PEER_UNKNOWN, message);
     step_begin(STEP_PEER_ERROR);
     fuzz_put(&seeds.w, slice_of_text(etcd_error_text(ETCD_E_TIMEOUT)));
     each_field_seed("peer-responses", STEP_PEER_RESPONSE,

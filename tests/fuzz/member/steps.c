@@ -93,7 +93,7 @@ static void time_advance(struct recipe *r)
     run.pass_ms_left -= ms;
     harness_mount_repository();
     for (unsigned i = 0; i < PASS_PARTS; i++)
-        harness_pass(ms / PASS_PARTS);
+        harness_advance(ms / PASS_PARTS);
 }
 
 static void stall(struct recipe *r)
@@ -131,11 +131,11 @@ static const struct {
     [STEP_PEER_REQUEST] = { .by_peer = peer_step_request },
     [STEP_PEER_FORWARD] = { .by_peer = peer_step_forward },
     [STEP_PEER_MESSAGE] = { .by_peer = peer_step_message },
-    [STEP_PEER_STRANGER] = { .by_peer = peer_step_stranger },
+    [STEP_PEER_UNKNOWN] = { .by_peer = peer_step_unknown },
     [STEP_PEER_DIALLED] = { .by_peer = peer_step_dialled },
     [STEP_PEER_RESPONSE] = { .by_peer = peer_step_response },
     [STEP_PEER_ERROR] = { .by_peer = peer_step_error },
-    [STEP_PASS] = { .other = time_advance },
+    [STEP_ADVANCE] = { .other = time_advance },
     [STEP_STALL] = { .other = stall },
     [STEP_REPEAT] = { .other = repeat },
 };

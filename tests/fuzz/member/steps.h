@@ -32,15 +32,15 @@ enum step_kind {
     STEP_PEER_REQUEST,
     STEP_PEER_FORWARD,
     STEP_PEER_MESSAGE,
-    STEP_PEER_STRANGER,
+    STEP_PEER_UNKNOWN,
     STEP_PEER_DIALLED,
     STEP_PEER_RESPONSE,
     STEP_PEER_ERROR,
     /* Others. */
-    STEP_PASS,   /* advances time by the square of a byte, in milliseconds */
-    STEP_STALL,  /* an odd byte stalls the clients, an even one resumes them */
-    STEP_REPEAT, /* a count, then a step to run that many times */
-    STEP_PAD,    /* a client step */
+    STEP_ADVANCE, /* advances time by the square of a byte, in milliseconds */
+    STEP_STALL,   /* an odd byte stalls the clients, an even one resumes them */
+    STEP_REPEAT,  /* a count, then a step to run that many times */
+    STEP_PAD,     /* a client step */
     STEP_KINDS,
 };
 

@@ -10,7 +10,7 @@ struct record {
     struct timer_heap *heap;
     struct timer timer;
     unsigned runs;
-    unsigned ran_as;
+    unsigned run_order;
     unsigned *clock;
 };
 
@@ -18,7 +18,7 @@ static void on_run(void *owner)
 {
     struct record *r = owner;
     r->runs++;
-    r->ran_as = (*r->clock)++;
+    r->run_order = (*r->clock)++;
 }
 
 static void records_init(struct record *records, size_t count, struct timer_heap *heap,
@@ -83,9 +83,9 @@ Test(timer, equal_deadlines_run_in_the_order_they_were_set)
     timer_heap_run(&h, 4);
     cr_expect_eq(clock, 0);
     timer_heap_run(&h, 5);
-    cr_expect_eq(records[0].ran_as, TIMERS - 1);
+    cr_expect_eq(records[0].run_order, TIMERS - 1);
     for (size_t i = 1; i < TIMERS; i++)
-        cr_assert_eq(records[i].ran_as, i - 1);
+        cr_assert_eq(records[i].run_order, i - 1);
     timer_heap_done(&h);
 }
 

@@ -7,7 +7,7 @@
 enum { URLS = 64, URL_BYTES = 100 };
 
 /* Packs a record with URLS long strings into `a`. */
-static struct slice record_packed(struct arena *a)
+static struct slice record_encoded(struct arena *a)
 {
     static char url[URL_BYTES + 1];
     static char *urls[URLS];
@@ -27,7 +27,7 @@ Test(pb_arena, unpacks_what_it_packed)
 {
     struct arena a;
     arena_init(&a, 1 << 20);
-    struct slice bytes = record_packed(&a);
+    struct slice bytes = record_encoded(&a);
     Holdfastpb__MemberRecord *record = (Holdfastpb__MemberRecord *)pb_arena_unpack(
         &a, &holdfastpb__member_record__descriptor, bytes);
     cr_assert_not_null(record);
@@ -44,7 +44,7 @@ Test(pb_arena, a_full_arena_is_not_malformed_input)
     struct arena large;
     struct arena small;
     arena_init(&large, 1 << 20);
-    struct slice bytes = record_packed(&large);
+    struct slice bytes = record_encoded(&large);
     arena_init(&small, bytes.size / 2);
     cr_assert_eq(pb_arena_decode(&small, type, bytes, PB_DEPTH_MAX, &message), PB_E_NOMEM);
     bytes.size--;
@@ -57,7 +57,7 @@ Test(pb_arena, stops_at_the_cap_of_the_arena)
 {
     struct arena packed;
     arena_init(&packed, 1 << 20);
-    struct slice bytes = record_packed(&packed);
+    struct slice bytes = record_encoded(&packed);
     struct arena small;
     arena_init(&small, bytes.size / 2);
     cr_assert_null(pb_arena_unpack(&small, &holdfastpb__member_record__descriptor, bytes));
@@ -79,7 +79,7 @@ Test(pb_arena, every_truncation_is_rejected_or_decodes)
     arena_init(&a, 1 << 20);
     struct arena packed;
     arena_init(&packed, 1 << 20);
-    struct slice bytes = record_packed(&packed);
+    struct slice bytes = record_encoded(&packed);
     size_t refused = 0;
     for (size_t size = 0; size < bytes.size; size++) {
         arena_reset(&a);

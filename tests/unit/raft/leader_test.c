@@ -14,8 +14,8 @@ static struct rig leader(const char *terms, uint64_t term)
     return rig;
 }
 
-static enum raft_err alive(struct rig *rig, uint64_t from, uint64_t round,
-                           uint64_t window_free_bytes)
+static enum raft_err heartbeat_resp(struct rig *rig, uint64_t from, uint64_t round,
+                                    uint64_t window_free_bytes)
 {
     return rig_receive(
         rig, (struct raft_msg){
@@ -132,7 +132,7 @@ Test(raft_leader, steps_down_without_a_quorum)
 {
     struct rig rig = leader("", 0);
     rig_tick(&rig, 60);
-    alive(&rig, 3, 1, 0);
+    heartbeat_resp(&rig, 3, 1, 0);
     rig_tick(&rig, 99);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
     struct raft_member_progress progress;
@@ -150,7 +150,7 @@ Test(raft_leader, counts_late_heartbeats)
     struct rig rig = leader("", 0);
     rig_tick(&rig, 40);
     cr_assert_eq(raft_heartbeats_late(rig.raft), 0, "up to a whole interval is not late");
-    alive(&rig, 3, 1, 0);
+    heartbeat_resp(&rig, 3, 1, 0);
     rig_tick(&rig, 41);
     cr_assert_eq(raft_heartbeats_late(rig.raft), 1);
     rig_close(&rig);
@@ -396,16 +396,16 @@ Test(raft_leader, notices_a_lost_tail_by_heartbeats)
     rig_accept(&rig, 2, 1);
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 60);
     uint64_t round = round_now(&rig);
-    alive(&rig, 2, round, 900);
+    heartbeat_resp(&rig, 2, round, 900);
     const struct raft_msg_append *check = rig_append_to(&rig, 2);
     cr_assert(check && check->prev.index == 2 && check->entry_count == 0,
               "an empty append checks for a gap");
-    alive(&rig, 2, round, 900);
+    heartbeat_resp(&rig, 2, round, 900);
     cr_assert_null(rig_append_to(&rig, 2), "once per interval");
     rig_reject(&rig, 2, 2, (struct raft_pos){ 1, 1 });
     cr_assert(rig_append_to(&rig, 2)->prev.index == 1 && rig_append_to(&rig, 2)->entry_count == 1);
     round = round_now(&rig);
-    alive(&rig, 2, round, 900);
+    heartbeat_resp(&rig, 2, round, 900);
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 1, "the probe was lost too");
     rig_close(&rig);
 }
@@ -430,7 +430,7 @@ Test(raft_leader, waits_for_a_member_without_room)
     rig_tick(&rig, 1);
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 1, "after a heartbeat interval");
     rig_receive(&rig, full);
-    alive(&rig, 2, 1, 500);
+    heartbeat_resp(&rig, 2, 1, 500);
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 1, "or when it reports space");
     rig_receive(&rig, full);
     rig_accept(&rig, 2, 1);
@@ -468,7 +468,7 @@ Test(raft_leader, reads_wait_for_an_entry_of_its_term)
 {
     struct rig rig = leader("12", 2);
     uint64_t round = request_read(&rig, 7);
-    alive(&rig, 2, round, 0);
+    heartbeat_resp(&rig, 2, round, 0);
     cr_assert_eq(rig.ready.read_count, 0);
     rig_accept(&rig, 2, 3);
     cr_assert(rig.ready.read_count == 1 && rig.ready.reads[0].index == 3);
@@ -483,9 +483,9 @@ Test(raft_leader, reads_need_a_later_round)
     uint64_t before = round_now(&rig);
     uint64_t round = request_read(&rig, 7);
     cr_assert_gt(round, before);
-    alive(&rig, 2, before, 0);
+    heartbeat_resp(&rig, 2, before, 0);
     cr_assert_eq(rig.ready.read_count, 0);
-    alive(&rig, 2, round, 0);
+    heartbeat_resp(&rig, 2, round, 0);
     cr_assert(rig.ready.read_count == 1 && rig.ready.reads[0].index == 1);
     cr_assert_not(rig.ready.reads[0].refused);
     rig_close(&rig);
@@ -498,7 +498,7 @@ Test(raft_leader, reads_share_rounds)
     struct rig rig = leader("", 0);
     rig_accept(&rig, 2, 1);
     uint64_t first = raft_status(rig.raft).term; /* round 1 went out with the election */
-    alive(&rig, 2, first, 0);
+    heartbeat_resp(&rig, 2, first, 0);
     uint64_t last = 0;
     uint32_t rounds = 0;
     for (uint64_t context = 0; context < 20; context++) {
@@ -507,9 +507,9 @@ Test(raft_leader, reads_share_rounds)
         last = round != 0 ? round : last;
     }
     cr_assert_eq(rounds, 4);
-    alive(&rig, 2, last, 0);
+    heartbeat_resp(&rig, 2, last, 0);
     cr_assert_eq(rig.ready.read_count, 4);
-    alive(&rig, 3, rig_message(&rig, RAFT_MSG_HEARTBEAT, 3)->heartbeat.round, 0);
+    heartbeat_resp(&rig, 3, rig_message(&rig, RAFT_MSG_HEARTBEAT, 3)->heartbeat.round, 0);
     cr_assert_eq(rig.ready.read_count, 16, "one round confirms all the rest");
     rig_close(&rig);
 }
@@ -525,7 +525,7 @@ Test(raft_leader, responds_once_to_a_repeated_read_index_request)
     uint64_t round = rig_message(&rig, RAFT_MSG_HEARTBEAT, 2)->heartbeat.round;
     rig_receive(&rig, request);
     cr_assert_eq(rig.ready.message_count, 0, "it is already queued");
-    alive(&rig, 2, round, 0);
+    heartbeat_resp(&rig, 2, round, 0);
     cr_assert_eq(rig_message_count(&rig, RAFT_MSG_READ_INDEX_RESULT), 1);
     const struct raft_msg *m = rig_message(&rig, RAFT_MSG_READ_INDEX_RESULT, 3);
     cr_assert(m->read_index_result.context == 77 && m->read_index_result.index == 1);
@@ -565,7 +565,7 @@ Test(raft_leader, serves_reads_from_before_its_election)
     rig_durable(&rig);
     rig_accept(&rig, 2, 1);
     cr_assert_eq(rig.ready.read_count, 0, "no heartbeat response yet");
-    alive(&rig, 2, 1, 0);
+    heartbeat_resp(&rig, 2, 1, 0);
     cr_assert(rig.ready.read_count == 1 && rig.ready.reads[0].index == 1);
     rig_close(&rig);
 }

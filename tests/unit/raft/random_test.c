@@ -17,14 +17,14 @@ static uint64_t pick_node(struct cluster *c)
 }
 
 /* Disks lose data in some runs. Those runs keep enough voters to tolerate the loss of any one. */
-static bool are_disks_bad(uint64_t seed)
+static bool has_faulty_disks(uint64_t seed)
 {
     return seed % 3 == 0;
 }
 
 static uint32_t voters_min(const struct cluster *c)
 {
-    return are_disks_bad(c->options.seed) ? 3 : 1;
+    return has_faulty_disks(c->options.seed) ? 3 : 1;
 }
 
 static struct cluster_options options_of(uint64_t seed)
@@ -32,7 +32,7 @@ static struct cluster_options options_of(uint64_t seed)
     struct prng p = prng_seeded(seed ^ 0x5eed);
     static const uint32_t sizes[] = { 3, 3, 3, 5, 5, 7 };
     struct cluster_options o = cluster_defaults(sizes[prng_below(&p, 6)], seed);
-    bool may_have_learner = o.node_count > 3 || !are_disks_bad(seed);
+    bool may_have_learner = o.node_count > 3 || !has_faulty_disks(seed);
     o.learner_count = may_have_learner && prng_below(&p, 4) == 0;
     if (prng_below(&p, 2) == 0) { /* some are only added later */
         o.node_count = o.node_count < 7 ? o.node_count + 2 : 7;
@@ -70,7 +70,7 @@ static void crash_one(struct cluster *c, uint64_t id)
             cluster_leader_dead(c, other);
 }
 
-static void cut_something(struct cluster *c)
+static void random_partition(struct cluster *c)
 {
     uint64_t a = pick_node(c);
     switch (prng_below(&c->prng, 4)) {
@@ -175,8 +175,8 @@ static bool may_damage(struct cluster *c, uint64_t id)
         const struct cluster_node *n = &c->nodes[i];
         if (n->disk.awaits_repair && n->id != id)
             return false;
-        if (cluster_config_at(c, n->disk.log, n->disk.last).index > c->truth_count ||
-            (n->is_up && raft_config_in_force(n->raft).index > c->truth_count))
+        if (cluster_config_at(c, n->disk.log, n->disk.last).index > c->committed_count ||
+            (n->is_up && raft_config_in_force(n->raft).index > c->committed_count))
             return false;
     }
     return true;
@@ -226,7 +226,7 @@ static void random_action(struct cluster *c)
             cluster_start(c, id);
         return;
     case 5:
-        cut_something(c);
+        random_partition(c);
         return;
     case 6:
         if (is_up)
@@ -257,7 +257,7 @@ static void random_action(struct cluster *c)
             cluster_stall(c, id, prng_below(&c->prng, 300));
         return;
     case 14:
-        if (are_disks_bad(c->options.seed) && prng_below(&c->prng, 3) == 0)
+        if (has_faulty_disks(c->options.seed) && prng_below(&c->prng, 3) == 0)
             damage(c, id);
         return;
     default:
@@ -314,7 +314,8 @@ static void heal_and_demand_progress(struct cluster *c)
               (unsigned long)c->options.seed);
     cluster_run(c, 5ull * c->options.core.election_timeout_ms);
     for (uint64_t i = 0; i < c->read_count; i++)
-        cr_assert(c->reads[i].done || c->reads[i].life != cluster_node(c, c->reads[i].node)->life,
+        cr_assert(c->reads[i].done ||
+                      c->reads[i].boot_count != cluster_node(c, c->reads[i].node)->boot_count,
                   "seed %lu: read %lu never completes", (unsigned long)c->options.seed,
                   (unsigned long)i);
 }
@@ -340,7 +341,7 @@ static void run_seed(uint64_t seed, struct totals *t)
     heal_and_demand_progress(c);
     t->steps += c->steps;
     t->elections += c->elections;
-    t->committed += c->truth_count;
+    t->committed += c->committed_count;
     t->reads += c->read_count;
     for (uint64_t i = 0; i < c->read_count; i++)
         t->served += c->reads[i].done && !c->reads[i].refused;

@@ -16,7 +16,7 @@ static struct run_options options_of(uint64_t seed, const char *profile)
 
 Test(run, slow_same_seed_gives_the_same_run)
 {
-    struct run_options options = options_of(7, "usual");
+    struct run_options options = options_of(7, "default");
     struct run_result first = run(&options);
     struct run_result second = run(&options);
     cr_assert(first.is_good && second.is_good);
@@ -39,7 +39,7 @@ Test(run, slow_tracing_does_not_change_the_run)
 
 Test(run, omitting_a_fault_keeps_the_others)
 {
-    struct run_options options = options_of(3, "usual");
+    struct run_options options = options_of(3, "default");
     static struct sim_plan whole, less;
     options.seconds = 60;
     run_plan(&options, &whole);
@@ -59,7 +59,7 @@ Test(run, omitting_a_fault_keeps_the_others)
 
 Test(run, slow_every_profile_runs)
 {
-    static const char *const names[] = { "calm", "usual",   "crash",  "net",      "disk", "damage",
+    static const char *const names[] = { "none", "default", "crash",  "net",      "disk", "damage",
                                          "wan",  "members", "repair", "snapshot", "zones" };
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         struct run_options options = options_of(100 + i, names[i]);

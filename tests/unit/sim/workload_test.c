@@ -142,8 +142,10 @@ Test(workload, slow_store_with_errors)
     for (uint64_t seed = 1; seed <= 3; seed++) {
         struct run r;
         run_open(&r,
-                 (struct etcd_fake_options){
-                     .seed = seed, .refuse_percent = 5, .forget_percent = 2, .hide_percent = 2 },
+                 (struct etcd_fake_options){ .seed = seed,
+                                             .refuse_percent = 5,
+                                             .lost_request_percent = 2,
+                                             .lost_response_percent = 2 },
                  2000);
         loop_fixture_run(r.loop);
         const struct workload_counters *c = workload_counters(r.workload);
@@ -156,7 +158,7 @@ Test(workload, slow_store_with_errors)
 
 Test(workload, slow_every_bug_is_detected)
 {
-    for (enum etcd_fake_bug bug = ETCD_FAKE_SOUND + 1; bug < ETCD_FAKE_BUGS; bug++) {
+    for (enum etcd_fake_bug bug = ETCD_FAKE_NO_BUG + 1; bug < ETCD_FAKE_BUGS; bug++) {
         struct run r;
         struct check_report report;
         run_open(&r, (struct etcd_fake_options){ .seed = 7, .bug = bug }, 1500);

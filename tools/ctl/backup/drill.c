@@ -5,8 +5,8 @@
 
 #include "server/backup/restore/recovery.h"
 #include "server/backup/restore/snapshot_restore.h"
+#include "tools/ctl/backup/drill_server.h"
 #include "tools/ctl/backup/target.h"
-#include "tools/ctl/backup/trial.h"
 #include "tools/ctl/commands.h"
 
 static void on_progress(void *owner, bool is_log, uint64_t bytes, uint64_t total)
@@ -46,10 +46,10 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
     const struct recovery_options options = {
         .directory = { .loop = s->loop,
                        .data_dir = data_dir,
-                       .name = TRIAL_NAME,
-                       .initial_cluster = TRIAL_CLUSTER,
-                       .initial_cluster_token = TRIAL_NAME,
-                       .initial_advertise_peer_urls = TRIAL_PEER },
+                       .name = DRILL_NAME,
+                       .initial_cluster = DRILL_CLUSTER,
+                       .initial_cluster_token = DRILL_NAME,
+                       .initial_advertise_peer_urls = DRILL_PEER },
         .catalog = &s->catalog,
         .handles = s->handles,
         .handle_count = REDO_HANDLES_MAX,
@@ -65,7 +65,7 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
     ctl_progress_end(&s->progress);
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
-    if (!trial_run(s->ctl, data_dir, ret_error))
+    if (!drill_try(s->ctl, data_dir, ret_error))
         return false;
     took.responded_ms = clock_now_ms() - start_ms;
     result_print(s, &result, took);

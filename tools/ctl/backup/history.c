@@ -173,7 +173,7 @@ static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
                              c->error))
         return false;
     while (found && timeline.continues && !timeline.is_failover)
-        if (stored_timeline(c->repository, &c->timeline.id, &timeline, c->error) != STORED_OK ||
+        if (fetch_timeline(c->repository, &c->timeline.id, &timeline, c->error) != FETCH_OK ||
             !catalog_open_parent_any(c, ret_fork_index, &found))
             return false;
     if (!found || !timeline.is_failover)

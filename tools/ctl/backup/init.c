@@ -141,7 +141,7 @@ static bool files_write(struct backup_keys *keys, const char *path, const char *
     struct age_identity *own = &keys->identities[0];
     if (standby_path[0] == '\0')
         return file_write(keys, NULL, path, ret_error);
-    if (keys->recipient_count == SEALED_RECIPIENTS_MAX)
+    if (keys->recipient_count == CONTAINER_RECIPIENTS_MAX)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many keys in --recipient");
     if (!age_identity_make(own) ||
         !age_identity_recipient(own, &keys->recipients[keys->recipient_count++]))

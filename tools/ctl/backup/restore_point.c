@@ -93,7 +93,7 @@ static bool position_choose(const struct source *s, struct restore_point *restor
     struct timeval now;
     if (gettimeofday(&now, NULL) != 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the system clock");
-    restore_point->made_ms = (uint64_t)now.tv_sec * 1000;
+    restore_point->created_ms = (uint64_t)now.tv_sec * 1000;
     return restore_point->revision > 0 || position_fetch(s, restore_point, ret_error);
 }
 
@@ -101,11 +101,11 @@ static bool restore_point(struct source *s, const struct restore_point *restore_
                           struct ctl_error *ret_error)
 {
     struct error error;
-    enum stored_err err =
+    enum fetch_err err =
         restore_point_put(s->repository, &s->catalog.timeline.id, restore_point, &error);
-    if (err == STORED_DAMAGED)
+    if (err == FETCH_DAMAGED)
         return fail_exists(restore_point, ret_error);
-    return err == STORED_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
+    return err == FETCH_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
 static enum ctl_exit backup_restore_point_run(struct ctl *ctl)

@@ -94,12 +94,12 @@ static bool restore_points_print(struct source *s, struct ctl_error *ret_error)
     struct error error;
     char time[TIME_SPEC_TEXT_BYTES];
     if (restore_points_read(s->repository, &s->catalog.timeline.id, &restore_points, &count,
-                            &error) != STORED_OK)
+                            &error) != FETCH_OK)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
     for (size_t i = 0; i < count; i++)
         fprintf(s->ctl->out, "Named     restore point %s: revision %" PRId64 ", created %s%s%s\n",
                 restore_points[i].name, restore_points[i].revision,
-                time_spec_format(restore_points[i].made_ms, time),
+                time_spec_format(restore_points[i].created_ms, time),
                 restore_points[i].reason[0] != '\0' ? ": " : "", restore_points[i].reason);
     free(restore_points);
     return true;

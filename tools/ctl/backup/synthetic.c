@@ -49,7 +49,7 @@ static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
     }
     const Etcdserverpb__HashKVResponse *response = (const Etcdserverpb__HashKVResponse *)message;
     bool is_ours = source_cluster_check(s, response->header, &error);
-    bool is_equal = response->hash == hash_shown(hash);
+    bool is_equal = response->hash == hash_fold(hash);
     protobuf_c_message_free_unpacked(message, NULL);
     if (!is_ours)
         return error_set(&s->error, "%s", error.cause.message);

@@ -131,7 +131,7 @@ static bool next(struct ctl_watcher *w, bool waits, int other_fd,
     *ret_response = NULL;
     for (;;) {
         ProtobufCMessage *message = NULL;
-        enum client_stream_event event = CLIENT_STREAM_QUIET;
+        enum client_stream_event event = CLIENT_STREAM_TIMEOUT;
         if (w->stream != NULL)
             event = client_stream_next(w->stream, 0, &message, ret_error);
         if (event == CLIENT_STREAM_MESSAGE) {

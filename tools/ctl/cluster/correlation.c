@@ -25,12 +25,12 @@ void correlation_add(struct correlation *t, const Holdfastpb__MemberStatsRespons
         uint64_t step = s->unix_ms / STEP_MS;
         const uint32_t us[CORRELATION_SIGNALS] = {
             [CORRELATION_DISK] = s->sync_p99_us,
-            [CORRELATION_TRIP] = s->rtt_p99_us,
+            [CORRELATION_RTT] = s->rtt_p99_us,
             [CORRELATION_PAUSE] =
                 s->pause_us == 0 || s->pause_us > BASELINE_US ? s->pause_us : BASELINE_US,
             [CORRELATION_LOSS] = has_lost_leader(stats, step) ? LOSS_US : BASELINE_US,
         };
-        t->us[t->member_count][step % CORRELATION_STEPS] = us[t->sign];
+        t->us[t->member_count][step % CORRELATION_STEPS] = us[t->signal];
     }
     t->member_count++;
 }
@@ -56,7 +56,8 @@ static double level_of(uint32_t us)
 }
 
 /* Computes the mean level of the other members. Returns false if any member's sample is missing. */
-static bool rest_at(const struct correlation *t, size_t a, size_t b, size_t step, double *ret_rest)
+static bool others_mean(const struct correlation *t, size_t a, size_t b, size_t step,
+                        double *ret_rest)
 {
     double sum = 0;
     for (size_t i = 0; i < t->member_count; i++) {
@@ -96,14 +97,14 @@ double correlation_of(const struct correlation *t, size_t a, size_t b)
     struct sums ab = { 0 }, a_rest = { 0 }, b_rest = { 0 };
     for (size_t step = 0; step < CORRELATION_STEPS; step++) {
         double rest;
-        if (!rest_at(t, a, b, step, &rest))
+        if (!others_mean(t, a, b, step, &rest))
             continue;
         double x = level_of(t->us[a][step]), y = level_of(t->us[b][step]);
         sums_add(&ab, x, y);
         sums_add(&a_rest, x, rest);
         sums_add(&b_rest, y, rest);
     }
-    bool is_rare = t->sign == CORRELATION_PAUSE || t->sign == CORRELATION_LOSS;
+    bool is_rare = t->signal == CORRELATION_PAUSE || t->signal == CORRELATION_LOSS;
     if (ab.n < CORRELATION_STEPS_MIN || (is_rare && events_count(t, a, b) < CORRELATION_EVENTS_MIN))
         return 0;
     double with_a = pearson(&a_rest), with_b = pearson(&b_rest);

@@ -23,7 +23,7 @@ enum {
 
 enum correlation_signal {
     CORRELATION_DISK,  /* journal fsync latency */
-    CORRELATION_TRIP,  /* peer round-trip time */
+    CORRELATION_RTT,   /* peer round-trip time */
     CORRELATION_PAUSE, /* event loop stalls */
     CORRELATION_LOSS,  /* loss of the leader */
     CORRELATION_SIGNALS,
@@ -33,10 +33,10 @@ enum correlation_signal {
 struct correlation {
     uint32_t us[CORRELATION_MEMBERS_MAX][CORRELATION_STEPS];
     size_t member_count;
-    enum correlation_signal sign;
+    enum correlation_signal signal;
 };
 
-/* Adds the next member's series for t->sign from its statistics. */
+/* Adds the next member's series for t->signal from its statistics. */
 void correlation_add(struct correlation *t, const Holdfastpb__MemberStatsResponse *stats);
 
 /* Returns the correlation of two members, from -1 to 1, or 0 if there is too little data. */

@@ -5,7 +5,7 @@
 
 #include "rpc/loop/loop.h"
 #include "server/daemon/data_dir_info.h"
-#include "storage/disk/keyring_owner.h"
+#include "storage/disk/operator_keys.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 
@@ -115,9 +115,9 @@ static enum ctl_exit recover_plan_run(struct ctl *ctl)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
                                  "recover plan takes the surviving data directories");
     const char *key = ctl_flag_text(&ctl->args, &encryption_key_flag);
-    struct keyring_owner owner = { 0 };
+    struct operator_keys owner = { 0 };
     struct error detail;
-    if (key[0] != '\0' && !keyring_owner_read(key, &owner, &detail))
+    if (key[0] != '\0' && !operator_keys_read(key, &owner, &detail))
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "%s", detail.message);
     struct data_dir_info *all = calloc(count, sizeof *all);
     if (!all || !loop_make(&loop, &error)) {

@@ -107,9 +107,9 @@ static bool signals_read(const struct ctl *ctl, uint64_t id,
     request.id = id;
     if (!ctl_call(ctl, &ctl_member_stats, &request.base, &response, &error))
         return false; /* members that are down were reported earlier */
-    for (enum correlation_signal sign = 0; sign < CORRELATION_SIGNALS; sign++) {
-        signals[sign].sign = sign;
-        correlation_add(&signals[sign], (const Holdfastpb__MemberStatsResponse *)response);
+    for (enum correlation_signal signal = 0; signal < CORRELATION_SIGNALS; signal++) {
+        signals[signal].signal = signal;
+        correlation_add(&signals[signal], (const Holdfastpb__MemberStatsResponse *)response);
     }
     protobuf_c_message_free_unpacked(response, NULL);
     return true;
@@ -119,7 +119,7 @@ static void print_correlated(const struct cluster *c, const struct correlation *
 {
     static const char *const what[CORRELATION_SIGNALS] = {
         [CORRELATION_DISK] = "had slow disks",
-        [CORRELATION_TRIP] = "had slow links",
+        [CORRELATION_RTT] = "had slow links",
         [CORRELATION_PAUSE] = "paused",
         [CORRELATION_LOSS] = "lost the leader",
     };
@@ -132,7 +132,7 @@ static void print_correlated(const struct cluster *c, const struct correlation *
                        "%s and %s %s at the same times in the last hour (correlation 0.%02d).\n"
                        "They may share hardware and fail together.\n",
                        ctl_state_name(c->state->members[i]), ctl_state_name(c->state->members[k]),
-                       what[t->sign], percent < 100 ? percent : 99);
+                       what[t->signal], percent < 100 ? percent : 99);
         }
 }
 
@@ -142,8 +142,8 @@ static void print_correlation(const struct ctl *ctl, const struct cluster *c)
     for (size_t i = 0; i < c->count; i++)
         if (!c->state->members[i]->is_up || !signals_read(ctl, c->state->members[i]->id, signals))
             return; /* without all members, load cannot be told apart from shared hardware */
-    for (size_t sign = 0; sign < CORRELATION_SIGNALS; sign++)
-        print_correlated(c, &signals[sign]);
+    for (size_t signal = 0; signal < CORRELATION_SIGNALS; signal++)
+        print_correlated(c, &signals[signal]);
 }
 
 static enum ctl_exit survive_run(struct ctl *ctl)

@@ -16,7 +16,7 @@ enum { STRIP_BYTES = STRIP_WIDTH * 3 + 1 };
 
 /* ---- per-member statistics ---- */
 
-static void add_times(struct histogram *to, const Holdfastpb__Times *from)
+static void add_times(struct histogram *to, const Holdfastpb__Histogram *from)
 {
     for (size_t i = 0; from && i < from->n_counts && i <= HISTOGRAM_BOUNDS; i++)
         to->counts[i] += from->counts[i];

@@ -192,7 +192,7 @@ static bool stream_call(const struct ctl *ctl, const Etcdserverpb__RangeRequest 
         ok = chunk_add((const void *)chunk, &bytes);
         protobuf_c_message_free_unpacked(chunk, NULL);
     }
-    if (event == CLIENT_STREAM_QUIET)
+    if (event == CLIENT_STREAM_TIMEOUT)
         ok = ctl_fail(ret_error, CTL_EXIT_ERROR, "context deadline exceeded");
     else if (why.code != GRPC_OK)
         ctl_error_of_call(&why, ret_error);

@@ -2,7 +2,7 @@
 
 #include "base/number.h"
 #include "tools/ctl/cli/call.h"
-#include "tools/ctl/cli/keep.h"
+#include "tools/ctl/cli/keep_alive.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 
@@ -275,7 +275,7 @@ static enum ctl_exit keep_alive_run(struct ctl *ctl)
          ctl_form_check(ctl, &keep_form, &error);
     if (!ok)
         return ctl_report(ctl, &error);
-    enum ctl_keep_end end = ctl_lease_keep(ctl, id, -1, on_renewed, ctl, &error);
+    enum ctl_keep_end end = ctl_keep_alive(ctl, id, -1, on_renewed, ctl, &error);
     if (end == CTL_KEEP_FAILED || (end == CTL_KEEP_LOST && ctl_flag_bool(&ctl->args, &once_flag))) {
         error.code = CTL_EXIT_BAD_CONNECTION;
         return ctl_report(ctl, &error);

@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "tools/client/stream.h"
-#include "tools/ctl/cli/keep.h"
+#include "tools/ctl/cli/keep_alive.h"
 #include "tools/ctl/cli/program.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/kv_form.h"

@@ -107,7 +107,7 @@ static enum received stream_receive(struct save *save, struct client_stream *str
         enum client_stream_event event = client_stream_next(stream, until_ms, &message, ret_why);
         if (event == CLIENT_STREAM_ENDED)
             return ret_why->code == GRPC_OK ? RECEIVED_ALL : RECEIVED_PART;
-        if (event == CLIENT_STREAM_QUIET) {
+        if (event == CLIENT_STREAM_TIMEOUT) {
             ret_why->code = GRPC_UNAVAILABLE;
             IGNORE(snprintf(ret_why->message, sizeof ret_why->message,
                             "the server stopped sending data") < 0,

@@ -26,9 +26,9 @@ enum { PATH_BYTES_MAX = 4096 };
 
 static void on_progress(void *owner, enum restore_stage stage, uint64_t bytes, uint64_t total)
 {
-    static const char *const stages[] = { [RESTORE_CHECKS_FILE] = "checking",
-                                          [RESTORE_READS_ROWS] = "reading",
-                                          [RESTORE_WRITES_ROWS] = "writing" };
+    static const char *const stages[] = { [RESTORE_CHECK_FILE] = "checking",
+                                          [RESTORE_READ_ROWS] = "reading",
+                                          [RESTORE_WRITE_ROWS] = "writing" };
     ctl_progress_show(owner, stages[stage], bytes, total);
 }
 

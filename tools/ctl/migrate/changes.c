@@ -83,9 +83,9 @@ bool migrate_changes_send(struct migration *m, struct ctl_error *ret_error)
     struct client_error why = { 0 };
     size_t from = 0;
     while (from < c->count) {
-        bool ok = c->is_plain ? send_transactions(m, from, &why) : send_replay(m, from, &why);
-        if (!ok && why.code == GRPC_UNIMPLEMENTED && !c->is_plain) {
-            c->is_plain = true;
+        bool ok = c->is_etcd ? send_transactions(m, from, &why) : send_replay(m, from, &why);
+        if (!ok && why.code == GRPC_UNIMPLEMENTED && !c->is_etcd) {
+            c->is_etcd = true;
             continue;
         }
         if (ok)

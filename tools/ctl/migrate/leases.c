@@ -7,7 +7,7 @@
 #include "tools/ctl/migrate/migrate.h"
 
 enum {
-    REVIEW_MS = 5000,
+    RECONCILE_MS = 5000,
     EXPIRED_TTL_S = 60, /* for a lease that just expired in the source: its deletes follow */
     RENEWAL_BATCH_MAX = 256,
 };
@@ -188,13 +188,13 @@ static bool leases_reconcile(struct migration *m, struct ctl_error *ret_error)
     if (ok && m->revision >= source_list->header->revision)
         leases_revoke_missing(m, source_list);
     protobuf_c_message_free_unpacked(&source_list->base, NULL);
-    m->leases.review_ms = clock_now_ms() + REVIEW_MS;
+    m->leases.reconcile_ms = clock_now_ms() + RECONCILE_MS;
     return ok;
 }
 
 bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *ret_error)
 {
-    if ((is_last || clock_now_ms() >= m->leases.review_ms) && !leases_reconcile(m, ret_error))
+    if ((is_last || clock_now_ms() >= m->leases.reconcile_ms) && !leases_reconcile(m, ret_error))
         return false;
     migrate_leases_renew(m);
     return true;

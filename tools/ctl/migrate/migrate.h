@@ -25,7 +25,7 @@ struct migrate_changes {
     Holdfastpb__Replay *items[512];
     size_t count;
     size_t bytes;
-    bool is_plain; /* the target is etcd, so transactions are sent one by one */
+    bool is_etcd; /* the target is etcd, so transactions are sent one by one */
 };
 
 struct migrate_lease {
@@ -40,7 +40,7 @@ struct migrate_leases {
     size_t count;
     size_t capacity;
     struct client_stream *renewals; /* NULL: must be opened */
-    uint64_t review_ms;             /* time of the next reconciliation */
+    uint64_t reconcile_ms;          /* time of the next reconciliation */
 };
 
 /* State of the page-by-page comparison of both clusters. */

@@ -443,7 +443,7 @@ Test(grpc_call, slow_deadline)
     cr_assert_eq(r->grpc_status, GRPC_DEADLINE_EXCEEDED);
 }
 
-static bool three_are_gone(const struct grpc_counters *c)
+static bool three_are_cancelled(const struct grpc_counters *c)
 {
     return c->calls_gone == 3;
 }
@@ -465,12 +465,12 @@ Test(grpc_call_bounds, handlers_are_notified_of_cancelled_calls)
     for (size_t i = 0; i < 3; i++)
         cr_assert(h2_client_reset(client, ids[i], NGHTTP2_CANCEL));
     cr_assert(h2_client_flush(client));
-    cr_assert(grpc_fixture_await(server, three_are_gone));
+    cr_assert(grpc_fixture_await(server, three_are_cancelled));
     cr_assert_eq(call_path("/test.Echo/Unary", message_of("on"))->grpc_status, GRPC_OK);
     h2_client_close(client);
-    uint64_t gone;
-    struct grpc_counters c = grpc_fixture_close(server, &gone);
-    cr_assert_eq(gone, 3);
+    uint64_t cancels;
+    struct grpc_counters c = grpc_fixture_close(server, &cancels);
+    cr_assert_eq(cancels, 3);
     cr_assert_eq(c.calls_gone, 3);
     cr_assert_eq(c.calls_open, 0);
 }
@@ -485,10 +485,10 @@ Test(grpc_call_bounds, closing_a_connection_cancels_its_calls)
     cr_assert(h2_client_flush(client));
     cr_assert(grpc_fixture_await(server, three_are_open));
     h2_client_close(client);
-    cr_assert(grpc_fixture_await(server, three_are_gone));
-    uint64_t gone;
-    struct grpc_counters c = grpc_fixture_close(server, &gone);
-    cr_assert_eq(gone, 3);
+    cr_assert(grpc_fixture_await(server, three_are_cancelled));
+    uint64_t cancels;
+    struct grpc_counters c = grpc_fixture_close(server, &cancels);
+    cr_assert_eq(cancels, 3);
     cr_assert_eq(c.connections.broken, 0);
 }
 

@@ -78,7 +78,7 @@ Test(grpc_codec, content_types)
         { "", false },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
-        cr_assert_eq(grpc_content_type_is_ours(text(rows[i].value)), rows[i].ours, "%s",
+        cr_assert_eq(grpc_content_type_is_grpc(text(rows[i].value)), rows[i].ours, "%s",
                      rows[i].value);
 }
 
@@ -184,21 +184,21 @@ Test(grpc_codec, protocol_is_detected_from_the_first_bytes)
         { "PR", CONN_UNDECIDED },
         { "PRI * HTTP/2.0\r\n\r\nSM\r\n\r", CONN_UNDECIDED },
         { "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", CONN_HTTP2 },
-        { "PRI * HTTP/1.1\r\n", CONN_FOREIGN },
+        { "PRI * HTTP/1.1\r\n", CONN_UNKNOWN },
         { "PO", CONN_UNDECIDED },
         { "POST", CONN_UNDECIDED },
         { "POST /v3/kv/put", CONN_HTTP1 },
         { "GET /health HTTP/1.1", CONN_HTTP1 },
         { "HEAD ", CONN_HTTP1 },
         { "OPTIONS ", CONN_HTTP1 },
-        { "GETS ", CONN_FOREIGN },
-        { "get ", CONN_FOREIGN },
-        { "\x16\x03\x01", CONN_FOREIGN }, /* TLS */
-        { "SSH-2.0", CONN_FOREIGN },
+        { "GETS ", CONN_UNKNOWN },
+        { "get ", CONN_UNKNOWN },
+        { "\x16\x03\x01", CONN_UNKNOWN }, /* TLS */
+        { "SSH-2.0", CONN_UNKNOWN },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
         cr_assert_eq(conn_protocol_detect(text(rows[i].first)), rows[i].protocol, "%s",
                      rows[i].first);
     struct slice nul = slice_of("\0\0\0", 3);
-    cr_assert_eq(conn_protocol_detect(nul), CONN_FOREIGN);
+    cr_assert_eq(conn_protocol_detect(nul), CONN_UNKNOWN);
 }

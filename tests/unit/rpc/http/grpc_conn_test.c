@@ -597,7 +597,7 @@ Test(grpc_conn, idle_connections_are_pinged)
     cr_assert_eq(grpc_fixture_close(server, NULL).connections.silent, 0);
 }
 
-static bool one_silent(const struct grpc_counters *c)
+static bool one_timed_out(const struct grpc_counters *c)
 {
     return c->connections.silent == 1;
 }
@@ -612,11 +612,11 @@ Test(grpc_conn, client_that_ignores_a_ping_is_closed)
     cr_assert_gt(
         h2_client_call(c, &(struct h2_request){ .path = "/test.Echo/Hold" }, empty(), true), 0);
     cr_assert(h2_client_flush(c));
-    cr_assert(grpc_fixture_await(server, one_silent));
+    cr_assert(grpc_fixture_await(server, one_timed_out));
     h2_client_close(c);
-    uint64_t gone;
-    grpc_fixture_close(server, &gone);
-    cr_assert_eq(gone, 1);
+    uint64_t cancels;
+    grpc_fixture_close(server, &cancels);
+    cr_assert_eq(cancels, 1);
 }
 
 /* ---- shutdown ---- */
@@ -646,8 +646,8 @@ Test(grpc_conn, slow_shutdown_lets_open_calls_finish)
     cr_assert(h2_client_wait_end(c));
     h2_client_close(idle);
     h2_client_close(c);
-    uint64_t gone;
-    struct grpc_counters counters = grpc_fixture_close(server, &gone);
+    uint64_t cancels;
+    struct grpc_counters counters = grpc_fixture_close(server, &cancels);
     cr_assert_eq(counters.calls_gone, 0);
 }
 
@@ -662,9 +662,9 @@ Test(grpc_conn, shutdown_ends_at_the_deadline)
     int half_open = h2_client_socket(grpc_fixture_addr(server));
     grpc_fixture_shut(server, 50);
     cr_assert(h2_client_wait_end(c));
-    uint64_t gone;
-    struct grpc_counters counters = grpc_fixture_close(server, &gone);
-    cr_assert_eq(gone, 1);
+    uint64_t cancels;
+    struct grpc_counters counters = grpc_fixture_close(server, &cancels);
+    cr_assert_eq(cancels, 1);
     cr_assert_eq(counters.connections.open, 0);
     close(half_open);
     h2_client_close(c);

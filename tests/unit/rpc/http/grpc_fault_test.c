@@ -15,7 +15,7 @@ enum { SESSION_BYTES_MAX = 1 << 16, CORRUPT_SESSIONS = 6000, BIG_BYTES = 40000, 
 struct node {
     struct fake_net net;
     struct grpc_server *server;
-    uint64_t gone;
+    uint64_t cancels;
     bool closed;
 };
 
@@ -40,17 +40,17 @@ static void on_big(void *owner, struct grpc_call *call, struct slice message)
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void on_gone(void *owner, struct grpc_call *call)
+static void on_cancel(void *owner, struct grpc_call *call)
 {
     (void)call;
     struct node *n = owner;
-    n->gone++;
+    n->cancels++;
 }
 
 static void on_hold(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)message;
-    grpc_call_on_gone(call, on_gone, owner);
+    grpc_call_on_cancel(call, on_cancel, owner);
 }
 
 static void on_outer(void *owner, struct grpc_call *call, struct slice message)
@@ -260,16 +260,16 @@ Test(grpc_fault, handshakes_time_out_after_ten_seconds)
     static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     int silent = fake_net_connect(&n.net);
     int half = fake_net_connect(&n.net);
-    int greeted = fake_net_connect(&n.net);
-    int settled = fake_net_connect(&n.net);
-    cr_assert_geq(settled, 0);
+    int preface_only = fake_net_connect(&n.net);
+    int established = fake_net_connect(&n.net);
+    cr_assert_geq(established, 0);
     fake_net_bytes(&n.net, half, slice_of(preface, 20));
-    fake_net_bytes(&n.net, greeted, slice_of(preface, sizeof preface - 1));
+    fake_net_bytes(&n.net, preface_only, slice_of(preface, sizeof preface - 1));
     struct recording r;
     recording_open(&r);
     cr_assert_eq(nghttp2_session_send(r.ng), 0);
     nghttp2_session_del(r.ng);
-    fake_net_bytes(&n.net, settled, slice_of(r.bytes, r.size));
+    fake_net_bytes(&n.net, established, slice_of(r.bytes, r.size));
     node_turn(&n);
     node_advance(&n, CONN_HANDSHAKE_MS - 1);
     cr_assert_eq(counters(&n)->connections.open, 4);
@@ -277,7 +277,7 @@ Test(grpc_fault, handshakes_time_out_after_ten_seconds)
     cr_assert_eq(counters(&n)->connections.open, 1);
     cr_assert_eq(counters(&n)->connections.silent, 3);
     cr_assert_not(n.net.streams[silent].open);
-    cr_assert(n.net.streams[settled].open);
+    cr_assert(n.net.streams[established].open);
     node_close(&n);
 }
 
@@ -331,7 +331,7 @@ Test(grpc_fault, no_call_starts_after_the_final_goaway)
     node_turn(&n);
     node_advance(&n, 2000);
     cr_assert(n.closed);
-    cr_assert_eq(n.gone, 1, "only the first call was accepted");
+    cr_assert_eq(n.cancels, 1, "only the first call was accepted");
     fake_net_done(&n.net);
 }
 
@@ -599,7 +599,7 @@ Test(grpc_fault, uncorrupted_session_succeeds)
     cr_assert_eq(counters(&n)->connections.broken, 0);
     cr_assert_eq(counters(&n)->calls_started, 6);
     cr_assert_eq(counters(&n)->calls_gone, 2);
-    cr_assert_eq(n.gone, 2);
+    cr_assert_eq(n.cancels, 2);
     node_close(&n);
 }
 

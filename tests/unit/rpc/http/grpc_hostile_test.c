@@ -33,7 +33,7 @@ static void on_big(void *owner, struct grpc_call *call, struct slice message)
     grpc_call_finish(call, is_sent ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
 }
 
-static void on_at_once(void *owner, struct grpc_call *call, struct slice message)
+static void on_immediate(void *owner, struct grpc_call *call, struct slice message)
 {
     if (arena_alloc(grpc_call_arena(call), MESSAGE_BYTES))
         on_big(owner, call, message);
@@ -60,8 +60,8 @@ static void on_unary(void *owner, struct grpc_call *call, struct slice message)
 }
 
 static const struct grpc_method methods[] = {
-    { "/t/A", false, on_at_once, NULL }, { "/t/B", false, on_big, NULL },
-    { "/t/D", false, on_decoded, NULL }, { "/t/P", true, on_message, NULL },
+    { "/t/A", false, on_immediate, NULL }, { "/t/B", false, on_big, NULL },
+    { "/t/D", false, on_decoded, NULL },   { "/t/P", true, on_message, NULL },
     { "/t/U", false, on_unary, NULL },
 };
 

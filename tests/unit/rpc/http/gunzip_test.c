@@ -6,10 +6,10 @@
 #include "base/prng.h"
 #include "rpc/http/gunzip.h"
 
-enum { PLAIN_BYTES_MAX = 100000, PACKED_BYTES_MAX = PLAIN_BYTES_MAX + 1000 };
+enum { PLAIN_BYTES_MAX = 100000, DEFLATED_BYTES_MAX = PLAIN_BYTES_MAX + 1000 };
 
 static uint8_t plain[PLAIN_BYTES_MAX];
-static uint8_t packed[PACKED_BYTES_MAX];
+static uint8_t deflated[DEFLATED_BYTES_MAX];
 
 /* Compresses `size` random bytes below `values`. Fewer distinct values compress better. */
 static struct slice pack(size_t size, uint8_t values, struct prng *p)
@@ -17,11 +17,11 @@ static struct slice pack(size_t size, uint8_t values, struct prng *p)
     for (size_t i = 0; i < size; i++)
         plain[i] = (uint8_t)prng_below(p, values);
     z_stream z = {
-        .next_in = plain, .avail_in = (uInt)size, .next_out = packed, .avail_out = sizeof packed
+        .next_in = plain, .avail_in = (uInt)size, .next_out = deflated, .avail_out = sizeof deflated
     };
     cr_assert_eq(deflateInit2(&z, 6, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY), Z_OK);
     cr_assert_eq(deflate(&z, Z_FINISH), Z_STREAM_END);
-    struct slice result = slice_of(packed, z.total_out);
+    struct slice result = slice_of(deflated, z.total_out);
     deflateEnd(&z);
     return result;
 }
@@ -57,7 +57,7 @@ Test(gunzip, rejects_every_truncated_stream)
 
 Test(gunzip, rejects_a_stream_of_empty_blocks)
 {
-    z_stream z = { .next_out = packed, .avail_out = sizeof packed };
+    z_stream z = { .next_out = deflated, .avail_out = sizeof deflated };
     cr_assert_eq(deflateInit2(&z, 6, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY), Z_OK);
     for (int i = 0; i < 100; i++) {
         z.next_in = plain;
@@ -67,6 +67,6 @@ Test(gunzip, rejects_a_stream_of_empty_blocks)
     cr_assert_eq(deflate(&z, Z_FINISH), Z_STREAM_END);
     uint8_t *bytes;
     size_t size;
-    cr_assert_eq(gunzip(slice_of(packed, z.total_out), 1000, &bytes, &size), GUNZIP_E_CORRUPT);
+    cr_assert_eq(gunzip(slice_of(deflated, z.total_out), 1000, &bytes, &size), GUNZIP_E_CORRUPT);
     deflateEnd(&z);
 }

@@ -311,7 +311,7 @@ Test(http1, request_and_response_may_stream_concurrently)
     send_text(fd, "3\r\none\r\n");
     expect(fd, "HTTP/1.1 200 OK\r\n" DATE "Transfer-Encoding: chunked\r\n\r\n"
                "0003\r\none\r\n");
-    fake_net_advance(&net, 10 * HTTP1_SILENCE_MS);
+    fake_net_advance(&net, 10 * HTTP1_STALL_MS);
     send_text(fd, "3\r\ntwo\r\n");
     expect(fd, "0003\r\ntwo\r\n");
     send_text(fd, "0\r\n\r\n");
@@ -469,8 +469,8 @@ Test(http1, silent_connections_time_out)
     } rows[] = {
         { "GET /he", CONN_HANDSHAKE_MS },
         { "GET /none HTTP/1.1\r\n\r\n", HTTP1_IDLE_MS },
-        { "GET /none HTTP/1.1\r\n\r\nGET /he", HTTP1_SILENCE_MS },
-        { "POST /echo HTTP/1.1\r\nContent-Length: 10\r\n\r\n1", HTTP1_SILENCE_MS },
+        { "GET /none HTTP/1.1\r\n\r\nGET /he", HTTP1_STALL_MS },
+        { "POST /echo HTTP/1.1\r\nContent-Length: 10\r\n\r\n1", HTTP1_STALL_MS },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         int fd = client_open();
@@ -491,9 +491,9 @@ Test(http1, trickled_bytes_do_not_count_as_progress)
     memset(step, 'x', HTTP1_STEP_BYTES);
     int fd = client_open();
     send_text(fd, "POST /echo HTTP/1.1\r\nContent-Length: 10000\r\n\r\n");
-    fake_net_advance(&net, HTTP1_SILENCE_MS - 1);
+    fake_net_advance(&net, HTTP1_STALL_MS - 1);
     send_text(fd, step);
-    fake_net_advance(&net, HTTP1_SILENCE_MS - 1);
+    fake_net_advance(&net, HTTP1_STALL_MS - 1);
     send_text(fd, "x");
     cr_assert(net.streams[fd].open);
     fake_net_advance(&net, 1);
@@ -543,7 +543,7 @@ static void expect_end(int fd)
 Test(http1, a_websocket_carries_messages_both_ways)
 {
     int fd = socket_open("/stream");
-    fake_net_advance(&net, 10 * HTTP1_SILENCE_MS);
+    fake_net_advance(&net, 10 * HTTP1_STALL_MS);
     turns();
     ROUND_TRIP(fd, FRAME("\x81\x83", "a\nb"),
                "\x01\x04"

@@ -14,17 +14,17 @@
 
 enum { JOBS = 500 };
 
-struct bench;
+struct job_pool;
 
 struct task {
-    struct bench *bench;
+    struct job_pool *job_pool;
     struct io_job job;
     unsigned number;
-    unsigned ran_as;
+    unsigned run_order;
     bool ran_on_worker;
 };
 
-struct bench {
+struct job_pool {
     struct loop *loop;
     pthread_t loop_thread;
     struct task tasks[JOBS];
@@ -37,14 +37,14 @@ struct bench {
 static void task_run(struct io_job *job)
 {
     struct task *t = LIST_ENTRY(job, struct task, job);
-    t->ran_as = atomic_fetch_add(&t->bench->started, 1);
-    t->ran_on_worker = !pthread_equal(pthread_self(), t->bench->loop_thread);
+    t->run_order = atomic_fetch_add(&t->job_pool->started, 1);
+    t->ran_on_worker = !pthread_equal(pthread_self(), t->job_pool->loop_thread);
 }
 
 static void task_done(struct io_job *job)
 {
     struct task *t = LIST_ENTRY(job, struct task, job);
-    struct bench *b = t->bench;
+    struct job_pool *b = t->job_pool;
     b->done_on_loop = b->done_on_loop && pthread_equal(pthread_self(), b->loop_thread);
     b->done++;
     if (b->again > 0) {
@@ -55,17 +55,17 @@ static void task_done(struct io_job *job)
     }
 }
 
-static struct bench *bench_open(uint32_t thread_count)
+static struct job_pool *job_pool_open(uint32_t thread_count)
 {
     struct loop_options options = loop_fixture_options();
     options.thread_counts[IO_LANE_BACKGROUND] = thread_count;
-    struct bench *b = calloc(1, sizeof *b);
+    struct job_pool *b = calloc(1, sizeof *b);
     cr_assert(b);
     b->loop = loop_fixture_open(&options);
     b->loop_thread = pthread_self();
     b->done_on_loop = true;
     for (unsigned i = 0; i < JOBS; i++) {
-        b->tasks[i] = (struct task){ .bench = b, .number = i };
+        b->tasks[i] = (struct task){ .job_pool = b, .number = i };
         b->tasks[i].job = (struct io_job){ .run = task_run, .done = task_done };
     }
     return b;
@@ -109,7 +109,7 @@ LOOP_TEST(loop_jobs, workers_block_all_signals_except_faults)
 
 LOOP_TEST(loop_jobs, run_in_order_on_a_worker_and_complete_on_the_loop, .timeout = 600)
 {
-    struct bench *b = bench_open(1);
+    struct job_pool *b = job_pool_open(1);
     for (unsigned i = 0; i < JOBS; i++)
         io_offload(loop_io(b->loop), &b->tasks[i].job);
     cr_expect_eq(b->done, 0, "never completes synchronously");
@@ -117,7 +117,7 @@ LOOP_TEST(loop_jobs, run_in_order_on_a_worker_and_complete_on_the_loop, .timeout
     cr_expect_eq(b->done, JOBS);
     cr_expect(b->done_on_loop);
     for (unsigned i = 0; i < JOBS; i++) {
-        cr_assert_eq(b->tasks[i].ran_as, i, "a single thread runs jobs in order");
+        cr_assert_eq(b->tasks[i].run_order, i, "a single thread runs jobs in order");
         cr_assert(b->tasks[i].ran_on_worker);
     }
     cr_expect_eq(loop_counters(b->loop)->jobs_started, JOBS);
@@ -127,7 +127,7 @@ LOOP_TEST(loop_jobs, run_in_order_on_a_worker_and_complete_on_the_loop, .timeout
 
 LOOP_TEST(loop_jobs, several_threads_complete_all_jobs, .timeout = 600)
 {
-    struct bench *b = bench_open(8);
+    struct job_pool *b = job_pool_open(8);
     for (unsigned i = 0; i < JOBS; i++)
         io_offload(loop_io(b->loop), &b->tasks[i].job);
     loop_fixture_run(b->loop);
@@ -148,7 +148,7 @@ static void wait_for_others(struct io_job *job)
 
 LOOP_TEST(loop_jobs, priority_jobs_jump_the_queue, .timeout = 600)
 {
-    struct bench *b = bench_open(1);
+    struct job_pool *b = job_pool_open(1);
     b->tasks[0].job.run = wait_for_others;
     b->tasks[JOBS - 2].job.is_first = true;
     b->tasks[JOBS - 1].job.is_first = true;
@@ -159,9 +159,9 @@ LOOP_TEST(loop_jobs, priority_jobs_jump_the_queue, .timeout = 600)
         io_offload(loop_io(b->loop), &b->tasks[i].job);
     atomic_store(&all_are_queued, true);
     loop_fixture_run(b->loop);
-    cr_expect_eq(b->tasks[JOBS - 2].ran_as, 1);
-    cr_expect_eq(b->tasks[JOBS - 1].ran_as, 2, "priority jobs keep their order");
-    cr_expect_eq(b->tasks[1].ran_as, 3);
+    cr_expect_eq(b->tasks[JOBS - 2].run_order, 1);
+    cr_expect_eq(b->tasks[JOBS - 1].run_order, 2, "priority jobs keep their order");
+    cr_expect_eq(b->tasks[1].run_order, 3);
     loop_close(b->loop);
     free(b);
 }
@@ -184,7 +184,7 @@ static void read_run(struct io_job *job)
 /* Every thread of one lane blocks until a job in another lane has run. */
 LOOP_TEST(loop_jobs, lanes_do_not_wait_for_each_other, .timeout = 600)
 {
-    struct bench *b = bench_open(2);
+    struct job_pool *b = job_pool_open(2);
     for (unsigned i = 0; i < JOBS; i++) {
         b->tasks[i].job.run = wait_for_read;
         if (i == JOBS - 1) {
@@ -202,7 +202,7 @@ LOOP_TEST(loop_jobs, lanes_do_not_wait_for_each_other, .timeout = 600)
 /* A lost wakeup between two jobs would hang this test. */
 LOOP_TEST(loop_jobs, a_job_may_be_resubmitted_from_its_callback, .timeout = 600)
 {
-    struct bench *b = bench_open(2);
+    struct job_pool *b = job_pool_open(2);
     b->again = JOBS - 1;
     io_offload(loop_io(b->loop), &b->tasks[0].job);
     loop_fixture_run(b->loop);
@@ -213,7 +213,7 @@ LOOP_TEST(loop_jobs, a_job_may_be_resubmitted_from_its_callback, .timeout = 600)
 
 LOOP_TEST(loop_jobs, close_waits_for_queued_jobs, .timeout = 600)
 {
-    struct bench *b = bench_open(2);
+    struct job_pool *b = job_pool_open(2);
     b->again = 3;
     for (unsigned i = 0; i < JOBS; i++)
         io_offload(loop_io(b->loop), &b->tasks[i].job);
@@ -228,18 +228,18 @@ static void mask_run(struct io_job *job)
     struct task *t = LIST_ENTRY(job, struct task, job);
     sigset_t mask;
     pthread_sigmask(SIG_SETMASK, NULL, &mask);
-    t->ran_as = (unsigned)sigismember(&mask, SIGTERM);
+    t->run_order = (unsigned)sigismember(&mask, SIGTERM);
 }
 
 LOOP_TEST(loop_jobs, workers_leave_signals_to_the_loop, .timeout = 600)
 {
-    struct bench *b = bench_open(1);
+    struct job_pool *b = job_pool_open(1);
     struct task *t = &b->tasks[0];
     t->job.run = mask_run;
     b->done = JOBS - 1;
     io_offload(loop_io(b->loop), &t->job);
     loop_fixture_run(b->loop);
-    cr_expect_eq(t->ran_as, 1);
+    cr_expect_eq(t->run_order, 1);
     loop_close(b->loop);
     free(b);
 }
@@ -274,7 +274,7 @@ static void event_run(struct io_job *job)
 
 LOOP_TEST(loop_watch, every_event_is_seen, .timeout = 600)
 {
-    struct bench *b = bench_open(4);
+    struct job_pool *b = job_pool_open(4);
     struct watch w = { .loop = b->loop, .stop_at = JOBS };
     w.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     cr_assert_eq(loop_watch(b->loop, w.fd, watch_on_event, &w), 0);

@@ -160,37 +160,37 @@ LOOP_TEST(loop_net, a_slow_reader_gets_every_byte_in_order, .timeout = 600)
 
 /* ---- echo on a thousand connections ---- */
 
-struct swarm;
+struct echo_pool;
 
-struct swarm_end {
-    struct swarm *swarm;
+struct echo_end {
+    struct echo_pool *echo_pool;
     int fd;
     uint32_t token;
     uint8_t echo[4];
     size_t received;
 };
 
-struct swarm {
+struct echo_pool {
     struct loop *loop;
-    struct swarm_end clients[MANY];
-    struct swarm_end servers[MANY];
+    struct echo_end clients[MANY];
+    struct echo_end servers[MANY];
     unsigned accepted;
     unsigned completed;
 };
 
-static void swarm_on_sent(void *owner, int32_t result)
+static void echo_on_sent(void *owner, int32_t result)
 {
     (void)owner;
     cr_assert_eq(result, 4);
 }
 
-static void swarm_send(struct swarm_end *e, const void *bytes)
+static void echo_send(struct echo_end *e, const void *bytes)
 {
-    struct io *io = loop_io(e->swarm->loop);
-    cr_assert_eq(io->ops->send(io, e->fd, slice_of(bytes, 4), swarm_on_sent, e, NULL), 0);
+    struct io *io = loop_io(e->echo_pool->loop);
+    cr_assert_eq(io->ops->send(io, e->fd, slice_of(bytes, 4), echo_on_sent, e, NULL), 0);
 }
 
-static bool swarm_gather(struct swarm_end *e, struct slice bytes, int32_t result)
+static bool echo_gather(struct echo_end *e, struct slice bytes, int32_t result)
 {
     if (bytes.size == 0) {
         cr_assert_eq(result, -ECANCELED, "%d", result);
@@ -202,43 +202,43 @@ static bool swarm_gather(struct swarm_end *e, struct slice bytes, int32_t result
     return e->received == 4;
 }
 
-static void swarm_on_request(void *owner, struct slice bytes, int32_t result)
+static void echo_on_request(void *owner, struct slice bytes, int32_t result)
 {
-    struct swarm_end *e = owner;
-    if (swarm_gather(e, bytes, result))
-        swarm_send(e, e->echo);
+    struct echo_end *e = owner;
+    if (echo_gather(e, bytes, result))
+        echo_send(e, e->echo);
 }
 
-static void swarm_on_response(void *owner, struct slice bytes, int32_t result)
+static void echo_on_response(void *owner, struct slice bytes, int32_t result)
 {
-    struct swarm_end *e = owner;
-    if (!swarm_gather(e, bytes, result))
+    struct echo_end *e = owner;
+    if (!echo_gather(e, bytes, result))
         return;
     cr_assert(memcmp(e->echo, &e->token, 4) == 0, "received another connection's response");
-    if (++e->swarm->completed == MANY)
-        loop_stop(e->swarm->loop);
+    if (++e->echo_pool->completed == MANY)
+        loop_stop(e->echo_pool->loop);
 }
 
-static void swarm_on_accept(void *owner, int fd)
+static void echo_on_accept(void *owner, int fd)
 {
-    struct swarm *c = owner;
+    struct echo_pool *c = owner;
     if (fd == -ECANCELED)
         return;
     cr_assert_geq(fd, 0, "%s", strerror(-fd));
-    struct swarm_end *e = &c->servers[c->accepted++];
-    *e = (struct swarm_end){ .swarm = c, .fd = fd };
+    struct echo_end *e = &c->servers[c->accepted++];
+    *e = (struct echo_end){ .echo_pool = c, .fd = fd };
     struct io *io = loop_io(c->loop);
-    cr_assert_eq(io->ops->recv(io, fd, swarm_on_request, e, NULL), 0);
+    cr_assert_eq(io->ops->recv(io, fd, echo_on_request, e, NULL), 0);
 }
 
-static void swarm_on_connect(void *owner, int32_t result)
+static void echo_on_connect(void *owner, int32_t result)
 {
-    struct swarm_end *e = owner;
+    struct echo_end *e = owner;
     cr_assert_geq(result, 0, "%s", strerror(-result));
     e->fd = result;
-    struct io *io = loop_io(e->swarm->loop);
-    cr_assert_eq(io->ops->recv(io, e->fd, swarm_on_response, e, NULL), 0);
-    swarm_send(e, &e->token);
+    struct io *io = loop_io(e->echo_pool->loop);
+    cr_assert_eq(io->ops->recv(io, e->fd, echo_on_response, e, NULL), 0);
+    echo_send(e, &e->token);
 }
 
 static void descriptors_raise(rlim_t need)
@@ -256,17 +256,17 @@ LOOP_TEST(loop_net, a_thousand_connections_echo, .timeout = 600)
     descriptors_raise(2 * MANY + 64);
     struct loop_options options = loop_fixture_options();
     options.op_count_max = 4 * MANY + 64;
-    struct swarm *c = calloc(1, sizeof *c);
+    struct echo_pool *c = calloc(1, sizeof *c);
     cr_assert(c);
     c->loop = loop_fixture_open(&options);
     struct io *io = loop_io(c->loop);
     struct io_addr any = loop_fixture_loopback(), bound;
     int fd = io->ops->listen(io, &any, &bound);
     cr_assert_geq(fd, 0);
-    cr_assert_eq(io->ops->accept(io, fd, swarm_on_accept, c, NULL), 0);
+    cr_assert_eq(io->ops->accept(io, fd, echo_on_accept, c, NULL), 0);
     for (uint32_t i = 0; i < MANY; i++) {
-        c->clients[i] = (struct swarm_end){ .swarm = c, .token = i * 2654435761u };
-        cr_assert_eq(io->ops->connect(io, &bound, swarm_on_connect, &c->clients[i], NULL), 0);
+        c->clients[i] = (struct echo_end){ .echo_pool = c, .token = i * 2654435761u };
+        cr_assert_eq(io->ops->connect(io, &bound, echo_on_connect, &c->clients[i], NULL), 0);
     }
     loop_fixture_run(c->loop);
     cr_expect_eq(c->accepted, MANY);

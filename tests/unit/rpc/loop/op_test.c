@@ -264,7 +264,7 @@ LOOP_TEST(loop_op, close_cancels_everything_in_flight, .timeout = 600)
 }
 
 /* An owner that starts a new operation whenever one completes. */
-struct stubborn {
+struct retrier {
     struct loop *loop;
     int fd;
     struct timer timer;
@@ -273,17 +273,17 @@ struct stubborn {
     bool timer_refused;
 };
 
-static void stubborn_on_recv(void *owner, struct slice bytes, int32_t result)
+static void retrier_on_recv(void *owner, struct slice bytes, int32_t result)
 {
-    struct stubborn *s = owner;
+    struct retrier *s = owner;
     struct io *io = loop_io(s->loop);
     cr_assert(bytes.size == 0 && result == -ECANCELED);
     s->count++;
-    s->refused = io->ops->recv(io, s->fd, stubborn_on_recv, s, NULL);
+    s->refused = io->ops->recv(io, s->fd, retrier_on_recv, s, NULL);
     s->timer_refused = !io_timer_set(io, &s->timer, 0);
 }
 
-static void stubborn_on_timer(void *owner)
+static void retrier_on_timer(void *owner)
 {
     (void)owner;
     cr_assert_fail("timers do not run while the loop closes");
@@ -294,10 +294,10 @@ LOOP_TEST(loop_op, nothing_starts_while_the_loop_closes)
     struct loop *l = loop_fixture_open(NULL);
     int fds[2];
     loop_fixture_pair(l, fds);
-    struct stubborn s = { .loop = l, .fd = fds[0] };
+    struct retrier s = { .loop = l, .fd = fds[0] };
     struct io *io = loop_io(l);
-    timer_init(&s.timer, stubborn_on_timer, &s);
-    cr_assert_eq(io->ops->recv(io, fds[0], stubborn_on_recv, &s, NULL), 0);
+    timer_init(&s.timer, retrier_on_timer, &s);
+    cr_assert_eq(io->ops->recv(io, fds[0], retrier_on_recv, &s, NULL), 0);
     cr_assert(io_timer_set(io, &s.timer, 0));
     loop_close(l);
     cr_expect_eq(s.count, 1);

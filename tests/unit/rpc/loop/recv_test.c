@@ -72,7 +72,7 @@ LOOP_TEST(loop_recv, one_buffer_is_enough, .timeout = 600)
     many_senders_share(1, 256);
 }
 
-struct stopper {
+struct canceller {
     struct loop *loop;
     struct io_ref recv;
     unsigned calls;
@@ -81,9 +81,9 @@ struct stopper {
     uint64_t bytes;
 };
 
-static void stopper_on_recv(void *owner, struct slice bytes, int32_t result)
+static void canceller_on_recv(void *owner, struct slice bytes, int32_t result)
 {
-    struct stopper *s = owner;
+    struct canceller *s = owner;
     cr_assert_eq(s->ended, 0, "callback after the end of the stream");
     s->calls++;
     s->bytes += bytes.size;
@@ -100,9 +100,9 @@ LOOP_TEST(loop_recv, cancel_from_its_callback_ends_it_once)
     struct io *io = loop_io(l);
     int fds[2];
     loop_fixture_pair(l, fds);
-    struct stopper s = { .loop = l };
+    struct canceller s = { .loop = l };
     struct loop_fixture_done sent = { 0 };
-    cr_assert_eq(io->ops->recv(io, fds[1], stopper_on_recv, &s, &s.recv), 0);
+    cr_assert_eq(io->ops->recv(io, fds[1], canceller_on_recv, &s, &s.recv), 0);
     cr_assert_eq(io->ops->send(io, fds[0], slice_of("abc", 3), loop_fixture_on_done, &sent, NULL),
                  0);
     loop_fixture_settle(l);
@@ -141,7 +141,7 @@ LOOP_TEST(loop_recv, cancel_at_the_end_of_the_stream_still_ends_it_once)
 
 enum { FEW_BUFFERS = 2, GREEDY_BYTES = 50000, GREEDY_MAX = 4 * FEW_BUFFERS };
 
-struct modest {
+struct light_stream {
     struct loop_fixture_sink *greedy;
     struct loop *loop;
     uint64_t greedy_bytes; /* bytes the greedy streams had received when this one was served */
@@ -153,9 +153,9 @@ static void greedy_on_recv(void *owner, struct slice bytes, int32_t result)
     ((struct loop_fixture_sink *)owner)->bytes += bytes.size;
 }
 
-static void modest_on_recv(void *owner, struct slice bytes, int32_t result)
+static void light_on_recv(void *owner, struct slice bytes, int32_t result)
 {
-    struct modest *m = owner;
+    struct light_stream *m = owner;
     cr_assert(result > 0 || result == -ECANCELED);
     if (bytes.size == 0)
         return;
@@ -163,7 +163,7 @@ static void modest_on_recv(void *owner, struct slice bytes, int32_t result)
     loop_stop(m->loop);
 }
 
-/* Returns how much the greedy streams have received before the modest one gets its byte. */
+/* Returns how much the greedy streams have received before the light one gets its byte. */
 static uint64_t greedy_bytes_ahead(int greedy_count)
 {
     struct loop_options options = loop_fixture_options();
@@ -173,7 +173,7 @@ static uint64_t greedy_bytes_ahead(int greedy_count)
     struct loop *l = loop_fixture_open(&options);
     struct io *io = loop_io(l);
     struct loop_fixture_sink greedy = { 0 };
-    struct modest modest = { .greedy = &greedy, .loop = l };
+    struct light_stream light_stream = { .greedy = &greedy, .loop = l };
     int fds[GREEDY_MAX + 1][2];
     for (int i = 0; i <= greedy_count; i++) {
         loop_fixture_pair(l, fds[i]);
@@ -181,10 +181,10 @@ static uint64_t greedy_bytes_ahead(int greedy_count)
     }
     for (int i = 0; i < greedy_count; i++)
         cr_assert_eq(io->ops->recv(io, fds[i][1], greedy_on_recv, &greedy, NULL), 0);
-    cr_assert_eq(io->ops->recv(io, fds[greedy_count][1], modest_on_recv, &modest, NULL), 0);
+    cr_assert_eq(io->ops->recv(io, fds[greedy_count][1], light_on_recv, &light_stream, NULL), 0);
     loop_fixture_run(l);
     loop_close(l);
-    return modest.greedy_bytes;
+    return light_stream.greedy_bytes;
 }
 
 LOOP_TEST(loop_recv, streams_take_turns_when_buffers_are_scarce, .timeout = 600)

@@ -37,13 +37,13 @@ static void pair_done(void)
 }
 
 /* Adds member 3, played by the test, to b. */
-static void stranger_known(void)
+static void add_fake_member(void)
 {
     const char *nowhere = "http://127.0.0.1:1";
     cr_assert_eq(peer_net_add(b->net, 3, &nowhere, 1), PEER_OK);
 }
 
-static struct peer_hello stranger_hello(void)
+static struct peer_hello fake_hello(void)
 {
     struct peer_hello hello = a->options.self;
     hello.member_id = 3;
@@ -62,7 +62,7 @@ static void send_out(struct peer_rig_raw *raw, struct peer_out *out)
 static void raw_up(struct peer_rig_raw *raw)
 {
     peer_rig_raw_open(raw, b);
-    struct peer_hello hello = stranger_hello();
+    struct peer_hello hello = fake_hello();
     send_out(raw, peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY));
     peer_rig_raw_wait_bytes(raw, PEER_FRAME_HEADER_BYTES + 1);
 }
@@ -103,8 +103,8 @@ Test(peer_bytes, garbage_before_the_hello, .init = pair_up, .fini = pair_done)
 
 Test(peer_bytes, every_flipped_byte_of_a_hello, .init = pair_up, .fini = pair_done)
 {
-    stranger_known();
-    struct peer_hello hello = stranger_hello();
+    add_fake_member();
+    struct peer_hello hello = fake_hello();
     struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY);
     for (size_t at = 0; at < out->size; at++) {
         struct peer_rig_raw raw;
@@ -129,7 +129,7 @@ Test(peer_bytes, a_truncated_hello_times_out)
     peer_rig_open(&rig);
     b->options.handshake_timeout_ms = 20;
     peer_rig_node_open(b, 2);
-    struct peer_hello hello = stranger_hello();
+    struct peer_hello hello = fake_hello();
     struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY);
     struct peer_rig_raw raw;
     peer_rig_raw_open(&raw, b);
@@ -144,7 +144,7 @@ Test(peer_bytes, a_truncated_hello_times_out)
 
 Test(peer_bytes, messages_before_the_hello, .init = pair_up, .fini = pair_done)
 {
-    stranger_known();
+    add_fake_member();
     struct raft_msg msg = { .type = RAFT_MSG_HEARTBEAT };
     struct peer_rig_raw raw;
     uint64_t before = bad();
@@ -177,8 +177,8 @@ static bool b_got_one(struct peer_rig *r)
 
 Test(peer_bytes, a_hello_may_arrive_byte_by_byte, .init = pair_up, .fini = pair_done)
 {
-    stranger_known();
-    struct peer_hello hello = stranger_hello();
+    add_fake_member();
+    struct peer_hello hello = fake_hello();
     struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY);
     struct peer_rig_raw raw;
     peer_rig_raw_open(&raw, b);
@@ -194,7 +194,7 @@ Test(peer_bytes, a_hello_may_arrive_byte_by_byte, .init = pair_up, .fini = pair_
 
 Test(peer_bytes, an_entry_that_fails_its_own_checksum, .init = pair_up, .fini = pair_done)
 {
-    stranger_known();
+    add_fake_member();
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 3, 50);
     struct raft_msg msg = { .type = RAFT_MSG_APPEND,
                             .term = 3,
@@ -212,7 +212,7 @@ Test(peer_bytes, an_entry_that_fails_its_own_checksum, .init = pair_up, .fini = 
 
 Test(peer_bytes, a_frame_over_the_limit, .init = pair_up, .fini = pair_done)
 {
-    stranger_known();
+    add_fake_member();
     struct peer_rig_raw raw;
     raw_up(&raw);
     uint64_t before = bad();
@@ -227,18 +227,18 @@ Test(peer_bytes, a_frame_over_the_limit, .init = pair_up, .fini = pair_done)
 
 Test(peer_bytes, a_second_hello, .init = pair_up, .fini = pair_done)
 {
-    stranger_known();
+    add_fake_member();
     struct peer_rig_raw raw;
     raw_up(&raw);
     uint64_t before = bad();
-    struct peer_hello hello = stranger_hello();
+    struct peer_hello hello = fake_hello();
     send_out(&raw, peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY));
     expect_bad(&raw, before, "second hello");
 }
 
 Test(peer_bytes, pings_are_echoed, .init = pair_up, .fini = pair_done)
 {
-    stranger_known();
+    add_fake_member();
     struct peer_rig_raw raw;
     raw_up(&raw);
     size_t before = raw.size;
@@ -259,14 +259,14 @@ static bool b_saw_a_process_die(struct peer_rig *r)
 /* Bootstrap relies on this; see peer.h. */
 Test(peer_bytes, a_new_connection_replaces_the_old_one, .init = pair_up, .fini = pair_done)
 {
-    stranger_known();
+    add_fake_member();
     struct peer_rig_raw first, second, restarted;
     raw_up(&first);
     raw_up(&second);
     peer_rig_raw_wait_end(&first);
     cr_assert_eq(b->deaths, 0, "the same process");
     peer_rig_raw_open(&restarted, b);
-    struct peer_hello hello = stranger_hello();
+    struct peer_hello hello = fake_hello();
     memset(hello.process, 0x77, sizeof hello.process);
     send_out(&restarted, peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY));
     peer_rig_run(&rig, b_saw_a_process_die);
@@ -284,7 +284,7 @@ Test(peer_bytes, a_hello_from_a_new_process_closes_the_old_connection, .init = p
 {
     struct peer_rig_node *c = &rig.nodes[2];
     const char *nowhere = "http://127.0.0.1:1";
-    stranger_known();
+    add_fake_member();
     struct peer_rig_raw old;
     raw_up(&old);
     peer_rig_node_open(c, 9);
@@ -320,7 +320,7 @@ Test(peer_bytes, unidentified_connections_are_limited, .init = pair_up, .fini = 
 Test(peer_bytes, silent_connections_do_not_lock_out_a_member, .init = pair_up, .fini = pair_done)
 {
     struct peer_rig_raw *raws = calloc(FLOOD, sizeof *raws);
-    stranger_known();
+    add_fake_member();
     for (size_t i = 0; i < FLOOD; i++)
         peer_rig_raw_open(&raws[i], b);
     peer_rig_run(&rig, b_has_refused);

@@ -598,7 +598,7 @@ static bool decode_copy(const uint8_t *head, size_t head_bytes, const uint8_t *a
     return good;
 }
 
-static void torture(struct peer_out *out, struct prng *prng)
+static void decode_corrupted(struct peer_out *out, struct prng *prng)
 {
     struct arena a;
     arena_init(&a, ARENA_MAX);
@@ -627,37 +627,39 @@ Test(peer_codec, decoders_survive_corrupt_input)
 {
     struct prng prng = prng_seeded(20);
     for (size_t i = 0; i < KINDS; i++)
-        torture(peer_encode_raft(&kinds[i], FRAME_MAX), &prng);
+        decode_corrupted(peer_encode_raft(&kinds[i], FRAME_MAX), &prng);
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 5, 30);
     struct raft_msg msg = append_of(&entries, (struct raft_pos){ 2, 10 });
-    torture(peer_encode_raft(&msg, FRAME_MAX), &prng);
-    torture(
+    decode_corrupted(peer_encode_raft(&msg, FRAME_MAX), &prng);
+    decode_corrupted(
         peer_encode_log_query(&(struct peer_log_query){ 7, { 2, 10 }, "http://a:1", true, true }),
         &prng);
     struct peer_hello hello = hello_sample();
-    torture(peer_encode_hello(&hello, "go away", PEER_REJECTION_TEMPORARY), &prng);
+    decode_corrupted(peer_encode_hello(&hello, "go away", PEER_REJECTION_TEMPORARY), &prng);
     struct peer_forward forward = { 1, 3, 2, 4, slice_of_text("root"), slice_of_text("put a b") };
-    torture(peer_encode_forward(&forward, FRAME_MAX), &prng);
+    decode_corrupted(peer_encode_forward(&forward, FRAME_MAX), &prng);
     struct peer_snapshot_chunk chunk = chunk_sample();
-    torture(peer_encode_snapshot_chunk(&chunk, FRAME_MAX), &prng);
-    torture(peer_encode_snapshot_ack(&(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY }),
-            &prng);
-    torture(peer_encode_forward_query(&(struct peer_forward_query){ 7, 3 }), &prng);
-    torture(peer_encode_forward_query_result(&(struct peer_forward_query_result){ 7, 3, 9 }),
-            &prng);
+    decode_corrupted(peer_encode_snapshot_chunk(&chunk, FRAME_MAX), &prng);
+    decode_corrupted(
+        peer_encode_snapshot_ack(&(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY }), &prng);
+    decode_corrupted(peer_encode_forward_query(&(struct peer_forward_query){ 7, 3 }), &prng);
+    decode_corrupted(
+        peer_encode_forward_query_result(&(struct peer_forward_query_result){ 7, 3, 9 }), &prng);
     struct peer_join_query join = {
         "n4", "a", 1, { "http://h4:2380" }, PEER_JOIN_PROMOTE, 7, { { 3, 9 }, 5, 2, { 11, 12 } }
     };
-    torture(peer_encode_join_query(&join), &prng);
-    torture(peer_encode_join_response(&(struct peer_join_response){ 7, 8, "no" }), &prng);
-    torture(
+    decode_corrupted(peer_encode_join_query(&join), &prng);
+    decode_corrupted(peer_encode_join_response(&(struct peer_join_response){ 7, 8, "no" }), &prng);
+    decode_corrupted(
         peer_encode_rpc_request(&(struct peer_rpc_request){ 7, slice_of_text("question") }, 4096),
         &prng);
-    torture(peer_encode_rpc_response(&(struct peer_rpc_response){ 7, slice_of_text("error"), 9,
-                                                                  slice_of_text("answer") },
-                                     4096),
-            &prng);
-    torture(peer_encode_forward_refused(&(struct peer_forward_refused){ 7, 3, PEER_REFUSED_BUSY }),
-            &prng);
+    decode_corrupted(
+        peer_encode_rpc_response(
+            &(struct peer_rpc_response){ 7, slice_of_text("error"), 9, slice_of_text("answer") },
+            4096),
+        &prng);
+    decode_corrupted(
+        peer_encode_forward_refused(&(struct peer_forward_refused){ 7, 3, PEER_REFUSED_BUSY }),
+        &prng);
     block_unref(entries.block);
 }

@@ -11,11 +11,11 @@
 #include "tests/support/peer_rig.h"
 #include "tests/support/split_filter.h"
 
-enum { GREETING_BYTES = sizeof SPLIT_FILTER_GREETING - 1, KNOWN = 3, UNKNOWN = 77 };
+enum { GREETING_BYTES = sizeof SPLIT_FILTER_HELLO - 1, KNOWN = 3, UNKNOWN = 77 };
 
-#define PROVEN           "https://127.0.0.1:1"
-#define PROVEN_PLAINTEXT "http://127.0.0.1:1"
-#define UNPROVEN         "https://127.0.0.2:1"
+#define VERIFIED           "https://127.0.0.1:1"
+#define VERIFIED_PLAINTEXT "http://127.0.0.1:1"
+#define UNVERIFIED         "https://127.0.0.2:1"
 
 static struct peer_rig rig;
 static struct peer_rig_node *const a = &rig.nodes[0];
@@ -46,7 +46,7 @@ static void advertise(const char *url)
 
 static void begin(void)
 {
-    const char *url = UNPROVEN;
+    const char *url = UNVERIFIED;
     peer_rig_open(&rig);
     arena_init(&arena, 1 << 20);
     filter = split_filter_new();
@@ -55,7 +55,7 @@ static void begin(void)
     b->options.handlers.on_join = on_join;
     b->refuse = "the owner was asked";
     peer_rig_node_open(b, 2);
-    advertise(PROVEN);
+    advertise(VERIFIED);
     peer_log_serve(b->net, on_query, NULL);
     cr_assert_eq(peer_net_add(b->net, KNOWN, &url, 1), PEER_OK);
 }
@@ -76,7 +76,7 @@ static void mask(uint8_t *bytes, size_t size)
 
 static void greet(struct peer_rig_raw *raw)
 {
-    uint8_t greeting[] = SPLIT_FILTER_GREETING;
+    uint8_t greeting[] = SPLIT_FILTER_HELLO;
     mask(greeting, GREETING_BYTES);
     peer_rig_raw_send(raw, slice_of(greeting, GREETING_BYTES));
     peer_rig_raw_wait_bytes(raw, GREETING_BYTES);
@@ -141,9 +141,9 @@ static void expect_anonymous(const Holdfastpb__Hello *hello)
 
 Test(peer_handshake, an_unauthenticated_hello_reaches_no_handler_and_learns_nothing)
 {
-    expect_anonymous(exchange(hello_of(UNKNOWN, UNPROVEN, NULL), true)->hello);
+    expect_anonymous(exchange(hello_of(UNKNOWN, UNVERIFIED, NULL), true)->hello);
     expect_anonymous(exchange(hello_of(UNKNOWN, NULL, NULL), true)->hello);
-    expect_anonymous(exchange(hello_of(KNOWN, PROVEN, NULL), true)->hello);
+    expect_anonymous(exchange(hello_of(KNOWN, VERIFIED, NULL), true)->hello);
     cr_assert_eq(b->hellos, 0);
     cr_assert_eq(peer_net_counters(b->net)->authentications_failed, 3);
 }
@@ -151,31 +151,32 @@ Test(peer_handshake, an_unauthenticated_hello_reaches_no_handler_and_learns_noth
 Test(peer_handshake, a_refusal_does_not_reveal_the_cluster_id)
 {
     a->options.self.cluster_id++;
-    expect_anonymous(exchange(hello_of(UNKNOWN, PROVEN, NULL), true)->hello);
+    expect_anonymous(exchange(hello_of(UNKNOWN, VERIFIED, NULL), true)->hello);
 }
 
 Test(peer_handshake, the_owner_sees_only_urls_that_are_safe_to_dial)
 {
-    exchange(hello_of(UNKNOWN, UNPROVEN, PROVEN), true);
+    exchange(hello_of(UNKNOWN, UNVERIFIED, VERIFIED), true);
     cr_assert(b->hellos == 1 && b->hello_urls == 1);
-    exchange(hello_of(UNKNOWN, PROVEN_PLAINTEXT, NULL), true);
+    exchange(hello_of(UNKNOWN, VERIFIED_PLAINTEXT, NULL), true);
     cr_assert(b->hellos == 2 && b->hello_urls == 0);
-    advertise(PROVEN_PLAINTEXT);
-    exchange(hello_of(UNKNOWN, PROVEN_PLAINTEXT, NULL), true);
+    advertise(VERIFIED_PLAINTEXT);
+    exchange(hello_of(UNKNOWN, VERIFIED_PLAINTEXT, NULL), true);
     cr_assert(b->hellos == 3 && b->hello_urls == 1);
 }
 
 Test(peer_handshake, a_join_must_authenticate_every_url)
 {
-    cr_assert_eq(exchange(join_of(PROVEN, UNPROVEN), true)->join_response->cluster_id, 0);
-    cr_assert_eq(exchange(join_of(PROVEN, PROVEN_PLAINTEXT), true)->join_response->cluster_id, 0);
+    cr_assert_eq(exchange(join_of(VERIFIED, UNVERIFIED), true)->join_response->cluster_id, 0);
+    cr_assert_eq(exchange(join_of(VERIFIED, VERIFIED_PLAINTEXT), true)->join_response->cluster_id,
+                 0);
     cr_assert_eq(joins, 0);
-    cr_assert_neq(exchange(join_of(PROVEN, PROVEN), true)->join_response->cluster_id, 0);
+    cr_assert_neq(exchange(join_of(VERIFIED, VERIFIED), true)->join_response->cluster_id, 0);
 }
 
 Test(peer_handshake, an_unauthenticated_log_reader_is_disconnected)
 {
-    cr_assert_str_not_empty(exchange(log_query_of(UNPROVEN), true)->log_response->refusal);
+    cr_assert_str_not_empty(exchange(log_query_of(UNVERIFIED), true)->log_response->refusal);
     cr_assert_eq(queries, 0);
 }
 
@@ -184,12 +185,12 @@ Test(peer_handshake, a_plaintext_listener_serves_only_while_it_is_advertised)
     struct io_addr any = b->addr;
     ((struct sockaddr_in *)&any.sa)->sin_port = 0;
     cr_assert_eq(peer_net_listen(b->net, &any, false, &b->addr), 0);
-    exchange(hello_of(KNOWN, PROVEN, NULL), false);
-    exchange(join_of(PROVEN, PROVEN), false);
-    exchange(log_query_of(PROVEN), false);
+    exchange(hello_of(KNOWN, VERIFIED, NULL), false);
+    exchange(join_of(VERIFIED, VERIFIED), false);
+    exchange(log_query_of(VERIFIED), false);
     cr_assert_eq(b->hellos + joins + queries, 0);
-    advertise(PROVEN_PLAINTEXT);
-    exchange(hello_of(KNOWN, PROVEN, NULL), false);
+    advertise(VERIFIED_PLAINTEXT);
+    exchange(hello_of(KNOWN, VERIFIED, NULL), false);
     cr_assert_eq(b->hellos, 1);
 }
 
@@ -207,14 +208,14 @@ Test(peer_handshake, removal_is_not_trusted_over_plaintext_from_a_member_with_tl
     a->refuse_why = PEER_REJECTION_REMOVED;
     peer_rig_node_open(a, 1);
     snprintf(url, sizeof url, "http://%s", addr_format(&a->addr, text));
-    cr_assert_eq(peer_net_add(b->net, a->id, (const char *[]){ url, PROVEN }, 2), PEER_OK);
+    cr_assert_eq(peer_net_add(b->net, a->id, (const char *[]){ url, VERIFIED }, 2), PEER_OK);
     peer_rig_run(&rig, b_is_refused);
     cr_assert_eq(b->refused_as, PEER_REJECTION_TEMPORARY);
 }
 
 Test(peer_handshake, removal_is_not_trusted_on_an_accepted_connection)
 {
-    const char *url = PROVEN;
+    const char *url = VERIFIED;
     struct peer_rig_raw raw;
     struct peer_hello hello = a->options.self;
     hello.to_member_id = b->id;
@@ -252,7 +253,7 @@ Test(peer_handshake, a_request_is_observed_until_it_is_recorded)
     peer_net_observe(b->net, on_event, NULL);
     for (int i = 0; i < 3; i++) {
         is_suppressed = i == 0;
-        exchange(join_of(PROVEN, PROVEN), true);
+        exchange(join_of(VERIFIED, VERIFIED), true);
     }
     cr_assert_eq(events, 2);
 }
@@ -261,11 +262,11 @@ Test(peer_handshake, a_repeated_request_is_observed_once)
 {
     peer_net_observe(b->net, on_event, NULL);
     for (int i = 0; i < 2; i++)
-        exchange(join_of(PROVEN, PROVEN), true);
+        exchange(join_of(VERIFIED, VERIFIED), true);
     cr_assert(events == 1 && event.outcome == PEER_OUTCOME_PENDING);
-    exchange(join_of(PROVEN, "https://127.0.0.1:2"), true);
+    exchange(join_of(VERIFIED, "https://127.0.0.1:2"), true);
     cr_assert_eq(events, 2);
-    exchange(log_query_of(UNPROVEN), true);
+    exchange(log_query_of(UNVERIFIED), true);
     cr_assert(events == 3 && event.outcome == PEER_OUTCOME_UNAUTHENTICATED);
     cr_assert_str_eq(event.method, "ReadLog");
 }

@@ -131,7 +131,7 @@ Test(peer_log, a_response_to_a_disconnected_reader_is_dropped)
     request_after(1);
     peer_rig_run(&rig, has_query);
     uint64_t gone = reader;
-    peer_log_hang_up(standby->net, 0);
+    peer_log_close(standby->net, 0);
     request_after(2);
     peer_rig_run(&rig, has_query);
     peer_log_respond(member->net, gone, &(struct peer_log_response){ .refusal = "old" });

@@ -48,7 +48,7 @@ static uint64_t silent(const struct peer_rig_node *n)
     return peer_net_counters(n->net)->connections_silent;
 }
 
-static bool b_noticed(struct peer_rig *r)
+static bool b_saw_timeout(struct peer_rig *r)
 {
     (void)r;
     return silent(b) > 0;
@@ -66,13 +66,13 @@ Test(peer_silence, silent_accepted_connection_is_closed, .init = fast_open, .fin
     struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY);
     peer_rig_raw_send(&raw, slice_of(out->bytes, out->size));
     free(out);
-    peer_rig_run(&rig, b_noticed);
+    peer_rig_run(&rig, b_saw_timeout);
     peer_rig_raw_wait_end(&raw);
     peer_rig_raw_close(&raw);
 }
 
 /* A member that accepts a connection, sends its Hello, and then stays silent. */
-struct mute {
+struct hung_peer {
     int listen_fd;
     struct io_ref accept_ref;
     bool accepting;
@@ -84,51 +84,51 @@ struct mute {
     struct peer_out *hello;
 };
 
-static struct mute mute;
+static struct hung_peer hung_peer;
 
-static void mute_on_sent(void *owner, int32_t result)
+static void hung_on_sent(void *owner, int32_t result)
 {
     (void)owner;
     (void)result;
-    mute.sending = false;
+    hung_peer.sending = false;
 }
 
-static void mute_on_recv(void *owner, struct slice bytes, int32_t result)
+static void hung_on_recv(void *owner, struct slice bytes, int32_t result)
 {
     (void)owner;
     (void)result;
     if (bytes.size == 0)
-        mute.receiving = false;
-    mute.received_bytes += bytes.size;
+        hung_peer.receiving = false;
+    hung_peer.received_bytes += bytes.size;
 }
 
-static void mute_on_accept(void *owner, int fd)
+static void hung_on_accept(void *owner, int fd)
 {
     struct io *io = owner;
     if (fd < 0) {
-        mute.accepting = false;
+        hung_peer.accepting = false;
         return;
     }
-    if (mute.fd >= 0) { /* accept only one connection */
+    if (hung_peer.fd >= 0) { /* accept only one connection */
         io->ops->close(io, fd);
         return;
     }
-    mute.fd = fd;
-    mute.receiving = true;
-    mute.sending = true;
-    cr_assert_eq(io->ops->recv(io, fd, mute_on_recv, NULL, &mute.recv_ref), 0);
-    cr_assert_eq(io->ops->send(io, fd, slice_of(mute.hello->bytes, mute.hello->size), mute_on_sent,
-                               NULL, NULL),
+    hung_peer.fd = fd;
+    hung_peer.receiving = true;
+    hung_peer.sending = true;
+    cr_assert_eq(io->ops->recv(io, fd, hung_on_recv, NULL, &hung_peer.recv_ref), 0);
+    cr_assert_eq(io->ops->send(io, fd, slice_of(hung_peer.hello->bytes, hung_peer.hello->size),
+                               hung_on_sent, NULL, NULL),
                  0);
 }
 
-static bool mute_is_done(struct peer_rig *r)
+static bool hung_is_done(struct peer_rig *r)
 {
     (void)r;
-    return !mute.accepting && !mute.receiving && !mute.sending;
+    return !hung_peer.accepting && !hung_peer.receiving && !hung_peer.sending;
 }
 
-static bool a_noticed(struct peer_rig *r)
+static bool a_saw_timeout(struct peer_rig *r)
 {
     (void)r;
     return silent(a) > 0;
@@ -139,24 +139,26 @@ Test(peer_silence, silent_dialled_connection_is_closed, .init = fast_open, .fini
     struct io *io = rig.io;
     struct peer_hello hello = b->options.self;
     hello.to_member_id = a->id;
-    mute = (struct mute){ .fd = -1,
-                          .hello = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY) };
-    mute.listen_fd = io->ops->listen(io, &b->addr, &b->addr);
-    cr_assert_geq(mute.listen_fd, 0);
-    mute.accepting = true;
-    cr_assert_eq(io->ops->accept(io, mute.listen_fd, mute_on_accept, io, &mute.accept_ref), 0);
+    hung_peer =
+        (struct hung_peer){ .fd = -1,
+                            .hello = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY) };
+    hung_peer.listen_fd = io->ops->listen(io, &b->addr, &b->addr);
+    cr_assert_geq(hung_peer.listen_fd, 0);
+    hung_peer.accepting = true;
+    cr_assert_eq(
+        io->ops->accept(io, hung_peer.listen_fd, hung_on_accept, io, &hung_peer.accept_ref), 0);
     peer_rig_node_open(a, 1);
     peer_rig_add(a, b);
-    peer_rig_run(&rig, a_noticed);
+    peer_rig_run(&rig, a_saw_timeout);
     cr_assert_eq(a->links_up, 1);
     cr_assert_eq(a->links_down, 1, "the link does not stay up");
     cr_assert_eq(a->deaths, 0, "silence does not prove that the process died");
-    io_cancel(io, mute.accept_ref);
+    io_cancel(io, hung_peer.accept_ref);
     peer_rig_node_close(a);
-    peer_rig_run(&rig, mute_is_done);
-    io->ops->close(io, mute.fd);
-    io->ops->close(io, mute.listen_fd);
-    free(mute.hello);
+    peer_rig_run(&rig, hung_is_done);
+    io->ops->close(io, hung_peer.fd);
+    io->ops->close(io, hung_peer.listen_fd);
+    free(hung_peer.hello);
 }
 
 static uint64_t frames_wanted;

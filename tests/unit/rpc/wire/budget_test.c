@@ -57,7 +57,7 @@ Test(budget, one_connection_leaves_half_for_the_others_of_its_principal)
     cr_assert_eq(budget_available(account(BUDGET_USER, 1), BUDGET_CALLS), first);
 }
 
-Test(budget, an_overdraft_takes_nothing_from_higher_tiers)
+Test(budget, overcommit_takes_nothing_from_higher_tiers)
 {
     budget_adjust(account(BUDGET_USER, 1), BUDGET_CALLS, &(uint64_t){ 0 }, 2 * CALLS);
     cr_assert_eq(exhaust(account(BUDGET_USER, 2)), 0);
@@ -66,7 +66,7 @@ Test(budget, an_overdraft_takes_nothing_from_higher_tiers)
     cr_assert_gt(exhaust(account(BUDGET_CONTROL, 1)), CALLS / 256);
 }
 
-Test(budget, an_overdraft_leaves_a_reserve_for_known_addresses)
+Test(budget, overcommit_leaves_a_reserve_for_known_addresses)
 {
     struct budget_identity ann = { .tier = BUDGET_USER, .id = 7, .name = slice_of_text("ann") };
     cr_assert(budget_move(account(BUDGET_ANONYMOUS, 1), ann));

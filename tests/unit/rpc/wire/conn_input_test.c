@@ -245,7 +245,7 @@ static void use_slow_filter(void)
 
 static int connect_and_greet(void)
 {
-    uint8_t greeting[] = SPLIT_FILTER_GREETING;
+    uint8_t greeting[] = SPLIT_FILTER_HELLO;
     for (size_t i = 0; i < sizeof greeting; i++)
         greeting[i] ^= SPLIT_FILTER_MASK;
     int fd = fake_net_connect(&net);
@@ -332,7 +332,7 @@ Test(conn_input, closing_a_connection_frees_its_queued_handshake_immediately)
     cr_assert_eq(conns.count, 0);
 }
 
-Test(conn_input, a_detached_overdraft_evicts_no_connection)
+Test(conn_input, detached_overcommit_evicts_no_connection)
 {
     struct budget_detached detached = { 0 };
     uint64_t charged = 0;

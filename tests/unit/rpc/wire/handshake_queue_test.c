@@ -94,7 +94,7 @@ Test(handshake_queue, a_handshake_in_progress_has_priority_over_new_ones)
     cr_assert_eq(finish(0), begun);
 }
 
-Test(handshake_queue, only_handshakes_that_have_not_succeeded_cost_a_deposit)
+Test(handshake_queue, only_unsuccessful_handshakes_incur_a_penalty)
 {
     succeeds = true;
     for (int i = 0; i < 10; i++) {

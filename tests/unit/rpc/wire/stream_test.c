@@ -101,19 +101,19 @@ LOOP_TEST(wire_stream, a_slow_handshake_applies_backpressure, .timeout = 600)
     int fds[2];
     loop_fixture_pair(l, fds);
     struct end e = { .loop = l, .ended = 1, .wanted = SIZE };
-    uint8_t *bytes = malloc(SIZE + sizeof SPLIT_FILTER_GREETING - 1);
-    memcpy(bytes, SPLIT_FILTER_GREETING, sizeof SPLIT_FILTER_GREETING - 1);
-    e.expected = bytes + sizeof SPLIT_FILTER_GREETING - 1;
+    uint8_t *bytes = malloc(SIZE + sizeof SPLIT_FILTER_HELLO - 1);
+    memcpy(bytes, SPLIT_FILTER_HELLO, sizeof SPLIT_FILTER_HELLO - 1);
+    e.expected = bytes + sizeof SPLIT_FILTER_HELLO - 1;
     for (size_t i = 0; i < SIZE; i++)
-        bytes[sizeof SPLIT_FILTER_GREETING - 1 + i] = (uint8_t)(i * 3 + i / 256);
-    uint8_t *masked = malloc(SIZE + sizeof SPLIT_FILTER_GREETING - 1);
-    for (size_t i = 0; i < SIZE + sizeof SPLIT_FILTER_GREETING - 1; i++)
+        bytes[sizeof SPLIT_FILTER_HELLO - 1 + i] = (uint8_t)(i * 3 + i / 256);
+    uint8_t *masked = malloc(SIZE + sizeof SPLIT_FILTER_HELLO - 1);
+    for (size_t i = 0; i < SIZE + sizeof SPLIT_FILTER_HELLO - 1; i++)
         masked[i] = bytes[i] ^ SPLIT_FILTER_MASK;
     filter.is_slow = true;
     cr_assert(wire_open(&e.stream, loop_io(l), fds[1], &filter.filter, WIRE_ACCEPTED, NULL));
     cr_assert_eq(wire_recv(&e.stream, end_on_recv, &e), 0);
     struct loop_fixture_done sent = { 0 };
-    struct slice all = slice_of(masked, SIZE + sizeof SPLIT_FILTER_GREETING - 1);
+    struct slice all = slice_of(masked, SIZE + sizeof SPLIT_FILTER_HELLO - 1);
     struct io *io = loop_io(l);
     cr_assert_eq(io->ops->send(io, fds[0], all, loop_fixture_on_done, &sent, NULL), 0);
     loop_fixture_settle(l);
@@ -160,7 +160,7 @@ LOOP_TEST(wire_stream, a_handshake_does_not_wait_for_long_reads, .timeout = 600)
     io_offload(loop_io(l), &read.job);
     struct end ends[2];
     ends_open(l, &filter, ends);
-    while (filter.greeted < 2)
+    while (filter.handshakes < 2)
         loop_fixture_settle(l);
     read.may_end = true;
     wire_shutdown(&ends[0].stream);
@@ -297,7 +297,7 @@ Test(wire_stream, clients_go_through_the_filter, .timeout = 600)
     cr_assert_eq(wire_send(&client.stream, request, loop_fixture_on_done, &sent), 0);
     while (sent.count == 0 || !strstr(client.response, "\r\n\r\n"))
         loop_fixture_settle(l);
-    cr_expect_eq(filter.greeted, 2);
+    cr_expect_eq(filter.handshakes, 2);
     cr_expect(strstr(client.response, "HTTP/1.1 505 ") == client.response, "%s", client.response);
     grpc_server_close(server, 0, on_closed, l);
     loop_fixture_run(l);
@@ -319,7 +319,7 @@ LOOP_TEST(wire_stream, a_client_that_half_closes_gets_the_whole_response, .timeo
     server_open(loop_io(l), &filter, &bound);
     int fd = socket(AF_INET, SOCK_STREAM, 0);
     cr_assert_eq(connect(fd, (const struct sockaddr *)&bound.sa, bound.sa_size), 0);
-    char request[] = SPLIT_FILTER_GREETING "GET / HTTP/1.1\r\n\r\n";
+    char request[] = SPLIT_FILTER_HELLO "GET / HTTP/1.1\r\n\r\n";
     for (size_t i = 0; i < sizeof request - 1; i++)
         request[i] ^= SPLIT_FILTER_MASK;
     cr_assert_eq(write(fd, request, sizeof request - 1), (ssize_t)sizeof request - 1);
@@ -334,7 +334,7 @@ LOOP_TEST(wire_stream, a_client_that_half_closes_gets_the_whole_response, .timeo
         response[i] ^= SPLIT_FILTER_MASK;
     response[size] = '\0';
     cr_expect(strstr(response, "HTTP/1.1 505 "), "%s", response);
-    cr_expect(strstr(response, "(no TLS)\n" SPLIT_FILTER_FAREWELL), "%s", response);
+    cr_expect(strstr(response, "(no TLS)\n" SPLIT_FILTER_CLOSE_NOTIFY), "%s", response);
     close(fd);
     grpc_server_close(server, 0, on_closed, l);
     loop_fixture_run(l);
@@ -358,7 +358,7 @@ Test(wire_stream, members_go_through_the_filter, .timeout = 600)
     peer_rig_add(&rig.nodes[0], &rig.nodes[1]);
     peer_rig_add(&rig.nodes[1], &rig.nodes[0]);
     peer_rig_run(&rig, both_are_up);
-    cr_expect_geq(filter.greeted, 4, "both ends of two connections");
+    cr_expect_geq(filter.handshakes, 4, "both ends of two connections");
     peer_rig_close(&rig);
     cr_expect_eq(filter.open, 0);
 }

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "rpc/wire/tls.h"
-#include "rpc/wire/tls_screen.h"
+#include "rpc/wire/tls_limits.h"
 
 /* The values documented in docs/limits.md. */
 enum { OPEN_BYTES = 56 << 10, UNFINISHED_BYTES = 256 << 10, STEP_BYTES = 1 << 20 };
@@ -280,7 +280,7 @@ Test(tls_limits, finite_field_groups_are_refused)
 }
 
 /* Fills every list that OpenSSL keeps, and the chain, up to their limits. */
-static void make_greedy(int version)
+static void fill_to_limits(int version)
 {
     uint8_t protocols[TLS_HELLO_LIST_BYTES_MAX - 2];
     memset(protocols, 1, sizeof protocols);
@@ -299,7 +299,7 @@ Test(tls_limits, an_open_connection_stays_within_its_documented_memory)
         cr_assert_str_eq(handshake(WIRE_ACCEPTED), "");
         cr_assert_eq(receive(0), 0);
         expect_memory("ordinary", OPEN_BYTES, STEP_BYTES);
-        make_greedy(versions[i]);
+        fill_to_limits(versions[i]);
         cr_assert_str_eq(handshake(WIRE_ACCEPTED), "");
         cr_assert_gt(SSL_write(other, record, sizeof record), 0);
         cr_assert_eq(receive(1), 0);
@@ -310,7 +310,7 @@ Test(tls_limits, an_open_connection_stays_within_its_documented_memory)
 Test(tls_limits, an_unfinished_handshake_stays_within_its_documented_memory)
 {
     for (size_t i = 0; i < 2; i++) {
-        make_greedy(versions[i]);
+        fill_to_limits(versions[i]);
         connect_as(WIRE_ACCEPTED);
         cr_assert_eq(step(0), WIRE_HANDSHAKE_PENDING);
         cr_assert_eq(step(1), WIRE_HANDSHAKE_PENDING);

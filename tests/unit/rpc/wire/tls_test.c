@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "rpc/wire/stream.h"
-#include "rpc/wire/tls_self.h"
+#include "rpc/wire/tls_auto.h"
 #include "tests/support/loop_fixture.h"
 
 struct end {
@@ -24,7 +24,7 @@ struct end {
 struct rig {
     struct loop *loop;
     char dir[64];
-    struct tls_self self;
+    struct tls_auto self;
     struct tls *tls[2]; /* dialling side, accepting side */
     struct end ends[2];
 };
@@ -55,7 +55,7 @@ static struct tls_settings rig_init(struct rig *r)
     char dir[80];
     snprintf(dir, sizeof dir, "%s/made", r->dir);
     const char *const hosts[] = { "127.0.0.1", "node.example" };
-    cr_assert(tls_self_make(&r->self, dir, hosts, 2, 1, &error), "%s", error.message);
+    cr_assert(tls_auto_make(&r->self, dir, hosts, 2, 1, &error), "%s", error.message);
     return (struct tls_settings){
         .name = "tests",
         .cert_file = r->self.cert_file,
@@ -174,7 +174,7 @@ Test(tls, a_client_without_a_certificate_is_refused, .timeout = 600)
 {
     struct rig r;
     struct tls_settings settings = rig_init(&r);
-    struct tls_settings nobody = { .name = "nobody", .trusts_all = true };
+    struct tls_settings nobody = { .name = "nobody", .skip_verify = true };
     rig_connect(&r, &nobody, &settings, "127.0.0.1");
     expect_refused(&r, "no certificate");
 }
@@ -254,7 +254,7 @@ static bool forward(const struct wire_filter_ops *ops, void *state, BIO *from_cl
     return size <= 0 || ops->take(state, slice_of(bytes, (size_t)size));
 }
 
-static void shake_hands(const struct wire_filter_ops *ops, void *state, SSL *client)
+static void run_handshake(const struct wire_filter_ops *ops, void *state, SSL *client)
 {
     struct buffer out = buffer_growable(BUFFER_UNCAPPED);
     enum wire_handshake progress = WIRE_HANDSHAKE_PENDING;
@@ -281,7 +281,7 @@ Test(tls, key_updates_of_a_client_that_does_not_read_take_no_memory, .timeout = 
     SSL *client = SSL_new(ctx);
     SSL_set_bio(client, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     SSL_set_connect_state(client);
-    shake_hands(ops, state, client);
+    run_handshake(ops, state, client);
     int changes = 0;
     int64_t got = 0;
     for (; got == 0 && changes < 1000; changes++) {

@@ -13,7 +13,7 @@ static struct fake_net net;
 static struct grpc_server *server;
 static struct grpc_call *held;
 static uint64_t streamed;
-static bool gone;
+static bool is_cancelled;
 static bool closed;
 
 /* ---- methods ---- */
@@ -49,18 +49,18 @@ static void on_range(void *owner, struct grpc_call *call, struct slice message)
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
-static void on_gone(void *owner, struct grpc_call *call)
+static void on_cancel(void *owner, struct grpc_call *call)
 {
     (void)owner;
     cr_assert_eq(call, held);
-    gone = true;
+    is_cancelled = true;
 }
 
 static void on_hold(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)message;
     held = call;
-    grpc_call_on_gone(call, on_gone, owner);
+    grpc_call_on_cancel(call, on_cancel, owner);
 }
 
 /* Echoes each key, and fails the stream on the key "end". */
@@ -242,7 +242,7 @@ Test(gateway, headers_become_metadata)
     post(fd, "/v3/hold", "Grpc-Timeout: 10m\r\n", "{}");
     fake_net_advance(&net, 10);
     turns();
-    cr_assert(held && !gone, "the client notices its deadline first");
+    cr_assert(held && !is_cancelled, "the client notices its deadline first");
     fake_net_advance(&net, GRPC_DEADLINE_GRACE_MS);
     turns();
     expect(fd, 504, "{\"code\":4,\"message\":\"context deadline exceeded\"}");
@@ -253,9 +253,9 @@ Test(gateway, disconnecting_cancels_the_call)
 {
     int fd = client_open();
     post(fd, "/v3/hold", "", "{}");
-    cr_assert(held && !gone);
+    cr_assert(held && !is_cancelled);
     client_close(fd);
-    cr_assert(gone);
+    cr_assert(is_cancelled);
 }
 
 /* The JSON text has been freed, but the decoded message still takes memory. */

@@ -88,11 +88,11 @@ Test(api_job, one_job_at_a_time_exceeds_its_allowance)
     struct api_job *second = job_new();
     cr_assert(admits(first, ALLOWANCE_BYTES + 1));
     cr_assert(admits(second, ALLOWANCE_BYTES));
-    cr_assert_not(second->needs_overdraft);
+    cr_assert_not(second->needs_burst);
     cr_assert_not(admits(second, ALLOWANCE_BYTES + 1));
-    cr_assert(second->needs_overdraft);
+    cr_assert(second->needs_burst);
     api_job_free(second);
-    cr_assert(api.overdraft_is_taken);
+    cr_assert(api.burst_is_taken);
     cr_assert(admits(first, 10 * ALLOWANCE_BYTES));
     api_job_free(first);
     second = job_new();

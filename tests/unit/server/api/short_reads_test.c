@@ -40,7 +40,7 @@ static uint64_t now_us(struct io *io)
     return clock_us;
 }
 
-static uint64_t page_waits(struct io *io)
+static uint64_t page_faults(struct io *io)
 {
     (void)io;
     return is_on_disk ? (uint64_t)on_loop : 0;
@@ -86,7 +86,7 @@ static void setup(void)
 {
     fake_net_init(&net);
     ops = *net.io.ops;
-    ops.page_waits = page_waits;
+    ops.page_faults = page_faults;
     ops.now_us = now_us;
     net.io.ops = &ops;
     budget_init(&budget, hash_seed_random(&net.io));

@@ -288,7 +288,7 @@ Test(audit, slow_admitted_calls_have_reserved_their_space)
     open_audit();
     while (audit_admits(audit, &call, SIZE_MAX, &reserved_bytes))
         admitted++;
-    cr_assert_leq(reserved_bytes, AUDIT_LATE_BYTES);
+    cr_assert_leq(reserved_bytes, AUDIT_RESERVE_BYTES);
     audit_release(audit, reserved_bytes);
     cr_assert(admits());
     for (size_t i = 0; i < admitted; i++)
@@ -305,7 +305,7 @@ Test(audit, slow_a_healthy_log_refuses_a_change_instead_of_losing_its_record)
         audit_release(audit, reserved_bytes);
         reserved_bytes = 0;
         audit_add(audit, &call);
-        if (audit_counters(audit)->lost > 0 || ++added > AUDIT_LATE_BYTES / 32)
+        if (audit_counters(audit)->lost > 0 || ++added > AUDIT_RESERVE_BYTES / 32)
             cr_assert_fail("a change was admitted without space for its record");
     }
     cr_assert_eq(audit_counters(audit)->refused, 1);

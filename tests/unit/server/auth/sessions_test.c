@@ -34,9 +34,10 @@ static uint64_t wall_ms(void)
 static void key_create(uint64_t id)
 {
     auth.token_keys[1] = auth.token_keys[0];
-    auth.token_keys[0] = (struct auth_token_key){
-        .id = id, .made_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io)), .secret = { (uint8_t)id }
-    };
+    auth.token_keys[0] =
+        (struct auth_token_key){ .id = id,
+                                 .created_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io)),
+                                 .secret = { (uint8_t)id } };
     sessions_see_keys(&sessions, &auth);
 }
 
@@ -95,7 +96,7 @@ Test(sessions, a_member_that_saw_the_key_late_signs_with_its_true_age)
 {
     sessions_see_keys(&sessions, &auth);
     key_create(1);
-    auth.token_keys[0].made_ms -= 7000;
+    auth.token_keys[0].created_ms -= 7000;
     cr_assert_eq(sessions_key_age_s(&sessions, &auth.token_keys[0]), 7);
 }
 
@@ -103,7 +104,7 @@ Test(sessions, a_key_is_accepted_as_soon_as_it_is_applied)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
     sessions_see_keys(&sessions, &auth);
-    auth.token_keys[0] = (struct auth_token_key){ .id = 1, .made_ms = wall_ms() };
+    auth.token_keys[0] = (struct auth_token_key){ .id = 1, .created_ms = wall_ms() };
     cr_assert(is_valid(login("ann", text)));
 }
 
@@ -116,7 +117,7 @@ static bool is_valid_after(uint64_t delay_ms)
                                  .password_revision = 3,
                                  .user = slice_of_text("ann") };
     auth.token_keys[0] =
-        (struct auth_token_key){ .id = token.key_id, .made_ms = wall_ms() - delay_ms };
+        (struct auth_token_key){ .id = token.key_id, .created_ms = wall_ms() - delay_ms };
     return is_valid(slice_of(text, token_sign(&token, &auth.token_keys[0], text)));
 }
 
@@ -150,7 +151,7 @@ Test(sessions, a_key_keeps_its_age_across_a_restart)
     char text[TOKEN_TEXT_BYTES_MAX];
     auth.token_keys[0] = (struct auth_token_key){ .id = 1 };
     fake_io_advance(io, 2 * TTL_MS);
-    auth.token_keys[0].made_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io)) - 2 * TTL_MS;
+    auth.token_keys[0].created_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io)) - 2 * TTL_MS;
     sessions_see_keys(&sessions, &auth);
     cr_assert_not(is_valid(login("ann", text)));
     cr_assert(sessions_need_key(&sessions, &auth));

@@ -49,7 +49,7 @@ static void start_normally(void)
 
 static void change_everything(void)
 {
-    reexec_note(shell[0], shell);
+    reexec_init(shell[0], shell);
     sigset_t set;
     sigfillset(&set);
     sigdelset(&set, SIGUSR2);

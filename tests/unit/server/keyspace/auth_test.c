@@ -368,11 +368,11 @@ Test(keyspace_auth, a_token_from_another_history_is_refused)
     uint64_t lost = status()->revision + 1;
     cr_assert(accepts_token(lost - 1));
     cr_assert_not(accepts_token(lost), "ahead, as on a fork");
-    Holdfastpb__RaiseRevision raise = HOLDFASTPB__RAISE_REVISION__INIT;
+    Holdfastpb__BumpRevision raise = HOLDFASTPB__BUMP_REVISION__INIT;
     raise.auth_random = 5;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_RAISE_REVISION;
-    command.raise_revision = &raise;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_BUMP_REVISION;
+    command.bump_revision = &raise;
     cr_assert_eq(apply(&command), ETCD_OK);
     machine_rig_restart(&rig);
     cr_assert_eq(status()->revision, 6 * (uint64_t)AUTH_RANGE_SIZE);
@@ -475,7 +475,7 @@ static enum etcd_error attach(const char *user, const char *key, int64_t lease)
 /* Also gives ann a range whose end is too long for the lease check to skip her keys. */
 static void auth_setup_without_skipping(void)
 {
-    char end[ATTACHED_KEY_HEAD_BYTES + 2] = { 0 };
+    char end[ATTACHED_KEY_PREFIX_BYTES + 2] = { 0 };
     auth_setup();
     cr_assert_eq(permit("r", "a", memset(end, 'b', sizeof end - 1)), ETCD_OK);
 }
@@ -621,7 +621,7 @@ static void token_key(uint64_t id, uint8_t fill)
     Holdfastpb__TokenKey r = HOLDFASTPB__TOKEN_KEY__INIT;
     r.id = id;
     r.secret = (ProtobufCBinaryData){ sizeof secret, secret };
-    r.made_ms = 1000 + id;
+    r.created_ms = 1000 + id;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY;
     command.token_key = &r;
@@ -642,7 +642,7 @@ Test(keyspace_auth, auth_state_survives_a_restart)
     cr_assert(status()->is_enabled);
     cr_assert_eq(status()->revision, before.revision);
     cr_assert_eq(status()->token_keys[0].id, 3);
-    cr_assert_eq(status()->token_keys[0].made_ms, 1003);
+    cr_assert_eq(status()->token_keys[0].created_ms, 1003);
     cr_assert_eq(status()->token_keys[1].id, 2);
     cr_assert_eq(status()->token_keys[1].secret[5], 2);
     cr_assert_eq(put_as("ann", 2, "a1"), ETCD_OK);

@@ -92,7 +92,7 @@ Test(lease_access, finds_a_forbidden_key_in_every_gap)
  * interleaved. */
 Test(lease_access, finds_a_forbidden_key_among_very_long_ones)
 {
-    enum { BYTES = 2 * ATTACHED_KEY_HEAD_BYTES, KEYS = 16 };
+    enum { BYTES = 2 * ATTACHED_KEY_PREFIX_BYTES, KEYS = 16 };
     char key[BYTES + 2] = { 0 };
     char start[sizeof key];
     memset(key, 'c', BYTES);

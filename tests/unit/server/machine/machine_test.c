@@ -394,23 +394,23 @@ Test(machine, a_moved_cluster_rejects_writes_until_a_promotion)
 /* A restart between a promotion and the first archived file must not continue the old timeline. */
 Test(machine, a_promotion_ends_the_timelines_of_the_archives)
 {
-    const struct machine_log_slots *slots = machine_log_slots(rig.machine);
-    Holdfastpb__LogSlot slot = HOLDFASTPB__LOG_SLOT__INIT;
+    const struct replication_slots *slots = replication_slots(rig.machine);
+    Holdfastpb__ReplicationSlot slot = HOLDFASTPB__REPLICATION_SLOT__INIT;
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     slot.name = (char[]){ "archive" };
     slot.timeline = (char[]){ "a/b" };
     slot.index = 1;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_LOG_SLOT;
-    command.log_slot = &slot;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_REPLICATION_SLOT;
+    command.replication_slot = &slot;
     members_change(2, 0);
     cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
     members_change(3, 2);
     members_change(0, 1);
-    cr_assert_not(machine_log_slot_find(slots, "archive")->has_ended);
+    cr_assert_not(replication_slot_find(slots, "archive")->has_ended);
     change_members(4, 3, true);
-    cr_assert(machine_log_slot_find(slots, "archive")->has_ended);
-    cr_assert(machine_log_slot_find(slots, "archive")->is_failover);
-    cr_assert_eq(machine_log_slot_find(slots, "archive")->index, 1);
+    cr_assert(replication_slot_find(slots, "archive")->has_ended);
+    cr_assert(replication_slot_find(slots, "archive")->is_failover);
+    cr_assert_eq(replication_slot_find(slots, "archive")->index, 1);
 }
 
 Test(machine, an_unknown_command_or_level_is_fatal)
@@ -489,9 +489,9 @@ Test(machine, replicas_agree_regardless_of_flushes_and_waiting_clients)
         Holdfastpb__Command *command = any_command(&rig.arena, &prng);
         struct command_reply reply = { .arena = &rig.arena };
         cr_assert_eq(machine_rig_apply(&rig, command, &reply), MACHINE_OK);
-        struct command_reply cramped = { .arena = &small };
+        struct command_reply small_reply = { .arena = &small };
         bool waits = prng_below(&prng, 2) == 0;
-        cr_assert_eq(machine_rig_apply(&other, command, waits ? &cramped : NULL), MACHINE_OK);
+        cr_assert_eq(machine_rig_apply(&other, command, waits ? &small_reply : NULL), MACHINE_OK);
         cr_assert_eq(hash_of(&rig), hash_of(&other), "after %d", i);
         cr_assert_eq(revision(), machine_state(other.machine)->revision);
         if (prng_below(&prng, 20) == 0)

@@ -49,8 +49,8 @@ Test(agreement, a_member_has_diverged_if_a_majority_disagrees_with_it)
                 &m, &(struct membership_member){ .id = 9, .name = "", .roles = RAFT_LEARNER }),
             MEMBERSHIP_OK);
         for (size_t k = 0; k < 5 && cases[i].reports[k].member != 0; k++)
-            agreement_note(&a, cases[i].reports[k].member, cases[i].reports[k].index,
-                           cases[i].reports[k].differs);
+            agreement_record(&a, cases[i].reports[k].member, cases[i].reports[k].index,
+                             cases[i].reports[k].differs);
         cr_assert_eq(agreement_diverged_member(&a, &m, SELF), cases[i].diverged, "%s",
                      cases[i].rule);
         membership_done(&m);

@@ -53,8 +53,8 @@ struct node {
     bool fatal; /* the process exited; only chaos restarts it */
     uint64_t process;
     uint32_t applied; /* number of log entries applied */
-    bool met[MEMBERS_MAX];
-    uint8_t met_incarnations[MEMBERS_MAX][MEMBERSHIP_INCARNATION_BYTES];
+    bool is_known[MEMBERS_MAX];
+    uint8_t seen_incarnations[MEMBERS_MAX][MEMBERSHIP_INCARNATION_BYTES];
     struct formation formation;
     bool saving;
     bool saving_formed;
@@ -215,14 +215,14 @@ static void step_apply(struct world *w, uint32_t i)
 static void step_propose(struct world *w, uint32_t i, uint32_t joiner)
 {
     struct node *n = &w->nodes[i];
-    if (joiner < w->count - w->joiners || !n->alive || !n->formed || !n->met[joiner])
+    if (joiner < w->count - w->joiners || !n->alive || !n->formed || !n->is_known[joiner])
         return;
     for (uint32_t e = 0; e < w->log_count; e++) {
         if (w->log[e].joiner == joiner)
             return;
     }
     w->log[w->log_count].joiner = joiner;
-    memcpy(w->log[w->log_count].incarnation, n->met_incarnations[joiner],
+    memcpy(w->log[w->log_count].incarnation, n->seen_incarnations[joiner],
            MEMBERSHIP_INCARNATION_BYTES);
     w->log_count++;
 }
@@ -231,7 +231,7 @@ static void node_start(struct world *w, uint32_t i)
 {
     struct node *n = &w->nodes[i];
     n->applied = (uint32_t)below(w, n->applied + 1); /* unflushed entries are replayed */
-    memset(n->met, 0, sizeof n->met);
+    memset(n->is_known, 0, sizeof n->is_known);
     n->alive = true;
     n->fatal = false;
     n->process = ++w->next;
@@ -346,8 +346,8 @@ static void deliver_to_acceptor(struct world *w, struct conn *c)
         response.is_final = is_final;
     } else {
         c->accepted = true;
-        n->met[c->dialer] = true;
-        memcpy(n->met_incarnations[c->dialer], item.incarnation, sizeof item.incarnation);
+        n->is_known[c->dialer] = true;
+        memcpy(n->seen_incarnations[c->dialer], item.incarnation, sizeof item.incarnation);
         links_renew(w, c->acceptor, c->dialer, c->dialer_process, c);
     }
     item_push(&c->to_dialer, &response);

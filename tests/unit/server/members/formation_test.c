@@ -39,7 +39,8 @@ static struct formation_effects opened(struct formation *f, uint64_t own, const 
     return effects;
 }
 
-static struct formation_effects meet(struct formation *f, uint64_t member, const uint8_t *disk)
+static struct formation_effects receive_hello(struct formation *f, uint64_t member,
+                                              const uint8_t *disk)
 {
     struct formation_effects effects;
     bool is_final = true;
@@ -69,8 +70,8 @@ static struct slice abc(uint8_t bytes[FORMATION_BYTES_MAX], bool formed)
 {
     struct formation f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
-    meet(&f, 2, disk_b);
-    struct formation_effects e = meet(&f, 3, disk_c);
+    receive_hello(&f, 2, disk_b);
+    struct formation_effects e = receive_hello(&f, 3, disk_c);
     cr_assert(e.save);
     memcpy(bytes, e.save_bytes.data, e.save_bytes.size);
     struct slice s = slice_of(bytes, e.save_bytes.size);
@@ -105,11 +106,11 @@ Test(formation, one_of_three_members_saves_announces_and_forms)
     struct formation f;
     struct formation_effects e = opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     cr_assert_not(e.save || e.formed_now);
-    e = meet(&f, 2, disk_b);
+    e = receive_hello(&f, 2, disk_b);
     cr_assert_not(e.save, "one member is still missing");
     formation_on_link_up(&f, 2, &e);
     cr_assert_eq(e.announce_to, 0, "nothing is durable yet");
-    e = meet(&f, 3, disk_c);
+    e = receive_hello(&f, 3, disk_c);
     cr_assert(e.save && !e.save_formed && !e.announce_all, "durable before announced");
     formation_on_link_up(&f, 3, &e);
     cr_assert_eq(e.announce_to, 0, "still not durable");
@@ -135,8 +136,8 @@ Test(formation, announcements_count_before_the_local_save_completes)
     struct slice s = abc(bytes, false);
     struct formation f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
-    meet(&f, 2, disk_b);
-    meet(&f, 3, disk_c);
+    receive_hello(&f, 2, disk_b);
+    receive_hello(&f, 3, disk_c);
     cr_assert_not(announced(&f, 2, s).save);
     cr_assert_not(announced(&f, 3, s).save);
     struct formation_effects e = saved(&f);
@@ -174,7 +175,7 @@ Test(formation, a_new_disk_replaces_the_old_one_until_formed)
     struct formation f;
     opened(&f, 1, disk_a, 3, s);
     announced(&f, 2, s);
-    struct formation_effects e = meet(&f, 3, disk_new);
+    struct formation_effects e = receive_hello(&f, 3, disk_new);
     cr_assert(e.save && !e.save_formed);
     cr_assert_not(announced(&f, 3, s).save, "the old disk's announcement no longer counts");
     e = saved(&f);
@@ -192,8 +193,8 @@ Test(formation, a_stale_hello_does_not_revive_an_announcement)
     struct formation f;
     opened(&f, 1, disk_a, 3, s);
     announced(&f, 3, s);
-    cr_assert(meet(&f, 3, disk_new).save);
-    meet(&f, 3, disk_c);
+    cr_assert(receive_hello(&f, 3, disk_new).save);
+    receive_hello(&f, 3, disk_c);
     saved(&f);
     saved(&f);
     cr_assert_not(announced(&f, 2, s).save);
@@ -203,9 +204,9 @@ Test(formation, a_disk_change_during_a_save_is_saved_next)
 {
     struct formation f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
-    meet(&f, 2, disk_b);
-    cr_assert(meet(&f, 3, disk_c).save);
-    cr_assert_not(meet(&f, 3, disk_new).save, "one save at a time");
+    receive_hello(&f, 2, disk_b);
+    cr_assert(receive_hello(&f, 3, disk_c).save);
+    cr_assert_not(receive_hello(&f, 3, disk_new).save, "one save at a time");
     struct formation_effects e = saved(&f);
     cr_assert(e.save && !e.announce_all);
     cr_assert(saved(&f).announce_all);
@@ -218,7 +219,7 @@ Test(formation, a_lagging_member_adopts_the_formed_record)
     struct formation f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     cr_assert_not(announced(&f, 2, s).save, "ignored from a member that has not said Hello");
-    meet(&f, 2, disk_b);
+    receive_hello(&f, 2, disk_b);
     struct formation_effects e = announced(&f, 2, s);
     cr_assert(e.save && e.save_formed && !e.fatal);
     cr_assert(slice_equal(e.save_bytes, s));
@@ -230,7 +231,7 @@ Test(formation, a_wiped_disk_under_an_old_name_is_fatal)
     uint8_t bytes[FORMATION_BYTES_MAX];
     struct formation f;
     opened(&f, 1, disk_new, 3, (struct slice){ 0 });
-    meet(&f, 2, disk_b);
+    receive_hello(&f, 2, disk_b);
     struct formation_effects e = announced(&f, 2, abc(bytes, true));
     cr_assert_str_eq(e.fatal,
                      "member n1 (1): this data directory is blank, but the cluster formed with "
@@ -313,7 +314,7 @@ Test(formation, malformed_announcements_are_harmless)
     for (size_t size = 0; size < s.size; size++) {
         struct formation f;
         opened(&f, 1, disk_a, 3, (struct slice){ 0 });
-        meet(&f, 2, disk_b);
+        receive_hello(&f, 2, disk_b);
         struct formation_effects e;
         bool is_shorter = size > 2 && (size - 2) % 22 == 0; /* a valid record with fewer members */
         cr_assert_eq(formation_on_announce(&f, 2, slice_of(s.data, size), &e), is_shorter, "%zu",
@@ -326,7 +327,7 @@ Test(formation, malformed_announcements_are_harmless)
         copy[bit / 8] ^= (uint8_t)(1u << (bit % 8));
         struct formation f;
         opened(&f, 1, disk_a, 3, (struct slice){ 0 });
-        meet(&f, 2, disk_b);
+        receive_hello(&f, 2, disk_b);
         struct formation_effects e;
         formed += formation_on_announce(&f, 2, slice_of(copy, s.size), &e) && e.save_formed;
     }
@@ -428,7 +429,7 @@ Test(formation, a_joiner_waits_for_a_record_that_names_its_disk)
     struct formation_effects e = joined(&f, disk_new, (struct slice){ 0 });
     cr_assert_not(e.save || e.formed_now, "a joiner does not form a cluster of one");
     cr_assert_eq(formation_hello_hash(&f).size, 0);
-    cr_assert_not(meet(&f, 1, disk_a).save);
+    cr_assert_not(receive_hello(&f, 1, disk_a).save);
     formation_on_link_up(&f, 1, &e);
     cr_assert_eq(e.announce_to, 0);
     formed_open(&g);
@@ -525,7 +526,7 @@ Test(formation, an_initial_member_adopts_a_later_record)
 {
     struct formation f, g;
     opened(&f, 2, disk_b, 3, (struct slice){ 0 });
-    meet(&f, 1, disk_a);
+    receive_hello(&f, 1, disk_a);
     formed_open(&g);
     log_apply(&g, disk_new, 8);
     struct formation_effects e = saved(&g);

@@ -32,7 +32,7 @@ static struct membership_member member_of(uint64_t id, unsigned roles)
         .has_incarnation = true,
         .incarnation = { (uint8_t)id },
         .roles = roles == W ? (unsigned)RAFT_LEARNER : roles,
-        .aim = roles == W ? MEMBER_AIM_AS_VOTER : MEMBER_AIM_NONE,
+        .auto_promote = roles == W ? AUTO_PROMOTE_HIDDEN : AUTO_PROMOTE_NO,
     };
 }
 
@@ -240,15 +240,15 @@ Test(membership_change, a_replacement_is_swapped_in_with_one_change)
     membership_init(&next);
     fill(&m, (struct roles){ { V, V, V } });
     struct member_change add = ADD_L(4);
-    add.aim = MEMBER_AIM_VOTER;
+    add.auto_promote = AUTO_PROMOTE_YES;
     add.replaces = 3;
     cr_assert_eq(membership_change(&m, &add, 1, 1, &next), ETCD_OK);
-    cr_assert_eq(membership_by_id(&next, 4)->aim, MEMBER_AIM_VOTER);
+    cr_assert_eq(membership_by_id(&next, 4)->auto_promote, AUTO_PROMOTE_YES);
     cr_assert_eq(membership_by_id(&next, 4)->replaces, 3);
     struct member_change swap[] = { PROMOTE(4), REMOVE(3) };
     cr_assert_eq(membership_change(&next, swap, 2, 1, &m), ETCD_OK);
     cr_assert(membership_is_joint(&m));
-    cr_assert_eq(membership_by_id(&m, 4)->aim, MEMBER_AIM_NONE);
+    cr_assert_eq(membership_by_id(&m, 4)->auto_promote, AUTO_PROMOTE_NO);
     cr_assert_eq(membership_by_id(&m, 4)->replaces, 0);
     membership_done(&next);
     membership_done(&m);
@@ -260,7 +260,7 @@ Test(membership_change, a_future_voter_does_not_count_against_the_learner_cap)
     membership_init(&next);
     fill(&m, (struct roles){ { V, L, W } });
     struct member_change as_voter = ADD_L(4);
-    as_voter.aim = MEMBER_AIM_AS_VOTER;
+    as_voter.auto_promote = AUTO_PROMOTE_HIDDEN;
     cr_assert_eq(membership_change(&m, &as_voter, 1, 1, &next), ETCD_OK);
     struct member_change learner = ADD_L(5);
     cr_assert_eq(membership_change(&m, &learner, 1, 1, &next), ETCD_E_TOO_MANY_LEARNERS);

@@ -4,7 +4,7 @@
 
 /* Every member applies the transaction, so it must not read the queue, whose length is
  * unbounded. */
-Test(queue, joining_accesses_only_its_own_key)
+Test(lock_queue, joining_accesses_only_its_own_key)
 {
     ProtobufCBinaryData key = { .len = 1, .data = (uint8_t *)"k" };
     struct queue_txn txn;

@@ -7,7 +7,7 @@
 #include "tests/support/fake_io.h"
 
 static struct fake_io *io;
-static struct keyring_owner owner;
+static struct operator_keys owner;
 static struct cipher_keys created;
 static struct cipher_keys loaded;
 

@@ -26,7 +26,7 @@ static const struct {
     { "", { .kind = ROLE_MEMBER } },
     { "follows\n", { .kind = ROLE_STANDBY } },
     { "founds +1000000 k 0 0 0\n",
-      { .kind = ROLE_INITIAL_MEMBER, .first_term = 1000000, .raises = true } },
+      { .kind = ROLE_INITIAL_MEMBER, .first_term = 1000000, .bumps = true } },
     { "founds =2000000 d 3 2f 7 a1 b2\n",
       { .kind = ROLE_INITIAL_MEMBER,
         .first_term = 2000000,
@@ -52,7 +52,7 @@ Test(role, is_saved_as_a_line_of_text)
         cr_assert_eq(role.point.hash_count, rows[i].role.point.hash_count);
         cr_assert_arr_eq(role.point.hashes, rows[i].role.point.hashes, sizeof role.point.hashes);
         cr_assert_eq(role.first_term, rows[i].role.first_term);
-        cr_assert_eq(role.raises, rows[i].role.raises);
+        cr_assert_eq(role.bumps, rows[i].role.bumps);
         cr_assert_eq(role.member_id, rows[i].role.member_id);
     }
 }

@@ -114,11 +114,11 @@ Test(journal_format, golden_batch)
     expect_bytes(batch, golden_batch, sizeof golden_batch, "batch");
     cr_assert(journal_is_zero(batch + sizeof golden_batch, PAGE - sizeof golden_batch));
     struct journal_batch_header read;
-    uint64_t read_sum = 0;
+    uint64_t read_checksum = 0;
     struct slice in = slice_of(batch, PAGE);
     cr_assert_eq(journal_batch_header_decode(in, &owner, &read), JOURNAL_VERDICT_OK);
-    cr_assert_eq(journal_batch_verify(in, &owner, &read, &read_sum), JOURNAL_VERDICT_OK);
-    cr_assert_eq(read_sum, sum);
+    cr_assert_eq(journal_batch_verify(in, &owner, &read, &read_checksum), JOURNAL_VERDICT_OK);
+    cr_assert_eq(read_checksum, sum);
     expect_header(&read);
     cr_assert_eq(read.reset, JOURNAL_RESET_KEEP);
     cr_assert_eq(read.reset_pos.term, 7);
@@ -191,7 +191,7 @@ Test(journal_format, rejects_data_of_another_owner)
         journal_page_encode(bytes, JOURNAL_PAGE_HARD, &others[i], &page);
         cr_assert_eq(journal_page_decode(bytes, JOURNAL_PAGE_HARD, &owner, &page),
                      JOURNAL_VERDICT_FOREIGN);
-        cr_assert_eq(journal_page_decode(bytes, JOURNAL_PAGE_MARK, &owner, &page),
+        cr_assert_eq(journal_page_decode(bytes, JOURNAL_PAGE_WATERMARK, &owner, &page),
                      JOURNAL_VERDICT_BAD, "a page of another kind is rejected");
         memset(bytes, 0, sizeof bytes);
         journal_batch_seal(bytes, &others[i], &batch_header);

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "storage/journal/format.h"
-#include "tests/support/journal_lab.h"
+#include "tests/support/journal_rig.h"
 
 /* Tests damage below the durable watermark. The journal continues with the entries that still
  * verify, and never loses the term and vote. */
@@ -14,18 +14,18 @@ enum { PAGE = JOURNAL_ALIGN_BYTES, BATCHES = 6, BATCH_PAGES = 2 };
 static struct raft_hard_state hard_before;
 
 /* Writes two hard states, then BATCHES batches of one entry and two pages each, to segment 1. */
-static struct lab *lab_filled(uint64_t seed)
+static struct journal_rig *journal_rig_filled(uint64_t seed)
 {
-    struct lab *lab = lab_new(seed);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    lab_write_now(lab, &(struct lab_batch){ .hard = { .term = 4, .vote = 1 } });
-    lab_write_now(lab, &(struct lab_batch){ .hard = { .term = 5, .vote = 2 } });
+    struct journal_rig *rig = journal_rig_new(seed);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
+    journal_rig_write_now(rig, &(struct journal_rig_batch){ .hard = { .term = 4, .vote = 1 } });
+    journal_rig_write_now(rig, &(struct journal_rig_batch){ .hard = { .term = 5, .vote = 2 } });
     for (int i = 0; i < BATCHES; i++) {
-        lab_append(lab, 1, 5000);
+        journal_rig_append(rig, 1, 5000);
     }
-    hard_before = lab->durable.hard;
-    lab_close(lab);
-    return lab;
+    hard_before = rig->durable.hard;
+    journal_rig_close(rig);
+    return rig;
 }
 
 static uint64_t batch_at(uint64_t i)
@@ -35,40 +35,40 @@ static uint64_t batch_at(uint64_t i)
 
 /* Opens the journal with salvage, checks that the recovered entries are a prefix of the model, and
  * truncates the model to match. */
-static enum journal_err salvage(struct lab *lab)
+static enum journal_err salvage(struct journal_rig *rig)
 {
-    lab->options.salvage = true;
-    enum journal_err err = journal_open(&lab->j, &lab->options, lab->flushed, &lab->recovery);
-    lab->options.salvage = false;
+    rig->options.salvage = true;
+    enum journal_err err = journal_open(&rig->j, &rig->options, rig->flushed, &rig->recovery);
+    rig->options.salvage = false;
     if (err == JOURNAL_OK) {
-        const struct journal_recovery *r = &lab->recovery;
-        lab->durable.last = lab->flushed.index + r->entry_count;
+        const struct journal_recovery *r = &rig->recovery;
+        rig->durable.last = rig->flushed.index + r->entry_count;
         for (size_t i = 0; i < r->entry_count; i++) {
-            uint64_t index = lab->flushed.index + 1 + i;
+            uint64_t index = rig->flushed.index + 1 + i;
             cr_assert_eq(r->entries[i].pos.index, index);
-            cr_assert_eq(checksum(r->entries[i].bytes, 0), lab->durable.sums[index]);
+            cr_assert_eq(checksum(r->entries[i].bytes, 0), rig->durable.sums[index]);
         }
-        cr_assert_leq(r->hard.commit, lab->durable.last);
-        lab->durable.hard = r->hard;
+        cr_assert_leq(r->hard.commit, rig->durable.last);
+        rig->durable.hard = r->hard;
     }
-    journal_recovery_done(&lab->recovery);
+    journal_recovery_done(&rig->recovery);
     return err;
 }
 
-static void expect_usable(struct lab *lab)
+static void expect_usable(struct journal_rig *rig)
 {
-    cr_assert_eq(lab->durable.hard.term, hard_before.term);
-    cr_assert_eq(lab->durable.hard.vote, hard_before.vote);
-    lab_append(lab, 2, 5000);
-    fake_io_crash(lab->fake, FAKE_CRASH_POWER);
-    lab_reboot(lab);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
+    cr_assert_eq(rig->durable.hard.term, hard_before.term);
+    cr_assert_eq(rig->durable.hard.vote, hard_before.vote);
+    journal_rig_append(rig, 2, 5000);
+    fake_io_crash(rig->fake, FAKE_CRASH_POWER);
+    journal_rig_reboot(rig);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
     for (int i = 0; i < 30; i++) {
-        lab_append(lab, 1, 5000);
-        lab_flush(lab, lab->durable.last);
+        journal_rig_append(rig, 1, 5000);
+        journal_rig_flush(rig, rig->durable.last);
     }
-    lab_close(lab);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
+    journal_rig_close(rig);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
 }
 
 Test(journal_salvage, keeps_entries_before_a_damaged_page)
@@ -76,16 +76,17 @@ Test(journal_salvage, keeps_entries_before_a_damaged_page)
     for (uint64_t page = 0; page < 3 + BATCHES * BATCH_PAGES; page++) {
         if (page == 1 || page == 2)
             continue; /* no entries, so the chain need not reach them */
-        struct lab *lab = lab_filled(1 + page);
-        fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(1), page * PAGE + 77, 0x08);
-        cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "page %lu", page);
-        cr_assert_eq(salvage(lab), JOURNAL_OK, "page %lu: %s", page, lab->recovery.error.message);
-        cr_assert(lab->recovery.salvaged);
-        cr_assert_gt(strlen(lab->recovery.error.message), 20);
+        struct journal_rig *rig = journal_rig_filled(1 + page);
+        fake_disk_flip(fake_io_disk(rig->fake), journal_rig_segment_path(1), page * PAGE + 77,
+                       0x08);
+        cr_assert_eq(journal_rig_open(rig), JOURNAL_E_CORRUPT, "page %lu", page);
+        cr_assert_eq(salvage(rig), JOURNAL_OK, "page %lu: %s", page, rig->recovery.error.message);
+        cr_assert(rig->recovery.salvaged);
+        cr_assert_gt(strlen(rig->recovery.error.message), 20);
         /* A damaged segment header loses all of the segment's batches. */
-        cr_assert_eq(lab->durable.last, page < 3 ? 0 : (page - 3) / BATCH_PAGES, "page %lu", page);
-        expect_usable(lab);
-        lab_free(lab);
+        cr_assert_eq(rig->durable.last, page < 3 ? 0 : (page - 3) / BATCH_PAGES, "page %lu", page);
+        expect_usable(rig);
+        journal_rig_free(rig);
     }
 }
 
@@ -93,88 +94,90 @@ Test(journal_salvage, keeps_entries_before_a_damaged_page)
  * lost. If it were treated as a new member, it could vote in term 5 again. */
 Test(journal_salvage, missing_journal_is_corruption_if_it_must_exist)
 {
-    struct lab *lab = lab_new(31);
-    lab->options.must_exist = true;
-    cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-    cr_assert(strstr(lab->recovery.error.message, "journal is missing"), "%s",
-              lab->recovery.error.message);
-    cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT, "the vote is unknown");
-    cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT, "a failed open must not create a journal");
-    lab->options.must_exist = false;
-    cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    lab_close(lab);
-    lab->options.must_exist = true;
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "an empty journal counts as existing: %s",
-                 lab->recovery.error.message);
-    lab_free(lab);
+    struct journal_rig *rig = journal_rig_new(31);
+    rig->options.must_exist = true;
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_E_CORRUPT);
+    cr_assert(strstr(rig->recovery.error.message, "journal is missing"), "%s",
+              rig->recovery.error.message);
+    cr_assert_eq(salvage(rig), JOURNAL_E_CORRUPT, "the vote is unknown");
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_E_CORRUPT,
+                 "a failed open must not create a journal");
+    rig->options.must_exist = false;
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
+    journal_rig_close(rig);
+    rig->options.must_exist = true;
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK, "an empty journal counts as existing: %s",
+                 rig->recovery.error.message);
+    journal_rig_free(rig);
 }
 
 Test(journal_salvage, intact_journal_opens_normally)
 {
-    struct lab *lab = lab_filled(1);
-    lab->options.salvage = true;
-    cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    cr_assert_not(lab->recovery.salvaged);
-    lab_free(lab);
+    struct journal_rig *rig = journal_rig_filled(1);
+    rig->options.salvage = true;
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
+    cr_assert_not(rig->recovery.salvaged);
+    journal_rig_free(rig);
 }
 
 /* The store was lost and recreated, but the journal no longer holds the start of the log. */
 Test(journal_salvage, drops_a_log_that_does_not_continue_a_blank_store)
 {
-    struct lab *lab = lab_filled(1);
-    lab->flushed = (struct raft_pos){ .term = 5, .index = 4 };
-    cr_assert_eq(lab_open(lab), JOURNAL_OK);
+    struct journal_rig *rig = journal_rig_filled(1);
+    rig->flushed = (struct raft_pos){ .term = 5, .index = 4 };
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
     for (int i = 0; i < 30; i++) {
-        lab_append(lab, 1, 5000);
-        lab_flush(lab, lab->durable.last);
+        journal_rig_append(rig, 1, 5000);
+        journal_rig_flush(rig, rig->durable.last);
     }
-    hard_before = lab->durable.hard;
-    lab_close(lab);
-    lab->flushed = (struct raft_pos){ 0 };
-    cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-    cr_assert(lab->recovery.salvaged);
-    cr_assert_eq(lab->durable.last, 0);
-    expect_usable(lab);
-    lab_free(lab);
+    hard_before = rig->durable.hard;
+    journal_rig_close(rig);
+    rig->flushed = (struct raft_pos){ 0 };
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_E_CORRUPT);
+    cr_assert_eq(salvage(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
+    cr_assert(rig->recovery.salvaged);
+    cr_assert_eq(rig->durable.last, 0);
+    expect_usable(rig);
+    journal_rig_free(rig);
 }
 
 Test(journal_salvage, keeps_a_complete_log_for_a_blank_store)
 {
-    struct lab *lab = lab_filled(1);
-    cr_assert_eq(salvage(lab), JOURNAL_OK);
-    cr_assert_not(lab->recovery.salvaged);
-    cr_assert_eq(lab->durable.last, BATCHES);
-    lab_free(lab);
+    struct journal_rig *rig = journal_rig_filled(1);
+    cr_assert_eq(salvage(rig), JOURNAL_OK);
+    cr_assert_not(rig->recovery.salvaged);
+    cr_assert_eq(rig->durable.last, BATCHES);
+    journal_rig_free(rig);
 }
 
 /* The reset's snapshot is gone, so the store's state is kept and the whole log is dropped. */
 Test(journal_salvage, drops_a_reset_without_its_snapshot)
 {
-    struct lab *lab = lab_filled(1);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    lab_write_now(lab, &(struct lab_batch){ .hard = { .term = 6, .vote = 3 },
-                                            .prev_index = 100,
-                                            .term = 6,
-                                            .count = 2,
-                                            .reset = JOURNAL_RESET_DROP,
-                                            .reset_pos = { .term = 6, .index = 100 } });
-    hard_before = lab->durable.hard;
-    lab_close(lab);
-    lab->snapshot = (struct raft_pos){ 0 };
-    lab->flushed = (struct raft_pos){ .term = 5, .index = 3 };
-    cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-    cr_assert_eq(lab->durable.last, 3);
-    expect_usable(lab);
-    lab_free(lab);
+    struct journal_rig *rig = journal_rig_filled(1);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
+    journal_rig_write_now(rig,
+                          &(struct journal_rig_batch){ .hard = { .term = 6, .vote = 3 },
+                                                       .prev_index = 100,
+                                                       .term = 6,
+                                                       .count = 2,
+                                                       .reset = JOURNAL_RESET_DROP,
+                                                       .reset_pos = { .term = 6, .index = 100 } });
+    hard_before = rig->durable.hard;
+    journal_rig_close(rig);
+    rig->snapshot = (struct raft_pos){ 0 };
+    rig->flushed = (struct raft_pos){ .term = 5, .index = 3 };
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_E_CORRUPT);
+    cr_assert_eq(salvage(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
+    cr_assert_eq(rig->durable.last, 3);
+    expect_usable(rig);
+    journal_rig_free(rig);
 }
 
 /* ---- the vote ---- */
 
-static void slot_damage(struct lab *lab, uint64_t slot)
+static void slot_damage(struct journal_rig *rig, uint64_t slot)
 {
-    fake_disk_flip(fake_io_disk(lab->fake), "journal/hard", slot * PAGE + 60, 0x40);
+    fake_disk_flip(fake_io_disk(rig->fake), "journal/hard", slot * PAGE + 60, 0x40);
 }
 
 Test(journal_salvage, vote_is_recovered_from_both_slots_or_the_newest_header)
@@ -190,47 +193,47 @@ Test(journal_salvage, vote_is_recovered_from_both_slots_or_the_newest_header)
         { { false, true }, true, JOURNAL_E_CORRUPT }, { { true, true }, true, JOURNAL_E_CORRUPT },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct lab *lab = lab_filled(1);
-        struct fake_disk *disk = fake_io_disk(lab->fake);
-        fake_disk_flip(disk, lab_segment_path(1), batch_at(2) + 5000, 1);
+        struct journal_rig *rig = journal_rig_filled(1);
+        struct fake_disk *disk = fake_io_disk(rig->fake);
+        fake_disk_flip(disk, journal_rig_segment_path(1), batch_at(2) + 5000, 1);
         for (uint64_t slot = 0; slot < 2; slot++)
             if (cases[i].slot_is_bad[slot])
-                slot_damage(lab, slot);
+                slot_damage(rig, slot);
         if (cases[i].newest_is_bad)
-            fake_disk_flip(disk, lab_segment_path(1), batch_at(BATCHES - 1) + 50, 1);
-        cr_assert_eq(salvage(lab), cases[i].err, "case %zu: %s", i, lab->recovery.error.message);
+            fake_disk_flip(disk, journal_rig_segment_path(1), batch_at(BATCHES - 1) + 50, 1);
+        cr_assert_eq(salvage(rig), cases[i].err, "case %zu: %s", i, rig->recovery.error.message);
         if (cases[i].err == JOURNAL_OK) {
-            expect_usable(lab);
+            expect_usable(rig);
         } else {
-            cr_assert(strstr(lab->recovery.error.message, "vote is lost"), "%s",
-                      lab->recovery.error.message);
-            cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT, "nothing must have changed");
+            cr_assert(strstr(rig->recovery.error.message, "vote is lost"), "%s",
+                      rig->recovery.error.message);
+            cr_assert_eq(salvage(rig), JOURNAL_E_CORRUPT, "nothing must have changed");
         }
-        lab_free(lab);
+        journal_rig_free(rig);
     }
 }
 
 Test(journal_salvage, missing_journal_means_the_vote_is_lost)
 {
-    struct lab *lab = lab_new(1);
-    lab->flushed = (struct raft_pos){ .term = 5, .index = 9 };
-    cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT);
-    cr_assert(strstr(lab->recovery.error.message, "vote is lost"), "%s",
-              lab->recovery.error.message);
-    lab_free(lab);
+    struct journal_rig *rig = journal_rig_new(1);
+    rig->flushed = (struct raft_pos){ .term = 5, .index = 9 };
+    cr_assert_eq(salvage(rig), JOURNAL_E_CORRUPT);
+    cr_assert(strstr(rig->recovery.error.message, "vote is lost"), "%s",
+              rig->recovery.error.message);
+    journal_rig_free(rig);
 }
 
 Test(journal_salvage, conflicting_votes_cannot_be_salvaged)
 {
-    struct lab *lab = lab_filled(1);
-    struct journal_owner owner = journal_owner_of(7, lab->incarnation);
+    struct journal_rig *rig = journal_rig_filled(1);
+    struct journal_owner owner = journal_owner_of(7, rig->incarnation);
     uint8_t page[PAGE];
     struct journal_page other = { .number = 99, .a = 5, .b = 3 };
     journal_page_encode(page, JOURNAL_PAGE_HARD, &owner, &other);
-    fake_disk_poke(fake_io_disk(lab->fake), "journal/hard", PAGE, slice_of(page, PAGE));
-    cr_assert_eq(salvage(lab), JOURNAL_E_CORRUPT);
-    cr_assert(strstr(lab->recovery.error.message, "in doubt"), "%s", lab->recovery.error.message);
-    lab_free(lab);
+    fake_disk_poke(fake_io_disk(rig->fake), "journal/hard", PAGE, slice_of(page, PAGE));
+    cr_assert_eq(salvage(rig), JOURNAL_E_CORRUPT);
+    cr_assert(strstr(rig->recovery.error.message, "in doubt"), "%s", rig->recovery.error.message);
+    journal_rig_free(rig);
 }
 
 /* ---- files ---- */
@@ -238,14 +241,14 @@ Test(journal_salvage, conflicting_votes_cannot_be_salvaged)
 Test(journal_salvage, continues_without_a_missing_or_truncated_segment)
 {
     for (int kind = 0; kind < 4; kind++) {
-        struct lab *lab = lab_filled(1);
-        cr_assert_eq(lab_open(lab), JOURNAL_OK);
+        struct journal_rig *rig = journal_rig_filled(1);
+        cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
         for (int i = 0; i < 12; i++)
-            lab_append(lab, 1, 7000);
-        hard_before = lab->durable.hard;
-        lab_close(lab);
-        struct io *io = fake_io_io(lab->fake);
-        int dir_fd = io->ops->dir_open(io, lab->root_fd, "journal", 0);
+            journal_rig_append(rig, 1, 7000);
+        hard_before = rig->durable.hard;
+        journal_rig_close(rig);
+        struct io *io = fake_io_io(rig->fake);
+        int dir_fd = io->ops->dir_open(io, rig->root_fd, "journal", 0);
         const char *name = kind < 2 ? "00000001.seg" : "00000003.seg";
         cr_assert_eq(io->ops->file_remove(io, dir_fd, name), 0);
         if (kind % 2 == 1) {
@@ -255,61 +258,61 @@ Test(journal_salvage, continues_without_a_missing_or_truncated_segment)
             io->ops->file_close(io, fd);
         }
         io->ops->file_close(io, dir_fd);
-        cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
-        cr_assert_eq(salvage(lab), JOURNAL_OK, "kind %d: %s", kind, lab->recovery.error.message);
-        expect_usable(lab);
-        lab_free(lab);
+        cr_assert_eq(journal_rig_open(rig), JOURNAL_E_CORRUPT);
+        cr_assert_eq(salvage(rig), JOURNAL_OK, "kind %d: %s", kind, rig->recovery.error.message);
+        expect_usable(rig);
+        journal_rig_free(rig);
     }
 }
 
 Test(journal_salvage, repeated_salvage_does_not_grow_the_journal)
 {
-    struct lab *lab = lab_filled(1);
+    struct journal_rig *rig = journal_rig_filled(1);
     for (int i = 0; i < 50; i++) {
-        cr_assert_eq(lab_open(lab), JOURNAL_OK);
-        lab_append(lab, 3, 5000);
-        lab_append(lab, 3, 5000);
-        lab_close(lab);
-        struct fake_disk *disk = fake_io_disk(lab->fake);
+        cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
+        journal_rig_append(rig, 3, 5000);
+        journal_rig_append(rig, 3, 5000);
+        journal_rig_close(rig);
+        struct fake_disk *disk = fake_io_disk(rig->fake);
         uint32_t id = 1;
-        while (fake_disk_path_size(disk, lab_segment_path(id)) <= 0)
+        while (fake_disk_path_size(disk, journal_rig_segment_path(id)) <= 0)
             id++;
         for (uint32_t each = id; each < id + 4; each++)
-            if (fake_disk_path_size(disk, lab_segment_path(each)) > 0)
-                fake_disk_flip(disk, lab_segment_path(each), 2 * PAGE + 100, 0xff);
-        cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
+            if (fake_disk_path_size(disk, journal_rig_segment_path(each)) > 0)
+                fake_disk_flip(disk, journal_rig_segment_path(each), 2 * PAGE + 100, 0xff);
+        cr_assert_eq(salvage(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
         cr_assert_leq(id, 8);
-        lab_close(lab);
+        journal_rig_close(rig);
     }
-    lab_free(lab);
+    journal_rig_free(rig);
 }
 
 /* If the valid entries exceed one batch, the leader resends the rest. */
 Test(journal_salvage, keeps_as_many_entries_as_fit_in_one_batch)
 {
-    struct lab *lab = lab_filled(1);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK);
+    struct journal_rig *rig = journal_rig_filled(1);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
     for (int i = 0; i < 15; i++)
-        lab_append(lab, 1, 6000);
-    hard_before = lab->durable.hard;
-    lab_close(lab);
-    struct fake_disk *disk = fake_io_disk(lab->fake);
+        journal_rig_append(rig, 1, 6000);
+    hard_before = rig->durable.hard;
+    journal_rig_close(rig);
+    struct fake_disk *disk = fake_io_disk(rig->fake);
     uint32_t newest = 1;
-    while (fake_disk_path_size(disk, lab_segment_path(newest + 1)) > 0)
+    while (fake_disk_path_size(disk, journal_rig_segment_path(newest + 1)) > 0)
         newest++;
     uint8_t zeros[PAGE] = { 0 };
     uint32_t id = newest;
     for (; id > 1; id--) {
         uint8_t page[PAGE];
-        fake_disk_peek(disk, lab_segment_path(id), 0, page, PAGE);
+        fake_disk_peek(disk, journal_rig_segment_path(id), 0, page, PAGE);
         if (!journal_is_zero(page, PAGE))
             break;
     }
-    fake_disk_poke(disk, lab_segment_path(id), PAGE, slice_of(zeros, PAGE));
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-    cr_assert_gt(lab->durable.last, 7);
-    expect_usable(lab);
-    lab_free(lab);
+    fake_disk_poke(disk, journal_rig_segment_path(id), PAGE, slice_of(zeros, PAGE));
+    cr_assert_eq(salvage(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
+    cr_assert_gt(rig->durable.last, 7);
+    expect_usable(rig);
+    journal_rig_free(rig);
 }
 
 /* ---- crashes and I/O errors during salvage ---- */
@@ -318,20 +321,20 @@ Test(journal_salvage, slow_crash_at_any_step_preserves_the_vote)
 {
     static const enum fake_crash kinds[] = { FAKE_CRASH_PROCESS, FAKE_CRASH_POWER };
     for (uint64_t nth = 1; nth <= 400; nth++) {
-        struct lab *lab = lab_filled(nth);
-        fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(1), batch_at(3) + 10, 1);
-        fake_io_crash_at(lab->fake, nth / 2, kinds[nth % 2]);
-        enum journal_err err = salvage(lab);
-        bool died = fake_io_is_dead(lab->fake);
-        cr_assert(err == JOURNAL_OK || died, "step %lu: %s", nth / 2, lab->recovery.error.message);
+        struct journal_rig *rig = journal_rig_filled(nth);
+        fake_disk_flip(fake_io_disk(rig->fake), journal_rig_segment_path(1), batch_at(3) + 10, 1);
+        fake_io_crash_at(rig->fake, nth / 2, kinds[nth % 2]);
+        enum journal_err err = salvage(rig);
+        bool died = fake_io_is_dead(rig->fake);
+        cr_assert(err == JOURNAL_OK || died, "step %lu: %s", nth / 2, rig->recovery.error.message);
         if (!died)
-            fake_io_crash(lab->fake, FAKE_CRASH_POWER);
-        lab_reboot(lab);
-        cr_assert_eq(salvage(lab), JOURNAL_OK, "step %lu: %s", nth / 2,
-                     lab->recovery.error.message);
-        cr_assert_eq(lab->durable.last, 3);
-        expect_usable(lab);
-        lab_free(lab);
+            fake_io_crash(rig->fake, FAKE_CRASH_POWER);
+        journal_rig_reboot(rig);
+        cr_assert_eq(salvage(rig), JOURNAL_OK, "step %lu: %s", nth / 2,
+                     rig->recovery.error.message);
+        cr_assert_eq(rig->durable.last, 3);
+        expect_usable(rig);
+        journal_rig_free(rig);
     }
 }
 
@@ -341,18 +344,19 @@ Test(journal_salvage, slow_failure_at_any_step_is_reported)
     int reported = 0;
     for (size_t k = 0; k < 3; k++) {
         for (uint64_t nth = 1; nth <= 30; nth++) {
-            struct lab *lab = lab_filled(nth);
-            fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(1), batch_at(3) + 10, 1);
-            fake_io_fail(lab->fake, kinds[k], nth, ENOSPC);
-            enum journal_err err = salvage(lab);
+            struct journal_rig *rig = journal_rig_filled(nth);
+            fake_disk_flip(fake_io_disk(rig->fake), journal_rig_segment_path(1), batch_at(3) + 10,
+                           1);
+            fake_io_fail(rig->fake, kinds[k], nth, ENOSPC);
+            enum journal_err err = salvage(rig);
             cr_assert(err == JOURNAL_OK || err == JOURNAL_E_NOSPACE || err == JOURNAL_E_IO, "%s",
                       journal_strerror(err));
             reported += err != JOURNAL_OK;
-            lab_close(lab);
-            fake_io_fail(lab->fake, kinds[k], 0, 0);
-            cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-            cr_assert_eq(lab->durable.hard.vote, hard_before.vote);
-            lab_free(lab);
+            journal_rig_close(rig);
+            fake_io_fail(rig->fake, kinds[k], 0, 0);
+            cr_assert_eq(salvage(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
+            cr_assert_eq(rig->durable.hard.vote, hard_before.vote);
+            journal_rig_free(rig);
         }
     }
     cr_assert_gt(reported, 10);
@@ -363,8 +367,8 @@ Test(journal_salvage, slow_random_damage_never_trips_an_assert)
 {
     int saved = 0;
     for (uint64_t seed = 1; seed <= 300; seed++) {
-        struct lab *lab = lab_filled(seed);
-        struct fake_disk *disk = fake_io_disk(lab->fake);
+        struct journal_rig *rig = journal_rig_filled(seed);
+        struct fake_disk *disk = fake_io_disk(rig->fake);
         struct prng prng = prng_seeded(seed);
         static const char *const paths[] = { "journal/00000001.seg", "journal/00000002.seg",
                                              "journal/hard", "journal/mark" };
@@ -377,14 +381,14 @@ Test(journal_salvage, slow_random_damage_never_trips_an_assert)
                                    prng_below(&prng, 128),
                                (uint8_t)(1 + prng_below(&prng, 255)));
         }
-        enum journal_err err = salvage(lab);
+        enum journal_err err = salvage(rig);
         cr_assert(err == JOURNAL_OK || err == JOURNAL_E_CORRUPT, "%s", journal_strerror(err));
         if (err == JOURNAL_OK) {
             saved++;
-            cr_assert_eq(lab->durable.hard.term, hard_before.term, "seed %lu", seed);
-            cr_assert_eq(lab->durable.hard.vote, hard_before.vote, "seed %lu", seed);
+            cr_assert_eq(rig->durable.hard.term, hard_before.term, "seed %lu", seed);
+            cr_assert_eq(rig->durable.hard.vote, hard_before.vote, "seed %lu", seed);
         }
-        lab_free(lab);
+        journal_rig_free(rig);
     }
     cr_assert_gt(saved, 150);
 }
@@ -393,90 +397,91 @@ Test(journal_salvage, slow_random_damage_never_trips_an_assert)
 
 /* Damages and salvages a journal, then undoes the damage in journal.lost. *ret_all is the original
  * contents. */
-static struct lab *lab_set_aside(uint64_t seed, struct lab_state *ret_all)
+static struct journal_rig *journal_rig_set_aside(uint64_t seed, struct journal_rig_state *ret_all)
 {
-    struct lab *lab = lab_filled(seed);
-    *ret_all = lab->durable;
-    struct fake_disk *disk = fake_io_disk(lab->fake);
-    fake_disk_flip(disk, lab_segment_path(1), batch_at(2) + 10, 1);
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-    cr_assert_eq(lab->durable.last, 2);
-    lab_close(lab);
+    struct journal_rig *rig = journal_rig_filled(seed);
+    *ret_all = rig->durable;
+    struct fake_disk *disk = fake_io_disk(rig->fake);
+    fake_disk_flip(disk, journal_rig_segment_path(1), batch_at(2) + 10, 1);
+    cr_assert_eq(salvage(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
+    cr_assert_eq(rig->durable.last, 2);
+    journal_rig_close(rig);
     fake_disk_flip(disk, "journal.lost/00000001.seg", batch_at(2) + 10, 1);
-    return lab;
+    return rig;
 }
 
-static enum journal_err restore(struct lab *lab, bool *ret_restored)
+static enum journal_err restore(struct journal_rig *rig, bool *ret_restored)
 {
-    return journal_lost_restore(fake_io_io(lab->fake), lab->root_fd, ret_restored);
+    return journal_quarantine_undo(fake_io_io(rig->fake), rig->root_fd, ret_restored);
 }
 
-Test(journal_lost, is_restored_unchanged)
+Test(journal_quarantine, is_restored_unchanged)
 {
-    struct lab_state all;
-    struct lab *lab = lab_set_aside(1, &all);
+    struct journal_rig_state all;
+    struct journal_rig *rig = journal_rig_set_aside(1, &all);
     bool restored;
-    cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
+    cr_assert_eq(restore(rig, &restored), JOURNAL_OK);
     cr_assert(restored);
-    lab->durable = all;
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-    lab_close(lab);
-    cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
+    rig->durable = all;
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
+    journal_rig_close(rig);
+    cr_assert_eq(restore(rig, &restored), JOURNAL_OK);
     cr_assert_not(restored, "there is nothing left to restore");
-    cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    lab_free(lab);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
+    journal_rig_free(rig);
 }
 
 /* If the journal is damaged again during repair, journal.lost stays the first copy, which is the
  * complete one. */
-Test(journal_lost, keeps_the_first_copy)
+Test(journal_quarantine, keeps_the_first_copy)
 {
-    struct lab_state all;
-    struct lab *lab = lab_set_aside(1, &all);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    lab_append(lab, 1, 5000);
-    lab_append(lab, 1, 5000);
-    lab_close(lab);
-    fake_disk_flip(fake_io_disk(lab->fake), lab_segment_path(1), 2 * PAGE + 100, 0xff);
-    cr_assert_eq(salvage(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-    lab_close(lab);
+    struct journal_rig_state all;
+    struct journal_rig *rig = journal_rig_set_aside(1, &all);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
+    journal_rig_append(rig, 1, 5000);
+    journal_rig_append(rig, 1, 5000);
+    journal_rig_close(rig);
+    fake_disk_flip(fake_io_disk(rig->fake), journal_rig_segment_path(1), 2 * PAGE + 100, 0xff);
+    cr_assert_eq(salvage(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
+    journal_rig_close(rig);
     bool restored;
-    cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
+    cr_assert_eq(restore(rig, &restored), JOURNAL_OK);
     cr_assert(restored);
-    lab->durable = all;
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-    lab_free(lab);
+    rig->durable = all;
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
+    journal_rig_free(rig);
 }
 
-Test(journal_lost, cannot_be_restored_after_removal)
+Test(journal_quarantine, cannot_be_restored_after_removal)
 {
-    struct lab_state all;
-    struct lab *lab = lab_set_aside(1, &all);
-    cr_assert_eq(journal_lost_remove(fake_io_io(lab->fake), lab->root_fd), JOURNAL_OK);
+    struct journal_rig_state all;
+    struct journal_rig *rig = journal_rig_set_aside(1, &all);
+    cr_assert_eq(journal_quarantine_remove(fake_io_io(rig->fake), rig->root_fd), JOURNAL_OK);
     bool restored;
-    cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
+    cr_assert_eq(restore(rig, &restored), JOURNAL_OK);
     cr_assert_not(restored);
-    cr_assert_eq(lab_open(lab), JOURNAL_OK, "%s", lab->recovery.error.message);
-    lab_free(lab);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
+    journal_rig_free(rig);
 }
 
 /* Takes up to 2,200 calls, because two directories are emptied name by name. */
-Test(journal_lost, restore_survives_a_crash_at_any_step)
+Test(journal_quarantine, restore_survives_a_crash_at_any_step)
 {
     for (uint64_t step = 0; step <= 2200; step += step < 20 || step > 1020 ? 1 : 97) {
-        struct lab_state all;
-        struct lab *lab = lab_set_aside(step, &all);
-        fake_io_crash_at(lab->fake, step, step % 2 ? FAKE_CRASH_POWER : FAKE_CRASH_PROCESS);
+        struct journal_rig_state all;
+        struct journal_rig *rig = journal_rig_set_aside(step, &all);
+        fake_io_crash_at(rig->fake, step, step % 2 ? FAKE_CRASH_POWER : FAKE_CRASH_PROCESS);
         bool restored;
-        IGNORE(restore(lab, &restored), "it may crash");
-        bool died = fake_io_is_dead(lab->fake);
+        IGNORE(restore(rig, &restored), "it may crash");
+        bool died = fake_io_is_dead(rig->fake);
         if (!died)
-            fake_io_crash(lab->fake, FAKE_CRASH_POWER);
-        lab_reboot(lab);
-        cr_assert_eq(restore(lab, &restored), JOURNAL_OK);
-        lab->durable = all;
-        cr_assert_eq(lab_open(lab), JOURNAL_OK, "step %lu: %s", step, lab->recovery.error.message);
-        lab_free(lab);
+            fake_io_crash(rig->fake, FAKE_CRASH_POWER);
+        journal_rig_reboot(rig);
+        cr_assert_eq(restore(rig, &restored), JOURNAL_OK);
+        rig->durable = all;
+        cr_assert_eq(journal_rig_open(rig), JOURNAL_OK, "step %lu: %s", step,
+                     rig->recovery.error.message);
+        journal_rig_free(rig);
         if (!died)
             return;
     }

@@ -46,7 +46,7 @@ static void assert_same(const struct kv_record *got, const struct kv_record *wan
     cr_assert(slice_equal(got->key, want->key));
     struct kv_record counted = *want; /* derive the size and sum from the model's value */
     counted.value_bytes = (uint32_t)want->value.size;
-    counted.sum = kv_record_sum(want);
+    counted.checksum = kv_record_checksum(want);
     record_expect_numbers(got, &counted);
     if (has_value)
         cr_assert(slice_equal(got->value, want->value));
@@ -581,7 +581,7 @@ Test(kv, mismatched_key_and_rev_rows_are_corruption)
     kv_view_close(view);
     MDB_txn *txn;
     uint64_t next_layer_id = 1;
-    got.sum ^= 1;
+    got.checksum ^= 1;
     cr_assert_eq(mdb_txn_begin(r.kv->trees.env, NULL, 0, &txn), 0);
     struct key_tree_writer writer;
     size_t row_bytes;

@@ -246,7 +246,7 @@ Test(kv_rows, replay_ignores_newer_rows)
         struct table_tree_writer writer = { 0 };
         char key[8];
         struct kv_record row = { .key = key_of(i, key), .value = slice_of_text("of the future") };
-        row.sum = kv_record_sum(&row);
+        row.checksum = kv_record_checksum(&row);
         row.mod.main = applied + 5;
         bool is_adjacent;
         cr_assert_eq(table_tree_put(&writer, txn, handles.table, &row, &is_adjacent), STORE_OK);

@@ -53,7 +53,7 @@ static uint64_t hash_bits(uint64_t number, uint32_t bits)
 }
 
 /* Returns the key's home slot in any segment. The last two hash bits are the slot's top bits. */
-static uint64_t home_of(uint64_t number)
+static uint64_t home_slot_of(uint64_t number)
 {
     uint64_t hash = hash_bits(number, HASH_BITS);
     return (hash & 3) << 7 | (hash >> 2 & 127);
@@ -62,7 +62,7 @@ static uint64_t home_of(uint64_t number)
 /* Returns the number of a new key with this home slot. */
 static uint64_t key_at(struct rig *r, uint64_t home)
 {
-    while (home_of(r->next) != home)
+    while (home_slot_of(r->next) != home)
         r->next++;
     return r->next++;
 }

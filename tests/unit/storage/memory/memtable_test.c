@@ -57,7 +57,7 @@ static struct memtable *filled(uint64_t seed)
                                         .lease = i * 3,
                                         .tombstone = tombstone,
                                         .value_bytes = (uint32_t)value_bytes,
-                                        .sum = prng_next(&p) };
+                                        .checksum = prng_next(&p) };
         cr_assert(memtable_insert(m, &r->record));
         sorted[i] = r;
     }
@@ -78,7 +78,7 @@ static void assert_same(const struct memtable_node *node, const struct kv_record
     cr_assert_eq(got.lease, want->lease);
     cr_assert_eq(got.tombstone, want->tombstone);
     cr_assert_eq(got.value_bytes, want->value_bytes);
-    cr_assert_eq(got.sum, want->sum);
+    cr_assert_eq(got.checksum, want->checksum);
 }
 
 Test(memtable, key_and_insertion_order_match_the_model)

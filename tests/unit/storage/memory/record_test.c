@@ -19,11 +19,11 @@ static struct kv_record full(void)
 Test(record, sum_matches_golden_values)
 {
     struct kv_record put = full();
-    cr_assert_eq(kv_record_sum(&put), UINT64_C(0x6542a0bc058d9a32));
+    cr_assert_eq(kv_record_checksum(&put), UINT64_C(0x6542a0bc058d9a32));
     struct kv_record gone = { .key = slice_of_text("gone"),
                               .mod = { .main = 9, .sub = 0 },
                               .tombstone = true };
-    cr_assert_eq(kv_record_sum(&gone), UINT64_C(0x531a866d6f1a8bc6));
+    cr_assert_eq(kv_record_checksum(&gone), UINT64_C(0x531a866d6f1a8bc6));
 }
 
 Test(record, sum_depends_on_every_field)
@@ -44,9 +44,10 @@ Test(record, sum_depends_on_every_field)
     other[9].value = slice_of("value\0", 6);
     struct kv_record base = full();
     for (int i = 0; i < 10; i++) {
-        cr_assert_neq(kv_record_sum(&other[i]), kv_record_sum(&base), "change %d", i);
+        cr_assert_neq(kv_record_checksum(&other[i]), kv_record_checksum(&base), "change %d", i);
         for (int j = 0; j < i; j++)
-            cr_assert_neq(kv_record_sum(&other[i]), kv_record_sum(&other[j]), "%d, %d", i, j);
+            cr_assert_neq(kv_record_checksum(&other[i]), kv_record_checksum(&other[j]), "%d, %d", i,
+                          j);
     }
 }
 
@@ -54,7 +55,7 @@ Test(record, sum_ignores_derived_fields)
 {
     struct kv_record a = full();
     struct kv_record b = full();
-    b.sum = 1;
+    b.checksum = 1;
     b.value_bytes = 0; /* the size of the value itself is used */
-    cr_assert_eq(kv_record_sum(&a), kv_record_sum(&b));
+    cr_assert_eq(kv_record_checksum(&a), kv_record_checksum(&b));
 }

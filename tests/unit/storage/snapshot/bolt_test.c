@@ -218,7 +218,7 @@ Test(bolt, terminates_on_overflow_pages_without_keys, .timeout = 600)
     put_le64(bytes + BOLT_AT_ROOT, 3);
     put_le64(bytes + BOLT_AT_PAGE_COUNT, PAGES);
     put_le64(bytes + BOLT_AT_TRANSACTION, 9);
-    put_le64(bytes + BOLT_AT_SUM, bolt_meta_sum(bytes));
+    put_le64(bytes + BOLT_AT_SUM, bolt_meta_checksum(bytes));
     for (uint64_t level = 0; level < LEVELS; level++) {
         uint64_t id = 3 + 2 * level;
         uint8_t *page = bytes + id * BOLT_PAGE_BYTES;
@@ -257,5 +257,5 @@ Test(bolt, matches_the_bbolt_layout)
     uint8_t page[BOLT_META_BYTES];
     fake_disk_peek(fake_io_disk(fake), "db", BOLT_PAGE_BYTES, page, sizeof page);
     cr_assert_arr_eq(page, golden, BOLT_AT_SUM);
-    cr_assert_eq(get_le64(page + BOLT_AT_SUM), bolt_meta_sum(page));
+    cr_assert_eq(get_le64(page + BOLT_AT_SUM), bolt_meta_checksum(page));
 }

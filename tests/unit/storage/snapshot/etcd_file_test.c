@@ -78,7 +78,7 @@ static void rows_expect(struct etcd_file *file)
         cr_assert_eq(record.create_revision, rows[i].create_revision);
         cr_assert_eq(record.version, rows[i].version);
         cr_assert_eq(record.lease != 0, strcmp(rows[i].key, "leased") == 0);
-        cr_assert_eq(record.sum, kv_record_sum(&record));
+        cr_assert_eq(record.checksum, kv_record_checksum(&record));
     }
     cr_assert_eq(etcd_walk_next(&walk, &record, &found), BOLT_OK);
     cr_assert(found);

@@ -41,7 +41,7 @@ static struct kv_record sample_record(void)
         .version = 2,
         .lease = 9,
         .value_bytes = 5,
-        .sum = 0x4142434445464748,
+        .checksum = 0x4142434445464748,
     };
 }
 
@@ -82,7 +82,7 @@ static struct slice chunk_build(void)
         .rows_total = 1,
         .row_bytes_total = ROW_BYTES,
     };
-    snapshot_chunk_seal(to, &header, snapshot_chain_start(header.id));
+    snapshot_chunk_finish(to, &header, snapshot_chain_start(header.id));
     return slice_of(to, SNAPSHOT_HEADER_BYTES + encoded.size + ROW_BYTES);
 }
 
@@ -107,8 +107,8 @@ Test(snapshot_format, decodes_the_golden_chunk)
     cr_assert_eq(header.flags, SNAPSHOT_FIRST | SNAPSHOT_LAST);
     cr_assert_eq(header.rows_total, 1);
     cr_assert_eq(header.row_bytes_total, ROW_BYTES);
-    cr_assert(snapshot_chain_holds(&header, meta_bytes, rows, snapshot_chain_start(header.id)));
-    cr_assert_not(snapshot_chain_holds(&header, meta_bytes, rows, 1));
+    cr_assert(snapshot_chain_check(&header, meta_bytes, rows, snapshot_chain_start(header.id)));
+    cr_assert_not(snapshot_chain_check(&header, meta_bytes, rows, 1));
 
     struct snapshot_meta read;
     cr_assert_eq(snapshot_meta_decode(meta_bytes, &arena, &read), SNAPSHOT_OK);
@@ -138,7 +138,7 @@ Test(snapshot_format, decodes_the_golden_chunk)
     cr_assert_eq(record.create_revision, 7);
     cr_assert_eq(record.version, 2);
     cr_assert_eq(record.lease, 9);
-    cr_assert_eq(record.sum, expected.sum);
+    cr_assert_eq(record.checksum, expected.checksum);
     cr_assert_not(record.tombstone);
 }
 
@@ -287,7 +287,7 @@ Test(snapshot_format, golden_table_row)
 {
     struct kv_record row = { .key = slice_of_text("\1k"),
                              .value = slice_of_text("val"),
-                             .sum = 0x0807060504030201 };
+                             .checksum = 0x0807060504030201 };
     static const uint8_t golden[SNAPSHOT_ROW_HEADER_BYTES] = {
         2, 0, 0, 0, 2, 0, 0, 0, 3, [48] = 1, 2, 3, 4, 5, 6, 7, 8
     };

@@ -3,7 +3,7 @@
 #include "storage/snapshot/seal.h"
 
 /* Format 1. Any change to these bytes requires incrementing SEAL_FORMAT. */
-static const uint8_t golden_sum[8] = { 0x69, 0x04, 0x27, 0xfd, 0xe7, 0x2a, 0xc2, 0x19 };
+static const uint8_t golden_checksum[8] = { 0x69, 0x04, 0x27, 0xfd, 0xe7, 0x2a, 0xc2, 0x19 };
 static const uint8_t golden_footer[SEAL_FOOTER_BYTES + SEAL_HASH_BYTES] = {
     0x6f, 0x3e, 0x35, 0xb7, 0x6b, 0x28, 0x52, 0x93, 0x48, 0x46, 0x53, 0x45, 0x41, 0x4c, 0x00, 0x00,
     0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x10, 0x00, 0x00, 0x10, 0x10, 0x00, 0x00, 0x00, 0x00, 0x00,
@@ -25,7 +25,8 @@ Test(seal, golden_bytes)
     struct slice seal = seal_writer_end(w);
     cr_assert_eq(seal.size, seal_bytes(sizeof pages));
     cr_assert_eq(seal.size, SEAL_PAGE_BYTES + SEAL_HASH_BYTES);
-    cr_assert_arr_eq(seal.data + 8, golden_sum, sizeof golden_sum); /* the second block's */
+    cr_assert_arr_eq(seal.data + 8, golden_checksum,
+                     sizeof golden_checksum); /* the second block's */
     cr_assert_arr_eq(seal.data + seal.size - sizeof golden_footer, golden_footer,
                      sizeof golden_footer);
     seal_writer_free(w);

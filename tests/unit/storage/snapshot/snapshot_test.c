@@ -500,7 +500,7 @@ Test(snapshot, sink_rejects_a_chunk_with_the_wrong_chain)
     struct slice rows;
     cr_assert_eq(snapshot_chunk_decode(slice_of(other, read.chunk.size), &header, &meta, &rows),
                  SNAPSHOT_OK);
-    snapshot_chunk_seal(other, &header, header.chain);
+    snapshot_chunk_finish(other, &header, header.chain);
     cr_assert_eq(snapshot_rig_add(sink, slice_of(other, read.chunk.size)).err, SNAPSHOT_E_BAD);
     free(other);
     block_unref(read.block);
@@ -620,7 +620,7 @@ static enum snapshot_err forged_add(const struct kv_record *records, size_t coun
         .rows_total = rows_total,
         .row_bytes_total = (uint64_t)(at - rows) - cut_bytes,
     };
-    snapshot_chunk_seal(chunk, &header, snapshot_chain_start(SNAPSHOT_RIG_ID));
+    snapshot_chunk_finish(chunk, &header, snapshot_chain_start(SNAPSHOT_RIG_ID));
     struct snapshot_sink *sink = snapshot_rig_sink(&to, 1 << 20);
     size_t size = SNAPSHOT_HEADER_BYTES + meta.size + header.row_bytes;
     struct snapshot_add add = snapshot_rig_add(sink, slice_of(chunk, size));
@@ -646,13 +646,13 @@ Test(snapshot, sink_rejects_impossible_rows)
     pair[1] = store_rig_record(key, value, (struct kv_revision){ 51, 0 });
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "past the snapshot's revision");
     pair[1] = store_rig_record(key, value, (struct kv_revision){ 8, 0 });
-    pair[1].sum++;
+    pair[1].checksum++;
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "wrong record checksum");
     pair[1] = store_rig_tombstone(key, (struct kv_revision){ 8, 0 });
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_OK);
     pair[1].value = value;
     pair[1].value_bytes = 1;
-    pair[1].sum = kv_record_sum(&pair[1]);
+    pair[1].checksum = kv_record_checksum(&pair[1]);
     cr_assert_eq(forged_add(pair, 2, 0, 2), SNAPSHOT_E_BAD, "a tombstone with a value");
 }
 

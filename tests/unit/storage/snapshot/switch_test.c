@@ -13,7 +13,7 @@
 #include "base/assert.h"
 #include "storage/snapshot/switch.h"
 #include "storage/store/access.h"
-#include "tests/support/journal_lab.h"
+#include "tests/support/journal_rig.h"
 #include "tests/support/snapshot_rig.h"
 
 static bool is_armed;
@@ -33,24 +33,24 @@ static bool fault_fires(void)
 
 /* Whether a name has changed since the last sync, and whether any name changed before the previous
  * change was durable. */
-static bool names_are_unsynced;
+static bool dir_is_dirty;
 static bool changed_before_sync;
 
-static void name_changes(void)
+static void mark_dir_dirty(void)
 {
-    changed_before_sync = changed_before_sync || names_are_unsynced;
-    names_are_unsynced = true;
+    changed_before_sync = changed_before_sync || dir_is_dirty;
+    dir_is_dirty = true;
 }
 
 int rename(const char *from, const char *to)
 {
-    name_changes();
+    mark_dir_dirty();
     return fault_fires() ? -1 : (int)syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0);
 }
 
 int rmdir(const char *path)
 {
-    name_changes();
+    mark_dir_dirty();
     return fault_fires() ? -1 : (int)syscall(SYS_unlinkat, AT_FDCWD, path, AT_REMOVEDIR);
 }
 
@@ -61,12 +61,12 @@ int unlinkat(int dir_fd, const char *name, int flags)
 
 int fsync(int fd)
 {
-    names_are_unsynced = false;
+    dir_is_dirty = false;
     return fault_fires() ? -1 : (int)syscall(SYS_fsync, fd);
 }
 
 static struct store_rig rig;
-static struct lab *lab;
+static struct journal_rig *journal;
 static char store_path[STORE_RIG_PATH_BYTES];
 static const struct raft_pos snapshot_pos = { .term = 1, .index = 9 };
 
@@ -75,12 +75,12 @@ static void setup(void)
     is_armed = false;
     store_rig_init(&rig);
     memcpy(store_path, rig.path, sizeof store_path);
-    lab = lab_new(1);
+    journal = journal_rig_new(1);
 }
 
 static void teardown(void)
 {
-    lab_free(lab);
+    journal_rig_free(journal);
     snapshot_rig_clear(&rig);
     store_rig_done(&rig);
 }
@@ -108,14 +108,14 @@ static void environment_create(const char *name, uint64_t applied)
 /* Creates a journal whose newest reset is `reset`, or that has none if its index is 0. */
 static void journal_create(struct raft_pos reset)
 {
-    cr_assert_eq(lab_open(lab), JOURNAL_OK);
-    lab_append(lab, 3, 100);
+    cr_assert_eq(journal_rig_open(journal), JOURNAL_OK);
+    journal_rig_append(journal, 3, 100);
     if (reset.index > 0)
-        lab_write_now(lab, &(struct lab_batch){ .hard = { .term = 2 },
-                                                .prev_index = reset.index,
-                                                .reset = JOURNAL_RESET_DROP,
-                                                .reset_pos = reset });
-    lab_close(lab);
+        journal_rig_write_now(journal, &(struct journal_rig_batch){ .hard = { .term = 2 },
+                                                                    .prev_index = reset.index,
+                                                                    .reset = JOURNAL_RESET_DROP,
+                                                                    .reset_pos = reset });
+    journal_rig_close(journal);
 }
 
 static enum store_err recover(enum store_switch_outcome *ret_outcome)
@@ -123,7 +123,7 @@ static enum store_err recover(enum store_switch_outcome *ret_outcome)
     struct store_options options = rig.options;
     options.path = rig.path;
     options.io = &rig.io.io;
-    return store_switch_recover(snapshot_rig_dir(&rig), &options, &lab->options, ret_outcome);
+    return store_switch_recover(snapshot_rig_dir(&rig), &options, &journal->options, ret_outcome);
 }
 
 /* Checks that the store publishes `applied`, and that no new or old store remains. */
@@ -232,10 +232,10 @@ Test(store_switch, kill_at_any_call_ends_with_the_new_store)
 Test(store_switch, each_rename_is_durable_before_the_next)
 {
     install_prepare();
-    names_are_unsynced = changed_before_sync = false;
+    dir_is_dirty = changed_before_sync = false;
     cr_assert_eq(store_switch(snapshot_rig_dir(&rig)), STORE_OK);
     cr_assert_not(changed_before_sync);
-    cr_assert_not(names_are_unsynced);
+    cr_assert_not(dir_is_dirty);
     store_expect(9);
 }
 
@@ -273,22 +273,22 @@ Test(store_switch, damaged_snapshot_is_discarded)
     cr_assert_eq(recover(&outcome), STORE_OK);
     cr_assert_eq(outcome, STORE_SWITCH_DISCARDED);
     store_expect(3);
-    lab->flushed = (struct raft_pos){ .term = 1, .index = 3 };
-    lab->snapshot = (struct raft_pos){ 0 };
-    cr_assert_eq(lab_open(lab), JOURNAL_E_CORRUPT);
+    journal->flushed = (struct raft_pos){ .term = 1, .index = 3 };
+    journal->snapshot = (struct raft_pos){ 0 };
+    cr_assert_eq(journal_rig_open(journal), JOURNAL_E_CORRUPT);
 }
 
 /* Opening the journal will report the problem. Until then, nothing is discarded. */
 Test(store_switch, changes_nothing_if_the_journal_is_foreign_or_unreadable)
 {
     install_prepare();
-    lab->options.cluster_id++;
+    journal->options.cluster_id++;
     enum store_switch_outcome outcome;
     cr_assert_eq(recover(&outcome), STORE_OK);
     cr_assert_eq(outcome, STORE_SWITCH_NONE);
     cr_assert(snapshot_rig_has(&rig, STORE_DIR_NEW));
-    lab->options.cluster_id--;
-    fake_io_fail(lab->fake, FAKE_IO_READ, 1, EIO);
+    journal->options.cluster_id--;
+    fake_io_fail(journal->fake, FAKE_IO_READ, 1, EIO);
     cr_assert_eq(recover(&outcome), STORE_E_IO);
     cr_assert(snapshot_rig_has(&rig, STORE_DIR_NEW));
     cr_assert_eq(recover(&outcome), STORE_OK);
@@ -299,31 +299,32 @@ Test(store_switch, changes_nothing_if_the_journal_is_foreign_or_unreadable)
 Test(store_switch, only_the_first_lost_store_is_kept)
 {
     install_prepare();
-    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
-    cr_assert(snapshot_rig_has(&rig, STORE_DIR_LOST));
+    cr_assert_eq(store_quarantine(snapshot_rig_dir(&rig)), STORE_OK);
+    cr_assert(snapshot_rig_has(&rig, STORE_DIR_QUARANTINE));
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_NEW));
     environment_create(STORE_DIR, 7);
-    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK, "discarded a second time");
+    cr_assert_eq(store_quarantine(snapshot_rig_dir(&rig)), STORE_OK, "discarded a second time");
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR));
-    cr_assert_eq(store_dir_rename(snapshot_rig_dir(&rig), STORE_DIR_LOST, STORE_DIR), STORE_OK);
+    cr_assert_eq(store_dir_rename(snapshot_rig_dir(&rig), STORE_DIR_QUARANTINE, STORE_DIR),
+                 STORE_OK);
     store_expect(3);
-    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
-    cr_assert_eq(store_lost_remove(snapshot_rig_dir(&rig)), STORE_OK);
-    cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_LOST));
-    cr_assert_eq(store_lost_remove(snapshot_rig_dir(&rig)), STORE_OK,
+    cr_assert_eq(store_quarantine(snapshot_rig_dir(&rig)), STORE_OK);
+    cr_assert_eq(store_quarantine_remove(snapshot_rig_dir(&rig)), STORE_OK);
+    cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_QUARANTINE));
+    cr_assert_eq(store_quarantine_remove(snapshot_rig_dir(&rig)), STORE_OK,
                  "removing a missing store succeeds");
 }
 
-Test(store_switch, lost_store_can_be_restored)
+Test(store_switch, quarantined_store_can_be_restored)
 {
     install_prepare();
     bool restored;
-    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
+    cr_assert_eq(store_quarantine(snapshot_rig_dir(&rig)), STORE_OK);
     environment_create(STORE_DIR, 7);
-    cr_assert_eq(store_lost_restore(snapshot_rig_dir(&rig), &restored), STORE_OK);
+    cr_assert_eq(store_quarantine_undo(snapshot_rig_dir(&rig), &restored), STORE_OK);
     cr_assert(restored);
     store_expect(3);
-    cr_assert_eq(store_lost_restore(snapshot_rig_dir(&rig), &restored), STORE_OK);
+    cr_assert_eq(store_quarantine_undo(snapshot_rig_dir(&rig), &restored), STORE_OK);
     cr_assert_not(restored);
     store_expect(3);
 }
@@ -332,16 +333,16 @@ Test(store_switch, lost_store_can_be_restored)
 Test(store_switch, partly_removed_lost_store_is_not_restored)
 {
     install_prepare();
-    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
+    cr_assert_eq(store_quarantine(snapshot_rig_dir(&rig)), STORE_OK);
     environment_create(STORE_DIR, 7);
     char path[2 * STORE_RIG_PATH_BYTES];
     IGNORE(snprintf(path, sizeof path, "%s/store.lost/data.mdb", snapshot_rig_dir(&rig)) < 0,
            "fits");
     cr_assert_eq(unlink(path), 0);
     bool restored;
-    cr_assert_eq(store_lost_restore(snapshot_rig_dir(&rig), &restored), STORE_OK);
+    cr_assert_eq(store_quarantine_undo(snapshot_rig_dir(&rig), &restored), STORE_OK);
     cr_assert_not(restored);
-    cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_LOST));
+    cr_assert_not(snapshot_rig_has(&rig, STORE_DIR_QUARANTINE));
     store_expect(7);
 }
 
@@ -349,9 +350,9 @@ Test(store_switch, discard_leaves_no_store_behind)
 {
     install_prepare();
     environment_create(STORE_DIR_OLD, 1);
-    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK);
+    cr_assert_eq(store_quarantine(snapshot_rig_dir(&rig)), STORE_OK);
     cr_assert_not(snapshot_rig_has(&rig, STORE_DIR));
-    cr_assert_eq(store_discard(snapshot_rig_dir(&rig)), STORE_OK,
+    cr_assert_eq(store_quarantine(snapshot_rig_dir(&rig)), STORE_OK,
                  "discarding a missing store succeeds");
     store_expect(0);
 }

@@ -163,7 +163,7 @@ Test(store_compact, resumes_after_a_restart)
 }
 
 /* Holds compaction at a revision in the middle of the sweep, as a snapshot would. */
-static void hold_half(int64_t end)
+static void hold_at_midpoint(int64_t end)
 {
     int64_t compacted = store_published(rig.store)->compacted_revision;
     struct store_hold hold = { .revision = compacted + (end - compacted) / 2 + 1,
@@ -179,7 +179,7 @@ static void hold_half(int64_t end)
 Test(store_compact, resumes_after_a_snapshot_hold)
 {
     for (int rounds = 1; rounds < 30; rounds++)
-        interrupted_expect(rounds, hold_half);
+        interrupted_expect(rounds, hold_at_midpoint);
 }
 
 /* The first compaction leaves the tombstone at its own revision to the second, which may start
@@ -208,7 +208,7 @@ Test(store_compact, progress_advances_by_whole_revisions)
                 store_rig_record(model.keys[sub], slice_of_text("v"),
                                  (struct kv_revision){ .main = model.revision, .sub = sub });
             record.version = 1 + round;
-            record.sum = kv_record_sum(&record);
+            record.checksum = kv_record_checksum(&record);
             model.records[model.record_count++] = record;
             cr_assert(memtable_insert(memtable, &record));
         }

@@ -1,6 +1,6 @@
 /* Flips bits anywhere in LMDB's file, running each case in a child process. Whatever happens to the
  * pages, a read either returns the row that was written or fails with STORE_E_CORRUPT, and if LMDB
- * itself crashes, the fault handler marks the store as lost. (A page with a damaged row count can
+ * itself crashes, the fault handler saves a repair marker. (A page with a damaged row count can
  * hide rows; comparing state hashes between members detects that.) */
 #include <criterion/criterion.h>
 #include <fcntl.h>
@@ -81,7 +81,7 @@ static void file_put(void)
 
 /* ---- in the child ---- */
 
-static void then(enum store_fault fault)
+static void on_fault(enum store_fault fault)
 {
     _exit(fault == STORE_FAULT_MARKED ? MARKED : OTHER_ERROR);
 }
@@ -103,8 +103,9 @@ static const struct kv_record *model_find(struct kv_revision mod)
 static void record_check(const struct kv_record *got, bool has_value)
 {
     const struct kv_record *expected = model_find(got->mod);
-    if (expected == NULL || !slice_equal(got->key, expected->key) || got->sum != expected->sum ||
-        got->version != expected->version || got->tombstone != expected->tombstone ||
+    if (expected == NULL || !slice_equal(got->key, expected->key) ||
+        got->checksum != expected->checksum || got->version != expected->version ||
+        got->tombstone != expected->tombstone ||
         (has_value && !slice_equal(got->value, expected->value)))
         _exit(WRONG);
 }
@@ -172,7 +173,7 @@ static _Noreturn void child(bool writes)
     /* Detect infinite loops by CPU time, which does not depend on the machine's load. */
     cr_assert_eq(setrlimit(RLIMIT_CPU, &(struct rlimit){ CPU_S_MAX, CPU_S_MAX }), 0);
     int dir_fd = open(snapshot_rig_dir(&rig), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    const struct store_fault_handler_options options = { .dir_fd = dir_fd, .then = then };
+    const struct store_fault_handler_options options = { .dir_fd = dir_fd, .on_fault = on_fault };
     if (!store_fault_handler_install(&options))
         _exit(OTHER_ERROR);
     exit_unless_ok(store_rig_open(&rig));

@@ -97,9 +97,9 @@ Test(store_encrypted, values_and_entries_are_not_stored_in_plaintext)
     uint8_t *file = file_read(&size);
     for (size_t i = 0; i < model.record_count; i++) {
         struct slice value = model.records[i].value;
-        uint8_t sum[8];
-        put_le64(sum, model.records[i].sum);
-        cr_assert_null(memmem(file, size, sum, sizeof sum));
+        uint8_t checksum[8];
+        put_le64(checksum, model.records[i].checksum);
+        cr_assert_null(memmem(file, size, checksum, sizeof checksum));
         if (value.size >= 16)
             cr_assert_null(memmem(file, size, value.data, 16));
     }

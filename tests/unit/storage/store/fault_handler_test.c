@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "storage/disk/repair_mark.h"
+#include "storage/disk/repair_marker.h"
 #include "storage/store/access.h"
 #include "storage/store/fault_handler.h"
 #include "tests/support/snapshot_rig.h"
@@ -43,7 +43,7 @@ static void setup(void)
 
 static void teardown(void)
 {
-    IGNORE(unlinkat(dir_fd, REPAIR_MARK_NAME, 0) != 0, "it may not exist");
+    IGNORE(unlinkat(dir_fd, REPAIR_MARKER_NAME, 0) != 0, "it may not exist");
     close(dir_fd);
     store_model_done(&model);
     store_rig_done(&rig);
@@ -51,7 +51,7 @@ static void teardown(void)
 
 TestSuite(store_fault_handler, .init = setup, .fini = teardown);
 
-static void then(enum store_fault fault)
+static void on_fault(enum store_fault fault)
 {
     sigset_t blocked;
     pthread_sigmask(SIG_BLOCK, NULL, &blocked);
@@ -62,7 +62,7 @@ static void then(enum store_fault fault)
 
 static void handler_install(int fd)
 {
-    const struct store_fault_handler_options options = { .dir_fd = fd, .then = then };
+    const struct store_fault_handler_options options = { .dir_fd = fd, .on_fault = on_fault };
     if (!store_fault_handler_install(&options))
         _exit(1);
 }
@@ -82,20 +82,20 @@ static int child_run(void (*body)(void))
     return status;
 }
 
-static bool has_mark(void)
+static bool has_marker(void)
 {
-    uint8_t got[REPAIR_MARK_BYTES + 1];
-    uint8_t expected[REPAIR_MARK_BYTES];
-    const struct repair_mark mark = { REPAIR_STORE_LOST, REPAIR_CAUSE_FAULT };
-    repair_mark_encode(expected, &mark);
-    int fd = openat(dir_fd, REPAIR_MARK_NAME, O_RDONLY | O_CLOEXEC);
+    uint8_t got[REPAIR_MARKER_BYTES + 1];
+    uint8_t expected[REPAIR_MARKER_BYTES];
+    const struct repair_marker mark = { REPAIR_QUARANTINE, REPAIR_CAUSE_FAULT };
+    repair_marker_encode(expected, &mark);
+    int fd = openat(dir_fd, REPAIR_MARKER_NAME, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return false;
     ssize_t size = read(fd, got, sizeof got);
     close(fd);
-    cr_assert_eq(size, REPAIR_MARK_BYTES);
-    cr_assert_eq(memcmp(got, expected, REPAIR_MARK_BYTES), 0);
-    cr_assert_neq(faccessat(dir_fd, REPAIR_MARK_NAME_NEXT, F_OK, 0), 0,
+    cr_assert_eq(size, REPAIR_MARKER_BYTES);
+    cr_assert_eq(memcmp(got, expected, REPAIR_MARKER_BYTES), 0);
+    cr_assert_neq(faccessat(dir_fd, REPAIR_MARKER_TEMP, F_OK, 0), 0,
                   "no temporary file may remain");
     return true;
 }
@@ -104,7 +104,7 @@ static void expect_marked(int status)
 {
     cr_assert(WIFEXITED(status), "signal %d", WTERMSIG(status));
     cr_assert_eq(WEXITSTATUS(status), EXIT_MARKED);
-    cr_assert(has_mark());
+    cr_assert(has_marker());
 }
 
 /* Checks that the child died from a signal or a sanitizer report, without it counting as damage. */
@@ -115,7 +115,7 @@ static void expect_died(int status)
         cr_assert_neq(WEXITSTATUS(status), EXIT_NOT_MARKED);
         cr_assert_neq(WEXITSTATUS(status), EXIT_RETURNED);
     }
-    cr_assert_not(has_mark());
+    cr_assert_not(has_marker());
 }
 
 static void file_truncate(off_t size)
@@ -198,7 +198,7 @@ Test(store_fault_handler, reports_when_the_mark_cannot_be_written)
 {
     int status = child_run(mark_impossible_body);
     cr_assert(WIFEXITED(status) && WEXITSTATUS(status) == EXIT_NOT_MARKED);
-    cr_assert_not(has_mark());
+    cr_assert_not(has_marker());
 }
 
 /* ---- elsewhere ---- */

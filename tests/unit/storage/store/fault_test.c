@@ -266,7 +266,7 @@ Test(store_fault, snapshot_is_abandoned_after_a_write_error)
         snapshot_source_close(source);
         snapshot_rig_end(sink, true);
         cr_assert_eq(snapshot_rig_has(&to, "store.new"), !fired);
-        cr_assert_eq(store_discard(snapshot_rig_dir(&to)), STORE_OK);
+        cr_assert_eq(store_quarantine(snapshot_rig_dir(&to)), STORE_OK);
         snapshot_rig_clear(&to);
         store_rig_done(&to);
         fired_count += fired;

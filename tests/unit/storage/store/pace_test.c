@@ -47,14 +47,14 @@ static void demand_set(struct store_pace *p, uint32_t permille)
     atomic_store(&p->demand, permille);
 }
 
-Test(store_pace, unhurried_flush_pauses_regularly)
+Test(store_pace, throttled_flush_pauses_regularly)
 {
     struct store_pace p = { 0 };
     store_pace_begin(&p, 2000 * ROW);
     cr_assert_eq(pauses_of(&p, 2000), 1000);
 }
 
-Test(store_pace, hurried_flush_never_pauses)
+Test(store_pace, urgent_flush_never_pauses)
 {
     struct store_pace p = { 0 };
     demand_set(&p, STORE_PACE_URGENT);
@@ -95,7 +95,7 @@ Test(store_pace, expects_as_many_steps_as_the_previous_flush)
     store_pace_begin(&p, (uint64_t)ROWS * ROW);
     cr_assert_eq(pauses_of(&p, ROWS), 0);
     cr_assert_eq(pauses_of_steps(&p, STEPS), 0,
-                 "a hurried flush never pauses, even past its estimate");
+                 "an urgent flush never pauses, even past its estimate");
     cr_assert_eq(atomic_load(&p.done), 1000, "more was done than expected");
     store_pace_end(&p);
     store_pace_begin(&p, (uint64_t)ROWS * ROW);

@@ -67,7 +67,7 @@ static void fill(char letter)
                              (struct kv_revision){ revision, (uint32_t)i });
         record.create_revision = 2; /* the first fill */
         record.version = revision - 1;
-        record.sum = kv_record_sum(&record);
+        record.checksum = kv_record_checksum(&record);
         cr_assert(memtable_insert(memtable, &record));
     }
     flush(memtable, store_published(rig.store)->compact_revision, false);

@@ -85,7 +85,7 @@ static void meta_row_set(uint8_t *row, size_t size)
     raw_commit();
 }
 
-static void meta_row_sum(uint8_t *row, size_t size)
+static void meta_row_checksum(uint8_t *row, size_t size)
 {
     put_le64(row, checksum(slice_of(row + 8, size - 8), 0));
 }
@@ -188,7 +188,7 @@ Test(store, rejects_any_other_format)
     cr_assert_eq(row[17], STORE_FORMAT);
     for (int step = -1; step <= 1; step += 2) {
         row[17] = (uint8_t)(STORE_FORMAT + step);
-        meta_row_sum(row, size);
+        meta_row_checksum(row, size);
         meta_row_set(row, size);
         cr_assert_eq(store_rig_open(&rig), STORE_E_VERSION);
         cr_assert_not_null(strstr(rig.error.message, "newer version"), "%s", rig.error.message);

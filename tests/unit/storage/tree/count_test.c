@@ -170,7 +170,7 @@ static void change(size_t i, bool lives)
                                     : store_rig_tombstone(pool_slice(i), mod);
     k->version = lives ? k->version + 1 : 0;
     record.version = k->version;
-    record.sum = kv_record_sum(&record);
+    record.checksum = kv_record_checksum(&record);
     cr_assert(memtable_insert(memtable, &record));
 }
 
@@ -404,7 +404,7 @@ Test(count_tree, impossible_change_is_corruption)
             f = store_rig_flush_of(&rig, memtable, NULL, 0);
         }
         f.memtable = memtable;
-        record.sum = kv_record_sum(&record);
+        record.checksum = kv_record_checksum(&record);
         cr_assert(memtable_insert(memtable, &record));
         f.state.revision = revision;
         cr_assert_eq(store_rig_flush(&rig, &f), STORE_E_CORRUPT);

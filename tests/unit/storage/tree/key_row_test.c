@@ -23,12 +23,14 @@ static struct kv_record full(void)
                                .version = 3,
                                .lease = 0x1122334455667788,
                                .value_bytes = 5,
-                               .sum = 0x6542a0bc058d9a32 };
+                               .checksum = 0x6542a0bc058d9a32 };
 }
 
 static struct kv_record deleted(void)
 {
-    return (struct kv_record){ .mod = { .main = 9 }, .tombstone = true, .sum = 0x531a866d6f1a8bc6 };
+    return (struct kv_record){ .mod = { .main = 9 },
+                               .tombstone = true,
+                               .checksum = 0x531a866d6f1a8bc6 };
 }
 
 static void decode_expect(const struct key_tree_row_key *key, struct slice row,
@@ -63,15 +65,16 @@ Test(key_tree_row, golden_bytes)
                                            .revision = 7 },
                   &put, put_key, sizeof put_key - 1, put_row, sizeof put_row - 1);
 
-    static const char gone_key[] = "\x01\0\0\0\0\0\0\x01\x02gone\0\xff\xff\xff\xff\xff\xff\xff\xf6";
-    static const char gone_row[] =
+    static const char deleted_key[] =
+        "\x01\0\0\0\0\0\0\x01\x02gone\0\xff\xff\xff\xff\xff\xff\xff\xf6";
+    static const char deleted_row[] =
         "\x02\x01\0\0\x09\0\xc6\x8b\x1a\x6f\x6d\x86\x1a\x53\xff\x52\xa1\x4b";
     struct kv_record gone = deleted();
     golden_expect((struct key_tree_place){ .layer = 0x0102,
                                            .segment = slice_of_text("gone"),
                                            .kind = KEY_TREE_RECORD,
                                            .revision = 9 },
-                  &gone, gone_key, sizeof gone_key - 1, gone_row, sizeof gone_row - 1);
+                  &gone, deleted_key, sizeof deleted_key - 1, deleted_row, sizeof deleted_row - 1);
 }
 
 Test(key_tree_row, golden_bytes_of_a_typical_and_the_longest_row)
@@ -83,7 +86,7 @@ Test(key_tree_row, golden_bytes_of_a_typical_and_the_longest_row)
                                  .create_revision = 999000,
                                  .version = 300,
                                  .value_bytes = 256,
-                                 .sum = 0x0102030405060708 };
+                                 .checksum = 0x0102030405060708 };
     golden_expect(
         (struct key_tree_place){
             .segment = slice_of_text("key"), .kind = KEY_TREE_RECORD, .revision = 1000000 },

@@ -20,10 +20,14 @@ static struct slice key_slice(const struct key_tree_row_key *key)
 
 /* Newest first: two consecutive puts, a put with a lease, and a delete. */
 static const struct kv_record four[] = {
-    { .mod = { 300, 0 }, .create_revision = 100, .version = 4, .value_bytes = 256, .sum = 0x11 },
-    { .mod = { 299, 2 }, .create_revision = 100, .version = 3, .value_bytes = 1, .sum = 0x22 },
-    { .mod = { 100, 0 }, .create_revision = 100, .version = 1, .lease = 9, .sum = 0x33 },
-    { .mod = { 98, 1 }, .tombstone = true, .sum = 0x44 },
+    { .mod = { 300, 0 },
+      .create_revision = 100,
+      .version = 4,
+      .value_bytes = 256,
+      .checksum = 0x11 },
+    { .mod = { 299, 2 }, .create_revision = 100, .version = 3, .value_bytes = 1, .checksum = 0x22 },
+    { .mod = { 100, 0 }, .create_revision = 100, .version = 1, .lease = 9, .checksum = 0x33 },
+    { .mod = { 98, 1 }, .tombstone = true, .checksum = 0x44 },
 };
 enum { FOUR = 4 };
 
@@ -80,7 +84,7 @@ Test(key_tree_run, largest_numbers_fit)
             .version = INT64_MIN + i % 2,
             .lease = -1,
             .value_bytes = UINT32_MAX,
-            .sum = UINT64_MAX,
+            .checksum = UINT64_MAX,
         };
     run_expect(records, KEY_TREE_RUN_MAX);
 }

@@ -78,8 +78,8 @@ static void model_remove(size_t at)
 }
 
 /* Returns the index of the next record, from `at` on, that a scan should return. */
-static size_t model_settle(size_t at, int64_t revision, bool every_version,
-                           const struct kv_record *last)
+static size_t model_next_visible(size_t at, int64_t revision, bool every_version,
+                                 const struct kv_record *last)
 {
     while (at < model_count && (model[at].mod.main > revision ||
                                 (!every_version && last && slice_equal(model[at].key, last->key))))
@@ -99,7 +99,7 @@ static struct kv_record record_draw(struct prng *p, struct slice key, int64_t ma
     struct kv_record r = { .key = key,
                            .mod = { .main = main, .sub = (uint32_t)prng_below(p, 9) },
                            .tombstone = prng_below(p, 4) == 0,
-                           .sum = prng_next(p) };
+                           .checksum = prng_next(p) };
     if (!r.tombstone) {
         r.create_revision = (int64_t)prng_below(p, 1000);
         r.version = (int64_t)prng_below(p, 1000);
@@ -131,13 +131,13 @@ static void check_walk(struct tree_env *t, struct slice start, int64_t revision,
     struct kv_record got;
     bool found;
     cr_assert_eq(key_tree_cursor_seek(c, start, &got, &found), STORE_OK);
-    size_t at = model_settle(model_seek(start, INT64_MAX), revision, every_version, NULL);
+    size_t at = model_next_visible(model_seek(start, INT64_MAX), revision, every_version, NULL);
     for (size_t step = 0; step < steps_max; step++) {
         cr_assert_eq(found, at < model_count, "step %zu", step);
         if (!found)
             break;
         assert_same(&got, &model[at]);
-        at = model_settle(at + 1, revision, every_version, &model[at]);
+        at = model_next_visible(at + 1, revision, every_version, &model[at]);
         cr_assert_eq(key_tree_cursor_next(c, &got, &found), STORE_OK);
     }
     key_tree_cursor_close(c);
@@ -243,7 +243,7 @@ Test(key_tree, slow_matches_a_sorted_array_over_random_steps)
 
 static struct kv_record plain(struct slice key, int64_t main)
 {
-    return (struct kv_record){ .key = key, .mod = { .main = main }, .version = 1, .sum = 1 };
+    return (struct kv_record){ .key = key, .mod = { .main = main }, .version = 1, .checksum = 1 };
 }
 
 static void put_plain(struct tree_env *t, struct slice key, int64_t main)

@@ -27,7 +27,7 @@ Test(record_row, slow_round_trip_with_any_numbers)
             .lease = prng_below(&p, 2) ? 0 : (int64_t)number_draw(&p),
             .tombstone = prng_below(&p, 2) == 0,
             .value_bytes = (uint32_t)number_draw(&p),
-            .sum = prng_next(&p),
+            .checksum = prng_next(&p),
         };
         uint32_t number = (uint32_t)number_draw(&p);
         uint8_t bytes[RECORD_ROW_BYTES_MAX + 8] = { 0 }; /* allow for trailing bytes */

@@ -94,7 +94,7 @@ Test(rev_tree, golden_bytes)
         .version = 0x12,
         .lease = 0x1314,
         .value_bytes = 5,
-        .sum = 0x2122232425262728,
+        .checksum = 0x2122232425262728,
     };
     cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
     static const uint8_t key[16] = { 1, 2, 3, 4, 5, 6, 7, 8, 0xa, 0xb, 0xc, 0xd, 0, 0, 0, 0 };
@@ -301,7 +301,7 @@ Test(rev_tree, detects_damage)
     struct kv_record leased =
         store_rig_record(slice_of_text("key"), slice_of_text("v"), (struct kv_revision){ 4, 0 });
     leased.lease = 0x1122334455667788;
-    leased.sum = kv_record_sum(&leased);
+    leased.checksum = kv_record_checksum(&leased);
     const struct kv_record *records[] = { &small, &large, &tombstone, &leased };
     for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
         size_t rows = records[i] == &large ? 3 : 1;

@@ -21,7 +21,7 @@ static void teardown(void)
     tree_env_done(&env);
 }
 
-TestSuite(part_tree, .init = setup, .fini = teardown);
+TestSuite(table_tree, .init = setup, .fini = teardown);
 
 static struct kv_record row_of(const char *key, const char *value)
 {
@@ -30,7 +30,7 @@ static struct kv_record row_of(const char *key, const char *value)
         .value = value ? slice_of_text(value) : slice_of(NULL, 0),
         .tombstone = value == NULL,
     };
-    row.sum = kv_record_sum(&row);
+    row.checksum = kv_record_checksum(&row);
     return row;
 }
 
@@ -70,7 +70,7 @@ static void clean(int64_t limit)
         cr_assert_eq(table_tree_clean(env.txn, dbi, limit, &removed), STORE_OK);
 }
 
-Test(part_tree, row_is_read_as_of_an_index)
+Test(table_tree, row_is_read_as_of_an_index)
 {
     put("\1a", 5, "five");
     put("\1a", 9, "nine");
@@ -84,7 +84,7 @@ Test(part_tree, row_is_read_as_of_an_index)
     get_expect("\1aa", 12, NULL);
 }
 
-Test(part_tree, scan_shows_one_index_in_key_order)
+Test(table_tree, scan_shows_one_index_in_key_order)
 {
     put("\1a", 5, "a5");
     put("\1ab", 3, "ab3"); /* LMDB's default order could put this between two versions of "a" */
@@ -122,7 +122,7 @@ Test(part_tree, scan_shows_one_index_in_key_order)
     mdb_cursor_close(cursor);
 }
 
-Test(part_tree, cleanup_keeps_versions_visible_from_the_limit_on)
+Test(table_tree, cleanup_keeps_versions_visible_from_the_limit_on)
 {
     put("\1a", 5, "five");
     put("\1a", 9, "nine");
@@ -141,7 +141,7 @@ Test(part_tree, cleanup_keeps_versions_visible_from_the_limit_on)
     get_expect("\1a", 12, "twelve");
 }
 
-Test(part_tree, tombstone_of_an_absent_row_is_not_written)
+Test(table_tree, tombstone_of_an_absent_row_is_not_written)
 {
     put("\1a", 5, NULL);
     cr_assert_eq(rows(), 0);
@@ -153,7 +153,7 @@ Test(part_tree, tombstone_of_an_absent_row_is_not_written)
     cr_assert_eq(rows(), 0);
 }
 
-Test(part_tree, put_reports_adjacency_to_the_previous_row)
+Test(table_tree, put_reports_adjacency_to_the_previous_row)
 {
     struct table_tree_writer writer = { 0 };
     static const struct {
@@ -171,7 +171,7 @@ Test(part_tree, put_reports_adjacency_to_the_previous_row)
     }
 }
 
-Test(part_tree, golden_bytes)
+Test(table_tree, golden_bytes)
 {
     put("\1k", 0x102, "v");
     put("\1k", 0x103, NULL);
@@ -190,7 +190,7 @@ Test(part_tree, golden_bytes)
     cr_assert_eq(value.mv_size, 0);
 }
 
-Test(part_tree, damaged_row_is_reported)
+Test(table_tree, damaged_row_is_reported)
 {
     put("\1a", 5, "five");
     static const uint8_t path[] = { 1, 'a', 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfa };

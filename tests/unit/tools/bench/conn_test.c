@@ -184,7 +184,7 @@ Test(bench_conn, a_failed_dial_reports_the_reason)
 {
     static struct rig rig;
     rig_open(&rig);
-    bench_conn_hang_up(&rig.conn);
+    bench_conn_close(&rig.conn);
     grpc_fixture_close(rig.fixture, NULL);
     bench_conn_dial(&rig.conn, &rig.endpoint);
     while (rig.downs == 0)

@@ -270,7 +270,7 @@ static void response_init(struct response *a)
     a->txn.n_responses = 1;
 }
 
-Test(bench_answer, detects_whether_a_range_returned_a_key)
+Test(bench_response, detects_whether_a_range_returned_a_key)
 {
     uint8_t bytes[RESPONSE_BYTES_MAX];
     struct response a;
@@ -285,7 +285,7 @@ Test(bench_answer, detects_whether_a_range_returned_a_key)
               "a truncated response");
 }
 
-Test(bench_answer, parses_the_revision_of_a_transaction)
+Test(bench_response, parses_the_revision_of_a_transaction)
 {
     uint8_t bytes[RESPONSE_BYTES_MAX];
     struct bench_response_txn txn;
@@ -309,7 +309,7 @@ Test(bench_answer, parses_the_revision_of_a_transaction)
     cr_assert_eq(txn.mod_revision, 9);
 }
 
-Test(bench_answer, tolerates_corrupt_input)
+Test(bench_response, tolerates_corrupt_input)
 {
     uint8_t bytes[RESPONSE_BYTES_MAX];
     struct bench_response_txn txn;

@@ -48,7 +48,7 @@ static struct check_step *step_of(size_t op)
     return &h->steps[check_op_branch(&h->ops[op]).first];
 }
 
-static struct check_seen *seen_of(size_t op)
+static struct check_kv *seen_of(size_t op)
 {
     cr_assert_eq(step_of(op)->seen_count, 1);
     return &h->seen[step_of(op)->seen_first];
@@ -79,7 +79,7 @@ Test(check_revision, detects_a_stale_read)
     expect(NULL);
     size_t stale = history_maker_get(m, 1, 0);
     h->ops[stale].revision = 2;
-    cr_assert(check_history_see(h, step_of(stale), seen_of(old)));
+    cr_assert(check_history_kv(h, step_of(stale), seen_of(old)));
     step_of(stale)->count = 1;
     history_maker_end(m, stale, CHECK_OK);
     expect("stale");
@@ -283,11 +283,11 @@ Test(check_revision, checks_previous_values)
 {
     put("a");
     size_t old = get(1);
-    const struct check_seen first = *seen_of(old);
+    const struct check_kv first = *seen_of(old);
     size_t op = history_maker_put(m, 0, 0, "b");
     step_of(op)->prev = true;
     step_of(op)->count = 1;
-    cr_assert(check_history_see(h, step_of(op), &first));
+    cr_assert(check_history_kv(h, step_of(op), &first));
     history_maker_finish(m, op);
     expect(NULL);
     step_of(op)->seen_count = 0;
@@ -297,7 +297,7 @@ Test(check_revision, checks_previous_values)
     step_of(op)->count = 1;
     size_t gone = history_maker_delete(m, 0, 0);
     step_of(gone)->prev = true;
-    cr_assert(check_history_see(h, step_of(gone), &first));
+    cr_assert(check_history_kv(h, step_of(gone), &first));
     history_maker_finish(m, gone);
     expect("response contradicts state");
 }
@@ -382,18 +382,18 @@ Test(check_revision, slow_valid_histories_pass)
     }
 }
 
-enum { BREAKS = 7 };
+enum { CORRUPTIONS = 7 };
 
 /* Corrupts one operation so that the history is invalid whatever else happened. Returns false if no
  * operation is suitable. */
-static bool break_op(struct check_history *made, struct prng *p, unsigned kind)
+static bool corrupt_op(struct check_history *made, struct prng *p, unsigned kind)
 {
     size_t first = prng_below(p, made->op_count);
     for (size_t n = 0; n < made->op_count; n++) {
         struct check_op *op = &made->ops[(first + n) % made->op_count];
         struct check_step *s = &made->steps[check_op_branch(op).first];
         bool is_get = op->end == CHECK_OK && check_op_branch(op).count > 0 && s->kind == CHECK_GET;
-        struct check_seen *seen = is_get && s->seen_count > 0 ? &made->seen[s->seen_first] : NULL;
+        struct check_kv *seen = is_get && s->seen_count > 0 ? &made->seen[s->seen_first] : NULL;
         switch (kind) {
         case 0: /* the response omits a key */
             if (seen && s->seen_count == 1 && s->limit == 0) {
@@ -446,20 +446,20 @@ static bool break_op(struct check_history *made, struct prng *p, unsigned kind)
 
 Test(check_revision, corrupted_histories_are_rejected)
 {
-    unsigned broken[BREAKS] = { 0 };
+    unsigned broken[CORRUPTIONS] = { 0 };
     struct prng p = prng_seeded(99);
     for (uint64_t seed = 1; seed <= 700; seed++) {
-        unsigned kind = (unsigned)(seed % BREAKS);
+        unsigned kind = (unsigned)(seed % CORRUPTIONS);
         /* Use no indeterminate outcomes, which could make some of these histories valid. */
-        struct check_history made = history_make(seed, &mixes[seed / BREAKS % 2]);
+        struct check_history made = history_make(seed, &mixes[seed / CORRUPTIONS % 2]);
         struct check_report report;
-        if (break_op(&made, &p, kind)) {
+        if (corrupt_op(&made, &p, kind)) {
             cr_assert_eq(check_revision(&made, 1, &report), CHECK_INVALID, "seed %llu kind %u",
                          (unsigned long long)seed, kind);
             broken[kind]++;
         }
         check_history_close(&made);
     }
-    for (unsigned i = 0; i < BREAKS; i++)
+    for (unsigned i = 0; i < CORRUPTIONS; i++)
         cr_assert_gt(broken[i], 50, "kind %u", i);
 }

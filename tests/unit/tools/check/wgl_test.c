@@ -12,8 +12,8 @@ static struct check_report report;
 
 enum { FEW = 7, VALUES = 3 };
 
-static bool some_order_holds(const struct check_wgl_op *ops, size_t count,
-                             const struct check_model *model, unsigned placed, uint64_t state)
+static bool is_linearizable(const struct check_wgl_op *ops, size_t count,
+                            const struct check_model *model, unsigned placed, uint64_t state)
 {
     uint64_t first_end = UINT64_MAX;
     for (size_t i = 0; i < count; i++) {
@@ -26,7 +26,7 @@ static bool some_order_holds(const struct check_wgl_op *ops, size_t count,
         uint64_t after;
         if (!(placed & 1u << i) && ops[i].invoke_i < first_end &&
             model->step(model->owner, ops[i].id, state, &after) &&
-            some_order_holds(ops, count, model, placed | 1u << i, after))
+            is_linearizable(ops, count, model, placed | 1u << i, after))
             return true;
     }
     return false;
@@ -84,7 +84,7 @@ static void compare_with_all_orders(enum check_model_kind kind)
         struct check_models models;
         struct check_wgl_result result;
         cr_assert(check_models_open(&models, &calls, kind, budget.memory_bytes));
-        bool holds = some_order_holds(ops, count, &models.model, 0, 0);
+        bool holds = is_linearizable(ops, count, &models.model, 0, 0);
         enum check_verdict verdict = check_wgl(ops, count, &models.model, &budget, &result);
         cr_assert_eq(verdict, holds ? CHECK_VALID : CHECK_INVALID, "round %d", round);
         cr_assert(holds || (result.stuck < count && result.window_count > 0));
@@ -139,7 +139,7 @@ Test(check_wgl, valid_histories_pass)
 }
 
 /* Returns a random record that a completed operation observed. */
-static struct check_seen *any_seen(struct check_history *h, struct prng *p)
+static struct check_kv *any_seen(struct check_history *h, struct prng *p)
 {
     for (;;) {
         const struct check_op *op = &h->ops[prng_below(p, h->op_count)];
@@ -158,8 +158,8 @@ Test(check_wgl, detects_swapped_read_results)
     unsigned changed = 0, refused = 0;
     for (uint64_t seed = 1; seed <= 400; seed++) {
         struct check_history made = history_make(seed, &mixes[1]);
-        struct check_seen *a = any_seen(&made, &p);
-        struct check_seen *b = any_seen(&made, &p);
+        struct check_kv *a = any_seen(&made, &p);
+        struct check_kv *b = any_seen(&made, &p);
         struct check_report by_revision;
         if (a->key == b->key && a->value != b->value) {
             *a = *b;

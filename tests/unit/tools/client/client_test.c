@@ -419,7 +419,7 @@ static struct client_stream *open_stream(struct client *c)
     return stream;
 }
 
-Test(stream, returns_each_message_and_then_the_status)
+Test(client_stream, returns_each_message_and_then_the_status)
 {
     struct server s;
     struct client_error error;
@@ -441,7 +441,7 @@ Test(stream, returns_each_message_and_then_the_status)
     server_stop(&s);
 }
 
-Test(stream, ends_with_the_servers_error)
+Test(client_stream, ends_with_the_servers_error)
 {
     struct server s;
     struct client_error error;
@@ -457,7 +457,7 @@ Test(stream, ends_with_the_servers_error)
     server_stop(&s);
 }
 
-Test(stream, an_idle_stream_does_not_block_the_caller)
+Test(client_stream, an_idle_stream_does_not_block_the_caller)
 {
     struct server s;
     struct client_error error;
@@ -465,7 +465,7 @@ Test(stream, an_idle_stream_does_not_block_the_caller)
     server_start(&s, HANGS, NULL);
     struct client *c = open_client(s.endpoint, NULL, LONG_MS);
     struct client_stream *stream = open_stream(c);
-    cr_assert_eq(client_stream_next(stream, 0, &message, &error), CLIENT_STREAM_QUIET);
+    cr_assert_eq(client_stream_next(stream, 0, &message, &error), CLIENT_STREAM_TIMEOUT);
     client_stream_close(stream);
     client_close(c);
     server_stop(&s);

@@ -53,7 +53,7 @@ static size_t chunk_write(uint8_t *to, uint64_t seq, const uint8_t *rows, size_t
                                             .row_bytes_total = ROWS_BYTES };
     memset(to, 0, SNAPSHOT_HEADER_BYTES + 1);
     memcpy(to + SNAPSHOT_HEADER_BYTES + header.meta_bytes, rows, size);
-    snapshot_chunk_seal(to, &header, 0);
+    snapshot_chunk_finish(to, &header, 0);
     return SNAPSHOT_HEADER_BYTES + header.meta_bytes + size;
 }
 
@@ -94,7 +94,7 @@ Test(anomaly, creates_a_restore_point_before_a_mass_deletion)
     cr_assert_eq(anomaly.restore_point_revision, 20);
     cr_assert_eq(
         restore_points_read(rig.repository, &rig.timeline, &restore_points, &count, &cause),
-        STORED_OK, "%s", cause.message);
+        FETCH_OK, "%s", cause.message);
     cr_assert_eq(count, 1);
     cr_assert_str_eq(restore_points[0].name, "before-30");
     cr_assert_eq(restore_points[0].revision, 20);

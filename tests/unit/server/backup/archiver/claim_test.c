@@ -50,9 +50,9 @@ Test(claim, the_newest_claim_is_in_effect)
         { "a second standby loses", 2, "", 1, 1, 2 },
         { "the winner finds its own claim again", 1, "", 1, 1, 2 },
         { "--instead-of must name the current holder", 2, "s3", 1, 1, 2 },
-        { "the operator replaces a lost standby", 2, "s1", 2, 2, ERAS_APART },
-        { "the lost standby learns of its replacement when it returns", 1, "", 2, 2, ERAS_APART },
-        { "a repeated call changes nothing", 2, "s1", 2, 2, ERAS_APART },
+        { "the operator replaces a lost standby", 2, "s1", 2, 2, ERA_STRIDE },
+        { "the lost standby learns of its replacement when it returns", 1, "", 2, 2, ERA_STRIDE },
+        { "a repeated call changes nothing", 2, "s1", 2, 2, ERA_STRIDE },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct claim claim = take(rows[i].standby_id, rows[i].instead_of);
@@ -87,10 +87,10 @@ Test(claim, a_claim_without_a_name_is_valid)
 /* Two clusters that start without a claim, unaware of each other, must be distinguishable. */
 Test(claim, each_initial_member_starts_a_different_era)
 {
-    uint64_t first = era_alone(5, 0x1234), second = era_alone(5, 0x1235);
+    uint64_t first = era_unilateral(5, 0x1234), second = era_unilateral(5, 0x1235);
     cr_assert_neq(era_of(first), era_of(second));
     cr_assert_gt(era_of(first), era_of(5));
-    cr_assert_gt(era_agreed(5), era_alone(5, ERAS_APART - 1));
+    cr_assert_gt(era_coordinated(5), era_unilateral(5, ERA_STRIDE - 1));
 }
 
 Test(claim, the_explanation_names_the_holder_and_the_override_flag)
@@ -264,21 +264,21 @@ Test(claim, deleting_a_claim_does_not_revive_the_one_that_it_replaced)
 Test(claim, a_cluster_without_a_claim_is_preempted_by_any_that_has_started)
 {
     record_add(take_reserved("").first_term);
-    cr_assert(is_preempted(era_alone(1, 7)));
-    cr_assert(is_preempted(era_alone(1, ERAS_APART - 1)));
+    cr_assert(is_preempted(era_unilateral(1, 7)));
+    cr_assert(is_preempted(era_unilateral(1, ERA_STRIDE - 1)));
 }
 
 Test(claim, a_cancelled_claim_fences_no_cluster)
 {
     take_reserved("s7");
     cr_assert_not(is_preempted(claim_first_term(1, "")));
-    cr_assert_not(is_preempted(era_alone(1, 7)));
+    cr_assert_not(is_preempted(era_unilateral(1, 7)));
 }
 
 Test(claim, a_cluster_is_not_preempted_by_its_own_record)
 {
-    record_add(era_alone(1, 7));
-    cr_assert_not(is_preempted(era_alone(1, 7)));
+    record_add(era_unilateral(1, 7));
+    cr_assert_not(is_preempted(era_unilateral(1, 7)));
 }
 
 Test(claim, a_second_cluster_without_a_claim_waits_for_the_record_of_the_first)
@@ -286,11 +286,11 @@ Test(claim, a_second_cluster_without_a_claim_waits_for_the_record_of_the_first)
     struct error error = { 0 };
     bool result;
     take_reserved("");
-    cr_assert_not(is_preempted(era_alone(1, 7)));
-    cr_assert_not(confirm(era_alone(1, 8), &result, &error));
+    cr_assert_not(is_preempted(era_unilateral(1, 7)));
+    cr_assert_not(confirm(era_unilateral(1, 8), &result, &error));
     cr_assert_not_null(strstr(error.message, path_claim(&rig.timeline, 2).text), "%s",
                        error.message);
-    record_add(era_alone(1, 7));
-    cr_assert(is_preempted(era_alone(1, 8)));
-    cr_assert_not(is_preempted(era_alone(1, 7)));
+    record_add(era_unilateral(1, 7));
+    cr_assert(is_preempted(era_unilateral(1, 8)));
+    cr_assert_not(is_preempted(era_unilateral(1, 7)));
 }

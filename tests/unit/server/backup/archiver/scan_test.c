@@ -19,7 +19,7 @@ static void scan(uint64_t base_index, uint64_t index, bool has_all)
     observed_update(&observed, &expected, &found);
 }
 
-Test(find, a_rolled_back_log_is_incomplete_until_it_is_uploaded_again)
+Test(scan, a_rolled_back_log_is_incomplete_until_it_is_uploaded_again)
 {
     scan(10, 20, true);
     cr_assert_eq(observed.until_ms, 20000);
@@ -27,7 +27,7 @@ Test(find, a_rolled_back_log_is_incomplete_until_it_is_uploaded_again)
     cr_assert_not(observed_is_incomplete(&observed, 30));
 }
 
-Test(find, a_gap_is_reported_until_there_is_a_newer_base_backup)
+Test(scan, a_gap_is_reported_until_there_is_a_newer_base_backup)
 {
     scan(10, 30, false);
     scan(10, 30, true); /* a scan covers only new objects */

@@ -18,12 +18,12 @@ static void setup(void)
 
 TestSuite(age_header, .init = setup);
 
-static struct slice header_make(size_t recipient_count, struct slice note,
+static struct slice header_make(size_t recipient_count, struct slice custom,
                                 struct age_payload_key *ret_key)
 {
     uint8_t *bytes;
     size_t size;
-    const struct age_note options = { .type = note.size > 0 ? "note" : NULL, .bytes = note };
+    const struct age_stanza options = { .type = custom.size > 0 ? "note" : NULL, .bytes = custom };
     cr_assert_eq(age_header_make(recipients, recipient_count, &options, &bytes, &size, ret_key),
                  AGE_OK);
     return slice_of(bytes, size);
@@ -45,7 +45,7 @@ Test(age_header, only_recipients_can_unwrap_the_key)
     free((void *)(uintptr_t)header.data);
 }
 
-Test(age_header, a_note_is_read_without_a_key)
+Test(age_header, a_custom_stanza_is_read_without_a_key)
 {
     /* Sizes around the line length, which determines the form of the last line. */
     static const size_t sizes[] = { 1, 47, 48, 49, 96, 1000 };
@@ -54,13 +54,13 @@ Test(age_header, a_note_is_read_without_a_key)
         bytes[i] = (uint8_t)(i * 7);
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
         struct age_payload_key key;
-        uint8_t *note;
+        uint8_t *custom;
         size_t size;
         struct slice header = header_make(1, slice_of(bytes, sizes[i]), &key);
-        cr_assert_eq(age_header_note(header, "note", &note, &size), AGE_OK);
-        cr_assert(slice_equal(slice_of(note, size), slice_of(bytes, sizes[i])));
-        free(note);
-        cr_assert_eq(age_header_note(header, "other", &note, &size), AGE_E_SYNTAX);
+        cr_assert_eq(age_header_find(header, "note", &custom, &size), AGE_OK);
+        cr_assert(slice_equal(slice_of(custom, size), slice_of(bytes, sizes[i])));
+        free(custom);
+        cr_assert_eq(age_header_find(header, "other", &custom, &size), AGE_E_SYNTAX);
         cr_assert_eq(age_header_open(header, identities, 1, &size, &key), AGE_OK);
         free((void *)(uintptr_t)header.data);
     }

@@ -33,7 +33,7 @@ static void setup(void)
                                     .type = header.type,
                                     .bytes = slice_of(bytes[i], entry_size_bytes(&header)) };
         segments[i] = (struct segment){ .timeline = { 0xabc, "20261221T040102Z-00000001" },
-                                        .sum_before = i > 0 ? segments[i - 1].sum : 0 };
+                                        .prev_checksum = i > 0 ? segments[i - 1].checksum : 0 };
         cr_assert(segment_pack(&members, &segments[i], &entry, 1, &object, &objects[i].size));
         objects[i].data = object;
     }
@@ -60,13 +60,13 @@ static struct bundle bundle_of(const size_t *numbers, size_t count)
     return bundle;
 }
 
-static enum sealed_err unpack(const struct backup_keys *keys, const struct bundle *bundle,
-                              struct segment *ret_all, size_t *ret_size)
+static enum container_err unpack(const struct backup_keys *keys, const struct bundle *bundle,
+                                 struct segment *ret_all, size_t *ret_size)
 {
     uint8_t *entries;
-    enum sealed_err err = bundle_unpack(keys, slice_of(bundle->file.data, bundle->file.size),
-                                        ret_all, &entries, ret_size);
-    if (err == SEALED_OK)
+    enum container_err err = bundle_unpack(keys, slice_of(bundle->file.data, bundle->file.size),
+                                           ret_all, &entries, ret_size);
+    if (err == CONTAINER_OK)
         free(entries);
     return err;
 }
@@ -76,12 +76,12 @@ Test(bundle, reads_like_one_segment)
     struct segment all;
     size_t size;
     struct bundle bundle = bundle_of((const size_t[]){ 0, 1, 2 }, 3);
-    cr_assert_eq(unpack(&members, &bundle, &all, &size), SEALED_E_NO_KEY);
-    cr_assert_eq(unpack(&recovery, &bundle, &all, &size), SEALED_OK);
+    cr_assert_eq(unpack(&members, &bundle, &all, &size), CONTAINER_E_NO_KEY);
+    cr_assert_eq(unpack(&recovery, &bundle, &all, &size), CONTAINER_OK);
     cr_assert_eq(size, segments[0].entry_bytes * SEGMENTS);
     cr_assert_eq(all.first_index, 7);
     cr_assert_eq(all.last.index, 9);
-    cr_assert_eq(all.sum, segments[2].sum);
+    cr_assert_eq(all.checksum, segments[2].checksum);
     bundle_done(&bundle);
 }
 
@@ -90,18 +90,18 @@ Test(bundle, a_missing_or_foreign_segment_is_detected)
     struct segment all;
     size_t size;
     struct bundle bundle = bundle_of((const size_t[]){ 0, 2 }, 2);
-    cr_assert_eq(unpack(&recovery, &bundle, &all, &size), SEALED_E_DAMAGED);
+    cr_assert_eq(unpack(&recovery, &bundle, &all, &size), CONTAINER_E_DAMAGED);
     bundle_done(&bundle);
     bundle = bundle_of((const size_t[]){ 0, 1 }, 2);
     size_t whole = bundle.file.size;
     for (size_t cut = 0; cut < whole - 2 * 512; cut += 100) { /* excluding the tar trailer */
         bundle.file.size = cut;
-        cr_assert_eq(unpack(&recovery, &bundle, &all, &size), SEALED_E_DAMAGED, "%zu", cut);
+        cr_assert_eq(unpack(&recovery, &bundle, &all, &size), CONTAINER_E_DAMAGED, "%zu", cut);
     }
     bundle.file.size = whole;
     cr_assert(signing_key_make(&members.signing_key));
     cr_assert(signing_key_signer(&members.signing_key, &recovery.signers[0]));
-    cr_assert_eq(unpack(&recovery, &bundle, &all, &size), SEALED_E_SIGNER);
+    cr_assert_eq(unpack(&recovery, &bundle, &all, &size), CONTAINER_E_SIGNER);
     bundle_done(&bundle);
 }
 
@@ -156,11 +156,11 @@ Test(bundle, all_segments_must_belong_to_one_timeline)
                                       .type = RAFT_ENTRY_COMMAND,
                                       .bytes = slice_of(bytes[1], segments[1].entry_bytes) };
     segments[1] = (struct segment){ .timeline = { 0xabc, "20261221T040102Z-00000002" },
-                                    .sum_before = segments[0].sum };
+                                    .prev_checksum = segments[0].checksum };
     free((void *)(uintptr_t)objects[1].data);
     cr_assert(segment_pack(&members, &segments[1], &entry, 1, &object, &objects[1].size));
     objects[1].data = object;
     struct bundle bundle = bundle_of((const size_t[]){ 0, 1 }, 2);
-    cr_assert_eq(unpack(&recovery, &bundle, &all, &size), SEALED_E_DAMAGED);
+    cr_assert_eq(unpack(&recovery, &bundle, &all, &size), CONTAINER_E_DAMAGED);
     bundle_done(&bundle);
 }

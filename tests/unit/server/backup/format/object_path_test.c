@@ -6,7 +6,7 @@
 static const struct timeline_id timeline = { 0x1c5e9a07d3b2f481, "20261221T040102Z-0badcafe" };
 #define TIMELINE "1c5e9a07d3b2f481/20261221T040102Z-0badcafe"
 
-Test(place, paths_are_stable)
+Test(object_path, paths_are_stable)
 {
     cr_assert_str_eq(path_timeline_object(&timeline).text, TIMELINE "/timeline");
     cr_assert_str_eq(path_segment(&timeline, 4711).text, TIMELINE "/log/00000000000000004711.seg");
@@ -17,7 +17,7 @@ Test(place, paths_are_stable)
     cr_assert_str_eq(timeline_id_text(&timeline).text, TIMELINE);
 }
 
-Test(place, paths_round_trip)
+Test(object_path, paths_round_trip)
 {
     uint64_t index;
     struct timeline_id read;
@@ -33,7 +33,7 @@ Test(place, paths_round_trip)
     cr_assert_str_eq(read.name, timeline.name);
 }
 
-Test(place, foreign_names_are_rejected)
+Test(object_path, foreign_names_are_rejected)
 {
     static const char *const names[] = {
         "",
@@ -53,7 +53,7 @@ Test(place, foreign_names_are_rejected)
     }
 }
 
-Test(place, only_canonical_names_are_accepted)
+Test(object_path, only_canonical_names_are_accepted)
 {
     uint64_t index;
     struct path_log log;

@@ -37,7 +37,7 @@ TestSuite(private, .init = setup);
 static uint8_t *clear_header(struct slice object, size_t *ret_size)
 {
     uint8_t *header;
-    cr_assert_eq(sealed_header_read(object, NULL, 0, &header, ret_size), SEALED_OK);
+    cr_assert_eq(container_header_read(object, NULL, 0, &header, ret_size), CONTAINER_OK);
     return header;
 }
 
@@ -94,7 +94,7 @@ Test(private, a_recipient_reads_the_state_hashes_of_a_segment)
     uint8_t *entries, *object = segment_of("1234", 5, HASH, &size);
     cr_assert_eq(segment_unpack(&recovery, slice_of(object, size), OBJECT_CONTENT_BYTES_MAX, &read,
                                 &entries, &entry_bytes),
-                 SEALED_OK);
+                 CONTAINER_OK);
     cr_expect_eq(read.state_hash_before, HASH - 1);
     cr_expect_eq(read.state_hash, HASH);
     cr_expect_eq(entry_bytes, read.entry_bytes);
@@ -117,9 +117,9 @@ Test(private, only_a_recipient_reads_the_hashes_of_manifests_and_timeline_record
     expect_hash_hidden(slice_of(manifest, manifest_bytes));
     for (size_t i = 0; i < 4; i++) {
         cr_assert_eq(timeline_unpack(readers[i], slice_of(record, record_bytes), &timeline),
-                     SEALED_OK);
+                     CONTAINER_OK);
         cr_assert_eq(base_manifest_unpack(readers[i], slice_of(manifest, manifest_bytes), &base),
-                     SEALED_OK);
+                     CONTAINER_OK);
         cr_expect_eq(timeline.parent_hash, readers[i] == &recovery ? HASH : 0);
         cr_expect_eq(base.state_hash, timeline.parent_hash);
     }
@@ -135,9 +135,11 @@ Test(private, a_damaged_field_is_rejected)
     for (size_t i = 0; i < field.len; i++) {
         const ProtobufCBinaryData cut = { .len = i, .data = field.data };
         if (i != sizeof plain) /* that size denotes an unencrypted field */
-            cr_assert_neq(private_unpack(&recovery, cut, plain, sizeof plain), SEALED_OK, "%zu", i);
+            cr_assert_neq(private_unpack(&recovery, cut, plain, sizeof plain), CONTAINER_OK, "%zu",
+                          i);
         field.data[i] ^= 4;
-        cr_assert_neq(private_unpack(&recovery, field, plain, sizeof plain), SEALED_OK, "%zu", i);
+        cr_assert_neq(private_unpack(&recovery, field, plain, sizeof plain), CONTAINER_OK, "%zu",
+                      i);
         field.data[i] ^= 4;
     }
     free(field.data);

@@ -30,13 +30,13 @@ static void setup(void)
 
 TestSuite(segment, .init = setup);
 
-static struct segment packed(uint64_t sum_before, size_t from, size_t to, uint8_t **ret_bytes,
+static struct segment packed(uint64_t prev_checksum, size_t from, size_t to, uint8_t **ret_bytes,
                              size_t *ret_size)
 {
     struct segment segment = { .timeline = { 0xabc, "20261221T040102Z-00000001" },
                                .revision_before = 7,
                                .revision = 25,
-                               .sum_before = sum_before,
+                               .prev_checksum = prev_checksum,
                                .state_hash = 99 };
     cr_assert(segment_pack(NULL, &segment, &entries[from], to - from, ret_bytes, ret_size));
     return segment;
@@ -52,13 +52,13 @@ Test(segment, round_trips_the_entries_and_their_metadata)
     struct segment made = packed(0, 0, ENTRIES, &object, &size);
     cr_assert_eq(segment_unpack(NULL, slice_of(object, size), OBJECT_CONTENT_BYTES_MAX, &read,
                                 &content, &content_bytes),
-                 SEALED_OK);
+                 CONTAINER_OK);
     cr_assert_eq(read.first_index, FIRST_INDEX);
     cr_assert_eq(read.last.index, FIRST_INDEX + ENTRIES - 1);
     cr_assert_eq(read.last.term, 4);
     cr_assert_eq(read.wall_min_ms, 5000 - ENTRIES + 1);
     cr_assert_eq(read.wall_max_ms, 5000);
-    cr_assert_eq(read.sum, made.sum);
+    cr_assert_eq(read.checksum, made.checksum);
     cr_assert_str_eq(read.timeline.name, made.timeline.name);
     const uint8_t *at = content;
     for (size_t i = 0; i < ENTRIES; at += entries[i++].bytes.size)
@@ -68,16 +68,16 @@ Test(segment, round_trips_the_entries_and_their_metadata)
     free(object);
 }
 
-Test(segment, the_sum_does_not_depend_on_segment_boundaries)
+Test(segment, the_checksum_does_not_depend_on_segment_boundaries)
 {
     uint8_t *objects[3];
     size_t size;
     struct segment whole = packed(0, 0, ENTRIES, &objects[0], &size);
     struct segment half = packed(0, 0, 9, &objects[1], &size);
-    struct segment rest = packed(half.sum, 9, ENTRIES, &objects[2], &size);
-    cr_assert_eq(whole.sum, rest.sum);
-    cr_assert_eq(whole.sum, segment_sum(half.sum, &entries[9], ENTRIES - 9));
-    cr_assert_neq(whole.sum, half.sum);
+    struct segment rest = packed(half.checksum, 9, ENTRIES, &objects[2], &size);
+    cr_assert_eq(whole.checksum, rest.checksum);
+    cr_assert_eq(whole.checksum, segment_checksum(half.checksum, &entries[9], ENTRIES - 9));
+    cr_assert_neq(whole.checksum, half.checksum);
     for (size_t i = 0; i < 3; i++)
         free(objects[i]);
 }
@@ -96,12 +96,12 @@ Test(segment, damage_is_detected)
         memcpy(cut, object, i);
         cr_assert_neq(segment_unpack(NULL, slice_of(cut, i), OBJECT_CONTENT_BYTES_MAX, &read,
                                      &content, &content_bytes),
-                      SEALED_OK, "%zu of %zu bytes", i, size);
+                      CONTAINER_OK, "%zu of %zu bytes", i, size);
         free(cut);
         object[i] ^= 4;
         cr_assert_neq(segment_unpack(NULL, slice_of(object, size), OBJECT_CONTENT_BYTES_MAX, &read,
                                      &content, &content_bytes),
-                      SEALED_OK, "byte %zu", i);
+                      CONTAINER_OK, "byte %zu", i);
         object[i] ^= 4;
     }
     free(object);

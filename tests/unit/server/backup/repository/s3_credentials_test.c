@@ -25,7 +25,7 @@ static void teardown(void)
     unlink(path);
 }
 
-TestSuite(credentials, .init = setup, .fini = teardown);
+TestSuite(s3_credentials, .init = setup, .fini = teardown);
 
 static void expect(const char *file, const char *key_id, const char *secret, const char *token)
 {
@@ -45,7 +45,7 @@ static void expect_none(const char *file, const char *expected)
     cr_assert_not_null(strstr(error.message, expected), "%s", error.message);
 }
 
-Test(credentials, are_read_from_a_profile_in_a_file)
+Test(s3_credentials, are_read_from_a_profile_in_a_file)
 {
     expect(path, "one", "s=1", "");
     setenv("AWS_PROFILE", "backup", 1);
@@ -55,7 +55,7 @@ Test(credentials, are_read_from_a_profile_in_a_file)
     expect_none("/nonexistent", "cannot read the credentials in /nonexistent");
 }
 
-Test(credentials, the_environment_overrides_the_shared_file)
+Test(s3_credentials, the_environment_overrides_the_shared_file)
 {
     expect_none(NULL, "credentials=FILE");
     setenv("AWS_SHARED_CREDENTIALS_FILE", path, 1);

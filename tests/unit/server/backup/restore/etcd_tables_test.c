@@ -49,7 +49,7 @@ static void expect_users(struct memtable *rows)
     arena_done(&arena);
 }
 
-Test(etcd_parts, users_and_roles_are_imported)
+Test(etcd_tables, users_and_roles_are_imported)
 {
     static const char *const paths[] = { "tests/fixtures/etcd-3.4.db",
                                          "tests/fixtures/etcd-3.7.db" };

@@ -100,7 +100,7 @@ static void log_expect(struct catalog *catalog, const char *when)
     cr_assert(verify_run(&options, &result, &error), "%s: %s", when, error.message);
     cr_assert_eq(result.since_ms, DAY_MS, "%s", when);
     cr_assert_eq(catalog_end(catalog).index, rig.index, "%s", when);
-    cr_assert_eq(catalog->last.sum, rig.sum, "%s", when);
+    cr_assert_eq(catalog->last.checksum, rig.checksum, "%s", when);
 }
 
 static void merged_expect(void)
@@ -262,9 +262,9 @@ static void bundle_plant(uint64_t first, uint64_t last, bool corrupts_first_body
         struct segment segment;
         uint8_t *bytes;
         size_t size;
-        cr_assert_eq(stored_log_file(rig.repository, &rig.timeline, (struct path_log){ index, 0 },
-                                     &segment, &bytes, &size, &error),
-                     STORED_OK);
+        cr_assert_eq(fetch_log_file(rig.repository, &rig.timeline, (struct path_log){ index, 0 },
+                                    &segment, &bytes, &size, &error),
+                     FETCH_OK);
         bytes[size - 1] ^= corrupts_first_body && index == first;
         cr_assert(bundle_add(&merged, &segment, slice_of(bytes, size)));
         free(bytes);

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "server/backup/archiver/anomaly.h"
-#include "server/backup/format/note.h"
+#include "server/backup/format/meta.h"
 #include "server/backup/format/timelines.h"
 #include "server/backup/format/verification.h"
 #include "server/backup/repository/kind.h"
@@ -52,9 +52,9 @@ static void inflate(struct object_path name)
     cr_assert_eq(truncate(path, 64 << 20), 0);
 }
 
-static void expect_too_large(enum stored_err err)
+static void expect_too_large(enum fetch_err err)
 {
-    cr_assert_eq(err, STORED_DAMAGED, "%s", error.message);
+    cr_assert_eq(err, FETCH_DAMAGED, "%s", error.message);
     cr_assert_not_null(strstr(error.message, "at most"), "%s", error.message);
 }
 
@@ -73,11 +73,11 @@ Test(planted, oversized_objects_are_not_read)
     inflate(path_timeline_object(&rig.timeline));
     inflate(path_base_manifest(&rig.timeline, 10));
     inflate(base_file_name(&base, 0));
-    expect_too_large(stored_log(r, &rig.timeline, bundle, &head, &bytes, &size, &error));
-    expect_too_large(stored_log(r, &rig.timeline, single, &head, &bytes, &size, &error));
-    expect_too_large(stored_timeline(r, &rig.timeline, &timeline, &error));
-    expect_too_large(stored_base(r, &rig.timeline, 10, &read, &error));
-    expect_too_large(stored_base_rows(r, &base, 0, &bytes, &size, &error));
+    expect_too_large(fetch_log(r, &rig.timeline, bundle, &head, &bytes, &size, &error));
+    expect_too_large(fetch_log(r, &rig.timeline, single, &head, &bytes, &size, &error));
+    expect_too_large(fetch_timeline(r, &rig.timeline, &timeline, &error));
+    expect_too_large(fetch_base(r, &rig.timeline, 10, &read, &error));
+    expect_too_large(fetch_base_rows(r, &base, 0, &bytes, &size, &error));
 }
 
 static void expect_log_is_complete(void)
@@ -87,8 +87,7 @@ static void expect_log_is_complete(void)
         struct segment head;
         archive_rig_catalog(&rig, &catalog);
         cr_assert_eq(catalog_end(&catalog).index, 40);
-        cr_assert_eq(catalog_log_locate(&catalog, index, &file, &head), STORED_OK, "%d",
-                     (int)index);
+        cr_assert_eq(catalog_log_locate(&catalog, index, &file, &head), FETCH_OK, "%d", (int)index);
         cr_assert_eq(head.last.index, (index + 9) / 10 * 10);
         catalog_done(&catalog);
     }
@@ -126,11 +125,11 @@ Test(planted, a_manifest_does_not_outrank_the_newest_base_backup)
 {
     struct base newest;
     plant(path_base_manifest(&rig.timeline, 999));
-    cr_assert_eq(stored_base_newest(rig.repository, &rig.timeline, UINT64_MAX, &newest, &error),
-                 STORED_OK);
+    cr_assert_eq(fetch_base_newest(rig.repository, &rig.timeline, UINT64_MAX, &newest, &error),
+                 FETCH_OK);
     cr_assert_eq(newest.pos.index, 10);
-    cr_assert_eq(stored_base_newest(rig.repository, &rig.timeline, 10, &newest, &error),
-                 STORED_ABSENT);
+    cr_assert_eq(fetch_base_newest(rig.repository, &rig.timeline, 10, &newest, &error),
+                 FETCH_ABSENT);
 }
 
 Test(planted, a_restore_point_does_not_hide_an_alarm)
@@ -140,7 +139,7 @@ Test(planted, a_restore_point_does_not_hide_an_alarm)
                                                  .revision = 20,
                                                  .reason = "deleted" };
     cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
-                 STORED_OK);
+                 FETCH_OK);
     plant(path_restore_point(&rig.timeline, "before-999"));
     plant(path_restore_point(&rig.timeline, "before-x/before-998"));
     cr_assert(anomaly_alarm_find(rig.repository, &rig.timeline, &alarm, &error), "%s",
@@ -155,12 +154,12 @@ Test(planted, a_copied_restore_point_does_not_outrank_the_original)
     const struct timeline_id other = { .cluster_id = 1, .name = "other" };
     struct restore_point restore_point = { .name = "m", .revision = 20 };
     cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
-                 STORED_OK);
+                 FETCH_OK);
     archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 40, .began_ms = 5000 });
     archive_rig_base(&rig, 5000);
     archive_rig_catalog(&rig, &catalog);
     restore_point.revision = 41;
-    cr_assert_eq(restore_point_put(rig.repository, &other, &restore_point, &error), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &other, &restore_point, &error), FETCH_OK);
     snprintf(from, sizeof from, "%s/%s", rig.root, path_dir(&other, "restore-points").text);
     snprintf(to, sizeof to, "%s/%s", rig.root, path_dir(&rig.timeline, "restore-points").text);
     cr_assert_eq(rename(from, to), 0);
@@ -175,9 +174,9 @@ Test(planted, malformed_names_are_not_records)
     plant(path_verification(&rig.timeline, UINT64_MAX));
     cr_assert_eq(verification_find(rig.repository, &rig.timeline, &value), REPOSITORY_OK);
     cr_assert_eq(value, 7);
-    plant(path_note(&rig.timeline, NOTE_WINDOW, UINT64_MAX));
-    cr_assert_eq(note_put(rig.repository, &rig.timeline, NOTE_WINDOW, 8), REPOSITORY_OK);
-    cr_assert_eq(note_read(rig.repository, &rig.timeline, NOTE_WINDOW, &value), REPOSITORY_OK);
+    plant(path_numbered(&rig.timeline, META_WINDOW, UINT64_MAX));
+    cr_assert_eq(meta_write(rig.repository, &rig.timeline, META_WINDOW, 8), REPOSITORY_OK);
+    cr_assert_eq(meta_read(rig.repository, &rig.timeline, META_WINDOW, &value), REPOSITORY_OK);
     cr_assert_eq(value, 8);
 }
 
@@ -316,7 +315,7 @@ Test(planted, a_damaged_restore_point_does_not_hide_the_others)
 {
     struct recovery_target target;
     const struct restore_point keep = { .name = "keep", .revision = 20 };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &keep, &error), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &keep, &error), FETCH_OK);
     cr_assert_eq(repository_put(rig.repository, path_restore_point(&rig.timeline, "x").text,
                                 REPOSITORY_IF_ABSENT, slice_of_text("junk")),
                  REPOSITORY_OK);
@@ -336,11 +335,11 @@ Test(planted, a_timeline_without_a_base_backup_does_not_hide_older_restore_point
     bool found;
     const struct restore_point before = { .name = "before", .revision = 20 };
     const struct restore_point between = { .name = "between", .revision = 45 };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &before, &error), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &before, &error), FETCH_OK);
     archive_rig_fork(&rig,
                      (struct timeline_record){ .parent_index = 40, .began_ms = 1900000000000 });
     archive_rig_log(&rig, 10, 2000);
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &between, &error), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &between, &error), FETCH_OK);
     archive_rig_fork(&rig,
                      (struct timeline_record){ .parent_index = 50, .began_ms = 1900000001000 });
     archive_rig_base(&rig, 3000);
@@ -363,7 +362,7 @@ Test(planted, a_restore_point_is_not_restored_without_its_last_entries)
     struct plan plan;
     const struct restore_point restore_point = { .name = "m", .revision = 40, .index = 41 };
     cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
-                 STORED_OK);
+                 FETCH_OK);
     archive_rig_catalog(&rig, &catalog);
     cr_assert(recovery_target_restore_point_find("m", &catalog, &target));
     cr_assert_not(plan_make(&catalog, &target, &plan, &error));
@@ -380,7 +379,7 @@ Test(planted, a_window_bounds_the_catalog_of_a_long_log)
     cr_assert(catalog_log_list(&catalog), "%s", catalog.error->message);
     cr_assert_leq(catalog.segment_count, 16);
     cr_assert_eq(catalog.last.last.index, 80);
-    cr_assert_eq(catalog_log_locate(&catalog, 75, &file, &head), STORED_OK);
+    cr_assert_eq(catalog_log_locate(&catalog, 75, &file, &head), FETCH_OK);
     cr_assert_eq(file.first_index, 75);
     for (uint64_t index = 100; index < 116; index++)
         plant(path_segment(&rig.timeline, index));

@@ -51,8 +51,8 @@ static void restore_point_add(const char *name, int64_t revision)
     struct restore_point restore_point = { .revision = revision };
     struct error error = { 0 };
     memcpy(restore_point.name, name, strlen(name) + 1);
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
-                 STORED_OK, "%s", error.message);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error), FETCH_OK,
+                 "%s", error.message);
 }
 
 static void expect(const char *directory, const char *names)
@@ -94,8 +94,8 @@ Test(prune, keeps_the_entries_between_a_restore_points_revision_and_its_index)
 {
     const struct restore_point restore_point = { .name = "users", .revision = 21, .index = 35 };
     struct error error = { 0 };
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error),
-                 STORED_OK, "%s", error.message);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &restore_point, &error), FETCH_OK,
+                 "%s", error.message);
     prune(0, 99 * DAY_MS, false);
     expect("base", BASE("21", "00000000000003fd") BASE("81", "0000000000000439"));
     expect("log", "22.seg 32.seg 82.seg 92.seg ");
@@ -206,14 +206,14 @@ Test(prune, an_alarm_blocks_pruning_until_it_is_forced)
     const struct prune_options defaults = { .is_forced = false };
     struct error error;
     restore_point_add("before-2027", 81); /* created by an operator */
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[0], &error), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[0], &error), FETCH_OK);
     cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true, .is_dry = true }), "");
     cr_assert_not_null(strstr(attempt(defaults), "app/ is gone"));
     expect("base", BASES);
     cr_assert_str_eq(attempt((struct prune_options){ .is_forced = true }), "");
     cr_assert_str_eq(attempt(defaults), "");
     expect("base", BASE("21", "00000000000003fd") BASE("81", "0000000000000439"));
-    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[1], &error), STORED_OK);
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &found[1], &error), FETCH_OK);
     cr_assert_not_null(strstr(attempt(defaults), "web/ is gone"));
 }
 

@@ -24,7 +24,7 @@ static void teardown(void)
     archive_rig_end(&rig);
 }
 
-TestSuite(play, .init = setup, .fini = teardown);
+TestSuite(redo, .init = setup, .fini = teardown);
 
 static void on_warning(void *owner, const char *text)
 {
@@ -46,7 +46,7 @@ static const char *message_for(uint64_t wall_ms)
     return report.message;
 }
 
-Test(play, a_time_after_the_end_of_the_log_gets_a_warning)
+Test(redo, a_time_after_the_end_of_the_log_gets_a_warning)
 {
     cr_assert_str_empty(message_for(2000));
     cr_assert_str_empty(message_for(8000));
@@ -56,7 +56,7 @@ Test(play, a_time_after_the_end_of_the_log_gets_a_warning)
 
 /* At first the log right after the oldest base backup is kept, as it would be for a restore
  * point. */
-Test(play, the_window_starts_after_the_pruned_segments)
+Test(redo, the_window_starts_after_the_pruned_segments)
 {
     static const uint64_t removed[] = { 21, 31, 11, 1 };
     for (size_t i = 0; i < sizeof removed / sizeof removed[0]; i++) {

@@ -16,7 +16,7 @@ static int entry_remove(const char *path, const struct stat *st, int kind, struc
 }
 
 /* Shell completion adds the slash. */
-Test(restore, slow_accepts_a_data_directory_with_a_trailing_slash)
+Test(snapshot_restore, slow_accepts_a_data_directory_with_a_trailing_slash)
 {
     char parent[] = "/tmp/holdfast-restore-XXXXXX";
     char data_dir[64];

@@ -7,7 +7,7 @@
 
 static const uint64_t NOW_MS = 1797998400000; /* 2026-12-23T04:00:00Z */
 
-Test(when, parses_absolute_and_relative_times)
+Test(time_spec, parses_absolute_and_relative_times)
 {
     static const struct {
         const char *text;
@@ -31,7 +31,7 @@ Test(when, parses_absolute_and_relative_times)
     }
 }
 
-Test(when, a_time_without_a_zone_is_local)
+Test(time_spec, a_time_without_a_zone_is_local)
 {
     uint64_t wall_ms = 0;
     setenv("TZ", "UTC-2", 1);
@@ -39,7 +39,7 @@ Test(when, a_time_without_a_zone_is_local)
     cr_assert_eq(wall_ms, NOW_MS);
 }
 
-Test(when, rejects_invalid_times)
+Test(time_spec, rejects_invalid_times)
 {
     static const char *const texts[] = {
         "",

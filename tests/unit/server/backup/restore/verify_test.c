@@ -117,10 +117,10 @@ Test(verify, a_missing_segment_is_a_problem_only_within_the_window)
 /* One leader hit a gap and restarted the log after it. The next leader filled the gap. */
 Test(verify, a_filled_gap_is_not_a_problem)
 {
-    rig.sum = 0;
+    rig.checksum = 0;
     archive_rig_log(&rig, 5, 3 * DAY_MS);
     cr_assert_eq(verify(14 * DAY_MS).problems, 0, "%s", problems);
-    rig.sum = 1;
+    rig.checksum = 1;
     archive_rig_log(&rig, 5, 3 * DAY_MS);
     cr_assert_eq(verify(14 * DAY_MS).problems, 1, "%s", problems);
 }
@@ -199,9 +199,9 @@ Test(verify, a_check_does_not_report_files_that_are_being_pruned)
 }
 
 /* The segment comes from a different history. */
-Test(verify, a_check_compares_the_sums_of_adjacent_segments)
+Test(verify, a_check_compares_the_checksums_of_adjacent_segments)
 {
-    rig.sum = 1;
+    rig.checksum = 1;
     archive_rig_log(&rig, 5, 3 * DAY_MS);
     cr_assert_eq(check().problems, 1, "%s", problems);
     cr_assert_not_null(strstr(problems, "does not continue"), "%s", problems);

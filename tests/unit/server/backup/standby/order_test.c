@@ -10,8 +10,8 @@
 
 enum { STEPS_MAX = 4, PARTS = 3, ENTRIES = 10, NONE = -1 };
 
-#define CLAIMED (2 * ERAS_APART)
-#define INSTEAD (3 * ERAS_APART)
+#define CLAIMED_ERA    (2 * ERA_STRIDE)
+#define PREEMPTING_ERA (3 * ERA_STRIDE)
 
 enum kind { END, BOOTSTRAP, RESTORE, PROMOTION, PREEMPTED, FORCE, GAP };
 
@@ -160,15 +160,15 @@ static void scenario_check(const struct step scenario[STEPS_MAX])
         scenario_check((struct step[STEPS_MAX]){ { BOOTSTRAP, NONE, 0, 10 }, __VA_ARGS__ }); \
     }
 
-SCENARIO(undone_promotion, { PROMOTION, 0, CLAIMED, 20 }, { RESTORE, 0, 1, 30 })
+SCENARIO(undone_promotion, { PROMOTION, 0, CLAIMED_ERA, 20 }, { RESTORE, 0, 1, 30 })
 SCENARIO(sibling_restores, { RESTORE, 0, 1, 20 }, { GAP, 1, 1, 30 }, { RESTORE, 0, 1, 40 })
-SCENARIO(promotion_after_a_restore, { RESTORE, 0, 1, 20 }, { PROMOTION, 0, CLAIMED, 30 })
-SCENARIO(promotion_that_overrules_one_with_a_later_clock, { PROMOTION, 0, CLAIMED, 30 },
-         { PROMOTION, 0, INSTEAD, 20 })
+SCENARIO(promotion_after_a_restore, { RESTORE, 0, 1, 20 }, { PROMOTION, 0, CLAIMED_ERA, 30 })
+SCENARIO(promotion_that_overrules_one_with_a_later_clock, { PROMOTION, 0, CLAIMED_ERA, 30 },
+         { PROMOTION, 0, PREEMPTING_ERA, 20 })
 SCENARIO(preempted_promotion, { PREEMPTED, 0, 9, 30 }, { PROMOTION, 0, 5, 20 })
 SCENARIO(gaps, { GAP, 0, 0, 20 }, { GAP, 1, 0, 30 })
 SCENARIO(forced_twice, { FORCE, 0, 9, 20 }, { FORCE, 0, 5, 30 })
-SCENARIO(forced_after_a_promotion, { FORCE, 0, 9, 30 }, { PROMOTION, 0, CLAIMED, 20 })
+SCENARIO(forced_after_a_promotion, { FORCE, 0, 9, 30 }, { PROMOTION, 0, CLAIMED_ERA, 20 })
 
 Test(order, a_bootstrap_is_not_the_successor_of_any_history)
 {

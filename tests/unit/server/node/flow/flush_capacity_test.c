@@ -15,15 +15,15 @@ Test(flush_capacity, starts_at_nearly_half_and_grows_as_the_flush_progresses)
 
 Test(flush_capacity, some_is_left_at_the_end_of_any_flush)
 {
-    for (uint32_t held = 0; held <= FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_MIN; held += 100)
-        cr_assert_lt(held + flush_capacity_limit(held, 1200), FLUSH_CAPACITY_WHOLE, "held %u",
+    for (uint32_t held = 0; held <= FLUSH_CAPACITY_TOTAL - FLUSH_CAPACITY_MIN; held += 100)
+        cr_assert_lt(held + flush_capacity_limit(held, 1200), FLUSH_CAPACITY_TOTAL, "held %u",
                      held);
 }
 
 /* The larger the flush, the less capacity remains, so a steady load settles at an equilibrium. */
 Test(flush_capacity, a_larger_flush_leaves_less_capacity)
 {
-    for (uint32_t held = 0; held < FLUSH_CAPACITY_WHOLE - FLUSH_CAPACITY_MIN; held += 100)
+    for (uint32_t held = 0; held < FLUSH_CAPACITY_TOTAL - FLUSH_CAPACITY_MIN; held += 100)
         cr_assert_gt(flush_capacity_limit(held, 1000), flush_capacity_limit(held + 100, 1000),
                      "held %u", held);
 }
@@ -31,7 +31,7 @@ Test(flush_capacity, a_larger_flush_leaves_less_capacity)
 /* Writes never stall for an entire flush, even one that uses the whole memory budget. */
 Test(flush_capacity, the_largest_flush_still_leaves_capacity)
 {
-    cr_assert_eq(flush_capacity_limit(FLUSH_CAPACITY_WHOLE, 0), 225);
+    cr_assert_eq(flush_capacity_limit(FLUSH_CAPACITY_TOTAL, 0), 225);
     cr_assert_eq(flush_capacity_limit(UINT32_MAX, 0), 225);
     cr_assert_eq(flush_capacity_limit(UINT32_MAX, 1000), 425);
 }
@@ -39,7 +39,7 @@ Test(flush_capacity, the_largest_flush_still_leaves_capacity)
 Test(flush_capacity, extreme_values_do_not_overflow)
 {
     cr_assert_lt(flush_capacity_limit(UINT32_MAX, 1200), FLUSH_CAPACITY_MIN);
-    cr_assert_gt(flush_capacity_limit(0, UINT32_MAX), FLUSH_CAPACITY_WHOLE);
+    cr_assert_gt(flush_capacity_limit(0, UINT32_MAX), FLUSH_CAPACITY_TOTAL);
 }
 
 Test(flush_capacity, in_flight_entries_use_capacity_too)

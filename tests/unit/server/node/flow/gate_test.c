@@ -44,11 +44,11 @@ Test(gate, is_quiet_without_jobs)
 {
     struct gate gate = gate_with(GATE_JOURNAL);
     gate_enter(&gate, GATE_INSTALL);
-    cr_assert(gate_is_quiet(&gate), "neither activity is a job");
+    cr_assert(gate_is_idle(&gate), "neither activity is a job");
     gate_enter(&gate, GATE_LOG_READ);
     gate_enter(&gate, GATE_LOG_READ);
     gate_leave(&gate, GATE_LOG_READ);
-    cr_assert_not(gate_is_quiet(&gate), "one of two reads is still running");
+    cr_assert_not(gate_is_idle(&gate), "one of two reads is still running");
     gate_leave(&gate, GATE_LOG_READ);
-    cr_assert(gate_is_quiet(&gate));
+    cr_assert(gate_is_idle(&gate));
 }

@@ -198,9 +198,9 @@ Test(reads, overtake_a_background_delete_if_allowed)
         add(i);
     }
     reads_on_confirmed(&set, reads_next_context(&set), 7);
-    reads_on_detached(&set, 6);
+    reads_overtake(&set, 6);
     assert_ended(NULL, 0);
-    reads_on_detached(&set, 7);
+    reads_overtake(&set, 7);
     assert_ended((size_t[]){ 1 }, 1);
     reads_on_applied(&set, 5);
     assert_ended((size_t[]){ 1 }, 1);
@@ -240,7 +240,7 @@ Test(reads, are_served_in_slices)
         reads[i].may_overtake = checks_slowly;
     }
     reads_on_confirmed(&set, reads_next_context(&set), 7);
-    cr_assert_not(reads_on_detached(&set, 7));
+    cr_assert_not(reads_overtake(&set, 7));
     cr_assert_not(reads_on_applied(&set, 7));
     assert_ended((const size_t[]){ 0 }, 1);
     cr_assert(reads_on_applied(&set, 7));

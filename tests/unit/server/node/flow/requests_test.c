@@ -139,7 +139,7 @@ Test(requests, requests_from_an_earlier_term_are_resent_in_order)
 Test(requests, a_running_background_delete_is_not_resent)
 {
     add_and_send(0, 2, 3);
-    requests_on_detached(&set, &requests[0]);
+    requests_on_background(&set, &requests[0]);
     requests_on_term_applied(&set, 4);
     assert_queue((const size_t[]){ 1 }, 1);
     requests_on_refused(&set, requests[0].id, 3);

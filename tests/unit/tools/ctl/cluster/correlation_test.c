@@ -62,7 +62,7 @@ static void member_add(enum correlation_signal kind, size_t incidents)
             us[k] = is_bad && k == kind ? 400000 : 500 + (uint32_t)prng_below(&prng, 100);
         samples[i] = (Holdfastpb__Sample){ .unix_ms = i * 10000,
                                            .sync_p99_us = us[CORRELATION_DISK],
-                                           .rtt_p99_us = us[CORRELATION_TRIP],
+                                           .rtt_p99_us = us[CORRELATION_RTT],
                                            .pause_us = us[CORRELATION_PAUSE] };
         sample_list[stats.n_samples++] = &samples[i];
         leader_changes[i].unix_ms = i * 10000 + 5;
@@ -72,10 +72,10 @@ static void member_add(enum correlation_signal kind, size_t incidents)
     correlation_add(&t, &stats);
 }
 
-static bool is_detected(enum correlation_signal sign, enum correlation_signal kind, size_t of_two,
+static bool is_detected(enum correlation_signal signal, enum correlation_signal kind, size_t of_two,
                         size_t of_third)
 {
-    t = (struct correlation){ .sign = sign };
+    t = (struct correlation){ .signal = signal };
     prng = prng_seeded(7);
     for (size_t i = 0; i < 3; i++)
         member_add(kind, i < 2 ? of_two : of_third);
@@ -84,11 +84,11 @@ static bool is_detected(enum correlation_signal sign, enum correlation_signal ki
 
 Test(correlation, each_signal_detects_only_its_own_incidents)
 {
-    for (enum correlation_signal sign = 0; sign < CORRELATION_SIGNALS; sign++) {
+    for (enum correlation_signal signal = 0; signal < CORRELATION_SIGNALS; signal++) {
         for (enum correlation_signal kind = 0; kind < CORRELATION_SIGNALS; kind++)
-            cr_assert_eq(is_detected(sign, kind, 5, 0), sign == kind, "%d, %d", sign, kind);
-        cr_assert_not(is_detected(sign, sign, 5, 5),
-                      "an incident on all members is not a correlation: %d", sign);
+            cr_assert_eq(is_detected(signal, kind, 5, 0), signal == kind, "%d, %d", signal, kind);
+        cr_assert_not(is_detected(signal, signal, 5, 5),
+                      "an incident on all members is not a correlation: %d", signal);
     }
     cr_assert_not(is_detected(CORRELATION_PAUSE, CORRELATION_PAUSE, 1, 0));
     cr_assert_not(is_detected(CORRELATION_LOSS, CORRELATION_LOSS, 5, 4));

@@ -1,0 +1,101 @@
+#include "storage/disk/repair_marker.h"
+
+#include <errno.h>
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "storage/disk/whole_file.h"
+
+enum {
+    AT_SUM = 0,
+    AT_MAGIC = 8,
+    AT_FORMAT = 16,
+    AT_STATE = 20,
+    AT_CAUSE = 24,
+    AT_ZERO = 28,
+};
+
+enum { REPAIR_MARKER_FORMAT = 1, MAGIC_BYTES = 8 };
+
+static const char magic[MAGIC_BYTES + 1] = "HFREPAIR";
+
+DEFINE_STRERROR(repair_marker_strerror, enum repair_marker_err, REPAIR_MARKER_ERRORS)
+
+const char *repair_cause_text(enum repair_cause cause)
+{
+#define REPAIR_CAUSE_TEXT(name, number, text) \
+    case name:                                \
+        return text;
+    switch (cause) {
+        REPAIR_CAUSES(REPAIR_CAUSE_TEXT)
+    }
+#undef REPAIR_CAUSE_TEXT
+    return "unknown";
+}
+
+static enum repair_marker_err err_of(int64_t negative_errno)
+{
+    return negative_errno == -ENOSPC || negative_errno == -EDQUOT ? REPAIR_MARKER_E_NOSPACE
+                                                                  : REPAIR_MARKER_E_IO;
+}
+
+static uint64_t checksum_of(const uint8_t *bytes)
+{
+    return checksum(slice_of(bytes + AT_MAGIC, REPAIR_MARKER_BYTES - AT_MAGIC), 0);
+}
+
+void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *mark)
+{
+    ASSERT(mark->state != REPAIR_NONE);
+    memcpy(to + AT_MAGIC, magic, MAGIC_BYTES);
+    put_le32(to + AT_FORMAT, REPAIR_MARKER_FORMAT);
+    put_le32(to + AT_STATE, mark->state);
+    put_le32(to + AT_CAUSE, mark->cause);
+    put_le32(to + AT_ZERO, 0);
+    put_le64(to + AT_SUM, checksum_of(to));
+}
+
+/* An unknown cause, written by a newer version, is accepted and treated as damage. */
+static enum repair_marker_err decode(struct slice in, struct repair_marker *ret_mark)
+{
+    *ret_mark = (struct repair_marker){ REPAIR_QUARANTINE, REPAIR_CAUSE_UNKNOWN };
+    if (in.size != REPAIR_MARKER_BYTES || memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
+        get_le64(in.data + AT_SUM) != checksum_of(in.data))
+        return REPAIR_MARKER_OK;
+    uint32_t state = get_le32(in.data + AT_STATE);
+    uint32_t cause = get_le32(in.data + AT_CAUSE);
+    if (get_le32(in.data + AT_FORMAT) != REPAIR_MARKER_FORMAT || state == REPAIR_NONE ||
+        state > REPAIR_CATCH_UP)
+        return REPAIR_MARKER_E_VERSION;
+    ret_mark->state = (enum repair_state)state;
+    if (cause <= REPAIR_CAUSE_UNVERIFIED)
+        ret_mark->cause = (enum repair_cause)cause;
+    return REPAIR_MARKER_OK;
+}
+
+enum repair_marker_err repair_marker_load(struct io *io, int dir_fd, struct repair_marker *ret_mark)
+{
+    *ret_mark = (struct repair_marker){ .state = REPAIR_NONE };
+    uint8_t bytes[REPAIR_MARKER_BYTES + 1]; /* one extra byte, to reject an oversized file */
+    int64_t got = whole_file_load(io, dir_fd, REPAIR_MARKER_NAME, bytes, sizeof bytes);
+    if (got == -ENOENT)
+        return REPAIR_MARKER_OK;
+    return got < 0 ? REPAIR_MARKER_E_IO : decode(slice_of(bytes, (size_t)got), ret_mark);
+}
+
+enum repair_marker_err repair_marker_save(struct io *io, int dir_fd, const struct repair_marker *m)
+{
+    uint8_t bytes[REPAIR_MARKER_BYTES];
+    repair_marker_encode(bytes, m);
+    int err = whole_file_replace(io, dir_fd, REPAIR_MARKER_NAME, REPAIR_MARKER_TEMP,
+                                 slice_of(bytes, sizeof bytes));
+    return err == 0 ? REPAIR_MARKER_OK : err_of(err);
+}
+
+enum repair_marker_err repair_marker_clear(struct io *io, int dir_fd)
+{
+    int err = io->ops->file_remove(io, dir_fd, REPAIR_MARKER_NAME);
+    if (err == 0 || err == -ENOENT)
+        err = io->ops->dir_sync(io, dir_fd);
+    return err == 0 ? REPAIR_MARKER_OK : err_of(err);
+}

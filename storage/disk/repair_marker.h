@@ -1,0 +1,88 @@
+/* repair_marker.h: a marker file recording that this node has lost durable data (I7).
+ *
+ * A repair passes through these states, in order:
+ *   QUARANTINE  The store cannot be trusted. Startup calls store_quarantine, creates an empty
+ *               store, opens the journal with `salvage`, and then saves CATCH_UP.
+ *   CATCH_UP    The store is correct but may be old, and the log may lack entries that the node
+ *               has acknowledged. The node neither votes nor acknowledges entries
+ *               (raft_start.awaits_repair) until it has caught up (ready.repaired), and then
+ *               clears the marker. With REPAIR_CAUSE_UNVERIFIED it lacks nothing that it has
+ *               acknowledged, so it may vote (server/cluster/force.c).
+ *
+ * The marker is saved before the damaged store or journal is quarantined (as store.lost or
+ * journal.lost), and is cleared only after the repair is complete and those directories are
+ * removed. Such a directory without a marker therefore means that the operator deleted the marker,
+ * and startup puts the directory back into use.
+ *
+ * The file `repair` is little-endian and replaced atomically:
+ *   0 checksum of the rest (8) | 8 magic "HFREPAIR" (8) | 16 format, 1 (4) | 20 state (4) |
+ *   24 cause (4) | 28 zero (4)
+ * A file that fails verification is read as QUARANTINE.
+ *
+ * Thread: one at a time. Blocking: call before the loop starts, or from a job.
+ * Errors: REPAIR_MARKER_ERRORS. */
+#ifndef STORAGE_DISK_REPAIR_MARKER_H
+#define STORAGE_DISK_REPAIR_MARKER_H
+
+#include "base/assert.h"
+#include "base/error.h"
+#include "base/io.h"
+
+enum { REPAIR_MARKER_BYTES = 32 };
+
+#define REPAIR_MARKER_NAME "repair"
+#define REPAIR_MARKER_TEMP "repair.new"
+
+#define REPAIR_MARKER_ERRORS(X)                                          \
+    X(REPAIR_MARKER_OK, "ok")                                            \
+    X(REPAIR_MARKER_E_IO, "the repair marker cannot be read or written") \
+    X(REPAIR_MARKER_E_NOSPACE, "no disk space for the repair marker")    \
+    X(REPAIR_MARKER_E_VERSION, "the repair marker was written by a newer version of this program")
+
+enum repair_marker_err { REPAIR_MARKER_ERRORS(ERROR_CONSTANT) };
+
+const char *repair_marker_strerror(enum repair_marker_err err);
+
+enum repair_state {
+    REPAIR_NONE = 0, /* no marker */
+    REPAIR_QUARANTINE = 1,
+    REPAIR_CATCH_UP = 2,
+};
+
+/* Except for the last one, causes are purely informational. */
+#define REPAIR_CAUSES(X)                                                     \
+    X(REPAIR_CAUSE_UNKNOWN, 0, "unknown")                                    \
+    X(REPAIR_CAUSE_ROW, 1, "a row in the store has a bad checksum")          \
+    X(REPAIR_CAUSE_FAULT, 2, "the process crashed while reading the store")  \
+    X(REPAIR_CAUSE_OPEN, 3, "the store is damaged and could not be opened")  \
+    X(REPAIR_CAUSE_JOURNAL, 4, "durable journal entries are damaged")        \
+    X(REPAIR_CAUSE_DIVERGED, 5, "it has changes that its new cluster lacks") \
+    X(REPAIR_CAUSE_UNVERIFIED, 6, "its data could not be verified against the promoted standby")
+
+#define REPAIR_CAUSE_ENUM_ENTRY(name, number, text) name = number,
+enum repair_cause { REPAIR_CAUSES(REPAIR_CAUSE_ENUM_ENTRY) };
+#undef REPAIR_CAUSE_ENUM_ENTRY
+
+const char *repair_cause_text(enum repair_cause cause);
+
+struct repair_marker {
+    enum repair_state state;
+    enum repair_cause cause;
+};
+
+/* Encodes the file's contents. state must not be REPAIR_NONE. */
+void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *mark);
+
+/* Loads the marker, syncing it before it is relied on (I6). The state is REPAIR_NONE if the file
+ * does not exist. */
+enum repair_marker_err repair_marker_load(struct io *io, int dir_fd, struct repair_marker *ret_mark)
+    MUST_USE;
+
+/* The marker is durable when this returns REPAIR_MARKER_OK. state must not be REPAIR_NONE. */
+enum repair_marker_err repair_marker_save(struct io *io, int dir_fd, const struct repair_marker *m)
+    MUST_USE;
+
+/* Durably removes the marker. Succeeds if there is none. */
+enum repair_marker_err repair_marker_clear(struct io *io, int dir_fd) MUST_USE;
+
+#endif

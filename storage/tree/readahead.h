@@ -1,0 +1,38 @@
+/* readahead.h: read-ahead for scans of the append-only trees, `rev` and `log`.
+ *
+ * Kernel read-ahead is disabled, because most reads are point lookups. A cold scan would therefore
+ * wait for the disk on every page. But rows that were written together are usually contiguous in
+ * the file, so when a scan turns out to be sequential, the following pages are prefetched. A random
+ * scan prefetches nothing.
+ *
+ * Thread: any; each tracks its own scan. Errors: none; this is only advice. */
+#ifndef STORAGE_TREE_READAHEAD_H
+#define STORAGE_TREE_READAHEAD_H
+
+#include <stdint.h>
+
+enum {
+    READAHEAD_STEPS = 4,      /* sequential steps before prefetching starts */
+    READAHEAD_STEP_PAGES = 8, /* a longer step is a jump */
+    READAHEAD_PAGES_MAX = 256,
+};
+
+/* The state of one scan. Zero-initialize it. */
+struct readahead_state {
+    uintptr_t page;          /* current position */
+    uintptr_t steps;         /* forward steps since the last jump */
+    uintptr_t requested_end; /* the first page not yet requested */
+};
+
+struct readahead_pages {
+    uintptr_t first;
+    uintptr_t count; /* 0: none */
+};
+
+/* Returns the pages to prefetch now that the scan is at this page. Does no I/O. */
+struct readahead_pages readahead_step(struct readahead_state *a, uintptr_t page);
+
+/* Reports that this thread's scan has reached the row at this address. */
+void readahead_on_row(const void *row);
+
+#endif

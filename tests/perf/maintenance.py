@@ -1,0 +1,48 @@
+"""Measures how defragmentation, compaction, hashing and snapshots of a large store affect put latency."""
+
+import os
+import subprocess
+
+import load
+import rows
+
+RATE = 1000  # puts per second, in an open loop, so a stall delays every put scheduled during it
+VALUE_BYTES = 1024
+
+
+def command(session, cluster, name):
+    """Returns the command line, or None for the baseline run."""
+    status = cluster.statuses()[0][1]
+    commands = {
+        rows.MAINTENANCE_SNAPSHOT: ["snapshot", "save", os.path.join(cluster.directory, "snapshot")],
+        rows.MAINTENANCE_HASH: ["endpoint", "hashkv"],
+        rows.MAINTENANCE_DEFRAG: ["defrag", "--command-timeout", "600s"],
+        rows.MAINTENANCE_COMPACT: ["compaction", str(status["header"]["revision"])],
+    }
+    if name not in commands:
+        return None
+    return [session.options.ctl, "--endpoints", cluster.leader().endpoint, *commands[name]]
+
+
+def measure(session, cluster, name, keys):
+    """Runs the command once on the leader, under a put load."""
+    line = command(session, cluster, name)
+    puts = session.bench().start(
+        cluster.target(session.options.target), cluster.pids(), "put-random",
+        ["--rate", RATE, "--connections", 16, "--in-flight", 400, "--keys", keys,
+         "--value-bytes", VALUE_BYTES, "--total", RATE * session.options.seconds,
+         # A stall may outlast the put schedule, and must be measured in full.
+         "--call-timeout", 600_000])
+    done = subprocess.run(line, capture_output=True, text=True, check=False) if line else None
+    if done and done.returncode != 0:
+        load.stop(puts)
+        raise load.Refused(f"{' '.join(line)}: {done.stderr.strip()}")
+    raw = load.finish(puts, load.EXTRA_S)
+    metrics = load.metrics(raw, len(cluster.nodes), rows.KEY_BYTES + VALUE_BYTES)
+    session.record(cluster.system.name, name, metrics, raw)
+
+
+def run(session, cluster, keys):
+    for name in rows.MAINTENANCE:
+        if session.is_chosen(name):
+            measure(session, cluster, name, keys)
