@@ -237,6 +237,7 @@ static void become_leader(struct raft *r)
     ASSERT(r->hard_seq <= r->seq_durable);
     r->role = RAFT_LEADER;
     r->term_leader = r->options.id;
+    r->leader_heard_ms = r->now_ms; /* it has seen a leader now (raft_on_started) */
     r->term_first_index = r->log.last.index + 1;
     r->round = 0;
     r->heartbeat_due_ms = r->now_ms;

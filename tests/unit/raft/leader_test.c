@@ -371,6 +371,22 @@ Test(raft_leader, rejects_a_transfer_unless_it_may_vote)
     rig_close(&rig);
 }
 
+/* The start event may come late. The first leader would then depose the target of its transfer. */
+Test(raft_leader, a_former_leader_ignores_the_start_event)
+{
+    struct rig rig = leader("", 0);
+    rig_accept(&rig, 2, 1);
+    rig_step(&rig, (struct raft_event){ .type = RAFT_EV_TRANSFER });
+    rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_VOTE,
+                                         .from = 2,
+                                         .term = 2,
+                                         .vote = { .transfer = true, .last = { 1, 1 } } });
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    rig_step(&rig, (struct raft_event){ .type = RAFT_EV_STARTED });
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    rig_close(&rig);
+}
+
 /* After a lost append all later ones are rejected, but only the first rejection starts a probe. */
 Test(raft_leader, probes_once_per_gap)
 {
