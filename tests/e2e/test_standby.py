@@ -213,6 +213,25 @@ def test_another_standby_follows_the_promoted_cluster(archived, standby, other):
     assert "with a new copy" not in other.log
 
 
+def test_a_base_backup_beyond_the_end_of_the_log_is_not_ignored(archived, standby, repository):
+    """The repository loses its newest segments, and the cluster is lost after it has replaced them with a
+    base backup."""
+    root = pathlib.Path(repository[7:])
+    standby.start().wait_ready()
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
+    standby.stop()
+    kept = set(root.glob("*/*/log/*.seg"))
+    holdfastctl(archived.endpoints, "put", "key001", "only in the base backup")
+    wait_archived(archived)
+    for node in archived.nodes:
+        node.kill()
+    holdfastctl(archived.endpoints, "backup", "roll", "--repository", repository)
+    for segment in set(root.glob("*/*/log/*.seg")) - kept:
+        segment.unlink()
+    standby.start().wait_for("restarting with a new copy")
+    wait_until(lambda: has_value(standby, "key001", "only in the base backup"), "the base backup was not used")
+
+
 def test_a_planted_segment_does_not_block_a_group(archived, standbys, repository):
     for node in standbys.nodes:
         wait_until(lambda n=node: has_value(n, "key019", "text 19"), "the write was not replicated")

@@ -64,6 +64,7 @@ struct standby {
     uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */
     uint64_t wall_ms;
     uint32_t empty_polls;           /* consecutive polls that found no new segment */
+    uint32_t gap_polls;             /* the same, while a base backup is beyond the end of the log */
     uint32_t promotion_empty_polls; /* empty polls since the promotion was requested */
     uint64_t progress_ms;  /* like responded_ms, but ignores responses that leave the end unknown */
     uint64_t responded_ms; /* time of the last archive response or PROMOTE request */
@@ -80,7 +81,7 @@ struct standby {
     uint64_t scanned_ms;
     bool seeks_restored;  /* at the end of the archive, look for restored_id */
     uint64_t restored_id; /* a cluster that was restored from this one; 0: none */
-    bool seeks_base;      /* the log has ended before the minimum recovery point for some time */
+    bool seeks_base;      /* the log has ended before a base backup or the minimum recovery point */
     bool is_contradicted; /* by the last segment: the job only finds newest_base */
     /* Set after TIMELINE_HISTORY_GONE and TIMELINE_HISTORY_DIVERGED; zero: none. */
     struct history_pos newest_base;

@@ -260,11 +260,28 @@ static void on_end(struct standby *s, uint64_t now_ms)
     error_clear(&s->job.last_error);
 }
 
+/* The log may trail a new base backup briefly. If it never gets there, segments have been lost, and
+ * a promotion at the end of the log would give up changes that the archive still has. */
+static void on_end_before_base(struct standby *s, uint64_t now_ms)
+{
+    s->empty_polls = 0;
+    s->gap_polls++;
+    s->needs_rescan = true;
+    s->job.not_before_ms = now_ms + ROLE_POLL_MS;
+    if (!s->seeks_base)
+        return;
+    error_set(&s->job.error, "the archive's log ends before its newest base backup");
+    on_log_gone(s);
+}
+
 static void on_absent(struct standby *s, uint64_t now_ms)
 {
     switch (timeline_history_check_end(&s->timeline_history, s->at.index, &s->job.error)) {
     case TIMELINE_HISTORY_END_REACHED:
-        on_end(s, now_ms);
+        if (s->timeline_history.base_revision > node_machine_state(s->config->node)->revision)
+            on_end_before_base(s, now_ms);
+        else
+            on_end(s, now_ms);
         break;
     case TIMELINE_HISTORY_END_AHEAD:
         if (s->needs_rescan) /* the file was only just listed */
@@ -349,6 +366,9 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
         s->needs_rescan && !standby_is_promoted(s) && !log_receiver_follows(&s->log_receiver);
     s->seeks_base = s->seeks_restored && s->empty_polls >= RESCAN_POLLS &&
                     !node_min_point_is_reached(s->config->node);
+    if (s->timeline_history.base_revision <= node_machine_state(s->config->node)->revision)
+        s->gap_polls = 0;
+    s->seeks_base |= s->gap_polls >= RESCAN_POLLS;
     s->err = FETCH_FAILED; /* unless the job gets far enough to say otherwise */
     s->timeline_history_err = TIMELINE_HISTORY_FAILED;
     repository_job_begin(&s->job, segment_run, segment_done);

@@ -115,6 +115,16 @@ static enum timeline_history_err file_find(struct repository *r,
     return has_it || is_at_end ? TIMELINE_HISTORY_OK : gone(at, error);
 }
 
+static enum timeline_history_err base_find(struct repository *r, struct raft_pos at,
+                                           struct timeline_history *history, struct error *error)
+{
+    struct base base;
+    enum fetch_err err = fetch_base_newest(r, &history->timeline, UINT64_MAX, &base, error);
+    if (err == FETCH_OK && base.pos.index > at.index)
+        history->base_revision = base.revision;
+    return err == FETCH_FAILED ? TIMELINE_HISTORY_FAILED : TIMELINE_HISTORY_OK;
+}
+
 static bool history_check(const struct timeline_record *current, const struct history_id *own,
                           struct error *error)
 {
@@ -141,13 +151,15 @@ enum timeline_history_err timeline_history_find(struct repository *r, uint64_t c
             : NULL;
     if (current && history_check(current, &own, error)) {
         ret_history->history = current->history;
+        ret_history->base_revision = 0;
         const struct timeline_record *timeline =
             timeline_at(&timelines, current, at, ret_history, &has_diverged);
         err = !timeline      ? gone(at, error)
               : has_diverged ? TIMELINE_HISTORY_DIVERGED
                              : file_find(r, timeline, at, ret_history, error);
         if (err == TIMELINE_HISTORY_OK && ret_history->listed_index <= at.index)
-            err = gap_check(r, &timelines, current, timeline, at, error);
+            err = timeline == current ? base_find(r, at, ret_history, error)
+                                      : gap_check(r, &timelines, current, timeline, at, error);
     }
     timelines_done(&timelines);
     return err;

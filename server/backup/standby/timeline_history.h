@@ -36,6 +36,7 @@ struct timeline_history {
     struct timeline_text parent;
     uint64_t listed_index;      /* the timeline's last readable entry when it was listed */
     struct path_log unreadable; /* a listed file that may hold later entries; zero: none */
+    int64_t base_revision;      /* of a base backup beyond the end of the current log; 0: none */
     /* Entries of this history. If the standby's log has one of them, it has all earlier ones (Raft
      * §5.3) and need not read them. Set after any result except TIMELINE_HISTORY_FAILED. */
     uint32_t known_count;

@@ -129,6 +129,18 @@ Test(timeline_history, reports_a_timeline_that_ends_before_the_fork)
     cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), TIMELINE_HISTORY_OK);
 }
 
+Test(timeline_history, reports_a_base_backup_beyond_the_end_of_the_log)
+{
+    struct timeline_history history;
+    rig.timeline = new;
+    rig.index = FORK + 30;
+    archive_rig_base(&rig, 2000000);
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, FORK + 20 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(history.base_revision, FORK + 30);
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, FORK + 30 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(history.base_revision, 0);
+}
+
 /* The abandoning leader's clock was ahead of the next leader's. */
 Test(timeline_history, skips_an_abandoned_timeline)
 {
