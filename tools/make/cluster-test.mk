@@ -107,7 +107,7 @@ $(B)/tests/peers/age/open: $(call objects,tests/peers/age) $(LIB)
 conformance-age: $(B)/tests/peers/age/open
 	@tests/peers/age/run $<
 
-conformance-s3: $(B)/tests/unit/library
+conformance-s3: $(B)/tests/unit/server
 	@tests/peers/s3/run $<
 
 $(addprefix conformance-,patroni vitess kubernetes programs tls h2spec): conformance-%:

@@ -40,21 +40,20 @@ SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir
 NEXT_WRAP := -Wl,--wrap=machine_level_max -Wl,--wrap=machine_level_needed
 NEXT_O    := $(call support,next_release)
 
-UNIT         := $(addprefix $(B)/tests/unit/,library tools sim)
-UNIT_TOOLS_O := $(call objects,tests/unit/tools)
-UNIT_SIM_O   := $(call objects,tests/unit/sim)
-UNIT_LIB_O   := $(filter-out $(UNIT_TOOLS_O) $(UNIT_SIM_O),$(call objects,tests/unit))
+# One program per directory. Criterion starts it again for each test, and under the sanitizers that
+# takes time in proportion to its size.
+UNIT := $(patsubst %,$(B)/%,$(wildcard tests/unit/*))
+$(foreach directory,$(wildcard tests/unit/*),$(eval $(B)/$(directory): $(call objects,$(directory))))
 
-# Criterion's assertions expand to a lot of code, which is not worth optimising.
-$(B)/obj/tests/unit/%.o: private CFLAGS += -O0 -U_FORTIFY_SOURCE
+# Criterion's assertions expand to a lot of code, which is not worth optimising or checking with UBSan.
+$(B)/obj/tests/unit/%.o: private CFLAGS += -O0 -U_FORTIFY_SOURCE -fno-sanitize=undefined
 
-$(B)/tests/unit/library: $(UNIT_LIB_O)
-$(B)/tests/unit/tools: $(UNIT_TOOLS_O) $(call without_main,$(CTL_O) $(BENCH_O) $(CHECK_O))
-$(B)/tests/unit/sim: $(UNIT_SIM_O) $(call without_main,$(SIM_O))
+$(B)/tests/unit/tools: $(call without_main,$(CTL_O) $(BENCH_O) $(CHECK_O))
+$(B)/tests/unit/sim: $(call without_main,$(SIM_O))
 $(B)/tests/unit/sim: private LDFLAGS += $(SIM_WRAP)
-$(B)/tests/unit/library $(B)/tests/unit/sim: private LDFLAGS += $(NEXT_WRAP)
-$(B)/tests/unit/library $(B)/tests/unit/sim: $(NEXT_O)
-# Criterion re-executes the program for each test, so relocation would dominate the run time.
+$(B)/tests/unit/server $(B)/tests/unit/sim: private LDFLAGS += $(NEXT_WRAP)
+$(B)/tests/unit/server $(B)/tests/unit/sim: $(NEXT_O)
+# Relocation would otherwise dominate the start of each test.
 $(UNIT): private LDFLAGS += -no-pie
 $(UNIT): private LDLIBS := $(LIB) $(LDLIBS) -lcriterion
 $(UNIT): $(B)/tests/libsupport.a $(CLIENT_O) $(LIB)
