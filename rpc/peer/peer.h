@@ -27,7 +27,7 @@
  * Timeouts: the dialling side pings every second, and drops the connection after three seconds
  *           without a reply or if a send takes more than ten. The accepting side drops it after
  *           five seconds without input. A partition or a dead host thus appears as a lost link.
- * Disks:    bootstrap (I7a) relies on three guarantees. A member has at most one accepted
+ * Identity: cluster bootstrap relies on three guarantees. A member has at most one accepted
  *           connection, the newest. A Hello from a new process closes all connections to the
  *           previous one. A dialled connection carries nothing but the Hello until it gets a
  *           response.
@@ -72,7 +72,7 @@ struct peer_hello {
     uint32_t feature_level_max;
     struct slice server_version;
     enum peer_lane lane;
-    uint64_t era; /* incremented when a cluster is restarted without a quorum */
+    uint64_t era; /* recovery epoch: rises with each forced recovery from quorum loss */
     /* Where to dial the sender, which a lagging member may not know. on_hello sees only URLs for
      * which the sender's certificate is valid, and no http URL if this node refuses plaintext. */
     uint32_t peer_url_count;
@@ -209,8 +209,8 @@ struct peer_handlers {
      * the connection closes. *ret_why is preset to PEER_REJECTION_TEMPORARY. */
     const char *(*on_hello)(void *owner, const struct peer_hello *hello,
                             enum peer_rejection *ret_why);
-    /* The member refused our Hello. The link redials after a backoff. A reason stronger than
-     * PEER_REJECTION_TEMPORARY is reported only if it came from the member that we dialled, and
+    /* The member refused our Hello. The link redials after a backoff. A permanent rejection is
+     * reported only if it came from the member that we dialled, and
      * over TLS if that member has an https URL. */
     void (*on_refused)(void *owner, uint64_t member, struct slice text, enum peer_rejection why);
     /* Our dialled connection to the member has completed its handshake, or was lost. */
@@ -220,8 +220,8 @@ struct peer_handlers {
     void (*on_process_dead)(void *owner, uint64_t member);
     /* Returns false if the message is invalid, which closes the connection. */
     bool (*on_raft)(void *owner, const struct raft_msg *msg);
-    /* Handles an encoded holdfastpb.Formation (I7a). Returns false if it is invalid, which closes
-     * the connection. */
+    /* Handles a cluster bootstrap message, an encoded holdfastpb.Formation. Returns false if it is
+     * invalid, which closes the connection. */
     bool (*on_formation)(void *owner, uint64_t member, struct slice formation);
     void (*on_forward)(void *owner, uint64_t member, const struct peer_forward *forward);
     void (*on_forward_refused)(void *owner, uint64_t member,
@@ -274,7 +274,7 @@ struct peer_counters {
     uint64_t frames_dropped;         /* over out_bytes_max or frame_bytes_max, or out of memory */
     uint64_t frames_bad;             /* malformed, corrupt, invalid, or unknown version or type */
     uint64_t hellos_refused;         /* by on_hello, or from another cluster */
-    uint64_t authentications_failed; /* unauthenticated Hellos, joins and log queries */
+    uint64_t authentications_failed; /* unauthenticated Hellos, join and ReadLog requests */
     uint64_t connects;               /* dialled connections that completed the handshake */
     uint64_t dials_failed;           /* refused, timed out, unresolved */
     uint64_t accepts_refused;        /* over the connection limit */
@@ -329,9 +329,8 @@ void peer_net_redial_now(struct peer_net *net, uint64_t member);
 /* Queues a copy of the message for msg->to. It is silently dropped if the link is down. */
 void peer_net_send_raft(struct peer_net *net, const struct raft_msg *msg);
 void peer_net_send_formation(struct peer_net *net, uint64_t member, struct slice formation);
-/* Returns false if the write was not queued; retry later. That also happens whenever
- * PEER_FORWARD_QUEUE_BYTES are already queued, which bounds the delay of the acknowledgements that
- * the leader needs in order to commit. */
+/* Returns false if the write was not queued; retry later. At most PEER_FORWARD_QUEUE_BYTES may be
+ * queued, so that forwarded writes do not hold up append responses. */
 bool peer_net_send_forward(struct peer_net *net, uint64_t member,
                            const struct peer_forward *forward);
 void peer_net_send_forward_refused(struct peer_net *net, uint64_t member,

@@ -1,3 +1,5 @@
+/* Persists a standby's minimum recovery point. Each restore, promotion or forced restart begins a
+ * new "history" of the cluster (history_id.h), in a new range of Raft terms, or "era" (era.h). */
 #include "server/node/min_point.h"
 
 #include <errno.h>
@@ -82,8 +84,8 @@ struct history_pos node_history_applied(const struct node *node)
                                  node_machine_state(node)->applied };
 }
 
-/* No history, however recent, lets such a standby serve clients again. */
-static bool is_unreachable(const struct node_min_point *m)
+/* The point is invalidated or unreadable, so the standby cannot serve clients in any history. */
+static bool is_invalid(const struct node_min_point *m)
 {
     return m->point.pos.term == UINT64_MAX;
 }
@@ -127,7 +129,7 @@ bool node_min_point_is_reached(const struct node *node)
     if (node->options.start.kind != START_STANDBY)
         return true;
     const struct history_pos applied = node_history_applied(node), point = point_now(node);
-    return !is_unreachable(node->min_point) &&
+    return !is_invalid(node->min_point) &&
            history_compare(&applied.id, &point.id) == HISTORY_SAME &&
            !history_pos_is_later(&point, &applied);
 }
@@ -142,14 +144,14 @@ struct history_pos node_history_floor(const struct node *node)
 void node_min_point_raise_to(struct node *node, const struct history_pos *point)
 {
     struct node_min_point *m = node->min_point;
-    if (is_unreachable(m) || !history_pos_is_later(point, &m->point))
+    if (is_invalid(m) || !history_pos_is_later(point, &m->point))
         return;
     m->point = *point;
     m->changes++;
 }
 
-/* If the point is in a different history from the applied state, the log may still hold entries of
- * the abandoned one. Their positions can exceed any that the point's history will ever reach. */
+/* Until the standby switches to the point's history, its log may hold entries of the abandoned one.
+ * Those are ignored, because the new history may never reach their positions. */
 void node_min_point_raise(struct node *node, struct raft_pos pos)
 {
     const struct history_pos point = node->min_point->point;
@@ -161,12 +163,12 @@ void node_min_point_raise(struct node *node, struct raft_pos pos)
     node_min_point_raise_to(node, &(struct history_pos){ point.id, pos });
 }
 
-/* The minimum recovery point only rules out earlier histories. The standby has yet to reach its
- * position, and the only way there may start from an earlier base backup.
+/* Returns the history and the last position received. Only the history comes from the minimum
+ * recovery point, because the standby may need an older base backup to reach that position.
  *
  * After a crash, the log may extend past a promotion that has not been applied. It may also extend
  * past a restore, but terms cannot distinguish that from a second restore to the same point. */
-struct history_pos node_history_held(const struct node *node)
+struct history_pos node_history_received(const struct node *node)
 {
     const struct history_pos applied = node_history_applied(node);
     const struct history_id floor = node_history_floor(node).id;
@@ -216,8 +218,8 @@ static void min_point_on_turn(struct node *node)
     node_job_begin(node, &m->save, save_run, save_done);
 }
 
-/* A standby that restarted with its store in one history and its journal in the next could not tell
- * which history the journal belongs to, and might discard it in favour of older data. */
+/* Flushes after a switch to another history. Otherwise a restart could find the store in the old
+ * history and the journal in the new one, and discard the journal. */
 static bool min_point_wants_flush(const struct node *node)
 {
     return store_published(node->store)->applied.index < node->min_point->entered_index;

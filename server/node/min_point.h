@@ -39,7 +39,7 @@ struct history_pos node_history_floor(const struct node *node);
 
 /* Returns the position that a new copy must be later than: the floor's history, as far as the log
  * has it. */
-struct history_pos node_history_held(const struct node *node);
+struct history_pos node_history_received(const struct node *node);
 
 /* Both ignore a position that is not later. `pos` refers to an entry for this node's log. The file
  * is written in the background. */

@@ -27,10 +27,10 @@ static const char name_next[] = "keys.next";
 DEFINE_STRERROR(keyring_strerror, enum keyring_err, KEYRING_ERRORS)
 
 /* Returns a cipher for the operator's i-th key. */
-static struct cipher *owner_cipher(struct io *io, const struct operator_keys *owner, uint32_t i)
+static struct cipher *kek_cipher(struct io *io, const struct operator_keys *keks, uint32_t i)
 {
     struct cipher_keys one = { .count = 1 };
-    memcpy(one.keys[0], owner->keys[i], CIPHER_KEY_BYTES);
+    memcpy(one.keys[0], keks->keys[i], CIPHER_KEY_BYTES);
     struct cipher *c = cipher_new(io, &one);
     OPENSSL_cleanse(&one, sizeof one);
     return c;
@@ -42,13 +42,13 @@ static struct slice aad_of(const uint8_t *file)
     return slice_of(file + AT_MAGIC, AT_CIPHERTEXT - AT_MAGIC);
 }
 
-static enum keyring_err save(struct io *io, int dir_fd, const struct operator_keys *owner,
+static enum keyring_err save(struct io *io, int dir_fd, const struct operator_keys *keks,
                              const struct cipher_keys *keys)
 {
     uint8_t file[FILE_BYTES_MAX];
     size_t keys_bytes = keys->count * (size_t)CIPHER_KEY_BYTES;
     size_t size = AT_CIPHERTEXT + CIPHER_BYTES + keys_bytes;
-    struct cipher *cipher = owner_cipher(io, owner, 0);
+    struct cipher *cipher = kek_cipher(io, keks, 0);
     if (!cipher)
         return KEYRING_E_NOMEM;
     memcpy(file + AT_MAGIC, magic, MAGIC_BYTES);
@@ -72,7 +72,7 @@ static void add_key(struct io *io, struct cipher_keys *keys)
 }
 
 /* Sets *ret_used to the index of the operator's key that decrypted the file. */
-static enum keyring_err decode(struct io *io, struct slice file, const struct operator_keys *owner,
+static enum keyring_err decode(struct io *io, struct slice file, const struct operator_keys *keks,
                                struct cipher_keys *ret_keys, uint32_t *ret_used)
 {
     if (file.size < AT_CIPHERTEXT || memcmp(file.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
@@ -87,8 +87,8 @@ static enum keyring_err decode(struct io *io, struct slice file, const struct op
         ciphertext.size != CIPHER_BYTES + count * (size_t)CIPHER_KEY_BYTES)
         return KEYRING_E_CORRUPT;
     ret_keys->count = count;
-    for (uint32_t i = 0; i < owner->count; i++) {
-        struct cipher *cipher = owner_cipher(io, owner, i);
+    for (uint32_t i = 0; i < keks->count; i++) {
+        struct cipher *cipher = kek_cipher(io, keks, i);
         if (!cipher)
             return KEYRING_E_NOMEM;
         bool is_decrypted =
@@ -101,7 +101,7 @@ static enum keyring_err decode(struct io *io, struct slice file, const struct op
     return KEYRING_E_WRONG_KEY;
 }
 
-enum keyring_err keyring_load(struct io *io, int dir_fd, const struct operator_keys *owner,
+enum keyring_err keyring_load(struct io *io, int dir_fd, const struct operator_keys *keks,
                               struct cipher_keys *ret_keys, bool *ret_is_outdated)
 {
     uint8_t file[FILE_BYTES_MAX + 1]; /* one extra byte, to reject an oversized file */
@@ -110,7 +110,7 @@ enum keyring_err keyring_load(struct io *io, int dir_fd, const struct operator_k
     int64_t got = whole_file_load(io, dir_fd, name, file, sizeof file);
     if (got < 0)
         return got == -ENOENT ? KEYRING_E_ABSENT : KEYRING_E_IO;
-    enum keyring_err err = decode(io, slice_of(file, (size_t)got), owner, ret_keys, &used);
+    enum keyring_err err = decode(io, slice_of(file, (size_t)got), keks, ret_keys, &used);
     *ret_is_outdated = used > 0;
     return err;
 }
@@ -131,19 +131,19 @@ enum keyring_err keyring_check(enum keyring_err loaded, const struct cipher_keys
     return is_known && keyring_id(keys) != id ? KEYRING_E_FOREIGN : loaded;
 }
 
-enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct operator_keys *owner,
+enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct operator_keys *keks,
                                 struct cipher_keys *keys)
 {
     if (keys->count < CIPHER_KEYS_MAX)
         add_key(io, keys);
-    return save(io, dir_fd, owner, keys);
+    return save(io, dir_fd, keks, keys);
 }
 
-enum keyring_err keyring_create(struct io *io, int dir_fd, const struct operator_keys *owner,
+enum keyring_err keyring_create(struct io *io, int dir_fd, const struct operator_keys *keks,
                                 struct cipher_keys *ret_keys)
 {
-    ASSERT(owner->count > 0);
+    ASSERT(keks->count > 0);
     *ret_keys = (struct cipher_keys){ 0 };
     add_key(io, ret_keys);
-    return save(io, dir_fd, owner, ret_keys);
+    return save(io, dir_fd, keks, ret_keys);
 }

@@ -40,7 +40,7 @@ struct operator_keys {
 
 /* Loads the data keys. Returns KEYRING_E_ABSENT, with no keys, if the file does not exist.
  * *ret_is_outdated is set if the file is encrypted with one of the operator's older keys. */
-enum keyring_err keyring_load(struct io *io, int dir_fd, const struct operator_keys *owner,
+enum keyring_err keyring_load(struct io *io, int dir_fd, const struct operator_keys *keks,
                               struct cipher_keys *ret_keys, bool *ret_is_outdated) MUST_USE;
 
 /* Returns an ID for the keyring that is stable across keyring_rotate, or 0 if there are no keys. */
@@ -53,11 +53,11 @@ enum keyring_err keyring_check(enum keyring_err loaded, const struct cipher_keys
     MUST_USE;
 
 /* Adds a data key and re-encrypts the file with the operator's current key. */
-enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct operator_keys *owner,
+enum keyring_err keyring_rotate(struct io *io, int dir_fd, const struct operator_keys *keks,
                                 struct cipher_keys *keys) MUST_USE;
 
 /* Creates the file with one data key. It is durable when this returns KEYRING_OK. */
-enum keyring_err keyring_create(struct io *io, int dir_fd, const struct operator_keys *owner,
+enum keyring_err keyring_create(struct io *io, int dir_fd, const struct operator_keys *keks,
                                 struct cipher_keys *ret_keys) MUST_USE;
 
 #endif

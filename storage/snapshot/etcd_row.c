@@ -5,7 +5,7 @@
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"
 
-enum { AT_MAIN = 0, AT_BREAK = 8, AT_SUB = 9, AT_TOMBSTONE = 17 };
+enum { AT_MAIN = 0, AT_SEPARATOR = 8, AT_SUB = 9, AT_TOMBSTONE = 17 };
 
 static Mvccpb__KeyValue key_value_of(const struct kv_record *record)
 {
@@ -24,7 +24,7 @@ static Mvccpb__KeyValue key_value_of(const struct kv_record *record)
 size_t etcd_row_key(const struct kv_record *record, uint8_t to[ETCD_ROW_KEY_BYTES_MAX])
 {
     put_be64(to + AT_MAIN, (uint64_t)record->mod.main);
-    to[AT_BREAK] = '_';
+    to[AT_SEPARATOR] = '_';
     put_be64(to + AT_SUB, record->mod.sub);
     to[AT_TOMBSTONE] = 't';
     return record->tombstone ? ETCD_ROW_KEY_BYTES_MAX : AT_TOMBSTONE;
@@ -52,7 +52,7 @@ enum etcd_row_kind etcd_row_parse(struct slice key, struct slice value, struct a
                                   struct kv_record *ret_record)
 {
     bool tombstone = key.size == ETCD_ROW_KEY_BYTES_MAX && key.data[AT_TOMBSTONE] == 't';
-    if ((key.size != AT_TOMBSTONE && !tombstone) || key.data[AT_BREAK] != '_')
+    if ((key.size != AT_TOMBSTONE && !tombstone) || key.data[AT_SEPARATOR] != '_')
         return ETCD_ROW_BAD;
     uint64_t main = get_be64(key.data + AT_MAIN);
     uint64_t sub = get_be64(key.data + AT_SUB);

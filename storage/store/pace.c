@@ -11,8 +11,8 @@ void store_pace_begin(struct store_pace *p, uint64_t row_work)
 {
     p->work = 0;
     p->pause_at = PAUSE_WORK;
-    p->steps = 0;
-    p->total = row_work == 0 ? 0 : row_work + p->steps_before * STORE_PACE_STEP;
+    p->writes = 0;
+    p->total = row_work == 0 ? 0 : row_work + p->writes_before * STORE_PACE_WRITE;
     if (row_work == 0)
         atomic_store_explicit(&p->done, DONE, memory_order_relaxed);
 }
@@ -20,11 +20,11 @@ void store_pace_begin(struct store_pace *p, uint64_t row_work)
 void store_pace_end(struct store_pace *p)
 {
     if (p->total > 0)
-        p->steps_before = p->steps;
+        p->writes_before = p->writes;
     p->total = 0;
 }
 
-/* Returns the work done, capped at the total, which unexpected steps can exceed. The cap keeps an
+/* Returns the work done, capped at the total, which unexpected writes can exceed. The cap keeps an
  * urgent flush from pausing. */
 static uint64_t work_done(const struct store_pace *p)
 {
@@ -49,8 +49,8 @@ void store_pace_work(struct store_pace *p, struct io *io, uint32_t work)
     p->paused_us += io->ops->now_us(io) - start_us;
 }
 
-void store_pace_step(struct store_pace *p, struct io *io)
+void store_pace_write(struct store_pace *p, struct io *io)
 {
-    p->steps++;
-    store_pace_work(p, io, STORE_PACE_STEP);
+    p->writes++;
+    store_pace_work(p, io, STORE_PACE_WRITE);
 }

@@ -7,7 +7,7 @@
  * which the loop reports. A throttled flush takes a few seconds.
  *
  * To keep a steady pace, the flush must know how much work is left. It counts work in units of
- * about a quarter microsecond of CPU time. The number of disk write steps is not known in advance,
+ * about a quarter microsecond of CPU time. The number of disk writes is not known in advance,
  * and is assumed to be the same as in the previous flush.
  *
  * Thread: the loop sets `demand` and reads `done`; the job calls all functions. */
@@ -25,7 +25,7 @@ enum {
     STORE_PACE_KEY = 3,
     STORE_PACE_REV = 2,
     STORE_PACE_COUNT = 2,
-    STORE_PACE_STEP = 800,
+    STORE_PACE_WRITE = 800,
 };
 
 struct store_pace {
@@ -34,19 +34,19 @@ struct store_pace {
     uint64_t work;           /* done so far */
     uint64_t total;          /* expected total work; 0: never pause */
     uint64_t pause_at;       /* pause when `work` reaches this */
-    uint64_t steps;          /* disk write steps so far */
-    uint64_t steps_before;   /* the same for the previous flush */
+    uint64_t writes;         /* disk writes so far */
+    uint64_t writes_before;  /* the same for the previous flush */
     uint64_t paused_us;      /* total for all flushes */
 };
 
-/* row_work is all work except disk write steps. If it is 0, the flush never pauses. */
+/* row_work is all work except disk writes. If it is 0, the flush never pauses. */
 void store_pace_begin(struct store_pace *p, uint64_t row_work);
 void store_pace_end(struct store_pace *p);
 
 /* Call after each row with the work that it took. */
 void store_pace_work(struct store_pace *p, struct io *io, uint32_t work);
 
-/* Call after each disk write step. */
-void store_pace_step(struct store_pace *p, struct io *io);
+/* Call after each disk write. */
+void store_pace_write(struct store_pace *p, struct io *io);
 
 #endif

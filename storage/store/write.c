@@ -49,7 +49,7 @@ static enum store_err err_of_commit(const struct store_writer *w, int rc)
 static void step_done(void *owner)
 {
     struct store *s = owner;
-    store_pace_step(&s->pace, s->io);
+    store_pace_write(&s->pace, s->io);
 }
 
 static int commit_in_steps(struct store_writer *w)

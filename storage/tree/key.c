@@ -1,4 +1,4 @@
-/* Writes and reads single records. */
+/* Writes and reads single records. Long keys are split into layers, as in Masstree (key.h). */
 #include "storage/tree/key.h"
 
 #include <errno.h>
@@ -26,10 +26,10 @@ enum store_err key_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi)
 void key_tree_layer_row_key(const struct key_tree_position *p, struct key_tree_row_key *ret_key)
 {
     ASSERT(!key_tree_is_last_segment(p));
-    struct key_tree_place place = { .layer = p->layer,
-                                    .segment = slice_of(p->rest.data, KEY_TREE_SEGMENT_BYTES),
-                                    .kind = KEY_TREE_LAYER };
-    key_tree_row_key_encode(&place, ret_key);
+    struct key_tree_fields fields = { .layer = p->layer,
+                                      .segment = slice_of(p->rest.data, KEY_TREE_SEGMENT_BYTES),
+                                      .kind = KEY_TREE_LAYER };
+    key_tree_row_key_encode(&fields, ret_key);
 }
 
 enum store_err key_tree_child(struct slice row_key, struct slice row, uint64_t parent,
@@ -154,25 +154,25 @@ static bool is_last_written(const struct key_tree_writer *w, const MDB_val *row_
            memcmp(row_key->mv_data, w->last, w->last_bytes) == 0;
 }
 
-/* Returns whether the row has the same user key as `place`, and a revision up to `newest`. */
-static bool is_within(const MDB_val *row_key, const struct key_tree_place *place, int64_t newest)
+/* Returns whether the row has the same user key as `fields`, and a revision up to `newest`. */
+static bool is_within(const MDB_val *row_key, const struct key_tree_fields *fields, int64_t newest)
 {
-    struct key_tree_place at;
+    struct key_tree_fields at;
     return key_tree_row_key_decode(key_tree_slice(row_key), &at) == STORE_OK &&
-           at.kind == KEY_TREE_RECORD && at.layer == place->layer &&
-           slice_equal(at.segment, place->segment) && at.revision <= newest;
+           at.kind == KEY_TREE_RECORD && at.layer == fields->layer &&
+           slice_equal(at.segment, fields->segment) && at.revision <= newest;
 }
 
 /* Steps back from the row just written, removing rows that overlap its run. An interrupted flush
- * may have left them. They sort before the run, so searches would find them instead. */
+ * may have left them. They sort before the new row, and would shadow it. */
 static enum store_err rows_before(const struct key_tree_writer *w,
-                                  const struct key_tree_place *place, int64_t newest,
+                                  const struct key_tree_fields *fields, int64_t newest,
                                   bool *ret_is_adjacent)
 {
     MDB_val row_key;
     MDB_val row;
     int code = mdb_cursor_get(w->cursor, &row_key, &row, MDB_PREV);
-    while (code == 0 && place->revision < newest && is_within(&row_key, place, newest)) {
+    while (code == 0 && fields->revision < newest && is_within(&row_key, fields, newest)) {
         code = mdb_cursor_del(w->cursor, 0); /* leaves the cursor at the next row */
         if (code == 0)
             code = mdb_cursor_get(w->cursor, &row_key, &row, MDB_PREV);
@@ -192,12 +192,12 @@ enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *r
     enum store_err err = layers_descend(txn, mdb_cursor_dbi(w->cursor), &p, next_layer_id);
     if (err != STORE_OK)
         return err;
-    struct key_tree_place place = { .layer = p.layer,
-                                    .segment = p.rest,
-                                    .kind = KEY_TREE_RECORD,
-                                    .revision = records[count - 1].mod.main };
+    struct key_tree_fields fields = { .layer = p.layer,
+                                      .segment = p.rest,
+                                      .kind = KEY_TREE_RECORD,
+                                      .revision = records[count - 1].mod.main };
     struct key_tree_row_key key;
-    key_tree_row_key_encode(&place, &key);
+    key_tree_row_key_encode(&fields, &key);
     records = key_tree_checksums_encrypt(txn, records, count, encrypted);
     uint8_t bytes[KEY_TREE_RUN_ROW_BYTES_MAX];
     size_t size = key_tree_run_encode(slice_of(key.bytes, key.size), records, count, bytes);
@@ -207,7 +207,7 @@ enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *r
     if (code != 0)
         return store_err_of_mdb(code);
     *ret_row_bytes = size;
-    err = rows_before(w, &place, records[0].mod.main, ret_is_adjacent);
+    err = rows_before(w, &fields, records[0].mod.main, ret_is_adjacent);
     memcpy(w->last, key.bytes, key.size);
     w->last_bytes = key.size;
     return err;
@@ -219,16 +219,16 @@ static enum store_err record_at(struct slice row_key, struct slice row,
                                 const struct key_tree_position *p, int64_t revision,
                                 struct kv_record *ret_record, bool *ret_found)
 {
-    struct key_tree_place place;
-    enum store_err err = key_tree_row_key_decode(row_key, &place);
+    struct key_tree_fields fields;
+    enum store_err err = key_tree_row_key_decode(row_key, &fields);
     if (err != STORE_OK)
         return err;
-    *ret_found = place.layer == p->layer && place.kind == KEY_TREE_RECORD &&
-                 place.revision <= revision && slice_equal(place.segment, p->rest);
+    *ret_found = fields.layer == p->layer && fields.kind == KEY_TREE_RECORD &&
+                 fields.revision <= revision && slice_equal(fields.segment, p->rest);
     if (!*ret_found)
         return STORE_OK;
     struct key_tree_run run;
-    err = key_tree_run_decode(row_key, row, place.revision, &run);
+    err = key_tree_run_decode(row_key, row, fields.revision, &run);
     if (err == STORE_OK)
         *ret_record = run.records[key_tree_run_find(&run, revision)];
     return err;
@@ -245,11 +245,11 @@ enum store_err key_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t
         if (err != STORE_OK || !*ret_found)
             return err;
     }
-    struct key_tree_place place = {
+    struct key_tree_fields fields = {
         .layer = p.layer, .segment = p.rest, .kind = KEY_TREE_RECORD, .revision = revision
     };
     struct key_tree_row_key encoded;
-    key_tree_row_key_encode(&place, &encoded);
+    key_tree_row_key_encode(&fields, &encoded);
     MDB_val row_key = key_tree_row_key_val(&encoded);
     MDB_val row;
     MDB_cursor *cursor;

@@ -30,7 +30,7 @@ struct key_tree_cursor {
     bool at_end;
     struct slice row_key;
     struct slice row;
-    struct key_tree_place place;
+    struct key_tree_fields fields;
     /* Its decoded records, and the position of the last one returned. */
     struct key_tree_run run;
     uint32_t run_at;
@@ -139,7 +139,7 @@ static enum store_err row_load(struct key_tree_cursor *c, int code, const MDB_va
         return code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
     c->row_key = key_tree_slice(row_key);
     c->row = key_tree_slice(row);
-    enum store_err err = key_tree_row_key_decode(c->row_key, &c->place);
+    enum store_err err = key_tree_row_key_decode(c->row_key, &c->fields);
     c->at_end = err != STORE_OK;
     return err;
 }
@@ -177,28 +177,28 @@ static enum store_err row_seek(struct key_tree_cursor *c, struct key_tree_row_ke
 static enum store_err row_seek_record(struct key_tree_cursor *c, struct slice segment,
                                       int64_t revision)
 {
-    struct key_tree_place place = {
+    struct key_tree_fields fields = {
         .layer = layer_now(c), .segment = segment, .kind = KEY_TREE_RECORD, .revision = revision
     };
     struct key_tree_row_key key;
-    key_tree_row_key_encode(&place, &key);
+    key_tree_row_key_encode(&fields, &key);
     return row_seek(c, &key);
 }
 
 /* Moves past all records of a segment, to its layer row if it has one. */
 static enum store_err row_seek_past_records(struct key_tree_cursor *c, struct slice segment)
 {
-    struct key_tree_place place = { .layer = layer_now(c),
-                                    .segment = segment,
-                                    .kind = KEY_TREE_LAYER };
+    struct key_tree_fields fields = { .layer = layer_now(c),
+                                      .segment = segment,
+                                      .kind = KEY_TREE_LAYER };
     struct key_tree_row_key key;
-    key_tree_row_key_encode(&place, &key);
+    key_tree_row_key_encode(&fields, &key);
     return row_seek(c, &key);
 }
 
 static bool row_is_in_layer(const struct key_tree_cursor *c)
 {
-    return !c->at_end && c->place.layer == layer_now(c);
+    return !c->at_end && c->fields.layer == layer_now(c);
 }
 
 /* ---- layers ---- */
@@ -229,7 +229,7 @@ static bool end_in_layer(const struct key_tree_cursor *c, struct slice *ret_rest
 static bool layer_is_beyond_end(const struct key_tree_cursor *c)
 {
     struct slice rest;
-    return end_in_layer(c, &rest) && slice_compare(c->place.segment, rest) >= 0;
+    return end_in_layer(c, &rest) && slice_compare(c->fields.segment, rest) >= 0;
 }
 
 /* Enters the layer that the row at the cursor points to, before its first row. */
@@ -241,8 +241,8 @@ static enum store_err layer_enter(struct key_tree_cursor *c)
         return err;
     struct slice rest;
     bool follows_end = end_in_layer(c, &rest) && rest.size >= KEY_TREE_SEGMENT_BYTES &&
-                       memcmp(rest.data, c->place.segment.data, KEY_TREE_SEGMENT_BYTES) == 0;
-    if (!layer_push(c, child, c->place.segment.data))
+                       memcmp(rest.data, c->fields.segment.data, KEY_TREE_SEGMENT_BYTES) == 0;
+    if (!layer_push(c, child, c->fields.segment.data))
         return STORE_E_NOMEM;
     c->end_depth += follows_end;
     c->layers_moved++;
@@ -280,8 +280,8 @@ static struct slice key_of(struct key_tree_cursor *c, struct slice segment)
 
 static bool row_is_record_of(const struct key_tree_cursor *c, struct slice segment)
 {
-    return row_is_in_layer(c) && c->place.kind == KEY_TREE_RECORD &&
-           slice_equal(c->place.segment, segment);
+    return row_is_in_layer(c) && c->fields.kind == KEY_TREE_RECORD &&
+           slice_equal(c->fields.segment, segment);
 }
 
 /* Returns the record at run_at, with its key. */
@@ -289,14 +289,14 @@ static struct kv_record record_here(struct key_tree_cursor *c)
 {
     struct kv_record record = c->run.records[c->run_at];
     key_tree_checksum_decrypt(mdb_cursor_txn(c->rows), &record);
-    record.key = key_of(c, c->place.segment);
+    record.key = key_of(c, c->fields.segment);
     return record;
 }
 
 /* Returns the row's first record that is visible to the scan. At least the oldest one is. */
 static enum store_err run_load(struct key_tree_cursor *c, struct kv_record *ret_record)
 {
-    enum store_err err = key_tree_run_decode(c->row_key, c->row, c->place.revision, &c->run);
+    enum store_err err = key_tree_run_decode(c->row_key, c->row, c->fields.revision, &c->run);
     if (err != STORE_OK)
         return err;
     c->run_at = key_tree_run_find(&c->run, c->revision);
@@ -307,10 +307,10 @@ static enum store_err run_load(struct key_tree_cursor *c, struct kv_record *ret_
 /* Skips rows whose records are all too new, stopping at an older row or another key. */
 static enum store_err skip_newer(struct key_tree_cursor *c)
 {
-    struct slice segment = c->place.segment;
+    struct slice segment = c->fields.segment;
     for (int i = 0; i < STEPS_BEFORE_SEEK; i++) {
         enum store_err err = row_next(c);
-        if (err != STORE_OK || !row_is_record_of(c, segment) || c->place.revision <= c->revision)
+        if (err != STORE_OK || !row_is_record_of(c, segment) || c->fields.revision <= c->revision)
             return err;
     }
     return row_seek_record(c, segment, c->revision);
@@ -319,7 +319,7 @@ static enum store_err skip_newer(struct key_tree_cursor *c)
 /* Skips the older records of the key that was returned last. */
 static enum store_err skip_older(struct key_tree_cursor *c)
 {
-    struct slice segment = c->place.segment;
+    struct slice segment = c->fields.segment;
     for (int i = 0; i < STEPS_BEFORE_SEEK; i++) {
         enum store_err err = row_next(c);
         if (err != STORE_OK || !row_is_record_of(c, segment))
@@ -345,7 +345,7 @@ static enum store_err settle(struct key_tree_cursor *c, struct kv_record *ret_re
                 return STORE_OK;
             }
             err = layer_leave(c);
-        } else if (c->place.kind == KEY_TREE_LAYER) {
+        } else if (c->fields.kind == KEY_TREE_LAYER) {
             if (layer_is_beyond_end(c)) {
                 *ret_found = false;
                 c->at_end = true;
@@ -357,8 +357,8 @@ static enum store_err settle(struct key_tree_cursor *c, struct kv_record *ret_re
             entered = true;
             if (err == STORE_OK)
                 continue;
-        } else if (c->place.revision > c->revision) {
-            struct slice segment = c->place.segment;
+        } else if (c->fields.revision > c->revision) {
+            struct slice segment = c->fields.segment;
             err = skip_newer(c);
             if (err == STORE_OK && c->shows_newer_keys && !row_is_record_of(c, segment)) {
                 c->is_past_key = true;

@@ -29,7 +29,7 @@ _Static_assert(KEY_TREE_ROW_KEY_BYTES_MAX <= 511, "a row's key fits in LMDB");
 enum key_tree_kind { KEY_TREE_RECORD = 0, KEY_TREE_LAYER = 1 };
 
 /* The decoded key of a row. */
-struct key_tree_place {
+struct key_tree_fields {
     uint64_t layer;
     struct slice segment;
     enum key_tree_kind kind;
@@ -61,10 +61,11 @@ static inline MDB_val key_tree_row_key_val(struct key_tree_row_key *k)
 
 /* Requires segment.size <= KEY_TREE_SEGMENT_BYTES. A layer row has a full segment, and its revision
  * is ignored. */
-void key_tree_row_key_encode(const struct key_tree_place *place, struct key_tree_row_key *ret_key);
+void key_tree_row_key_encode(const struct key_tree_fields *fields,
+                             struct key_tree_row_key *ret_key);
 
 /* The segment points into `bytes`. Returns STORE_E_CORRUPT if they are not a valid row key. */
-enum store_err key_tree_row_key_decode(struct slice bytes, struct key_tree_place *ret_place)
+enum store_err key_tree_row_key_decode(struct slice bytes, struct key_tree_fields *ret_fields)
     MUST_USE;
 
 /* A total order on arbitrary bytes. Keys shorter than a suffix come first; the rest sort by layer

@@ -56,15 +56,15 @@ static enum store_err records_report(const struct prune *prune, struct key_tree_
 
 /* Replaces the cursor's row with one that holds only its first `kept` records. Their checksums stay
  * in stored form. */
-static int row_shorten(const struct prune *prune, struct key_tree_place place,
+static int row_shorten(const struct prune *prune, struct key_tree_fields fields,
                        const struct key_tree_run *run, uint32_t kept)
 {
     int code = mdb_cursor_del(prune->cursor, 0);
     if (code != 0 || kept == 0)
         return code;
-    place.revision = run->records[kept - 1].mod.main;
+    fields.revision = run->records[kept - 1].mod.main;
     struct key_tree_row_key key;
-    key_tree_row_key_encode(&place, &key);
+    key_tree_row_key_encode(&fields, &key);
     uint8_t bytes[KEY_TREE_RUN_ROW_BYTES_MAX];
     size_t size = key_tree_run_encode(slice_of(key.bytes, key.size), run->records, kept, bytes);
     MDB_val row_key = key_tree_row_key_val(&key);
@@ -76,7 +76,7 @@ static int row_shorten(const struct prune *prune, struct key_tree_place place,
 static enum store_err prune_row(const struct prune *prune, const struct key_tree_position *p,
                                 bool *ret_found)
 {
-    struct key_tree_place want = {
+    struct key_tree_fields want = {
         .layer = p->layer, .segment = p->rest, .kind = KEY_TREE_RECORD, .revision = prune->newest
     };
     struct key_tree_row_key encoded;
@@ -87,24 +87,25 @@ static enum store_err prune_row(const struct prune *prune, const struct key_tree
     *ret_found = false;
     if (code != 0)
         return code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
-    struct key_tree_place place;
-    enum store_err err = key_tree_row_key_decode(key_tree_slice(&row_key), &place);
+    struct key_tree_fields fields;
+    enum store_err err = key_tree_row_key_decode(key_tree_slice(&row_key), &fields);
     if (err != STORE_OK)
         return err;
-    *ret_found = place.layer == p->layer && place.kind == KEY_TREE_RECORD &&
-                 slice_equal(place.segment, p->rest);
+    *ret_found = fields.layer == p->layer && fields.kind == KEY_TREE_RECORD &&
+                 slice_equal(fields.segment, p->rest);
     if (!*ret_found)
         return STORE_OK;
     struct key_tree_run run;
-    err = key_tree_run_decode(key_tree_slice(&row_key), key_tree_slice(&row), place.revision, &run);
+    err =
+        key_tree_run_decode(key_tree_slice(&row_key), key_tree_slice(&row), fields.revision, &run);
     if (err != STORE_OK)
         return err;
-    if (place.revision > prune->newest)
+    if (fields.revision > prune->newest)
         return STORE_E_CORRUPT; /* a search cannot land there */
     uint32_t kept = key_tree_run_find(&run, prune->newest);
     err = records_report(prune, &run, kept);
-    place.segment = p->rest; /* rewriting the row invalidates its memory */
-    return err == STORE_OK ? store_err_of_mdb(row_shorten(prune, place, &run, kept)) : err;
+    fields.segment = p->rest; /* rewriting the row invalidates its memory */
+    return err == STORE_OK ? store_err_of_mdb(row_shorten(prune, fields, &run, kept)) : err;
 }
 
 static enum store_err prune_records(MDB_txn *txn, MDB_dbi dbi, struct prune *prune,
@@ -126,9 +127,9 @@ static enum store_err prune_records(MDB_txn *txn, MDB_dbi dbi, struct prune *pru
 
 static enum store_err layer_is_empty(MDB_txn *txn, MDB_dbi dbi, uint64_t layer, bool *ret_empty)
 {
-    struct key_tree_place first = { .layer = layer,
-                                    .kind = KEY_TREE_RECORD,
-                                    .revision = INT64_MAX };
+    struct key_tree_fields first = { .layer = layer,
+                                     .kind = KEY_TREE_RECORD,
+                                     .revision = INT64_MAX };
     struct key_tree_row_key encoded;
     key_tree_row_key_encode(&first, &encoded);
     MDB_cursor *cursor;
@@ -142,9 +143,9 @@ static enum store_err layer_is_empty(MDB_txn *txn, MDB_dbi dbi, uint64_t layer, 
     *ret_empty = code == MDB_NOTFOUND;
     if (code != 0)
         return code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
-    struct key_tree_place place;
-    enum store_err err = key_tree_row_key_decode(key_tree_slice(&row_key), &place);
-    *ret_empty = place.layer != layer;
+    struct key_tree_fields fields;
+    enum store_err err = key_tree_row_key_decode(key_tree_slice(&row_key), &fields);
+    *ret_empty = fields.layer != layer;
     return err;
 }
 

@@ -24,28 +24,28 @@ _Static_assert(LAYER_CHECK + ROW_CHECK_BYTES == KEY_TREE_LAYER_ROW_BYTES, "layer
 
 /* ---- keys ---- */
 
-void key_tree_row_key_encode(const struct key_tree_place *place, struct key_tree_row_key *ret_key)
+void key_tree_row_key_encode(const struct key_tree_fields *fields, struct key_tree_row_key *ret_key)
 {
-    struct slice segment = place->segment;
+    struct slice segment = fields->segment;
     ASSERT(segment.size <= KEY_TREE_SEGMENT_BYTES);
     uint8_t *to = ret_key->bytes;
-    if (place->layer == KEY_TREE_ROOT) {
+    if (fields->layer == KEY_TREE_ROOT) {
         *to++ = LAYER_TAG_ROOT;
     } else {
         *to++ = LAYER_TAG_CHILD;
-        put_be64(to, place->layer);
+        put_be64(to, fields->layer);
         to += 8;
     }
     slice_copy(to, segment);
     to += segment.size;
-    *to++ = (uint8_t)place->kind;
+    *to++ = (uint8_t)fields->kind;
     /* Inverted, so that the newest record comes first. */
-    put_be64(to, place->kind == KEY_TREE_RECORD ? ~(uint64_t)place->revision : 0);
+    put_be64(to, fields->kind == KEY_TREE_RECORD ? ~(uint64_t)fields->revision : 0);
     to += 8;
     ret_key->size = (size_t)(to - ret_key->bytes);
 }
 
-enum store_err key_tree_row_key_decode(struct slice bytes, struct key_tree_place *ret_place)
+enum store_err key_tree_row_key_decode(struct slice bytes, struct key_tree_fields *ret_fields)
 {
     if (bytes.size < 1 + KEY_TREE_SUFFIX_BYTES)
         return STORE_E_CORRUPT;
@@ -53,27 +53,27 @@ enum store_err key_tree_row_key_decode(struct slice bytes, struct key_tree_place
     if (bytes.data[0] > LAYER_TAG_CHILD || bytes.size < layer_bytes + KEY_TREE_SUFFIX_BYTES)
         return STORE_E_CORRUPT;
     const uint8_t *suffix = bytes.data + bytes.size - KEY_TREE_SUFFIX_BYTES;
-    struct key_tree_place place = {
+    struct key_tree_fields fields = {
         .layer = layer_bytes == 1 ? KEY_TREE_ROOT : get_be64(bytes.data + 1),
         .segment =
             slice_of(bytes.data + layer_bytes, bytes.size - layer_bytes - KEY_TREE_SUFFIX_BYTES)
     };
-    if (place.segment.size > KEY_TREE_SEGMENT_BYTES)
+    if (fields.segment.size > KEY_TREE_SEGMENT_BYTES)
         return STORE_E_CORRUPT;
     uint64_t inverted = get_be64(suffix + 1);
     if (suffix[0] == KEY_TREE_RECORD) {
-        place.kind = KEY_TREE_RECORD;
-        place.revision = (int64_t)~inverted;
-        if (place.revision < 0)
+        fields.kind = KEY_TREE_RECORD;
+        fields.revision = (int64_t)~inverted;
+        if (fields.revision < 0)
             return STORE_E_CORRUPT;
     } else {
-        place.kind = KEY_TREE_LAYER;
+        fields.kind = KEY_TREE_LAYER;
         bool is_valid = suffix[0] == KEY_TREE_LAYER && inverted == 0 &&
-                        place.segment.size == KEY_TREE_SEGMENT_BYTES;
+                        fields.segment.size == KEY_TREE_SEGMENT_BYTES;
         if (!is_valid)
             return STORE_E_CORRUPT;
     }
-    *ret_place = place;
+    *ret_fields = fields;
     return STORE_OK;
 }
 

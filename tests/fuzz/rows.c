@@ -33,7 +33,7 @@ static void key_row_run(int64_t revision, uint8_t *row, size_t size, bool seals)
 {
     struct key_tree_row_key key;
     key_tree_row_key_encode(
-        &(struct key_tree_place){ 0, slice_of_text("key"), KEY_TREE_RECORD, revision }, &key);
+        &(struct key_tree_fields){ 0, slice_of_text("key"), KEY_TREE_RECORD, revision }, &key);
     struct slice row_key = slice_of(key.bytes, key.size);
     if (seals)
         check_seal(row_key, row, size);

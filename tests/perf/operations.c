@@ -43,7 +43,7 @@ static void run(const struct perf_operation *op)
             perf_round(op);
     }
     op->close();
-    printf("%" PRIu64 "\n", (uint64_t)op->rounds * op->counts_as);
+    printf("%" PRIu64 "\n", (uint64_t)op->rounds * op->ops_per_round);
 }
 
 int main(int argc, char **argv)

@@ -16,8 +16,8 @@ enum { PERF_BATCH = 64, PERF_KEY_BYTES = 8, PERF_VALUE_BYTES = 256 };
 
 struct perf_operation {
     const char *name;
-    uint32_t rounds;    /* measured rounds; a quarter as many run first as warm-up */
-    uint32_t counts_as; /* number of operations in one round */
+    uint32_t rounds;        /* measured rounds; a quarter as many run first as warm-up */
+    uint32_t ops_per_round; /* number of operations in one round */
     /* space-separated test functions to exclude, with their callees; they must not call each other.
      * NULL: none */
     const char *without;

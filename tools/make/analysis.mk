@@ -41,11 +41,6 @@ test-tsan: deps ## look for data races with ThreadSanitizer, in unit and end-to-
 
 # ---- coverage ----
 
-# These tests are linked without the rest of the project.
-$(B)/tests/unit/raft: private LDLIBS += -lcriterion
-$(B)/tests/unit/raft: $(call objects,base raft tests/unit/raft $(wildcard tests/support/raft_*.c))
-	$(LINK)
-
 COVERAGE_BUILD = $(BUILD) COVERAGE=1 CC=gcc
 COVERAGE_RESET = find build/cov -name '*.gcda' -delete
 

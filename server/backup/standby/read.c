@@ -103,7 +103,7 @@ static bool segment_run(struct repository_job *job)
  * changes until the new copy is ready; standby_turn_end then restarts the process. */
 static void copy_request(struct standby *s, const char *why)
 {
-    const struct history_pos own = node_history_held(s->config->node);
+    const struct history_pos own = node_history_received(s->config->node);
     if (history_pos_is_later(&s->newest_base, &own) &&
         (!s->config->copy || s->config->copy(s->config->owner, s->cluster_id, &own))) {
         s->state = STANDBY_REPLACING;
@@ -271,7 +271,7 @@ static void on_end_before_base(struct standby *s, uint64_t now_ms)
     if (!s->seeks_base)
         return;
     error_set(&s->job.error, "the archive's log ends before its newest base backup");
-    on_log_gone(s);
+    on_log_missing(s);
 }
 
 static void on_absent(struct standby *s, uint64_t now_ms)

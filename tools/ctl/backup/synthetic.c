@@ -143,7 +143,7 @@ const struct ctl_command ctl_backup_synthetic_command = {
     .details =
         "This saves the members from uploading a base backup, and shortens log replay during\n"
         "a restore. The --keys file must contain both the recovery key and the members' keys.\n"
-        "With --endpoints, the result is compared with a member's keys. Exits with status 1\n"
+        "With --endpoints, the result's hash is compared with a member's. Exits with status 1\n"
         "if anomaly detection finds a suspicious change.",
     .run = backup_synthetic_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),

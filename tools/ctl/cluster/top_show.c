@@ -33,7 +33,7 @@ static struct histogram times_of(const Holdfastpb__MemberStatsResponse *r, const
 }
 
 /* Returns true if there are two responses from the same process to compare. */
-static bool has_span(const struct top_member *m)
+static bool has_interval(const struct top_member *m)
 {
     return m->now && m->before && m->now->unix_ms > m->before->unix_ms &&
            ctl_state_statistic(m->now, "process_cpu_seconds_total") >=
@@ -91,7 +91,7 @@ static size_t sum_methods(const struct top *t, struct method *ret_methods)
     size_t count = 0;
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
-        for (size_t k = 0; has_span(m) && k < m->now->n_methods; k++) {
+        for (size_t k = 0; has_interval(m) && k < m->now->n_methods; k++) {
             const Holdfastpb__MethodStats *one = m->now->methods[k];
             size_t at = 0;
             while (at < count && strcmp(ret_methods[at].path, one->path) != 0)
@@ -338,7 +338,7 @@ static void show_members(FILE *out, const struct top *t)
         ctl_rows_set(&rows, i, ROLE, "%s",
                      m->id == t->leader ? "leader" : (m->votes ? voter : "learner"));
         ctl_rows_set(&rows, i, STATE, "%s", state_cell(m).text);
-        if (has_span(m)) {
+        if (has_interval(m)) {
             set_rates(&rows, i, m);
         } else {
             for (size_t column = RATE; column < COLUMNS; column++)

@@ -38,7 +38,7 @@ static uint64_t pauses_of_steps(struct store_pace *p, uint64_t steps)
 {
     struct pausing_io io = { .io = { .ops = &pausing_ops } };
     for (uint64_t i = 0; i < steps; i++)
-        store_pace_step(p, &io.io);
+        store_pace_write(p, &io.io);
     return io.pauses;
 }
 

@@ -4,10 +4,10 @@
 #include "storage/tree/key_internal.h"
 #include "tests/support/record_expect.h"
 
-static struct key_tree_row_key encoded(struct key_tree_place place)
+static struct key_tree_row_key encoded(struct key_tree_fields fields)
 {
     struct key_tree_row_key key;
-    key_tree_row_key_encode(&place, &key);
+    key_tree_row_key_encode(&fields, &key);
     return key;
 }
 
@@ -41,10 +41,10 @@ static void decode_expect(const struct key_tree_row_key *key, struct slice row,
     record_expect_numbers(&got, want);
 }
 
-static void golden_expect(struct key_tree_place place, const struct kv_record *record,
+static void golden_expect(struct key_tree_fields fields, const struct kv_record *record,
                           const char *key_bytes, size_t key_size, const char *row, size_t size)
 {
-    struct key_tree_row_key key = encoded(place);
+    struct key_tree_row_key key = encoded(fields);
     cr_assert(slice_equal(key_slice(&key), slice_of(key_bytes, key_size)));
     uint8_t bytes[KEY_TREE_RECORD_ROW_BYTES_MAX];
     cr_assert_eq(key_tree_record_encode(key_slice(&key), record, bytes), size);
@@ -60,9 +60,9 @@ Test(key_tree_row, golden_bytes)
         "\x02\x02\x02\x05\x02\x03\x88\x77\x66\x55\x44\x33\x22\x11\x32\x9a\x8d\x05\xbc\xa0\x42\x65"
         "\x1d\xa9\xe2\x2e";
     struct kv_record put = full();
-    golden_expect((struct key_tree_place){ .segment = slice_of("k\0ey", 4),
-                                           .kind = KEY_TREE_RECORD,
-                                           .revision = 7 },
+    golden_expect((struct key_tree_fields){ .segment = slice_of("k\0ey", 4),
+                                            .kind = KEY_TREE_RECORD,
+                                            .revision = 7 },
                   &put, put_key, sizeof put_key - 1, put_row, sizeof put_row - 1);
 
     static const char deleted_key[] =
@@ -70,10 +70,10 @@ Test(key_tree_row, golden_bytes)
     static const char deleted_row[] =
         "\x02\x01\0\0\x09\0\xc6\x8b\x1a\x6f\x6d\x86\x1a\x53\xff\x52\xa1\x4b";
     struct kv_record gone = deleted();
-    golden_expect((struct key_tree_place){ .layer = 0x0102,
-                                           .segment = slice_of_text("gone"),
-                                           .kind = KEY_TREE_RECORD,
-                                           .revision = 9 },
+    golden_expect((struct key_tree_fields){ .layer = 0x0102,
+                                            .segment = slice_of_text("gone"),
+                                            .kind = KEY_TREE_RECORD,
+                                            .revision = 9 },
                   &gone, deleted_key, sizeof deleted_key - 1, deleted_row, sizeof deleted_row - 1);
 }
 
@@ -88,7 +88,7 @@ Test(key_tree_row, golden_bytes_of_a_typical_and_the_longest_row)
                                  .value_bytes = 256,
                                  .checksum = 0x0102030405060708 };
     golden_expect(
-        (struct key_tree_place){
+        (struct key_tree_fields){
             .segment = slice_of_text("key"), .kind = KEY_TREE_RECORD, .revision = 1000000 },
         &typical, typical_key, sizeof typical_key - 1, typical_row, sizeof typical_row - 1);
 
@@ -103,7 +103,7 @@ Test(key_tree_row, golden_bytes_of_a_typical_and_the_longest_row)
                                  .lease = -1,
                                  .value_bytes = UINT32_MAX };
     golden_expect(
-        (struct key_tree_place){
+        (struct key_tree_fields){
             .segment = slice_of_text("k"), .kind = KEY_TREE_RECORD, .revision = 1 },
         &longest, longest_key, sizeof longest_key - 1, longest_row, sizeof longest_row - 1);
 }
@@ -113,7 +113,7 @@ Test(key_tree_row, golden_bytes_of_a_layer)
     static const char want[] = "\x01\0\0\0\x02\x01\0\0\0\0\0\0\xfc\x09\x6b\xca";
     uint8_t segment[KEY_TREE_SEGMENT_BYTES];
     memset(segment, 'x', sizeof segment);
-    struct key_tree_row_key key = encoded((struct key_tree_place){
+    struct key_tree_row_key key = encoded((struct key_tree_fields){
         .segment = slice_of(segment, sizeof segment), .kind = KEY_TREE_LAYER });
     cr_assert_eq(key.size, 1 + KEY_TREE_SEGMENT_BYTES + 9);
     uint8_t row[KEY_TREE_LAYER_ROW_BYTES];
@@ -126,16 +126,16 @@ Test(key_tree_row, golden_bytes_of_a_layer)
 
 Test(key_tree_row, round_trip)
 {
-    struct key_tree_row_key key = encoded((struct key_tree_place){
+    struct key_tree_row_key key = encoded((struct key_tree_fields){
         .layer = 3, .segment = slice_of("a\0", 2), .kind = KEY_TREE_RECORD, .revision = 7 });
     struct kv_record put = full();
     uint8_t row[KEY_TREE_RECORD_ROW_BYTES_MAX];
     size_t size = key_tree_record_encode(key_slice(&key), &put, row);
-    struct key_tree_place place;
-    cr_assert_eq(key_tree_row_key_decode(key_slice(&key), &place), STORE_OK);
-    cr_assert_eq(place.layer, 3);
-    cr_assert(slice_equal(place.segment, slice_of("a\0", 2)));
-    cr_assert_eq(place.revision, 7);
+    struct key_tree_fields fields;
+    cr_assert_eq(key_tree_row_key_decode(key_slice(&key), &fields), STORE_OK);
+    cr_assert_eq(fields.layer, 3);
+    cr_assert(slice_equal(fields.segment, slice_of("a\0", 2)));
+    cr_assert_eq(fields.revision, 7);
     decode_expect(&key, slice_of(row, size), &put);
 }
 
@@ -165,7 +165,7 @@ static void damage_expect(struct key_tree_row_key *key, const uint8_t *row, size
 
 Test(key_tree_row, detects_every_bit_flip_and_truncation)
 {
-    struct key_tree_row_key key = encoded((struct key_tree_place){
+    struct key_tree_row_key key = encoded((struct key_tree_fields){
         .segment = slice_of("k\0ey", 4), .kind = KEY_TREE_RECORD, .revision = 7 });
     struct kv_record record = full();
     for (int leased = 0; leased < 2; leased++) {
@@ -178,7 +178,7 @@ Test(key_tree_row, detects_every_bit_flip_and_truncation)
 
 Test(key_tree_row, rejects_a_row_of_the_wrong_kind)
 {
-    struct key_tree_row_key key = encoded((struct key_tree_place){
+    struct key_tree_row_key key = encoded((struct key_tree_fields){
         .segment = slice_of_text("key"), .kind = KEY_TREE_RECORD, .revision = 7 });
     struct kv_record record = full();
     uint8_t row[KEY_TREE_RECORD_ROW_BYTES_MAX];
@@ -228,14 +228,14 @@ Test(key_tree_row, rejects_malformed_row_keys)
         { "negative revision", "\0k\0\0\0\0\0\0\0\0\0", 11 },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct key_tree_place place;
-        cr_assert_eq(key_tree_row_key_decode(slice_of(cases[i].bytes, cases[i].size), &place),
+        struct key_tree_fields fields;
+        cr_assert_eq(key_tree_row_key_decode(slice_of(cases[i].bytes, cases[i].size), &fields),
                      STORE_E_CORRUPT, "%s", cases[i].what);
     }
     uint8_t key[1 + KEY_TREE_SEGMENT_BYTES + 1 + KEY_TREE_SUFFIX_BYTES] = { 0 };
     memset(key + sizeof key - 8, 0xff, 8);
-    struct key_tree_place place;
-    cr_assert_eq(key_tree_row_key_decode(slice_of(key, sizeof key), &place), STORE_E_CORRUPT,
+    struct key_tree_fields fields;
+    cr_assert_eq(key_tree_row_key_decode(slice_of(key, sizeof key), &fields), STORE_E_CORRUPT,
                  "a segment that is too long");
 }
 
@@ -270,7 +270,7 @@ Test(key_tree_row, row_keys_sort_in_scan_order)
 {
     uint8_t long_segment[KEY_TREE_SEGMENT_BYTES] = { 'a' };
     struct slice full_segment = slice_of(long_segment, sizeof long_segment);
-    struct key_tree_place places[] = {
+    struct key_tree_fields places[] = {
         { 0, slice_of(NULL, 0), KEY_TREE_RECORD, INT64_MAX },
         { 0, slice_of(NULL, 0), KEY_TREE_RECORD, 1 },
         { 0, slice_of("\0", 1), KEY_TREE_RECORD, 5 },

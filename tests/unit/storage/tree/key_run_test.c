@@ -9,7 +9,7 @@ static struct key_tree_row_key key_at(int64_t oldest)
 {
     struct key_tree_row_key key;
     key_tree_row_key_encode(
-        &(struct key_tree_place){ 0, slice_of_text("key"), KEY_TREE_RECORD, oldest }, &key);
+        &(struct key_tree_fields){ 0, slice_of_text("key"), KEY_TREE_RECORD, oldest }, &key);
     return key;
 }
 

@@ -358,10 +358,10 @@ Test(key_tree, cursor_can_be_reused_after_renewal)
 /* ---- damage ---- */
 
 /* Flips a bit in the row at this position without updating its checksum. */
-static void damage(struct tree_env *t, struct key_tree_place place, size_t offset)
+static void damage(struct tree_env *t, struct key_tree_fields fields, size_t offset)
 {
     struct key_tree_row_key key;
-    key_tree_row_key_encode(&place, &key);
+    key_tree_row_key_encode(&fields, &key);
     MDB_val k = key_tree_row_key_val(&key);
     MDB_val v;
     uint8_t row[KEY_TREE_RECORD_ROW_BYTES_MAX];
@@ -400,7 +400,7 @@ Test(key_tree, every_access_path_reports_a_damaged_record)
     tree_env_init(&t);
     put_plain(&t, slice_of_text("a"), 2);
     put_plain(&t, slice_of_text("b"), 3);
-    damage(&t, (struct key_tree_place){ 0, slice_of_text("b"), KEY_TREE_RECORD, 3 }, 10);
+    damage(&t, (struct key_tree_fields){ 0, slice_of_text("b"), KEY_TREE_RECORD, 3 }, 10);
     struct kv_record got;
     bool found;
     struct slice b = slice_of_text("b");
@@ -424,7 +424,7 @@ Test(key_tree, every_access_path_reports_a_damaged_layer)
     struct slice long_key = slice_of(key, sizeof key);
     put_plain(&t, long_key, 2);
     struct slice segment = slice_of(key, SEGMENT);
-    damage(&t, (struct key_tree_place){ 0, segment, KEY_TREE_LAYER, 0 }, 4);
+    damage(&t, (struct key_tree_fields){ 0, segment, KEY_TREE_LAYER, 0 }, 4);
     struct kv_record got = plain(long_key, 3);
     bool found;
     cr_assert_eq(tree_env_try_put(&t, &got, 1), STORE_E_CORRUPT);
@@ -441,7 +441,7 @@ Test(key_tree, every_access_path_reports_a_damaged_layer)
 static void layer_put(struct tree_env *t, uint64_t parent, struct slice segment, uint64_t child)
 {
     struct key_tree_row_key key;
-    key_tree_row_key_encode(&(struct key_tree_place){ parent, segment, KEY_TREE_LAYER, 0 }, &key);
+    key_tree_row_key_encode(&(struct key_tree_fields){ parent, segment, KEY_TREE_LAYER, 0 }, &key);
     uint8_t row[KEY_TREE_LAYER_ROW_BYTES];
     key_tree_layer_encode(slice_of(key.bytes, key.size), child, row);
     MDB_val k = key_tree_row_key_val(&key);
