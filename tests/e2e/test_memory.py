@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from harness.cluster import BUILD, WAIT_S, Cluster, Node, wait_until
+from harness.cluster import BUILD, WAIT_S, Cluster, Node, leader_of, revision_of, wait_until
 from harness.metrics import MB, anon_bytes
 from harness.rpc import Client, Put
 
@@ -64,6 +64,19 @@ def test_small_puts_that_copy_a_large_value_wait_for_the_flush():
         puts = [client.kv.Put.future(Put(key=b"k", ignore_value=True), timeout=WAIT_S)
                 for _ in range(DATA_BYTES // MB)]
         assert len({put.result().header.revision for put in puts}) == len(puts)
+
+
+def test_a_follower_that_catches_up_on_such_puts_waits_for_the_flush():
+    """The leader's admission control does not protect a member that receives them all at once."""
+    with Cluster(3, node_class=SmallNode) as c:
+        leader = leader_of(c.start())
+        follower = next(node for node in c.nodes if node is not leader)
+        follower.stop()
+        with Client(leader.endpoint) as client:
+            client.put(b"k", bytes(MB))
+            for _ in range(2 * DATA_BYTES // MB):
+                revision = client.kv.Put(Put(key=b"k", ignore_value=True), timeout=WAIT_S).header.revision
+        assert revision_of(follower.start().wait_ready().endpoint) == revision
 
 
 def test_a_background_delete_and_its_replay_stay_under_a_data_limit():
