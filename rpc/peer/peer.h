@@ -251,11 +251,10 @@ struct peer_options {
     struct peer_hello self;        /* copied; to_member_id is filled in per member */
     struct peer_handlers handlers; /* all except owner are required */
     uint32_t members_max;
-    uint32_t
-        unidentified_max;   /* handshakes without a reserved slot; at least PEER_UNIDENTIFIED_MIN */
-    uint64_t out_bytes_max; /* per member; at least frame_bytes_max */
-    uint32_t frame_bytes_max; /* at least PEER_FRAME_BYTES_MIN */
-    uint32_t backoff_min_ms;  /* > 0 */
+    uint32_t unidentified_max; /* handshakes with no reserved slot; >= PEER_UNIDENTIFIED_MIN */
+    uint64_t out_bytes_max;    /* per member; at least frame_bytes_max */
+    uint32_t frame_bytes_max;  /* at least PEER_FRAME_BYTES_MIN */
+    uint32_t backoff_min_ms;   /* > 0 */
     uint32_t backoff_max_ms;
     uint32_t handshake_timeout_ms; /* includes the time to connect */
 };

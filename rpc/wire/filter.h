@@ -34,9 +34,8 @@ struct wire_filter_ops {
     void *(*open)(struct wire_filter *filter, enum wire_side side, const char *host);
     void (*close)(void *state);
     enum wire_handshake (*handshake)(void *state);
-    const char *(*why)(const void *state); /* the reason for a failure, or "" */
-    void (*handshake_done)(void *state,
-                           bool is_ok); /* runs on the loop, to count and log the result */
+    const char *(*why)(const void *state);           /* the reason for a failure, or "" */
+    void (*handshake_done)(void *state, bool is_ok); /* on the loop: counts and logs the result */
     /* Optional; called after a successful handshake. Returns false if the peer's credentials are
      * revoked. If they are revoked later, `on_revoked` is called once; it must not close any
      * state. */

@@ -70,9 +70,8 @@ struct daemon_options {
     const struct operator_keys *encryption; /* at rest; used only during open; NULL: none */
     const struct daemon_join *join;         /* if set, replaces --initial-cluster */
     struct daemon_sizes sizes;
-    const struct loop_counters *loop; /* for metrics; may be NULL */
-    int64_t (*disk_space)(
-        const char *path); /* see disk_space.h; NULL: free space is not measured */
+    const struct loop_counters *loop;           /* for metrics; may be NULL */
+    int64_t (*disk_space)(const char *path);    /* see disk_space.h; NULL: not measured */
     uint64_t (*old_data)(const char *data_dir); /* old_data_bytes; NULL: not measured */
     archive_open_fn *open_repository;           /* for --backup-repository */
     promotion_request_fn *send_request;         /* contacts the other standbys of a group */

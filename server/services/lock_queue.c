@@ -189,8 +189,7 @@ static bool on_joined(void *owner, const ProtobufCMessage *response)
     struct queue_waiter *p = owner;
     const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)response;
     if (p->inner.outer->user.size == 0)
-        caller_set_user(
-            p->inner.outer); /* a lagging member may not have known the login at first */
+        caller_set_user(p->inner.outer); /* a lagging member may have missed the login */
     p->header = *r->header;
     p->revision = r->header->revision;
     p->owned_revision = r->header->revision;

@@ -10,8 +10,7 @@ bool services_open(struct services *s, const struct api_options *options)
     list_init(&s->health_watches);
     list_init(&s->health_watches_due);
     list_init(&s->signature_waits);
-    map_init(&s->signing_users, hash_seed_random(options->io),
-             SIZE_MAX); /* each has an open call */
+    map_init(&s->signing_users, hash_seed_random(options->io), SIZE_MAX); /* bounded by calls */
     bool has_api = api_open(&s->api, options);
     bool has_watches =
         watches_open(&s->watches, &(struct watches_options){

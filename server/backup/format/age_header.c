@@ -434,8 +434,7 @@ enum age_err age_header_find(struct slice bytes, const char *type, uint8_t **ret
     }
     if (err != AGE_OK)
         return err;
-    struct buffer custom =
-        buffer_growable(r.at - stanza.body_at); /* base64 is longer than what it encodes */
+    struct buffer custom = buffer_growable(r.at - stanza.body_at); /* decoding shrinks it */
     r.at = stanza.body_at;
     if (!buffer_reserve(&custom, custom.size_max) || !body_read(&r, &custom)) {
         buffer_done(&custom);

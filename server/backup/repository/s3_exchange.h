@@ -33,9 +33,8 @@ struct exchange_options {
     bool is_direct;                  /* bypass any proxy that the environment sets */
 };
 
-struct exchange *exchange_open(
-    const struct exchange_options *options);    /* NULL: out of memory, or no libcurl */
-void exchange_close(struct exchange *exchange); /* accepts NULL */
+struct exchange *exchange_open(const struct exchange_options *options); /* NULL: OOM, no libcurl */
+void exchange_close(struct exchange *exchange);                         /* accepts NULL */
 
 struct exchange_request {
     const char *method;

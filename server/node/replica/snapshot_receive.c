@@ -265,8 +265,7 @@ static void on_other(struct node *node, uint64_t member, const struct peer_snaps
     if (is_idle && chunk->seq == 0) {
         receive_begin(node, member, chunk);
     } else if (is_idle) {
-        send_ack(node, member, chunk->snapshot_id, 0,
-                 PEER_SNAPSHOT_FAILED); /* its start was lost */
+        send_ack(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_FAILED); /* start was lost */
     } else if (r->state == RECEIVE_RUNNING &&
                (chunk->term > r->term || io_now_ms(node->io) - r->heard_ms >= STALL_MS)) {
         /* The sender's retry starts the new one. */

@@ -369,8 +369,7 @@ static void start_queued(struct node *node)
         if (node->snapshot_send[i].state != SEND_QUEUED)
             continue;
         running++;
-        timer_set(&node->snapshot_send[i],
-                  io_now_ms(node->io)); /* not inside the current Raft step */
+        timer_set(&node->snapshot_send[i], io_now_ms(node->io)); /* after the current Raft step */
     }
 }
 
