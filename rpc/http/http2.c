@@ -14,11 +14,6 @@ enum {
     HEADER_OVERHEAD_BYTES = 32, /* RFC 9113 §6.5.2: added per field to a header list's size */
 };
 
-static struct conn_counters *counters_of(const struct http2 *h)
-{
-    return h->conn->set->options.counters;
-}
-
 static struct http2_stream *stream_of(struct http2 *h, int32_t id)
 {
     if (!h->current || h->current->id != id)
@@ -165,7 +160,7 @@ static void on_client_ping(struct http2 *h)
         return;
     static const char debug[] = "too_many_pings";
     h->ends = true;
-    counters_of(h)->pinging++;
+    h->conn->set->options.counters->pinging++;
     int32_t last_id = nghttp2_session_get_last_proc_stream_id(h->ng);
     if (nghttp2_submit_goaway(h->ng, NGHTTP2_FLAG_NONE, last_id, NGHTTP2_ENHANCE_YOUR_CALM,
                               (const uint8_t *)debug, sizeof debug - 1) != 0)

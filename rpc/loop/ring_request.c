@@ -3,11 +3,6 @@
 #include "base/assert.h"
 #include "rpc/loop/ring.h"
 
-static void connect_prepare(struct loop_op *op, struct io_uring_sqe *sqe)
-{
-    io_uring_prep_connect(sqe, op->fd, &op->body.peer.base, loop_peer_bytes(&op->body.peer));
-}
-
 /* All receiving connections share one ring of buffers, so an idle connection holds none. */
 static void recv_prepare(const struct loop_op *op, struct io_uring_sqe *sqe)
 {
@@ -43,7 +38,7 @@ void loop_ring_prepare(struct loop *l, struct loop_op *op, struct io_uring_sqe *
         io_uring_prep_poll_add(sqe, op->fd, POLLIN);
         break;
     case LOOP_OP_CONNECT:
-        connect_prepare(op, sqe);
+        io_uring_prep_connect(sqe, op->fd, &op->body.peer.base, loop_peer_bytes(&op->body.peer));
         break;
     case LOOP_OP_RECV:
         recv_prepare(op, sqe);

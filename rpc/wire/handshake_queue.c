@@ -86,11 +86,6 @@ static void start_steps(struct handshake_queue *q)
     }
 }
 
-static uint64_t key_of(const struct handshake_queue *q, struct addr_source from)
-{
-    return map_key_of(&q->sources, slice_of(from.bytes, sizeof from.bytes));
-}
-
 /* Returns NULL if out of memory. */
 static struct handshake_source *source_take(struct handshake_queue *q, uint64_t key)
 {
@@ -138,7 +133,8 @@ bool handshake_queue_add(struct handshake_queue *q, struct handshake_step *step,
                          struct addr_source from, enum handshake_stage stage)
 {
     age(q);
-    struct handshake_source *s = source_take(q, key_of(q, from));
+    struct handshake_source *s =
+        source_take(q, map_key_of(&q->sources, slice_of(from.bytes, sizeof from.bytes)));
     if (!s)
         return false;
     step->source = s;

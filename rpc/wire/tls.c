@@ -110,11 +110,6 @@ static void bio_method_make(void)
 
 /* ---- connections ---- */
 
-static struct tls *tls_of(struct wire_filter *filter)
-{
-    return (struct tls *)(void *)filter;
-}
-
 /* Requires the peer's certificate to match the dialled host. */
 static bool expect_host(SSL *ssl, const char *host)
 {
@@ -171,7 +166,7 @@ static void state_close(void *state)
 
 static void *state_open(struct wire_filter *filter, enum wire_side side, const char *host)
 {
-    struct tls *t = tls_of(filter);
+    struct tls *t = (struct tls *)(void *)filter;
     struct tls_state *s = calloc(1, sizeof *s);
     if (!s)
         return NULL;

@@ -122,9 +122,7 @@ static void offer(struct node *node, const struct peer_join_query *query, uint64
 
 /* ---- join responses ---- */
 
-static void refuse(struct peer_join_response *response, const char *format, const char *a,
-                   const char *b) PRINTF_FORMAT(2, 0);
-
+PRINTF_FORMAT(2, 0)
 static void refuse(struct peer_join_response *response, const char *format, const char *a,
                    const char *b)
 {

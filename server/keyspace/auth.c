@@ -124,16 +124,12 @@ struct auth_run {
     bool is_changed; /* the auth revision must be incremented */
 };
 
-static enum keyspace_err status_put(struct auth_run *run, const char *key, struct slice row)
-{
-    return keyspace_row_put(run->w, KEYSPACE_TABLE_AUTH, slice_of_text(key), row);
-}
-
 static enum keyspace_err enabled_put(struct auth_run *run, bool is_enabled)
 {
     uint8_t row = is_enabled;
     run->w->ks->auth.is_enabled = is_enabled;
-    return status_put(run, ENABLED_KEY, slice_of(&row, 1));
+    return keyspace_row_put(run->w, KEYSPACE_TABLE_AUTH, slice_of_text(ENABLED_KEY),
+                            slice_of(&row, 1));
 }
 
 static enum keyspace_err revision_put(struct keyspace_write *w, uint64_t revision)

@@ -36,11 +36,6 @@ static enum membership_err text_copy(struct arena *a, struct slice text, const c
     return MEMBERSHIP_OK;
 }
 
-static void urls_sort(struct membership_urls *urls)
-{
-    qsort(urls->urls, urls->count, sizeof urls->urls[0], text_pointer_compare);
-}
-
 static enum membership_err url_push(struct membership_urls *urls, struct slice text,
                                     struct arena *a, struct error *error)
 {
@@ -162,7 +157,8 @@ static enum membership_err draft_finish(struct draft *d, struct membership *resu
 {
     for (uint32_t i = 0; i < d->count; i++) {
         struct membership_member *member = &d->members[i];
-        urls_sort(&member->peer);
+        qsort(member->peer.urls, member->peer.count, sizeof member->peer.urls[0],
+              text_pointer_compare);
         member->id = membership_member_id(&member->peer, token, 0);
         if (membership_by_id(result, member->id))
             return FAIL(error, MEMBERSHIP_E_TEXT, "member exists with identical ID %llx",

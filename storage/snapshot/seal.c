@@ -22,14 +22,10 @@ static const uint8_t magic[MAGIC_BYTES] = "HFSEAL\0";
 
 /* ---- layout ---- */
 
-static uint64_t blocks_of(uint64_t pages_bytes)
-{
-    return (pages_bytes + SEAL_BLOCK_BYTES - 1) / SEAL_BLOCK_BYTES;
-}
-
 static uint64_t trailer_bytes(uint64_t pages_bytes)
 {
-    uint64_t used = 8 * blocks_of(pages_bytes) + SEAL_FOOTER_BYTES;
+    uint64_t blocks = (pages_bytes + SEAL_BLOCK_BYTES - 1) / SEAL_BLOCK_BYTES;
+    uint64_t used = 8 * blocks + SEAL_FOOTER_BYTES;
     return (used + SEAL_PAGE_BYTES - 1) / SEAL_PAGE_BYTES * SEAL_PAGE_BYTES;
 }
 

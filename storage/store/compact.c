@@ -107,11 +107,6 @@ static int change_order(const void *a, const void *b)
     return order != 0 ? order : (x->mod.main < y->mod.main) - (x->mod.main > y->mod.main);
 }
 
-static bool is_full(const struct store_sweep *sweep)
-{
-    return sweep->change_count == sweep->count_max || sweep->keys.total_bytes > SWEEP_KEY_BYTES_MAX;
-}
-
 static enum store_err collect(struct store_writer *w, struct store_sweep *sweep, bool *ret_ended)
 {
     struct kv_record record;
@@ -126,7 +121,9 @@ static enum store_err collect(struct store_writer *w, struct store_sweep *sweep,
     int64_t complete = is_last ? compact_end(w) : record.mod.main - 1;
     if (complete > sweep->ends_at)
         sweep->ends_at = complete;
-    *ret_ended = is_last || is_full(sweep);
+    bool is_full =
+        sweep->change_count == sweep->count_max || sweep->keys.total_bytes > SWEEP_KEY_BYTES_MAX;
+    *ret_ended = is_last || is_full;
     if (*ret_ended) {
         qsort(sweep->changes, sweep->change_count, sizeof *sweep->changes, change_order);
         return STORE_OK;

@@ -36,11 +36,6 @@ struct key_tree_cursor {
     uint32_t run_at;
 };
 
-static size_t key_bytes_of_depth(size_t depth)
-{
-    return (depth + 1) * KEY_TREE_SEGMENT_BYTES;
-}
-
 static uint64_t layer_now(const struct key_tree_cursor *c)
 {
     return c->layers[c->depth];
@@ -52,7 +47,7 @@ static bool cursor_grow(struct key_tree_cursor *c)
     uint64_t *layers = realloc(c->layers, (depth_max + 1) * sizeof *layers);
     if (layers)
         c->layers = layers;
-    uint8_t *key = realloc(c->key, key_bytes_of_depth(depth_max));
+    uint8_t *key = realloc(c->key, (depth_max + 1) * KEY_TREE_SEGMENT_BYTES);
     if (key)
         c->key = key;
     if (!layers || !key)

@@ -68,9 +68,7 @@ static bool write_one(struct client *client, uint32_t writer, uint32_t number)
     value_format(value, writer, number);
     request.key = pb_of_text(key);
     request.value = pb_of_text(value);
-    if (!client_call(client, &client_kv_put, &request.base, NULL, &error))
-        return false;
-    return true;
+    return client_call(client, &client_kv_put, &request.base, NULL, &error);
 }
 
 /* Counts one outcome. Returns false if the writer must stop. */

@@ -93,11 +93,6 @@ static double jaccard(size_t common, size_t a, size_t b)
     return a + b > common ? (double)common / (double)(a + b - common) : 1;
 }
 
-static double keys_jaccard(const struct group *g)
-{
-    return jaccard(g->kept, g->before, g->after);
-}
-
 /* The similarity of the records of the keys in both profiles. */
 static double records_jaccard(const struct group *g)
 {
@@ -106,7 +101,7 @@ static double records_jaccard(const struct group *g)
 
 static bool is_emptied(const struct group *g)
 {
-    return keys_jaccard(g) <= JACCARD_LOW && g->after * 5 <= g->before;
+    return jaccard(g->kept, g->before, g->after) <= JACCARD_LOW && g->after * 5 <= g->before;
 }
 
 /* Returns the table's row for the prefix, or else builds one from the global sample. */

@@ -149,11 +149,6 @@ static void read_stats(struct top *t)
     }
 }
 
-static bool knows_leader(const Holdfastpb__MemberStatsResponse *own)
-{
-    return own->n_leader_changes > 0 && own->leader_changes[own->n_leader_changes - 1]->leader != 0;
-}
-
 bool top_read(struct top *t, struct ctl_error *ret_error)
 {
     struct client_error error;
@@ -165,7 +160,8 @@ bool top_read(struct top *t, struct ctl_error *ret_error)
     }
     t->term = own->header->raft_term;
     t->revision = (uint64_t)own->header->revision;
-    bool has_leader = knows_leader(own);
+    bool has_leader =
+        own->n_leader_changes > 0 && own->leader_changes[own->n_leader_changes - 1]->leader != 0;
     free_stats(own);
     if (has_leader && ctl_state_read(t->client, &state, &error)) {
         update_state(t, state);

@@ -55,11 +55,6 @@ struct method {
     struct histogram before;
 };
 
-static bool is_kv_method(const char *path)
-{
-    return text_has_prefix(path, "/etcdserverpb.KV/");
-}
-
 /* Returns true for the requests that this command sends. */
 static bool is_own(const char *path)
 {
@@ -146,11 +141,6 @@ static struct cell local_cell(uint64_t unix_ms, const char *format)
     localtime_r(&seconds, &local);
     strftime(c.text, sizeof c.text, format, &local);
     return c;
-}
-
-static struct cell clock_cell(uint64_t unix_ms)
-{
-    return local_cell(unix_ms, "%H:%M:%S");
 }
 
 /* Formats a time as `restore --time` accepts it. */
@@ -301,7 +291,7 @@ static void set_rates(struct ctl_rows *rows, size_t row, const struct top_member
     static const char peers[] = "etcd_network_peer_round_trip_time_seconds";
     struct method keys = { 0 };
     for (size_t k = 0; k < m->now->n_methods; k++) {
-        if (is_kv_method(m->now->methods[k]->path))
+        if (text_has_prefix(m->now->methods[k]->path, "/etcdserverpb.KV/"))
             add_method(&keys, m, m->now->methods[k]);
     }
     struct histogram now = times_of(m->now, journal);
@@ -421,7 +411,7 @@ static void show_slowest(FILE *out, const struct top *t)
         const Holdfastpb__SlowRequest *call = calls[i].call;
         ctl_rows_set(&rows, i, 0, "%s", method_name(call->method));
         ctl_rows_set(&rows, i, 1, "%s", calls[i].member->name);
-        ctl_rows_set(&rows, i, 2, "%s", clock_cell(call->unix_ms).text);
+        ctl_rows_set(&rows, i, 2, "%s", local_cell(call->unix_ms, "%H:%M:%S").text);
         ctl_rows_set(&rows, i, 3, "%s", time_cell(call->took_us).text);
         ctl_rows_set(&rows, i, 4, "%s", time_cell(call->waited_ms * 1000).text);
     }

@@ -34,9 +34,7 @@ static bool send_replay(struct migration *m, size_t from, struct client_error *r
     Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
     request.changes = c->items + from;
     request.n_changes = c->count - from;
-    if (!client_call(m->target, &replay_method, &request.base, NULL, ret_why))
-        return false;
-    return true;
+    return client_call(m->target, &replay_method, &request.base, NULL, ret_why);
 }
 
 /* Sends plain transactions to an etcd target, which cannot check the revisions itself. */
