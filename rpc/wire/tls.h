@@ -44,7 +44,6 @@ struct tls_counters {
     uint64_t handshakes_resumed;
     uint64_t handshakes_failed;
     uint64_t reloads;
-    uint64_t reloads_failed;
 };
 
 /* `io` may be NULL in a program that only dials. Files are then reloaded only by tls_refresh. */

@@ -63,7 +63,6 @@ static void refresh_apply(struct tls *t)
     struct tls_refresh *r = &t->refresh;
     r->stamps = r->new_stamps;
     if (!r->is_good) {
-        t->counters.reloads_failed++;
         LOG_ERRORF("cannot reload the changed TLS files; keeping the previous ones",
                    log_text("for", t->settings.name), log_text("reason", r->error.message));
         return;

@@ -283,7 +283,6 @@ struct node_status {
 struct node_status node_status(const struct node *node);
 
 struct node_counters {
-    uint64_t proposals_committed;
     uint64_t proposals_failed;
     uint64_t leader_changes;
     uint64_t reads_served; /* linearizable reads only */

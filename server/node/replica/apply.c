@@ -154,7 +154,6 @@ static void fail_machine(struct node *node, enum machine_err err)
 
 static void finish_request(struct node *node, struct request *request)
 {
-    node->counters.proposals_committed++;
     if (request->reply.error != ETCD_OK)
         node->counters.proposals_failed++;
     requests_finish(&node->requests, request);
