@@ -13,7 +13,6 @@ struct alarm_call {
 
 static void respond(struct api_call *call, const struct machine_alarm *alarms, uint32_t count)
 {
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__AlarmMember members[MACHINE_ALARMS_MAX];
     Etcdserverpb__AlarmMember *pointers[MACHINE_ALARMS_MAX];
     for (uint32_t i = 0; i < count; i++) {
@@ -23,7 +22,7 @@ static void respond(struct api_call *call, const struct machine_alarm *alarms, u
         pointers[i] = &members[i];
     }
     Etcdserverpb__AlarmResponse response = ETCDSERVERPB__ALARM_RESPONSE__INIT;
-    api_fill_header(call->api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(call->api);
     response.header = &header;
     response.alarms = pointers;
     response.n_alarms = count;

@@ -202,9 +202,8 @@ static void time_reply(const struct time_call *t, enum etcd_error error)
         api_lookup(t->call, keys_list, &query, sizeof query); /* sees any preceding put */
         return;
     }
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Etcdserverpb__LeaseTimeToLiveResponse response;
-    api_fill_header(t->call->api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(t->call->api);
     time_fill(&response, &header, rpc->id, &rpc->result);
     api_call_reply(t->call, &response.base);
 }

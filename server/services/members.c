@@ -11,8 +11,6 @@
 #include "server/cluster/leader_rpc.h"
 #include "server/services/handlers.h"
 
-enum { CHANGES_MAX = 2 };
-
 /* Allocated in the call's arena. */
 struct change_call {
     struct api_call *call;
@@ -76,16 +74,12 @@ static void on_changed(struct node_rpc *rpc, enum etcd_error error, struct slice
     c->reply(c, &header, members, count);
 }
 
-static void change(struct change_call *c, Holdfastpb__MemberChange *changes, size_t count)
+static void change(struct change_call *c, Holdfastpb__MemberChange *member_change)
 {
-    Holdfastpb__MemberChange *pointers[CHANGES_MAX];
     Holdfastpb__ChangeMembers all = HOLDFASTPB__CHANGE_MEMBERS__INIT;
     Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
-    ASSERT(count <= CHANGES_MAX);
-    for (size_t i = 0; i < count; i++)
-        pointers[i] = &changes[i];
-    all.changes = pointers;
-    all.n_changes = count;
+    all.changes = &member_change;
+    all.n_changes = 1;
     forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_CHANGE_MEMBERS;
     forwarded.change_members = &all;
     IGNORE(!forward(c, &forwarded, on_changed), "the call has already been rejected");
@@ -140,7 +134,7 @@ void service_cluster_member_add(struct api_call *call, const ProtobufCMessage *r
     add.id = c->new_id;
     add.peer_urls = r->peerurls;
     add.n_peer_urls = r->n_peerurls;
-    change(c, &add, 1);
+    change(c, &add);
 }
 
 /* If this member was the one removed, it may not have applied the change and may still list
@@ -171,7 +165,7 @@ void service_cluster_member_remove(struct api_call *call, const ProtobufCMessage
     Holdfastpb__MemberChange removal = HOLDFASTPB__MEMBER_CHANGE__INIT;
     removal.type = MEMBER_REMOVE;
     removal.id = r->id;
-    change(c, &removal, 1);
+    change(c, &removal);
 }
 
 static void reply_update(struct change_call *c, Etcdserverpb__ResponseHeader *header,
@@ -197,7 +191,7 @@ void service_cluster_member_update(struct api_call *call, const ProtobufCMessage
     update.id = r->id;
     update.peer_urls = r->peerurls;
     update.n_peer_urls = r->n_peerurls;
-    change(c, &update, 1);
+    change(c, &update);
 }
 
 static void reply_promote(struct change_call *c, Etcdserverpb__ResponseHeader *header,
@@ -221,7 +215,7 @@ void service_cluster_member_promote(struct api_call *call, const ProtobufCMessag
     Holdfastpb__MemberChange promotion = HOLDFASTPB__MEMBER_CHANGE__INIT;
     promotion.type = MEMBER_PROMOTE;
     promotion.id = r->id;
-    change(c, &promotion, 1);
+    change(c, &promotion);
 }
 
 /* ---- Holdfast extensions ---- */
@@ -258,7 +252,7 @@ void service_operations_member_replace(struct api_call *call, const ProtobufCMes
     add.id = c->new_id;
     add.peer_urls = r->peer_urls;
     add.n_peer_urls = r->n_peer_urls;
-    change(c, &add, 1);
+    change(c, &add);
 }
 
 static void reply_maintenance(struct change_call *c, Etcdserverpb__ResponseHeader *header,
@@ -281,7 +275,7 @@ void service_operations_maintenance(struct api_call *call, const ProtobufCMessag
     set.type = MEMBER_SET_MAINTENANCE;
     set.id = r->id;
     set.in_maintenance = r->is_on;
-    change(c, &set, 1);
+    change(c, &set);
 }
 
 static void on_state(struct node_rpc *rpc, enum etcd_error error, struct slice result)
@@ -318,13 +312,12 @@ static void on_upgrade_finished(struct node_rpc *rpc, enum etcd_error error, str
 {
     struct change_call *c = LIST_ENTRY(rpc, struct change_call, rpc);
     Holdfastpb__FinishUpgradeResponse response = HOLDFASTPB__FINISH_UPGRADE_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     (void)result;
     if (error != ETCD_OK) {
         api_call_finish(c->call, error);
         return;
     }
-    api_fill_header(c->call->api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(c->call->api);
     response.header = &header;
     api_call_reply(c->call, &response.base);
 }

@@ -39,12 +39,11 @@ static void on_cancel(void *owner, struct api_call *call)
 static void finish(struct replay_call *r)
 {
     Holdfastpb__ReplayResponse response = HOLDFASTPB__REPLAY_RESPONSE__INIT;
-    Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     if (r->error != ETCD_OK) {
         api_call_finish(r->call, r->error);
         return;
     }
-    api_fill_header(r->call->api, &header);
+    Etcdserverpb__ResponseHeader header = api_header(r->call->api);
     response.header = &header;
     api_call_reply(r->call, &response.base);
 }

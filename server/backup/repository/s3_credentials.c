@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static const char *environment(const char *name)
+const char *s3_getenv(const char *name)
 {
     const char *value = getenv(name);
     return value != NULL && value[0] != '\0' ? value : NULL;
@@ -69,7 +69,7 @@ static bool profile_read(struct credentials *c, FILE *file, const char *profile)
 
 static bool file_find(struct credentials *c, const char *path, struct error *error)
 {
-    const char *profile = environment("AWS_PROFILE");
+    const char *profile = s3_getenv("AWS_PROFILE");
     profile = profile != NULL ? profile : "default";
     FILE *file = fopen(path, "re");
     if (file == NULL)
@@ -86,9 +86,9 @@ static bool file_find(struct credentials *c, const char *path, struct error *err
 /* *ret_is_there is false if the environment has no credentials at all. */
 static bool environment_find(struct credentials *c, bool *ret_is_there, struct error *error)
 {
-    const char *key_id = environment("AWS_ACCESS_KEY_ID");
-    const char *secret = environment("AWS_SECRET_ACCESS_KEY");
-    const char *token = environment("AWS_SESSION_TOKEN");
+    const char *key_id = s3_getenv("AWS_ACCESS_KEY_ID");
+    const char *secret = s3_getenv("AWS_SECRET_ACCESS_KEY");
+    const char *token = s3_getenv("AWS_SESSION_TOKEN");
     *ret_is_there = key_id != NULL || secret != NULL;
     if (key_id == NULL || secret == NULL)
         return error_set(error, "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
@@ -109,10 +109,10 @@ bool credentials_find(struct credentials *ret_credentials, const char *file, str
         return true;
     if (is_there)
         return false;
-    file = environment("AWS_SHARED_CREDENTIALS_FILE");
+    file = s3_getenv("AWS_SHARED_CREDENTIALS_FILE");
     if (file != NULL)
         return file_find(ret_credentials, file, error);
-    const char *home = environment("HOME");
+    const char *home = s3_getenv("HOME");
     snprintf(path, sizeof path, "%s/.aws/credentials", home != NULL ? home : "");
     if (file_find(ret_credentials, path, error))
         return true;

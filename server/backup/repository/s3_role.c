@@ -20,12 +20,6 @@ struct fetcher {
     struct error *error;
 };
 
-static const char *environment(const char *name)
-{
-    const char *value = getenv(name);
-    return value != NULL && value[0] != '\0' ? value : NULL;
-}
-
 /* ---- requests ---- */
 
 /* `header` may be NULL. */
@@ -112,10 +106,10 @@ static void form_add(struct buffer *form, const char *name, const char *value)
 static bool web_identity_fetch(struct fetcher *a, struct credentials *c, const char *region)
 {
     static const char begin[] = "Action=AssumeRoleWithWebIdentity&Version=2011-06-15";
-    const char *path = environment("AWS_WEB_IDENTITY_TOKEN_FILE");
-    const char *role = environment("AWS_ROLE_ARN");
-    const char *session = environment("AWS_ROLE_SESSION_NAME");
-    const char *endpoint = environment("AWS_ENDPOINT_URL_STS");
+    const char *path = s3_getenv("AWS_WEB_IDENTITY_TOKEN_FILE");
+    const char *role = s3_getenv("AWS_ROLE_ARN");
+    const char *session = s3_getenv("AWS_ROLE_SESSION_NAME");
+    const char *endpoint = s3_getenv("AWS_ENDPOINT_URL_STS");
     char token[TOKEN_BYTES], form[TOKEN_BYTES + 2048], url[URL_BYTES];
     if (role == NULL)
         return error_set(a->error, "AWS_WEB_IDENTITY_TOKEN_FILE is set, but AWS_ROLE_ARN is not");
@@ -141,10 +135,10 @@ static bool web_identity_fetch(struct fetcher *a, struct credentials *c, const c
 
 static bool container_fetch(struct fetcher *a, struct credentials *c)
 {
-    const char *full = environment("AWS_CONTAINER_CREDENTIALS_FULL_URI");
-    const char *relative = environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
-    const char *path = environment("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
-    const char *token = environment("AWS_CONTAINER_AUTHORIZATION_TOKEN");
+    const char *full = s3_getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI");
+    const char *relative = s3_getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+    const char *path = s3_getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
+    const char *token = s3_getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN");
     char url[URL_BYTES], header[TOKEN_BYTES + 32], read[TOKEN_BYTES];
     snprintf(url, sizeof url, "%s%s", full != NULL ? "" : "http://169.254.170.2",
              full != NULL ? full : relative);
@@ -159,8 +153,8 @@ static bool container_fetch(struct fetcher *a, struct credentials *c)
 static bool instance_fetch(struct fetcher *a, struct credentials *c)
 {
     static const char path[] = "latest/meta-data/iam/security-credentials/";
-    const char *endpoint = environment("AWS_EC2_METADATA_SERVICE_ENDPOINT");
-    const char *disabled = environment("AWS_EC2_METADATA_DISABLED");
+    const char *endpoint = s3_getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+    const char *disabled = s3_getenv("AWS_EC2_METADATA_DISABLED");
     char url[URL_BYTES], header[URL_BYTES], role[128];
     endpoint = endpoint != NULL ? endpoint : "http://169.254.169.254";
     if (disabled != NULL && strcmp(disabled, "true") == 0)
@@ -184,9 +178,9 @@ static bool instance_fetch(struct fetcher *a, struct credentials *c)
 bool iam_role_find(struct credentials *ret_credentials, const char *region,
                    const atomic_bool *is_cancelled, struct error *error)
 {
-    bool is_web = environment("AWS_WEB_IDENTITY_TOKEN_FILE") != NULL;
-    bool is_container = environment("AWS_CONTAINER_CREDENTIALS_FULL_URI") != NULL ||
-                        environment("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != NULL;
+    bool is_web = s3_getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != NULL;
+    bool is_container = s3_getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != NULL ||
+                        s3_getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != NULL;
     const struct exchange_options options = { .is_cancelled = is_cancelled,
                                               .ca_file = getenv("AWS_CA_BUNDLE"),
                                               .connect_ms = is_web ? 0 : QUICK_MS,

@@ -22,12 +22,6 @@ static bool keys_check(const struct backup_keys *keys, struct ctl_error *ret_err
                     "and the members' keys in one file, and pass it to --keys");
 }
 
-static void on_progress(void *owner, uint64_t bytes, uint64_t total)
-{
-    struct source *s = owner;
-    ctl_progress_show(&s->progress, "base backup", bytes, total);
-}
-
 /* Compares the hash of the keys with a member's at the same revision. */
 static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
 {
@@ -115,7 +109,7 @@ static bool synthetic(struct source *s, struct ctl_error *ret_error)
     const struct synthetic_options options = { .redo = &redo,
                                                .dir = s->scratch,
                                                .id = io->ops->random(io),
-                                               .progress = on_progress,
+                                               .progress = source_on_base_progress,
                                                .confirm = compares ? on_confirm : NULL,
                                                .owner = s };
     bool ok = synthetic_run(&options, &result, &s->error);
