@@ -1,7 +1,6 @@
 #include "storage/snapshot/bolt_read.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 
 #include "base/assert.h"
 #include "base/bytes.h"
