@@ -191,6 +191,37 @@ static void test_gap_while_idle(struct scenario_run *s)
                     fake_repository_bases(s->sim->fake_repository) - bases);
 }
 
+/* The log is trimmed during an outage, and the leader dies after it has resumed archiving, but
+ * before its base backup is complete. The next leader must not settle for the one before the gap.
+ */
+static void test_gap_and_leader_change(struct scenario_run *s)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    fake_repository_heal(repository);
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    scenario_put(s, leader, "key", "before");
+    wait_archived(s);
+    fake_repository_trap(repository, FAKE_REPOSITORY_DOWN, ".seg");
+    scenario_write_bulk(s, leader);
+    scenario_write_bulk(s, leader);
+    fake_repository_trap(repository, FAKE_REPOSITORY_SLOW, "/rows-");
+    for (uint32_t ms = 0;
+         !scenario_has_failed(s) &&
+         node_repl_slots(sim_host_node(scenario_host(s, leader)))->items[0].base_index != 0;
+         ms += 100) {
+        scenario_expect(s, ms < TIMEOUT_MS, "the replication slot does not record the gap");
+        scenario_put(s, leader, "key", "after");
+        scenario_advance(s, 100);
+    }
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(scenario_host(s, leader));
+    fake_repository_trap(repository, FAKE_REPOSITORY_HEALTHY, "");
+    scenario_advance(s, TIMEOUT_MS / 2);
+    scenario_expect(s, fake_repository_bases(repository) == 2, "no base backup closed the gap");
+}
+
 /* ---- several groups ---- */
 
 /* Promotes the standby, unless it already follows a promoted cluster. */
@@ -290,6 +321,8 @@ const struct scenario scenarios_of_standbys[] = {
     { "timeline-record-not-stored", "a leader does not return to a timeline that it has left",
       test_record_is_not_stored, 0 },
     { "gap-while-idle", "one base backup closes a gap in the archive", test_gap_while_idle, 0 },
+    { "gap-and-leader-change", "the next leader takes the base backup that closes a gap",
+      test_gap_and_leader_change, 0 },
     { "own-timeline-after-a-crash",
       "a member does not mistake its own timeline for another cluster's", test_own_timeline, 0 },
     { "stop-with-an-archive", "the final flush includes everything that is archived", test_stop,
