@@ -4,7 +4,7 @@
  * therefore append many pieces and check once at the end, and a forgotten check yields incomplete
  * output, never a write out of bounds.
  *
- * Owner:    the caller, in place. Fixed and text buffers borrow their storage. A growable buffer
+ * Owner:    the caller (embedded). Fixed and text buffers borrow their storage. A growable buffer
  *           owns `data`: release it with buffer_done, or take it over and free() it.
  * Lifetime: pointers into a growable buffer are valid until the next append.
  * Thread:   one at a time.

@@ -4,9 +4,8 @@
  * indicates whether and how it failed. The message is only meaningful after a failure, and is never
  * parsed.
  *
- * Owner:    the caller, in place. Nothing is allocated, and the struct may be copied by assignment.
- *           A zeroed struct holds no message. `error` is never NULL.
- * Thread:   one at a time.
+ * Owner:    the caller (embedded). Nothing is allocated, and the struct may be copied by
+ * assignment. A zeroed struct holds no message. `error` is never NULL. Thread:   one at a time.
  * Bounds:   a message that does not fit is truncated at a UTF-8 character boundary and ends in
  *           "...". At 1 KiB, the struct is too large to embed in a connection or request.
  * Errors:   none. errno is preserved. */

@@ -58,16 +58,16 @@ typedef void io_accept_fn(void *owner, int fd);
  * is the last call, and result is 0 at the end of the stream or -errno. */
 typedef void io_recv_fn(void *owner, struct slice bytes, int32_t result);
 
-/* Jobs in different lanes do not wait for each other, so a flush never queues behind long reads. */
-enum io_lane {
-    IO_LANE_BACKGROUND,
-    IO_LANE_READ,      /* long-running reads */
-    IO_LANE_CHUNK,     /* one chunk of a long read: a few milliseconds */
-    IO_LANE_COLD,      /* short but disk-bound; many run concurrently */
-    IO_LANE_HANDSHAKE, /* short but CPU-bound */
-    IO_LANE_REMOTE,    /* waits for a remote service, possibly for minutes */
-    IO_LANE_PASSWORD,  /* tens of milliseconds of CPU time each */
-    IO_LANE_COUNT
+/* Jobs in different pools do not wait for each other, so a flush never queues behind long reads. */
+enum io_pool {
+    IO_POOL_BACKGROUND,
+    IO_POOL_READ,      /* long-running reads */
+    IO_POOL_CHUNK,     /* one chunk of a long read: a few milliseconds */
+    IO_POOL_DISK,      /* short but disk-bound; many run concurrently */
+    IO_POOL_HANDSHAKE, /* short but CPU-bound */
+    IO_POOL_REMOTE,    /* waits for a remote service, possibly for minutes */
+    IO_POOL_PASSWORD,  /* tens of milliseconds of CPU time each */
+    IO_POOL_COUNT
 };
 
 /* Blocking or long-running work. `run` runs on a worker thread and may access only data that the
@@ -76,8 +76,8 @@ enum io_lane {
 struct io_job {
     void (*run)(struct io_job *job);
     void (*done)(struct io_job *job);
-    enum io_lane lane;
-    bool is_first; /* queue ahead of the lane's ordinary jobs */
+    enum io_pool pool;
+    bool is_first; /* queue ahead of the pool's ordinary jobs */
     struct list link;
 };
 
@@ -235,10 +235,10 @@ static inline void io_offload(struct io *io, struct io_job *job)
 }
 
 /* Initializes a job that is not in progress, and offloads it. */
-static inline void io_job_start(struct io *io, struct io_job *job, enum io_lane lane,
+static inline void io_job_start(struct io *io, struct io_job *job, enum io_pool pool,
                                 void (*run)(struct io_job *job), void (*done)(struct io_job *job))
 {
-    *job = (struct io_job){ .run = run, .done = done, .lane = lane };
+    *job = (struct io_job){ .run = run, .done = done, .pool = pool };
     list_init(&job->link);
     io_offload(io, job);
 }

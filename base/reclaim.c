@@ -26,7 +26,7 @@ static bool reclaim_begin(struct io *io, void *block, const struct arena *arena)
     if (!r)
         return false;
     *r = (struct reclaim){
-        .job = { .run = reclaim_run, .done = reclaim_done, .lane = IO_LANE_CHUNK },
+        .job = { .run = reclaim_run, .done = reclaim_done, .pool = IO_POOL_CHUNK },
         .block = block,
         .arena = *arena,
     };

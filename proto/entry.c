@@ -49,7 +49,7 @@ struct slice entry_payload(struct slice entry)
     return slice_of(entry.data + header_bytes, entry.size - header_bytes);
 }
 
-void entry_seal(uint8_t *buffer, const struct entry_header *header)
+void entry_finalize(uint8_t *buffer, const struct entry_header *header)
 {
     ASSERT(header->user.size <= ENTRY_USER_BYTES_MAX);
     ASSERT(header->payload_bytes <= ENTRY_PAYLOAD_BYTES_MAX);

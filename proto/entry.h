@@ -57,8 +57,8 @@ enum entry_err { ENTRY_ERRORS(ERROR_CONSTANT) };
 
 const char *entry_strerror(enum entry_err err);
 
-/* Returns the size of the entry that entry_seal produces: header, user name and payload. All fields
- * of the header must already be set. */
+/* Returns the size of the entry that entry_finalize produces: header, user name and payload. All
+ * fields of the header must already be set. */
 size_t entry_size_bytes(const struct entry_header *header);
 
 /* Returns the offset of the payload in the entry. All fields of the header must already be set. */
@@ -66,7 +66,7 @@ size_t entry_payload_offset(const struct entry_header *header);
 
 /* Writes the header and its checksums in front of the payload, which must already be at
  * entry_payload_offset. Asserts the bounds above, so the caller must validate its input. */
-void entry_seal(uint8_t *buffer, const struct entry_header *header);
+void entry_finalize(uint8_t *buffer, const struct entry_header *header);
 
 /* Returns the payload of a previously decoded entry, without verifying it again. */
 struct slice entry_payload(struct slice entry);

@@ -138,14 +138,14 @@ struct loop_engine {
     /* Called just before a stream's descriptor is closed. */
     void (*forget)(struct loop *l, int fd);
     int socket_flags;      /* SOCK_NONBLOCK, or 0 */
-    uint32_t disk_threads; /* threads in LOOP_LANE_DISK */
+    uint32_t disk_threads; /* threads in LOOP_POOL_FILE */
 };
 
 extern const struct loop_engine loop_ring_engine;
 extern const struct loop_engine loop_epoll_engine;
 
 /* Jobs of one kind and the threads that run them. */
-struct loop_lane {
+struct loop_pool {
     struct loop_jobs *jobs;
     pthread_cond_t wanted;
     struct list queued; /* protected by jobs->lock */
@@ -153,13 +153,13 @@ struct loop_lane {
     pthread_t threads[LOOP_THREADS_MAX];
 };
 
-/* An extra lane for file writes, used if the engine needs threads for them. */
-enum { LOOP_LANE_DISK = IO_LANE_COUNT, LOOP_LANE_COUNT };
+/* An extra pool for file writes, used if the engine needs threads for them. */
+enum { LOOP_POOL_FILE = IO_POOL_COUNT, LOOP_POOL_COUNT };
 
 struct loop_jobs {
     bool yield;           /* run jobs at a lower CPU priority than the loop */
     pthread_mutex_t lock; /* held only for list operations (I10) */
-    struct loop_lane lanes[LOOP_LANE_COUNT];
+    struct loop_pool pools[LOOP_POOL_COUNT];
     struct list finished; /* protected by lock */
     bool stopping;        /* protected by lock */
     bool is_open;

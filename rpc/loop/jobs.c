@@ -15,13 +15,13 @@ static void wake(struct loop_jobs *j)
 }
 
 /* Waits for a job. Returns NULL once the loop is closing and the queue is empty. */
-static struct io_job *job_next(struct loop_lane *lane)
+static struct io_job *job_next(struct loop_pool *pool)
 {
-    struct loop_jobs *j = lane->jobs;
+    struct loop_jobs *j = pool->jobs;
     pthread_mutex_lock(&j->lock);
-    while (list_is_empty(&lane->queued) && !j->stopping)
-        pthread_cond_wait(&lane->wanted, &j->lock);
-    struct list *link = list_pop_front(&lane->queued);
+    while (list_is_empty(&pool->queued) && !j->stopping)
+        pthread_cond_wait(&pool->wanted, &j->lock);
+    struct list *link = list_pop_front(&pool->queued);
     pthread_mutex_unlock(&j->lock);
     return link ? LIST_ENTRY(link, struct io_job, link) : NULL;
 }
@@ -29,24 +29,24 @@ static struct io_job *job_next(struct loop_lane *lane)
 /* When cores are scarce, the loop has priority, since its pending work takes only microseconds.
  * Long reads have priority over flushes, since a client is waiting for them. On Linux, nice values
  * are per thread. */
-static void yield_to_loop(const struct loop_lane *lane)
+static void yield_to_loop(const struct loop_pool *pool)
 {
     enum { BACKGROUND_NICE = 10, READ_NICE = 5 };
-    const struct loop_lane *lanes = lane->jobs->lanes;
-    bool is_read = lane == &lanes[IO_LANE_READ] || lane == &lanes[IO_LANE_CHUNK] ||
-                   lane == &lanes[IO_LANE_HANDSHAKE] || lane == &lanes[IO_LANE_PASSWORD];
-    bool is_background = lane == &lanes[IO_LANE_BACKGROUND] || lane == &lanes[IO_LANE_REMOTE];
+    const struct loop_pool *pools = pool->jobs->pools;
+    bool is_read = pool == &pools[IO_POOL_READ] || pool == &pools[IO_POOL_CHUNK] ||
+                   pool == &pools[IO_POOL_HANDSHAKE] || pool == &pools[IO_POOL_PASSWORD];
+    bool is_background = pool == &pools[IO_POOL_BACKGROUND] || pool == &pools[IO_POOL_REMOTE];
     int nice = is_background ? BACKGROUND_NICE : is_read ? READ_NICE : 0;
-    if (nice > 0 && lane->jobs->yield)
+    if (nice > 0 && pool->jobs->yield)
         IGNORE(setpriority(PRIO_PROCESS, (id_t)gettid(), nice), "the job runs either way");
 }
 
 static void *thread_main(void *arg)
 {
-    struct loop_lane *lane = arg;
-    yield_to_loop(lane);
-    struct loop_jobs *j = lane->jobs;
-    for (struct io_job *job = job_next(lane); job; job = job_next(lane)) {
+    struct loop_pool *pool = arg;
+    yield_to_loop(pool);
+    struct loop_jobs *j = pool->jobs;
+    for (struct io_job *job = job_next(pool); job; job = job_next(pool)) {
         job->run(job);
         pthread_mutex_lock(&j->lock);
         bool first = list_is_empty(&j->finished);
@@ -59,7 +59,7 @@ static void *thread_main(void *arg)
 }
 
 /* The whole stack counts against `ulimit -d`, and the default of 8 MiB would total 400 MiB. */
-static int thread_start(struct loop_lane *lane)
+static int thread_start(struct loop_pool *pool)
 {
     enum { STACK_BYTES = 1 << 20 };
     pthread_attr_t attributes;
@@ -68,7 +68,7 @@ static int thread_start(struct loop_lane *lane)
         return err;
     err = pthread_attr_setstacksize(&attributes, STACK_BYTES);
     if (err == 0)
-        err = pthread_create(&lane->threads[lane->thread_count], &attributes, thread_main, lane);
+        err = pthread_create(&pool->threads[pool->thread_count], &attributes, thread_main, pool);
     pthread_attr_destroy(&attributes);
     return err;
 }
@@ -77,7 +77,7 @@ static int thread_start(struct loop_lane *lane)
  * delivered to the thread that caused it. If it were blocked, it would kill the process without
  * running the handler that distinguishes store corruption from disk errors
  * (storage/store/fault_handler.h). */
-static int threads_start(struct loop_lane *lane, uint32_t count)
+static int threads_start(struct loop_pool *pool, uint32_t count)
 {
     sigset_t all, before;
     sigfillset(&all);
@@ -85,20 +85,20 @@ static int threads_start(struct loop_lane *lane, uint32_t count)
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++)
         sigdelset(&all, faults[i]);
     int err = pthread_sigmask(SIG_SETMASK, &all, &before);
-    while (err == 0 && lane->thread_count < count) {
-        err = thread_start(lane);
+    while (err == 0 && pool->thread_count < count) {
+        err = thread_start(pool);
         if (err == 0)
-            lane->thread_count++;
+            pool->thread_count++;
     }
     IGNORE(pthread_sigmask(SIG_SETMASK, &before, NULL), "fails only for an invalid first argument");
     return -err;
 }
 
-static void lane_init(struct loop_jobs *j, struct loop_lane *lane)
+static void pool_init(struct loop_jobs *j, struct loop_pool *pool)
 {
-    lane->jobs = j;
-    list_init(&lane->queued);
-    pthread_cond_init(&lane->wanted, NULL);
+    pool->jobs = j;
+    list_init(&pool->queued);
+    pthread_cond_init(&pool->wanted, NULL);
 }
 
 int loop_jobs_open(struct loop *l, const char **ret_call)
@@ -111,15 +111,15 @@ int loop_jobs_open(struct loop *l, const char **ret_call)
     if (j->wake_fd < 0)
         return -errno;
     pthread_mutex_init(&j->lock, NULL);
-    for (size_t i = 0; i < LOOP_LANE_COUNT; i++)
-        lane_init(j, &j->lanes[i]);
+    for (size_t i = 0; i < LOOP_POOL_COUNT; i++)
+        pool_init(j, &j->pools[i]);
     j->is_open = true;
     *ret_call = "pthread_create";
     int err = 0;
-    for (size_t i = 0; i < IO_LANE_COUNT && err == 0; i++)
-        err = threads_start(&j->lanes[i], l->options.thread_counts[i]);
+    for (size_t i = 0; i < IO_POOL_COUNT && err == 0; i++)
+        err = threads_start(&j->pools[i], l->options.thread_counts[i]);
     if (err == 0)
-        err = threads_start(&j->lanes[LOOP_LANE_DISK], l->engine->disk_threads);
+        err = threads_start(&j->pools[LOOP_POOL_FILE], l->engine->disk_threads);
     if (err < 0)
         return err;
     *ret_call = "watching the eventfd";
@@ -135,13 +135,13 @@ void loop_jobs_close(struct loop *l)
         return;
     pthread_mutex_lock(&j->lock);
     j->stopping = true;
-    for (size_t i = 0; i < LOOP_LANE_COUNT; i++)
-        pthread_cond_broadcast(&j->lanes[i].wanted);
+    for (size_t i = 0; i < LOOP_POOL_COUNT; i++)
+        pthread_cond_broadcast(&j->pools[i].wanted);
     pthread_mutex_unlock(&j->lock);
-    for (size_t i = 0; i < LOOP_LANE_COUNT; i++) {
-        for (uint32_t k = 0; k < j->lanes[i].thread_count; k++)
-            pthread_join(j->lanes[i].threads[k], NULL);
-        pthread_cond_destroy(&j->lanes[i].wanted);
+    for (size_t i = 0; i < LOOP_POOL_COUNT; i++) {
+        for (uint32_t k = 0; k < j->pools[i].thread_count; k++)
+            pthread_join(j->pools[i].threads[k], NULL);
+        pthread_cond_destroy(&j->pools[i].wanted);
     }
     pthread_mutex_destroy(&j->lock);
     close(j->wake_fd);
@@ -149,20 +149,20 @@ void loop_jobs_close(struct loop *l)
 }
 
 /* Returns the position after the is_first jobs, of which there are few. */
-static struct list *after_first(struct loop_lane *lane)
+static struct list *after_first(struct loop_pool *pool)
 {
-    struct list *at = lane->queued.next;
-    while (at != &lane->queued && LIST_ENTRY(at, struct io_job, link)->is_first)
+    struct list *at = pool->queued.next;
+    while (at != &pool->queued && LIST_ENTRY(at, struct io_job, link)->is_first)
         at = at->next;
     return at;
 }
 
-static void job_queue(struct loop_jobs *j, struct loop_lane *lane, struct io_job *job)
+static void job_queue(struct loop_jobs *j, struct loop_pool *pool, struct io_job *job)
 {
     j->unfinished++;
     pthread_mutex_lock(&j->lock);
-    list_push_back(job->is_first ? after_first(lane) : &lane->queued, &job->link);
-    pthread_cond_signal(&lane->wanted);
+    list_push_back(job->is_first ? after_first(pool) : &pool->queued, &job->link);
+    pthread_cond_signal(&pool->wanted);
     pthread_mutex_unlock(&j->lock);
 }
 
@@ -170,12 +170,12 @@ void loop_jobs_offload(struct io *io, struct io_job *job)
 {
     struct loop *l = loop_of(io);
     l->counters.jobs_started++;
-    job_queue(&l->jobs, &l->jobs.lanes[job->lane], job);
+    job_queue(&l->jobs, &l->jobs.pools[job->pool], job);
 }
 
 void loop_jobs_queue_disk(struct loop *l, struct io_job *job)
 {
-    job_queue(&l->jobs, &l->jobs.lanes[LOOP_LANE_DISK], job);
+    job_queue(&l->jobs, &l->jobs.pools[LOOP_POOL_FILE], job);
 }
 
 void loop_jobs_pause(struct io *io, uint32_t us)

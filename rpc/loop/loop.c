@@ -140,7 +140,7 @@ static const char *option_out_of_bounds(const struct loop_options *o)
         return "recv_buffer_count";
     if (!is_within(o->recv_buffer_bytes, LOOP_BUFFER_BYTES_MIN, LOOP_BUFFER_BYTES_MAX))
         return "recv_buffer_bytes";
-    for (size_t i = 0; i < IO_LANE_COUNT; i++)
+    for (size_t i = 0; i < IO_POOL_COUNT; i++)
         if (!is_within(o->thread_counts[i], 1, LOOP_THREADS_MAX))
             return "thread_counts";
     return NULL;
@@ -161,8 +161,8 @@ struct loop_options loop_options_offline(uint32_t remote_threads)
         .recv_buffer_bytes = 4096,
         .is_offline = true,
     };
-    for (size_t i = 0; i < IO_LANE_COUNT; i++)
-        options.thread_counts[i] = i == IO_LANE_REMOTE ? remote_threads : 1;
+    for (size_t i = 0; i < IO_POOL_COUNT; i++)
+        options.thread_counts[i] = i == IO_POOL_REMOTE ? remote_threads : 1;
     return options;
 }
 

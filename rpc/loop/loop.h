@@ -46,7 +46,7 @@ struct loop_options {
     uint32_t timer_count_max;
     uint32_t recv_buffer_count;            /* power of two, [1, 32768]; shared by all connections */
     uint32_t recv_buffer_bytes;            /* [16, 1 << 20] */
-    uint32_t thread_counts[IO_LANE_COUNT]; /* for jobs, [1, 64] per lane */
+    uint32_t thread_counts[IO_POOL_COUNT]; /* for jobs, [1, 64] per pool */
     bool is_offline; /* no clients are served, so jobs run at normal priority */
     /* Optional. Runs after each batch of completions, timers and jobs, to send the proposals,
      * frames and responses that accumulated during the turn. */
@@ -69,7 +69,7 @@ struct loop_counters {
 };
 
 /* Returns options for an offline tool, which has no connections and works on files in jobs.
- * `remote_threads` is the size of IO_LANE_REMOTE. */
+ * `remote_threads` is the size of IO_POOL_REMOTE. */
 struct loop_options loop_options_offline(uint32_t remote_threads);
 
 /* Returns the maximum memory use of a loop with these options, for the startup total (I8). It

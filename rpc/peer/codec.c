@@ -34,10 +34,10 @@ struct peer_out *peer_out_new(const Holdfastpb__PeerMessage *message, size_t att
     return out;
 }
 
-void peer_out_seal(struct peer_out *out, const uint8_t *attachment, size_t attachment_bytes)
+void peer_out_finalize(struct peer_out *out, const uint8_t *attachment, size_t attachment_bytes)
 {
     size_t head_bytes = (size_t)(attachment - out->bytes) - PEER_FRAME_HEADER_BYTES;
-    peer_frame_seal(out->bytes, (uint32_t)head_bytes, (uint32_t)attachment_bytes);
+    peer_frame_finalize(out->bytes, (uint32_t)head_bytes, (uint32_t)attachment_bytes);
 }
 
 /* The envelope of a frame: PEER_MESSAGE(HELLO, hello, &pb). */
@@ -53,7 +53,7 @@ static struct peer_out *out_of_head(const Holdfastpb__PeerMessage *message)
     uint8_t *end = NULL;
     struct peer_out *out = peer_out_new(message, 0, UINT32_MAX, &end);
     if (out)
-        peer_out_seal(out, end, 0);
+        peer_out_finalize(out, end, 0);
     return out;
 }
 
@@ -65,7 +65,7 @@ static struct peer_out *out_with(const Holdfastpb__PeerMessage *message, struct 
     if (!out)
         return NULL;
     slice_copy(attachment, bytes);
-    peer_out_seal(out, attachment, bytes.size);
+    peer_out_finalize(out, attachment, bytes.size);
     return out;
 }
 
@@ -109,11 +109,11 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.feature_level_max = hello->feature_level_max;
     pb.server_version = version;
     pb.refusal = why;
-    pb.lane = (Holdfastpb__Lane)hello->lane;
+    pb.priority = (Holdfastpb__Priority)hello->priority;
     pb.refusal_is_final = kind != PEER_REJECTION_TEMPORARY;
     pb.refusal_is_removal = kind == PEER_REJECTION_REMOVED || kind == PEER_REJECTION_FENCED;
     pb.refusal_is_fence = kind == PEER_REJECTION_FENCED;
-    pb.era = hello->era;
+    pb.epoch = hello->epoch;
     char *urls[PEER_URLS_MAX];
     for (uint32_t i = 0; i < hello->peer_url_count; i++)
         urls[i] = pb_string(hello->peer_urls[i]);
@@ -141,7 +141,7 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         pb->process.len != PEER_INCARNATION_BYTES ||
         pb->initial_cluster_hash.len > PEER_CLUSTER_HASH_BYTES_MAX ||
         strlen(pb->server_version) > PEER_VERSION_BYTES_MAX ||
-        (uint32_t)pb->lane > HOLDFASTPB__LANE__LANE_URGENT)
+        (uint32_t)pb->priority > HOLDFASTPB__PRIORITY__PRIORITY_URGENT)
         return false;
     *ret_hello = (struct peer_hello){
         .cluster_id = pb->cluster_id,
@@ -150,25 +150,25 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         .initial_cluster_hash = slice_of_pb(pb->initial_cluster_hash),
         .feature_level_max = pb->feature_level_max,
         .server_version = slice_of_text(pb->server_version),
-        .lane = (enum peer_lane)pb->lane,
-        .era = pb->era,
+        .priority = (enum peer_priority)pb->priority,
+        .epoch = pb->epoch,
     };
     memcpy(ret_hello->incarnation, pb->incarnation.data, PEER_INCARNATION_BYTES);
     memcpy(ret_hello->process, pb->process.data, PEER_INCARNATION_BYTES);
     return hello_urls_decode(pb, ret_hello);
 }
 
-/* ---- formation, forwards ---- */
+/* ---- bootstrap, forwards ---- */
 
-struct peer_out *peer_encode_formation(struct slice formation)
+struct peer_out *peer_encode_bootstrap(struct slice bootstrap)
 {
     struct arena a;
     arena_init(&a, 16 * (size_t)PEER_FRAME_HEAD_BYTES_MAX);
     Holdfastpb__PeerMessage message = HOLDFASTPB__PEER_MESSAGE__INIT;
-    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORMATION;
-    message.formation =
-        (Holdfastpb__Formation *)pb_arena_unpack(&a, &holdfastpb__formation__descriptor, formation);
-    struct peer_out *out = message.formation ? out_of_head(&message) : NULL;
+    message.message_case = HOLDFASTPB__PEER_MESSAGE__MESSAGE_BOOTSTRAP;
+    message.bootstrap =
+        (Holdfastpb__Bootstrap *)pb_arena_unpack(&a, &holdfastpb__bootstrap__descriptor, bootstrap);
+    struct peer_out *out = message.bootstrap ? out_of_head(&message) : NULL;
     arena_done(&a);
     return out;
 }

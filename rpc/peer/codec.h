@@ -1,9 +1,9 @@
 /* codec.h: converts between peer messages and frames.
  *
- * Encoders return a sealed frame, ready to send, which the caller frees. They return NULL if out of
- * memory or if the frame would exceed frame_bytes_max. Decoders validate everything that a sender
- * could get wrong (I9) and copy nothing: slices point into the frame's block, so a caller that
- * keeps an entry must take a reference on that block.
+ * Encoders return a complete frame, ready to send, which the caller frees. They return NULL if out
+ * of memory or if the frame would exceed frame_bytes_max. Decoders validate everything that a
+ * sender could get wrong (I9) and copy nothing: slices point into the frame's block, so a caller
+ * that keeps an entry must take a reference on that block.
  *
  * Thread: any; stateless. */
 #ifndef RPC_PEER_CODEC_H
@@ -32,8 +32,8 @@ struct peer_out *peer_encode_ping(void);
 struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *refusal,
                                    enum peer_rejection why);
 struct peer_out *peer_encode_raft(const struct raft_msg *msg, uint32_t frame_bytes_max);
-/* `formation` is an encoded holdfastpb.Formation. Also returns NULL if it is invalid. */
-struct peer_out *peer_encode_formation(struct slice formation);
+/* `bootstrap` is an encoded holdfastpb.Bootstrap. Also returns NULL if it is invalid. */
+struct peer_out *peer_encode_bootstrap(struct slice bootstrap);
 struct peer_out *peer_encode_forward(const struct peer_forward *forward, uint32_t frame_bytes_max);
 struct peer_out *peer_encode_forward_refused(const struct peer_forward_refused *refused);
 struct peer_out *peer_encode_forward_query(const struct peer_forward_query *query);

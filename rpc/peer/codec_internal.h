@@ -9,7 +9,7 @@
 struct peer_out *peer_out_new(const Holdfastpb__PeerMessage *message, size_t attachment_bytes,
                               uint32_t frame_bytes_max, uint8_t **ret_attachment);
 
-/* Seals the frame. `attachment` is the pointer that peer_out_new returned. */
-void peer_out_seal(struct peer_out *out, const uint8_t *attachment, size_t attachment_bytes);
+/* Finalizes the frame. `attachment` is the pointer that peer_out_new returned. */
+void peer_out_finalize(struct peer_out *out, const uint8_t *attachment, size_t attachment_bytes);
 
 #endif

@@ -164,7 +164,7 @@ struct peer_out *peer_encode_raft(const struct raft_msg *msg, uint32_t frame_byt
         to += bytes.size;
     }
     out->is_append = is_append;
-    peer_out_seal(out, attachment, entries_bytes);
+    peer_out_finalize(out, attachment, entries_bytes);
     return out;
 }
 

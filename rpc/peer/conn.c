@@ -410,7 +410,7 @@ static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const c
 {
     struct peer_hello hello = c->net->options.self;
     hello.to_member_id = to;
-    hello.lane = c->is_urgent ? PEER_LANE_URGENT : PEER_LANE_COMMON;
+    hello.priority = c->is_urgent ? PEER_PRIORITY_URGENT : PEER_PRIORITY_COMMON;
     return peer_encode_hello(&hello, text, why);
 }
 
@@ -425,7 +425,7 @@ void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum p
     peer_report_error(c->net, to, text);
     c->net->counters.hellos_refused++;
     /* Only a final refusal needs to identify us, and only an authenticated sender gets one. */
-    static const struct peer_hello anonymous = { .lane = PEER_LANE_COMMON };
+    static const struct peer_hello anonymous = { .priority = PEER_PRIORITY_COMMON };
     peer_conn_end_with(c, why == PEER_REJECTION_TEMPORARY ? peer_encode_hello(&anonymous, text, why)
                                                           : hello_to(c, to, text, why));
 }

@@ -18,7 +18,7 @@ static const uint8_t magic[4] = { 'H', 'F', 'P', 'F' };
 
 DEFINE_STRERROR(peer_frame_strerror, enum peer_frame_err, PEER_FRAME_ERRORS)
 
-void peer_frame_seal(uint8_t *frame, uint32_t head_bytes, uint32_t attachment_bytes)
+void peer_frame_finalize(uint8_t *frame, uint32_t head_bytes, uint32_t attachment_bytes)
 {
     memcpy(frame + AT_MAGIC, magic, sizeof magic);
     put_le16(frame + AT_VERSION, PEER_PROTOCOL_VERSION);

@@ -44,7 +44,7 @@ enum peer_frame_err { PEER_FRAME_ERRORS(ERROR_CONSTANT) };
 const char *peer_frame_strerror(enum peer_frame_err err);
 
 /* Writes the header of a frame whose head and attachment are already in place. */
-void peer_frame_seal(uint8_t *frame, uint32_t head_bytes, uint32_t attachment_bytes);
+void peer_frame_finalize(uint8_t *frame, uint32_t head_bytes, uint32_t attachment_bytes);
 
 /* Decodes the PEER_FRAME_HEADER_BYTES at `header`. frame_bytes_max limits the whole frame. */
 enum peer_frame_err peer_frame_decode(const uint8_t *header, uint32_t frame_bytes_max,

@@ -275,7 +275,7 @@ static bool serve(struct peer_conn *c, const struct request *request)
         return serve_reader(c, request);
     if (request->type == REQUEST_JOIN)
         serve_join(c, request);
-    else if (request->hello.lane == PEER_LANE_URGENT)
+    else if (request->hello.priority == PEER_PRIORITY_URGENT)
         accept_urgent(c, &request->hello);
     else
         accept_member(c, &request->hello);

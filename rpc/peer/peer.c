@@ -25,9 +25,9 @@ void peer_net_set_cluster_hash(struct peer_net *net, struct slice initial_cluste
         slice_copy_truncated(initial_cluster_hash, net->cluster_hash, sizeof net->cluster_hash);
 }
 
-void peer_net_set_era(struct peer_net *net, uint64_t era)
+void peer_net_set_epoch(struct peer_net *net, uint64_t epoch)
 {
-    net->options.self.era = era;
+    net->options.self.epoch = epoch;
 }
 
 void peer_net_set_own_urls(struct peer_net *net, const char *const *urls, size_t url_count)
@@ -325,14 +325,14 @@ static bool dispatch_raft(struct peer_conn *c, const Holdfastpb__RaftMessage *pb
     return h->on_raft(h->owner, &msg);
 }
 
-static bool dispatch_formation(struct peer_conn *c, const Holdfastpb__Formation *pb)
+static bool dispatch_bootstrap(struct peer_conn *c, const Holdfastpb__Bootstrap *pb)
 {
     const struct peer_handlers *h = &c->net->options.handlers;
     struct slice bytes;
     if (!pb_arena_pack(&c->net->arena, &pb->base, &bytes))
         return false;
     c->bad_why = "invalid bootstrap announcement";
-    return h->on_formation(h->owner, c->member->id, bytes);
+    return h->on_bootstrap(h->owner, c->member->id, bytes);
 }
 
 static bool dispatch_forward(struct peer_conn *c, const Holdfastpb__Forward *pb,
@@ -453,8 +453,8 @@ bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, 
         return dispatch_raft(c, message->raft, block, attachment);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD:
         return dispatch_forward(c, message->forward, attachment);
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORMATION:
-        return attachment.size == 0 && dispatch_formation(c, message->formation);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_BOOTSTRAP:
+        return attachment.size == 0 && dispatch_bootstrap(c, message->bootstrap);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_REFUSED:
         return attachment.size == 0 && dispatch_forward_refused(c, message->forward_refused);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY:
@@ -519,11 +519,11 @@ void peer_net_send_raft(struct peer_net *net, const struct raft_msg *msg)
                "counted; Raft resends as needed");
 }
 
-void peer_net_send_formation(struct peer_net *net, uint64_t member, struct slice formation)
+void peer_net_send_bootstrap(struct peer_net *net, uint64_t member, struct slice bootstrap)
 {
     struct peer_conn *c = conn_to(net, member);
     if (c)
-        IGNORE(peer_conn_queue(c, peer_encode_formation(formation)),
+        IGNORE(peer_conn_queue(c, peer_encode_bootstrap(bootstrap)),
                "counted; announced again when the link comes back up");
 }
 

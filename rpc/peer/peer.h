@@ -59,8 +59,8 @@ enum {
 
 struct peer_net;
 
-/* The values of holdfastpb.Lane. */
-enum peer_lane { PEER_LANE_COMMON, PEER_LANE_URGENT };
+/* The values of holdfastpb.Priority. */
+enum peer_priority { PEER_PRIORITY_COMMON, PEER_PRIORITY_URGENT };
 
 struct peer_hello {
     uint64_t cluster_id;
@@ -71,8 +71,8 @@ struct peer_hello {
     struct slice initial_cluster_hash;
     uint32_t feature_level_max;
     struct slice server_version;
-    enum peer_lane lane;
-    uint64_t era; /* recovery epoch: rises with each forced recovery from quorum loss */
+    enum peer_priority priority;
+    uint64_t epoch; /* recovery epoch: rises with each forced recovery from quorum loss */
     /* Where to dial the sender, which a lagging member may not know. on_hello sees only URLs for
      * which the sender's certificate is valid, and no http URL if this node refuses plaintext. */
     uint32_t peer_url_count;
@@ -84,7 +84,7 @@ enum peer_rejection {
     PEER_REJECTION_TEMPORARY, /* temporary; a retry may succeed */
     PEER_REJECTION_DISK,      /* permanent for the sender's data directory (I7a) */
     PEER_REJECTION_REMOVED,   /* the sender was removed from the cluster */
-    PEER_REJECTION_FENCED,    /* removed, and the cluster is in a later era than the sender */
+    PEER_REJECTION_FENCED,    /* removed, and the cluster is in a later epoch than the sender */
 };
 
 /* A write that a follower forwards to the leader. */
@@ -220,9 +220,9 @@ struct peer_handlers {
     void (*on_process_dead)(void *owner, uint64_t member);
     /* Returns false if the message is invalid, which closes the connection. */
     bool (*on_raft)(void *owner, const struct raft_msg *msg);
-    /* Handles a cluster bootstrap message, an encoded holdfastpb.Formation. Returns false if it is
+    /* Handles a cluster bootstrap message, an encoded holdfastpb.Bootstrap. Returns false if it is
      * invalid, which closes the connection. */
-    bool (*on_formation)(void *owner, uint64_t member, struct slice formation);
+    bool (*on_bootstrap)(void *owner, uint64_t member, struct slice bootstrap);
     void (*on_forward)(void *owner, uint64_t member, const struct peer_forward *forward);
     void (*on_forward_refused)(void *owner, uint64_t member,
                                const struct peer_forward_refused *refused);
@@ -306,8 +306,8 @@ int peer_net_listen(struct peer_net *net, const struct io_addr *addr, bool is_tl
  * to PEER_CLUSTER_HASH_BYTES_MAX. */
 void peer_net_set_cluster_hash(struct peer_net *net, struct slice initial_cluster_hash);
 
-/* Sets the era sent in future Hellos. */
-void peer_net_set_era(struct peer_net *net, uint64_t era);
+/* Sets the epoch sent in future Hellos. */
+void peer_net_set_epoch(struct peer_net *net, uint64_t epoch);
 
 /* Sets the URLs sent in future Hellos. They are copied; any that exceed the limits are omitted. */
 void peer_net_set_own_urls(struct peer_net *net, const char *const *urls, size_t url_count);
@@ -327,7 +327,7 @@ void peer_net_redial_now(struct peer_net *net, uint64_t member);
 
 /* Queues a copy of the message for msg->to. It is silently dropped if the link is down. */
 void peer_net_send_raft(struct peer_net *net, const struct raft_msg *msg);
-void peer_net_send_formation(struct peer_net *net, uint64_t member, struct slice formation);
+void peer_net_send_bootstrap(struct peer_net *net, uint64_t member, struct slice bootstrap);
 /* Returns false if the write was not queued; retry later. At most PEER_FORWARD_QUEUE_BYTES may be
  * queued, so that forwarded writes do not hold up append responses. */
 bool peer_net_send_forward(struct peer_net *net, uint64_t member,

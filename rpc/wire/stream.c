@@ -419,7 +419,7 @@ static void job_start(struct wire_filtered *f, void (*run)(struct io_job *job),
                       void (*done)(struct io_job *job))
 {
     f->has_job = true;
-    io_job_start(f->stream->io, &f->job, IO_LANE_HANDSHAKE, run, done);
+    io_job_start(f->stream->io, &f->job, IO_POOL_HANDSHAKE, run, done);
 }
 
 static void handshake_start(struct handshake_step *step)

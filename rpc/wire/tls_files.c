@@ -115,7 +115,7 @@ static void on_timer(void *owner)
 {
     struct tls *t = owner;
     struct tls_refresh *r = &t->refresh;
-    r->job = (struct io_job){ .run = refresh_run, .done = refresh_done, .lane = IO_LANE_COLD };
+    r->job = (struct io_job){ .run = refresh_run, .done = refresh_done, .pool = IO_POOL_DISK };
     list_init(&r->job.link);
     r->is_running = true;
     io_offload(t->io, &r->job);

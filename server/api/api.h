@@ -31,7 +31,7 @@ struct api_options {
     const struct keyspace *keyspace; /* the keyspace that calls are served from */
     uint32_t request_bytes_max;      /* --max-request-bytes */
     uint32_t txn_ops_max;            /* --max-txn-ops */
-    uint32_t jobs_max;               /* number of IO_LANE_READ threads; at least 3 */
+    uint32_t jobs_max;               /* number of IO_POOL_READ threads; at least 3 */
     uint32_t read_waits_max;
     uint64_t response_bytes_max;
     uint64_t snapshot_bytes_per_s; /* per client */
@@ -74,7 +74,7 @@ struct api {
     bool has_job_ended;     /* since the last turn */
     struct list read_waits; /* struct long_read, in scheduling order */
     uint32_t read_wait_count;
-    atomic_bool burst_is_taken; /* see job.h */
+    atomic_bool oversize_is_taken; /* see job.h */
     struct short_reads short_reads;
     struct cold cold;
     uint64_t cold_reads;

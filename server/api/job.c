@@ -12,11 +12,11 @@ enum { ALLOWANCE_PARTS = 8 };
 
 static bool memory_admits(struct api_job *job, size_t total_bytes)
 {
-    if (total_bytes <= job->allowance_bytes || job->has_burst)
+    if (total_bytes <= job->allowance_bytes || job->has_oversize)
         return true;
-    job->has_burst = !atomic_exchange(&job->api->burst_is_taken, true);
-    job->needs_burst |= !job->has_burst;
-    return job->has_burst;
+    job->has_oversize = !atomic_exchange(&job->api->oversize_is_taken, true);
+    job->needs_oversize |= !job->has_oversize;
+    return job->has_oversize;
 }
 
 static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
@@ -24,11 +24,11 @@ static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
     return memory_admits(LIST_ENTRY(meter, struct api_job, meter), total_bytes);
 }
 
-void api_job_limit_memory(struct api_job *job, bool takes_burst)
+void api_job_limit_memory(struct api_job *job, bool takes_oversize)
 {
     if (api_call_account(job->call)->principal->identity.tier < BUDGET_ROOT)
         job->allowance_bytes = job->api->options.response_bytes_max / ALLOWANCE_PARTS;
-    job->has_burst = takes_burst && !atomic_exchange(&job->api->burst_is_taken, true);
+    job->has_oversize = takes_oversize && !atomic_exchange(&job->api->oversize_is_taken, true);
     job->arena.meter = &job->meter;
 }
 
@@ -66,7 +66,7 @@ static void job_run(struct io_job *io_job)
 {
     struct api_job *job = LIST_ENTRY(io_job, struct api_job, io);
     struct io *io = job->api->options.io;
-    bool is_cold = job->type->lane == IO_LANE_COLD;
+    bool is_cold = job->type->pool == IO_POOL_DISK;
     uint64_t waits = is_cold ? io->ops->page_faults(io) : 0;
     job->type->run(job);
     job->has_waited = is_cold && io->ops->page_faults(io) != waits;
@@ -88,11 +88,11 @@ static void job_done(struct io_job *io_job)
     struct api_job *job = LIST_ENTRY(io_job, struct api_job, io);
     struct api *api = job->api;
     list_remove(&job->link);
-    if (job->type->lane == IO_LANE_READ)
+    if (job->type->pool == IO_POOL_READ)
         permit_release(job);
-    if (job->type->lane == IO_LANE_COLD)
+    if (job->type->pool == IO_POOL_DISK)
         cold_on_reads(&api->cold, 1, job->has_waited);
-    api->has_job_ended |= job->type->lane == IO_LANE_READ || job->has_burst;
+    api->has_job_ended |= job->type->pool == IO_POOL_READ || job->has_oversize;
     if (!job->type->keeps_data) {
         kv_view_close(job->view);
         job->view = NULL;
@@ -110,7 +110,7 @@ void *api_job_new(const struct api_job_type *type, struct api_call *call, void *
     job->api = call->api;
     job->call = call;
     job->owner = owner;
-    job->io = (struct io_job){ .run = job_run, .done = job_done, .lane = type->lane };
+    job->io = (struct io_job){ .run = job_run, .done = job_done, .pool = type->pool };
     job->meter.admits = arena_admits;
     job->allowance_bytes = UINT64_MAX;
     list_init(&job->io.link);
@@ -129,8 +129,8 @@ void api_job_free(struct api_job *job)
     caller_keys_drop(&job->keys);
     arena_done(&job->arena);
     free(job->response);
-    if (job->has_burst)
-        atomic_store(&job->api->burst_is_taken, false);
+    if (job->has_oversize)
+        atomic_store(&job->api->oversize_is_taken, false);
     free(job);
 }
 
@@ -150,7 +150,7 @@ bool api_job_open_view(struct api_job *job)
 
 void api_job_start(struct api_job *job)
 {
-    ASSERT((job->type->lane == IO_LANE_READ) == (job->long_read != NULL));
+    ASSERT((job->type->pool == IO_POOL_READ) == (job->long_read != NULL));
     job->api->jobs_running += job->long_read != NULL;
     list_push_back(&job->api->jobs, &job->link);
     io_offload(job->api->options.io, &job->io);

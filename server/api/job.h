@@ -7,7 +7,7 @@
  *
  * A response cannot be charged until it is built, so api_job_limit_memory bounds it in the
  * meantime. Each job has an allowance of one eighth of response_bytes_max, and one job at a time
- * may exceed it by taking the burst permit. Root and the control socket are exempt.
+ * may exceed it by taking the oversize permit. Root and the control socket are exempt.
  *
  * Owner:    the handler, from api_job_new until api_job_start or api_job_free. A started job frees
  *           itself after `done`. A handler's job struct embeds struct api_job as its first field.
@@ -27,7 +27,7 @@ struct api_job;
 struct long_read;
 
 struct api_job_type {
-    enum io_lane lane; /* only long_read.h starts jobs in IO_LANE_READ */
+    enum io_pool pool; /* only long_read.h starts jobs in IO_POOL_READ */
     void (*run)(struct api_job *job);
     void (*done)(struct api_job *job); /* also runs if the job was cancelled */
     bool keeps_data; /* `done` needs the arena and the view, so do not release them first */
@@ -54,7 +54,7 @@ struct api_job {
     enum etcd_error error;
     uint8_t *response; /* malloc'd; packed after GRPC_BLOCK_BYTES_BEFORE bytes of headroom */
     size_t response_bytes;
-    bool needs_burst; /* failed because another job held the burst permit */
+    bool needs_oversize; /* failed because another job held the oversize permit */
 
     /* Internal, except for io.is_first. */
     struct io_job io;
@@ -64,8 +64,8 @@ struct api_job {
     struct budget_detached permit; /* holds the charge after cancellation */
     struct arena_meter meter;
     uint64_t allowance_bytes;
-    bool has_burst;
-    bool has_waited; /* had a major page fault; measured in IO_LANE_COLD */
+    bool has_oversize;
+    bool has_waited; /* had a major page fault; measured in IO_POOL_DISK */
 };
 
 /* Allocates a zeroed struct of `size` bytes that starts with the job. Returns NULL if out of
@@ -79,9 +79,9 @@ void api_job_free(struct api_job *job);
  * keyspace_read_must_wait before creating the job. */
 bool api_job_open_view(struct api_job *job) MUST_USE;
 
-/* Applies the allowance to the arena and the response. A job that needs the burst permit
+/* Applies the allowance to the arena and the response. A job that needs the oversize permit
  * takes it now, if it is free. */
-void api_job_limit_memory(struct api_job *job, bool takes_burst);
+void api_job_limit_memory(struct api_job *job, bool takes_oversize);
 
 void api_job_start(struct api_job *job);
 

@@ -23,7 +23,7 @@ static void pack_done(struct api_job *job)
 bool api_reply_large(struct api_call *call, const ProtobufCMessage *response,
                      const struct arena *arena)
 {
-    static const struct api_job_type type = { .lane = IO_LANE_CHUNK,
+    static const struct api_job_type type = { .pool = IO_POOL_CHUNK,
                                               .run = pack_run,
                                               .done = pack_done };
     struct api *api = call->api;

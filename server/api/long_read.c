@@ -12,7 +12,7 @@ static struct long_read *read_of(struct list *link)
 static bool permit_take(struct long_read *read)
 {
     struct api_call *call = read->call;
-    if (read->needs_burst && atomic_load(&call->api->burst_is_taken))
+    if (read->needs_oversize && atomic_load(&call->api->oversize_is_taken))
         return false;
     return !api_call_is_congested(call) &&
            budget_take(api_call_account(call), BUDGET_LONG_READS, 1);

@@ -1,6 +1,6 @@
-/* long_read.h: shares the threads of IO_LANE_READ among long reads, lookups and RangeStream chunks.
+/* long_read.h: shares the threads of IO_POOL_READ among long reads, lookups and RangeStream chunks.
  *
- * There is one permit per thread, so a job never queues in the lane. Permits are charged as
+ * There is one permit per thread, so a job never queues in the pool. Permits are charged as
  * BUDGET_LONG_READS, which reserves one for root and one for the control socket, and gives no
  * principal more than half of the rest. A read without a permit waits here and pins nothing. Free
  * permits are granted round-robin, first by principal and then by connection.
@@ -21,8 +21,8 @@ struct long_read {
     /* Called once the read has a permit. Returns the job to start, or NULL if the call has ended or
      * is waiting for something else. */
     struct api_job *(*prepare)(struct long_read *read);
-    bool is_applied;  /* completes the response to a write, which must not appear rejected */
-    bool needs_burst; /* also wait for the burst permit (job.h) */
+    bool is_applied;     /* completes the response to a write, which must not appear rejected */
+    bool needs_oversize; /* also wait for the oversize permit (job.h) */
     /* Internal; initially zero. */
     bool is_waiting;
     struct list link; /* in api->read_waits */

@@ -48,8 +48,8 @@ static void job_done(struct api_job *job)
     struct lookup_call *l = job->owner;
     if (err != KEYSPACE_OK)
         job->error = node_read_error(job->api->options.node, job->kv, kv_err_of_keyspace(err));
-    if (job->call && err == KEYSPACE_OK && job->needs_burst) {
-        l->long_read.needs_burst = true;
+    if (job->call && err == KEYSPACE_OK && job->needs_oversize) {
+        l->long_read.needs_oversize = true;
         long_read_begin(&l->long_read);
     } else {
         api_job_reply(job);
@@ -70,7 +70,7 @@ static enum etcd_error job_fill(struct lookup_job *job, const struct lookup_call
 
 static struct api_job *job_prepare(struct long_read *read)
 {
-    static const struct api_job_type type = { .lane = IO_LANE_READ,
+    static const struct api_job_type type = { .pool = IO_POOL_READ,
                                               .run = job_run,
                                               .done = job_done };
     struct lookup_call *l = LIST_ENTRY(read, struct lookup_call, long_read);
@@ -82,7 +82,7 @@ static struct api_job *job_prepare(struct long_read *read)
         api_call_finish(l->call, error);
         return NULL;
     }
-    api_job_limit_memory(job, read->needs_burst);
+    api_job_limit_memory(job, read->needs_oversize);
     return job;
 }
 

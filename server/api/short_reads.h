@@ -25,7 +25,7 @@ enum {
     SHORT_READ_STEP_BYTES = 2048,
     /* Per read. They take no longer than receiving the request, which the loop already limits. */
     SHORT_READ_FREE_STEPS = 3,
-    COLD_JOBS_MAX = 32, /* at a time; IO_LANE_COLD has a thread for each */
+    COLD_JOBS_MAX = 32, /* at a time; IO_POOL_DISK has a thread for each */
 };
 
 struct short_read {

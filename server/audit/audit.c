@@ -351,7 +351,7 @@ bool audit_open(struct audit **ret_audit, const struct audit_options *options, s
     }
     a->options = *options;
     a->io = options->file.io;
-    a->job = (struct io_job){ .run = run, .done = done, .lane = IO_LANE_COLD };
+    a->job = (struct io_job){ .run = run, .done = done, .pool = IO_POOL_DISK };
     list_init(&a->queued);
     list_init(&a->writing);
     timer_init(&a->retry, on_retry, a);

@@ -148,7 +148,7 @@ static void slot_done(struct io_job *job)
 static void slot_start(struct verifier *v, struct verifier_slot *slot, struct verifier_attempt *a)
 {
     *slot = (struct verifier_slot){
-        .job = { .run = slot_run, .done = slot_done, .lane = IO_LANE_PASSWORD },
+        .job = { .run = slot_run, .done = slot_done, .pool = IO_POOL_PASSWORD },
         .verifier = v,
         .attempt = a,
         .key_count = key_count_of(a),

@@ -32,7 +32,7 @@
 #include "server/auth/password.h"
 
 enum {
-    VERIFIER_SLOTS = 2, /* per queue; as many as IO_LANE_PASSWORD has threads */
+    VERIFIER_SLOTS = 2, /* per queue; as many as IO_POOL_PASSWORD has threads */
     VERIFIER_WAITING_MAX = 16384,
     /* More than two pair intervals: long enough to be served after another client's guess. */
     VERIFIER_WAIT_MS = 15000,

@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/log.h"
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
@@ -14,14 +14,14 @@ enum { FIRST_ELECTION_MS = 20 };
 
 struct node_forming {
     struct node *node;
-    struct formation formation;
-    struct formation_effects at_start; /* executed once the links are open */
+    struct bootstrap bootstrap;
+    struct bootstrap_effects at_start; /* executed once the links are open */
     struct io_job job;                 /* saves the identity */
     struct identity saving;            /* the copy that the job writes */
     enum identity_err err;
 };
 
-static void run_effects(struct node *node, const struct formation_effects *effects);
+static void run_effects(struct node *node, const struct bootstrap_effects *effects);
 
 static void save_run(struct io_job *job)
 {
@@ -42,25 +42,25 @@ static void save_done(struct io_job *job)
     if (node->is_closing)
         return;
     node->identity = node->forming->saving;
-    struct formation_effects effects;
-    formation_on_saved(&node->forming->formation, &effects);
+    struct bootstrap_effects effects;
+    bootstrap_on_saved(&node->forming->bootstrap, &effects);
     run_effects(node, &effects);
 }
 
-static void save_begin(struct node *node, const struct formation_effects *effects)
+static void save_begin(struct node *node, const struct bootstrap_effects *effects)
 {
-    ASSERT(effects->save_bytes.size <= IDENTITY_FORMATION_BYTES_MAX);
+    ASSERT(effects->save_bytes.size <= IDENTITY_BOOTSTRAP_BYTES_MAX);
     node->forming->saving = node->identity;
     node->forming->saving.formed = effects->save_formed;
-    node->forming->saving.formation_bytes = effects->save_bytes.size;
-    memcpy(node->forming->saving.formation, effects->save_bytes.data, effects->save_bytes.size);
+    node->forming->saving.bootstrap_bytes = effects->save_bytes.size;
+    memcpy(node->forming->saving.bootstrap, effects->save_bytes.data, effects->save_bytes.size);
     node_job_begin(node, &node->forming->job, save_run, save_done);
 }
 
 /* Records each member's incarnation in the membership. */
 static void record_incarnations(struct node *node)
 {
-    const struct formation_record *record = &node->forming->formation.durable;
+    const struct bootstrap_record *record = &node->forming->bootstrap.durable;
     for (uint32_t i = 0; i < record->count; i++) {
         const struct membership_member *known =
             membership_by_id(&node->membership, record->disks[i].member);
@@ -99,7 +99,7 @@ static void formed(struct node *node)
 {
     record_incarnations(node);
     node->may_vote = true;
-    peer_net_set_cluster_hash(node->peers, formation_hello_hash(&node->forming->formation));
+    peer_net_set_cluster_hash(node->peers, bootstrap_hello_hash(&node->forming->bootstrap));
     raft_set_may_vote(node->raft, true);
     LOG_INFOF("the cluster has formed", log_id("cluster", node->identity.cluster_id),
               log_id("member", node->identity.member_id));
@@ -108,7 +108,7 @@ static void formed(struct node *node)
     start_first_election(node);
 }
 
-static void run_effects(struct node *node, const struct formation_effects *effects)
+static void run_effects(struct node *node, const struct bootstrap_effects *effects)
 {
     if (effects->fatal) {
         node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot participate in the cluster",
@@ -118,7 +118,7 @@ static void run_effects(struct node *node, const struct formation_effects *effec
     if (effects->announce_all)
         node_config_announce(node, effects->announce);
     else if (effects->announce_to != 0)
-        peer_net_send_formation(node->peers, effects->announce_to, effects->announce);
+        peer_net_send_bootstrap(node->peers, effects->announce_to, effects->announce);
     if (effects->formed_now)
         formed(node);
     if (effects->save)
@@ -131,10 +131,10 @@ static void run_effects(struct node *node, const struct formation_effects *effec
 static const char *forming_check_hello(struct node *node, const struct peer_hello *hello,
                                        enum peer_rejection *ret_why)
 {
-    struct formation_effects effects;
+    struct bootstrap_effects effects;
     bool is_final = false;
     const char *refusal =
-        formation_on_hello(&node->forming->formation, hello->member_id, hello->incarnation,
+        bootstrap_on_hello(&node->forming->bootstrap, hello->member_id, hello->incarnation,
                            hello->initial_cluster_hash, &is_final, &effects);
     *ret_why = is_final ? PEER_REJECTION_DISK : PEER_REJECTION_TEMPORARY;
     run_effects(node, &effects);
@@ -143,10 +143,10 @@ static const char *forming_check_hello(struct node *node, const struct peer_hell
 
 static void forming_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
 {
-    struct formation_effects effects;
+    struct bootstrap_effects effects;
     if (why == PEER_REJECTION_REMOVED || why == PEER_REJECTION_FENCED)
         return; /* see removal.c */
-    formation_on_refused(&node->forming->formation, member, why == PEER_REJECTION_DISK, &effects);
+    bootstrap_on_refused(&node->forming->bootstrap, member, why == PEER_REJECTION_DISK, &effects);
     run_effects(node, &effects);
 }
 
@@ -154,15 +154,15 @@ static void forming_on_refused(struct node *node, uint64_t member, enum peer_rej
 static bool on_announce(void *owner, uint64_t member, struct slice bytes)
 {
     struct node *node = owner;
-    struct formation_effects effects;
-    bool is_valid = formation_on_announce(&node->forming->formation, member, bytes, &effects);
+    struct bootstrap_effects effects;
+    bool is_valid = bootstrap_on_announce(&node->forming->bootstrap, member, bytes, &effects);
     run_effects(node, &effects);
     return is_valid;
 }
 
 bool node_forming_is_over(const struct node *node)
 {
-    return node->forming->formation.durable.formed;
+    return node->forming->bootstrap.durable.formed;
 }
 
 /* Identifies the restored state, or returns 0 if there is none. Includes the index because two
@@ -181,21 +181,21 @@ static enum exit_code forming_begin(struct node *node, struct error *error)
 {
     struct membership no_members;
     membership_init(&no_members);
-    struct formation_options options = {
+    struct bootstrap_options options = {
         .own_id = node->identity.member_id,
         .incarnation = node->identity.incarnation,
         .initial = node->identity.joined ? &no_members : node->options.initial,
         .joins = node->identity.joined,
         .restored_hash = restored_hash(node),
-        .saved = slice_of(node->identity.formation, node->identity.formation_bytes),
+        .saved = slice_of(node->identity.bootstrap, node->identity.bootstrap_bytes),
     };
-    enum formation_err err =
-        formation_open(&node->forming->formation, &options, &node->forming->at_start);
-    if (err == FORMATION_OK)
+    enum bootstrap_err err =
+        bootstrap_open(&node->forming->bootstrap, &options, &node->forming->at_start);
+    if (err == BOOTSTRAP_OK)
         return EXIT_CODE_OK;
     error_set(error, "cannot use the data directory %s: %s", node->options.data_dir,
-              formation_strerror(err));
-    return err == FORMATION_E_OWN ? EXIT_CODE_USAGE : EXIT_CODE_FOREIGN_DATA;
+              bootstrap_strerror(err));
+    return err == BOOTSTRAP_E_OWN ? EXIT_CODE_USAGE : EXIT_CODE_FOREIGN_DATA;
 }
 
 static void forming_on_link(struct node *node, uint64_t member, bool is_up)
@@ -203,26 +203,26 @@ static void forming_on_link(struct node *node, uint64_t member, bool is_up)
     if (!is_up)
         return;
     start_first_election(node);
-    struct formation_effects effects;
-    formation_on_link_up(&node->forming->formation, member, &effects);
+    struct bootstrap_effects effects;
+    bootstrap_on_link_up(&node->forming->bootstrap, member, &effects);
     run_effects(node, &effects);
 }
 
 /* Tracks the applied membership, which records each member's incarnation. */
 static void forming_on_members(struct node *node)
 {
-    struct formation_effects effects;
+    struct bootstrap_effects effects;
     if (node_is_read_only(node))
         return; /* this node is not one of the members */
-    formation_on_members(&node->forming->formation, &node->membership,
+    bootstrap_on_members(&node->forming->bootstrap, &node->membership,
                          machine_state(node->machine)->applied.index, &effects);
     run_effects(node, &effects);
 }
 
 static void forming_configure_peers(struct node *node, struct peer_options *options)
 {
-    options->self.initial_cluster_hash = formation_hello_hash(&node->forming->formation);
-    options->handlers.on_formation = on_announce;
+    options->self.initial_cluster_hash = bootstrap_hello_hash(&node->forming->bootstrap);
+    options->handlers.on_bootstrap = on_announce;
 }
 
 static void forming_on_peers_open(struct node *node)

@@ -1,5 +1,5 @@
 /* forming.h: bootstraps a cluster from blank data directories (I7a), by executing the decisions of
- * server/members/formation.h. */
+ * server/members/bootstrap.h. */
 #ifndef SERVER_CLUSTER_FORMING_H
 #define SERVER_CLUSTER_FORMING_H
 

@@ -1,6 +1,6 @@
 /* Records the incarnation of a newly added member (I7a). The leader logs the first incarnation that
  * it sees in a Hello for that member. Any member that has applied the entry notifies the new
- * member, which may not vote until then (formation.h). */
+ * member, which may not vote until then (bootstrap.h). */
 #include "server/cluster/join.h"
 
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "server/cluster/leader_rpc.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
 
@@ -126,7 +126,7 @@ static void removal_on_status(struct node *node, const struct raft_status *befor
 {
     if (before->leader != 0)
         node->removal->uncontested_ms = io_now_ms(node->io);
-    peer_net_set_era(node->peers, era_of(node->status.term));
+    peer_net_set_epoch(node->peers, epoch_of(node->status.term));
 }
 
 /* A leader needs time to transfer leadership first (thesis §4.2.2). */

@@ -9,7 +9,7 @@
  *   our own log, or that a client has just requested through us.
  * - Unconfirmed: one member keeps reporting it while we have had no leader for
  *   REMOVAL_LEADERLESS_TIMEOUTS election timeouts, since the other members that we know may be
- *   gone. Or one member reports it from a later era, which is how --force-new-cluster fences the
+ *   gone. Or one member reports it from a later epoch, which is how --force-new-cluster fences the
  *   old members and prevents a split brain.
  *
  * In both cases the node fails with EXIT_CODE_REMOVED. Thread: the event loop. */

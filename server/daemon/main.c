@@ -17,7 +17,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
-#include "server/backup/restore/bootstrap.h"
+#include "server/backup/restore/initial_copy.h"
 #include "server/cluster/removal.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/daemon.h"
@@ -339,13 +339,13 @@ static enum exit_code open_loop(struct main *m)
         .timer_count_max = timers_needed(sizes),
         .recv_buffer_count = RECV_BUFFERS,
         .recv_buffer_bytes = RECV_BUFFER_BYTES,
-        .thread_counts = { [IO_LANE_BACKGROUND] = BACKGROUND_THREADS,
-                           [IO_LANE_READ] = sizes->read_jobs_max,
-                           [IO_LANE_CHUNK] = CHUNK_THREADS,
-                           [IO_LANE_COLD] = COLD_THREADS,
-                           [IO_LANE_HANDSHAKE] = HANDSHAKE_THREADS,
-                           [IO_LANE_REMOTE] = remote_threads(&m->options),
-                           [IO_LANE_PASSWORD] = PASSWORD_THREADS },
+        .thread_counts = { [IO_POOL_BACKGROUND] = BACKGROUND_THREADS,
+                           [IO_POOL_READ] = sizes->read_jobs_max,
+                           [IO_POOL_CHUNK] = CHUNK_THREADS,
+                           [IO_POOL_DISK] = COLD_THREADS,
+                           [IO_POOL_HANDSHAKE] = HANDSHAKE_THREADS,
+                           [IO_POOL_REMOTE] = remote_threads(&m->options),
+                           [IO_POOL_PASSWORD] = PASSWORD_THREADS },
         .turn_end = on_turn_end,
         .owner = m,
     };
@@ -424,18 +424,18 @@ static void bootstrap_signals_allow(bool is_allowed)
     IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "the set is valid");
 }
 
-static bool fork_prepare(struct main *m, const struct bootstrap_options *bootstrap,
+static bool fork_prepare(struct main *m, const struct initial_copy_options *bootstrap,
                          struct error *error)
 {
     struct io *io = loop_io(m->loop);
     bootstrap_signals_allow(true);
-    bool ok = bootstrap_fork(bootstrap, m->options.fork_at, io->ops->wall_ms(io), error);
+    bool ok = initial_copy_fork(bootstrap, m->options.fork_at, io->ops->wall_ms(io), error);
     bootstrap_signals_allow(false);
     return ok;
 }
 
 /* Bootstraps a standby, retrying until there is an archive to follow. */
-static bool standby_bootstrap_wait(struct main *m, const struct bootstrap_options *bootstrap,
+static bool standby_bootstrap_wait(struct main *m, const struct initial_copy_options *bootstrap,
                                    struct error *error)
 {
     bool ok = false;
@@ -443,7 +443,7 @@ static bool standby_bootstrap_wait(struct main *m, const struct bootstrap_option
     struct history_pos made;
     for (bool is_first = true; is_early && !m->is_stopping; is_first = false) {
         bootstrap_signals_allow(true);
-        ok = bootstrap_standby(bootstrap, &made, &is_early, error);
+        ok = initial_copy_standby(bootstrap, &made, &is_early, error);
         bootstrap_signals_allow(false);
         if (is_early && is_first)
             LOG_WARNF("there is nothing to follow yet; waiting", log_text("why", error->message));
@@ -452,7 +452,7 @@ static bool standby_bootstrap_wait(struct main *m, const struct bootstrap_option
     return ok || m->is_stopping;
 }
 
-static bool standby_prepare(struct main *m, const struct bootstrap_options *bootstrap,
+static bool standby_prepare(struct main *m, const struct initial_copy_options *bootstrap,
                             struct error *error)
 {
     if (!join_has_data(loop_io(m->loop), bootstrap->data_dir) &&
@@ -473,12 +473,12 @@ static enum exit_code bootstrap_copy(struct main *m, struct error *error)
     bool has_keys = flags->backup_keys[0] != '\0';
     if (!is_fork && flags->standby_of[0] == '\0')
         return EXIT_CODE_OK;
-    const struct bootstrap_options bootstrap = { .url =
-                                                     is_fork ? flags->fork_of : flags->standby_of,
-                                                 .keys = has_keys ? &keys : NULL,
-                                                 .cluster = flags->archive_cluster,
-                                                 .data_dir = flags->data_dir,
-                                                 .encryption_key = flags->encryption_key };
+    const struct initial_copy_options bootstrap = { .url = is_fork ? flags->fork_of
+                                                                   : flags->standby_of,
+                                                    .keys = has_keys ? &keys : NULL,
+                                                    .cluster = flags->archive_cluster,
+                                                    .data_dir = flags->data_dir,
+                                                    .encryption_key = flags->encryption_key };
     if (backup_keys_load(&keys, flags, &cause) &&
         (is_fork ? fork_prepare(m, &bootstrap, &cause) : standby_prepare(m, &bootstrap, &cause)))
         return EXIT_CODE_OK;

@@ -97,7 +97,7 @@ void memory_begin(struct memory *m, struct io *io)
 {
     *m = (struct memory){ .io = io, .loop_us = loop_us() };
     /* The job holds the allocator's locks, so its thread must have the loop's priority. */
-    m->job = (struct io_job){ .run = trim_run, .done = trim_done, .lane = IO_LANE_COLD };
+    m->job = (struct io_job){ .run = trim_run, .done = trim_done, .pool = IO_POOL_DISK };
     list_init(&m->job.link);
     timer_init(&m->timer, on_timer, m);
     on_timer(m);

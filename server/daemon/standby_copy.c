@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "server/backup/restore/bootstrap.h"
 #include "server/backup/restore/directory.h"
+#include "server/backup/restore/initial_copy.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/old_data.h"
 #include "server/daemon/standby_data.h"
@@ -90,14 +90,14 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
         return false;
     snprintf(cluster, sizeof cluster, "%016" PRIx64, cluster_id);
     directory_remove(p.copy);
-    const struct bootstrap_options bootstrap = { .url = flags->standby_of,
-                                                 .keys = has_keys ? &keys : NULL,
-                                                 .cluster = cluster,
-                                                 .data_dir = p.copy,
-                                                 .encryption_key = flags->encryption_key,
-                                                 .replaces = *own };
+    const struct initial_copy_options bootstrap = { .url = flags->standby_of,
+                                                    .keys = has_keys ? &keys : NULL,
+                                                    .cluster = cluster,
+                                                    .data_dir = p.copy,
+                                                    .encryption_key = flags->encryption_key,
+                                                    .replaces = *own };
     bool ok = backup_keys_load(&keys, flags, error) &&
-              bootstrap_standby(&bootstrap, ret_made, &is_early, error) &&
+              initial_copy_standby(&bootstrap, ret_made, &is_early, error) &&
               standby_data_attach(p.copy, has_keys, error);
     OPENSSL_cleanse(&keys, sizeof keys);
     return ok;

@@ -1,7 +1,7 @@
 #include "server/machine/history_id.h"
 
 #include "base/bytes.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 
 enum { AT_BEGAN = 0, AT_SOURCE = 8, AT_FIRST_TERM = 16, AT_FORCED = 24, AT_PROMOTED = 32 };
 
@@ -16,22 +16,22 @@ uint64_t history_began_ms(const struct history_id *id)
     return id->forced_ms != 0 ? id->forced_ms : id->began_ms;
 }
 
-/* Of two promotions from the same incarnation, the loser may well have started last, so their eras
- * decide, as they do between the clusters themselves (era.h). A bootstrap supersedes nothing: an
- * empty cluster that reuses the ID must not make a standby discard its data. A forced restart may
- * have been meant to abandon an earlier incarnation, so only the promotion that fences it outranks
- * it. */
+/* Of two promotions from the same incarnation, the loser may well have started last, so their
+ * epochs decide, as they do between the clusters themselves (epoch.h). A bootstrap supersedes
+ * nothing: an empty cluster that reuses the ID must not make a standby discard its data. A forced
+ * restart may have been meant to abandon an earlier incarnation, so only the promotion that fences
+ * it outranks it. */
 static bool is_later_incarnation(const struct history_id *other, const struct history_id *own)
 {
     if (own->began_ms == 0)
         return other->began_ms != 0;
     bool are_rivals = other->is_promoted && own->is_promoted && other->source_ms == own->source_ms;
-    if (are_rivals && era_is_claimed(other->first_term) != era_is_claimed(own->first_term))
-        return era_is_claimed(other->first_term);
-    if (are_rivals && era_of(other->first_term) != era_of(own->first_term))
+    if (are_rivals && epoch_is_claimed(other->first_term) != epoch_is_claimed(own->first_term))
+        return epoch_is_claimed(other->first_term);
+    if (are_rivals && epoch_of(other->first_term) != epoch_of(own->first_term))
         return other->first_term > own->first_term;
     bool fences_own = other->is_promoted && other->source_ms == own->began_ms;
-    return era_of(other->first_term) > 0 && other->began_ms > own->began_ms &&
+    return epoch_of(other->first_term) > 0 && other->began_ms > own->began_ms &&
            (fences_own || history_began_ms(other) > own->forced_ms);
 }
 

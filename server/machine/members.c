@@ -20,7 +20,7 @@ static enum machine_err member_change(struct machine *m, const struct membership
                                                                        : MACHINE_OK;
 }
 
-/* Records the disk incarnation of an added member, only once (I7a; formation.c, step 8). */
+/* Records the disk incarnation of an added member, only once (I7a; bootstrap.c, step 8). */
 static enum machine_err record_incarnation(struct machine *m, const struct membership_member *known,
                                            ProtobufCBinaryData incarnation)
 {

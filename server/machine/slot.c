@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "server/machine/internal.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 
 /* A slot's row: key name; row index (8) | time (8) | base index (8) | base time (8) | flags (1) |
  * timeline. */
@@ -166,22 +166,22 @@ static uint64_t time_after(uint64_t before_ms, uint64_t wall_ms)
     return wall_ms > before_ms ? wall_ms : before_ms + 1;
 }
 
-/* Restores, promotions and forced restarts all start an era, and the first two also end the slots'
- * timelines. A promotion does so only with its second entry, and looks like a forced restart until
- * then. */
+/* Restores, promotions and forced restarts all start an epoch, and the first two also end the
+ * slots' timelines. A promotion does so only with its second entry, and looks like a forced restart
+ * until then. */
 enum machine_err machine_history_update(struct machine_write *w, uint64_t wall_ms)
 {
     struct replication_slots *slots = &w->m->repl_slots;
     struct history_id *id = &slots->history;
-    uint64_t era = era_of(w->entry.pos.term);
+    uint64_t epoch = epoch_of(w->entry.pos.term);
     uint64_t newest_ms = history_began_ms(id);
     uint8_t row[HISTORY_ID_BYTES];
-    if (id->began_ms == 0 || (era != era_of(id->first_term) && have_all_ended(slots)))
+    if (id->began_ms == 0 || (epoch != epoch_of(id->first_term) && have_all_ended(slots)))
         *id = (struct history_id){ .began_ms = time_after(newest_ms, wall_ms),
                                    .source_ms = id->began_ms,
                                    .first_term = w->entry.pos.term,
                                    .is_promoted = slots->count > 0 && slots->items[0].is_failover };
-    else if (era != era_of(w->m->state.applied.term))
+    else if (epoch != epoch_of(w->m->state.applied.term))
         id->forced_ms = time_after(newest_ms, wall_ms);
     else
         return MACHINE_OK;

@@ -15,11 +15,11 @@ static enum node_snapshot_stage snapshot_stage(const struct node *node)
     return node_snapshot_receive_chunks(node) > 0 ? NODE_SNAPSHOT_RECEIVING : NODE_SNAPSHOT_NONE;
 }
 
-bool node_window(const struct node *node, struct node_window *ret_window)
+bool node_debug_state(const struct node *node, struct node_debug_state *ret_window)
 {
     if (node->closing_parts > 0 || !node->raft)
         return false;
-    *ret_window = (struct node_window){
+    *ret_window = (struct node_debug_state){
         .node = node,
         .cluster_id = node->identity.cluster_id,
         .member_id = node->identity.member_id,
@@ -41,7 +41,7 @@ bool node_window(const struct node *node, struct node_window *ret_window)
         .may_vote = node->may_vote,
         .is_serving = node->is_serving,
         .is_corrupt = node->is_corrupt,
-        .is_marked = node->repair.state != REPAIR_NONE,
+        .needs_repair = node->repair.state != REPAIR_NONE,
         .mark_is_changing = node_repair_is_saving(node),
         .has_failed = node->has_failed,
     };

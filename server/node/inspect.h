@@ -22,7 +22,7 @@ enum node_snapshot_stage {
     NODE_SNAPSHOT_SWITCHING, /* the store is being replaced */
 };
 
-struct node_window {
+struct node_debug_state {
     const struct node *node; /* for the accessors of modules outside server/node */
     uint64_t cluster_id;
     uint64_t member_id;
@@ -44,12 +44,12 @@ struct node_window {
     bool may_vote;
     bool is_serving;
     bool is_corrupt;
-    bool is_marked;        /* marked for repair */
+    bool needs_repair;     /* marked for repair */
     bool mark_is_changing; /* a job is writing or removing the marker */
     bool has_failed;
 };
 
 /* Returns false while the node is opening or closing, when it is only partly initialised. */
-bool node_window(const struct node *node, struct node_window *ret_window);
+bool node_debug_state(const struct node *node, struct node_debug_state *ret_window);
 
 #endif

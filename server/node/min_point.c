@@ -1,5 +1,5 @@
 /* Persists a standby's minimum recovery point. Each restore, promotion or forced restart begins a
- * new "history" of the cluster (history_id.h), in a new range of Raft terms, or "era" (era.h). */
+ * new "history" of the cluster (history_id.h), in a new range of Raft terms (epoch.h). */
 #include "server/node/min_point.h"
 
 #include <errno.h>
@@ -8,7 +8,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/log.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "server/node/replica/state.h"
 #include "storage/disk/whole_file.h"
 
@@ -114,7 +114,7 @@ static struct history_pos point_now(const struct node *node)
     struct history_pos now = node_history_applied(node);
     if (history_compare(&now.id, &point.id) != HISTORY_LATER)
         return point;
-    if (era_of(point.pos.term) == era_of(now.pos.term) && position_is_newer(point.pos, now.pos))
+    if (epoch_of(point.pos.term) == epoch_of(now.pos.term) && position_is_newer(point.pos, now.pos))
         now.pos = point.pos;
     return now;
 }
@@ -134,7 +134,7 @@ bool node_min_point_is_reached(const struct node *node)
            !history_pos_is_later(&point, &applied);
 }
 
-struct history_pos node_history_floor(const struct node *node)
+struct history_pos node_history_required(const struct node *node)
 {
     const struct history_pos applied = node_history_applied(node);
     return history_pos_is_later(&applied, &node->min_point->point) ? applied
@@ -157,8 +157,8 @@ void node_min_point_raise(struct node *node, struct raft_pos pos)
     const struct history_pos point = node->min_point->point;
     const struct history_pos applied = node_history_applied(node);
     if (history_compare(&point.id, &applied.id) == HISTORY_LATER &&
-        (era_of(pos.term) != era_of(point.pos.term) ||
-         era_of(pos.term) == era_of(applied.pos.term)))
+        (epoch_of(pos.term) != epoch_of(point.pos.term) ||
+         epoch_of(pos.term) == epoch_of(applied.pos.term)))
         return;
     node_min_point_raise_to(node, &(struct history_pos){ point.id, pos });
 }
@@ -171,10 +171,10 @@ void node_min_point_raise(struct node *node, struct raft_pos pos)
 struct history_pos node_history_received(const struct node *node)
 {
     const struct history_pos applied = node_history_applied(node);
-    const struct history_id floor = node_history_floor(node).id;
+    const struct history_id floor = node_history_required(node).id;
     const struct raft_pos last = raft_last_pos(node->raft);
-    bool has_entered = floor.is_promoted && era_of(last.term) == era_of(floor.first_term) &&
-                       era_of(last.term) != era_of(applied.pos.term);
+    bool has_entered = floor.is_promoted && epoch_of(last.term) == epoch_of(floor.first_term) &&
+                       epoch_of(last.term) != epoch_of(applied.pos.term);
     if (has_entered || history_compare(&floor, &applied.id) == HISTORY_SAME)
         return (struct history_pos){ floor, last };
     return (struct history_pos){ .id = floor };

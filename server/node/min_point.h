@@ -35,7 +35,7 @@ struct history_pos node_history_applied(const struct node *node);
 
 /* Returns the position to compare other histories with: the applied state or the minimum recovery
  * point, whichever is later. */
-struct history_pos node_history_floor(const struct node *node);
+struct history_pos node_history_required(const struct node *node);
 
 /* Returns the position that a new copy must be later than: the floor's history, as far as the log
  * has it. */

@@ -222,7 +222,7 @@ bool node_log_read(struct node *node, struct node_log_read *read);
 /* Returns 0 if the entry is no longer in the log. */
 uint64_t node_log_term(const struct node *node, uint64_t index);
 
-/* Returns the last entry that this cluster inherited from its predecessor (server/members/era.h).
+/* Returns the last entry that this cluster inherited from its predecessor (server/members/epoch.h).
  * Returns `index` if that entry is the cluster's own, or if the log does not show it. */
 uint64_t node_log_branch_point(const struct node *node, uint64_t index);
 

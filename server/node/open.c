@@ -6,7 +6,7 @@
 #include <openssl/crypto.h>
 #include <stdlib.h>
 
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
 #include "server/node/auth_state.h"
 #include "server/node/min_point.h"
 #include "server/node/peers.h"
@@ -170,8 +170,8 @@ static enum exit_code adopt_id(struct node *node, struct error *error)
     is->member_id = id;
     is->joined = true;
     is->formed = node->options.start.kind != START_LATE_JOIN;
-    is->formation_bytes =
-        is->formed ? formation_of_one(id, is->incarnation, is->formation).size : 0;
+    is->bootstrap_bytes =
+        is->formed ? bootstrap_of_one(id, is->incarnation, is->bootstrap).size : 0;
     return save_identity(node, error);
 }
 

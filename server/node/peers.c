@@ -2,7 +2,7 @@
 
 #include "base/log.h"
 #include "rpc/wire/addr.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
@@ -26,7 +26,7 @@ static const char *check_hello(struct node *node, const struct peer_hello *hello
 {
     if (membership_is_removed(&node->membership, hello->member_id)) {
         node->counters.removed_refused++;
-        bool is_fenced = hello->era < era_of(node->status.term);
+        bool is_fenced = hello->epoch < epoch_of(node->status.term);
         *ret_why = is_fenced ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
         return NODE_REMOVED_TEXT;
     }
@@ -105,7 +105,7 @@ static struct peer_options peer_options_of(struct node *node)
         .filter = node->options.peer_filter,
         .self = { .cluster_id = node->identity.cluster_id,
                   .member_id = node->identity.member_id,
-                  .era = era_of(node->status.term),
+                  .epoch = epoch_of(node->status.term),
                   .feature_level_max = machine_level_max(),
                   .server_version = slice_of_text(node->options.server_version) },
         .handlers = { .owner = node,

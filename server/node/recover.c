@@ -4,7 +4,7 @@
 #include "server/node/recover.h"
 
 #include "base/log.h"
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/persist.h"
@@ -78,15 +78,15 @@ static struct journal_options journal_options_of(const struct node *node)
 /* ---- damage ---- */
 
 /* Whether this node is the only voter, so that nothing could restore its data; learners alone
- * cannot elect a leader. Uses the saved formation record, which follows the log
- * (formation_on_members) and is kept outside the store. */
+ * cannot elect a leader. Uses the saved bootstrap record, which follows the log
+ * (bootstrap_on_members) and is kept outside the store. */
 static bool is_sole_member(const struct node *node)
 {
     const struct membership *initial_members = node->is_forced ? node_promoted_group(node) : NULL;
-    struct slice saved = slice_of(node->identity.formation, node->identity.formation_bytes);
+    struct slice saved = slice_of(node->identity.bootstrap, node->identity.bootstrap_bytes);
     if (initial_members)
         return initial_members->member_count == 1;
-    uint32_t count = formation_saved_count(saved, node->identity.member_id);
+    uint32_t count = bootstrap_saved_count(saved, node->identity.member_id);
     if (count == 0 && !node->identity.joined)
         count = node->options.initial->member_count;
     return count == 1;

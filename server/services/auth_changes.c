@@ -113,7 +113,7 @@ static bool may_hash(const struct api_call *call)
 
 static void hash_begin(struct api_call *call, const ProtobufCMessage *request, const char *password)
 {
-    static const struct api_job_type type = { .lane = IO_LANE_PASSWORD,
+    static const struct api_job_type type = { .pool = IO_POOL_PASSWORD,
                                               .run = hash_run,
                                               .done = hash_done };
     struct services *s = services_of(call);

@@ -205,7 +205,7 @@ static void check_done(struct api_job *base)
     checks_advance(s);
 }
 
-static const struct api_job_type check_type = { .lane = IO_LANE_COLD,
+static const struct api_job_type check_type = { .pool = IO_POOL_DISK,
                                                 .run = check_run,
                                                 .done = check_done };
 

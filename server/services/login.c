@@ -152,7 +152,7 @@ static void sign_done(struct api_job *job)
 
 static void sign_start(struct login *l)
 {
-    static const struct api_job_type type = { .lane = IO_LANE_PASSWORD,
+    static const struct api_job_type type = { .pool = IO_POOL_PASSWORD,
                                               .run = sign_run,
                                               .done = sign_done };
     struct services *s = services_of(l->call);

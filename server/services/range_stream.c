@@ -191,7 +191,7 @@ static void chunk_done(struct api_job *job)
 static struct chunk *chunk_new(struct range_stream *s)
 {
     static const struct api_job_type type = {
-        .lane = IO_LANE_READ, .run = chunk_run, .done = chunk_done, .keeps_data = true
+        .pool = IO_POOL_READ, .run = chunk_run, .done = chunk_done, .keeps_data = true
     };
     struct chunk *c = api_job_new(&type, s->call, s, sizeof *c);
     if (!c)

@@ -203,9 +203,9 @@ static void job_done(struct api_job *base)
         node_fail_store(base->api->options.node, base->kv, job->kv_err);
     if (!base->call)
         return;
-    r->long_read.needs_burst |= base->needs_burst;
+    r->long_read.needs_oversize |= base->needs_oversize;
     bool is_unfinished = job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE;
-    if (is_unfinished && (job->is_cold || base->needs_burst)) {
+    if (is_unfinished && (job->is_cold || base->needs_oversize)) {
         read_long_again(r);
         return;
     }
@@ -232,11 +232,11 @@ static int64_t precount(const struct read_job *job, const struct read_call *r)
     return range_precount(&context, (const Etcdserverpb__RangeRequest *)r->request);
 }
 
-static const struct api_job_type long_type = { .lane = IO_LANE_READ,
+static const struct api_job_type long_type = { .pool = IO_POOL_READ,
                                                .run = job_run,
                                                .done = job_done };
 static const struct api_job_type cold_type = {
-    .lane = IO_LANE_COLD, .run = job_run, .done = job_done, .is_short = true
+    .pool = IO_POOL_DISK, .run = job_run, .done = job_done, .is_short = true
 };
 
 static bool job_copy_request(struct read_job *job, const struct read_call *r)
@@ -269,7 +269,7 @@ static struct api_job *job_new(struct read_call *r, bool is_cold)
         job->is_cold = is_cold;
     bool has_request = job && job_copy_request(job, r);
     if (has_request && api_job_open_view(base)) {
-        api_job_limit_memory(base, r->long_read.needs_burst);
+        api_job_limit_memory(base, r->long_read.needs_oversize);
         job->precount = base->api->cold.is_cold ? -1 : precount(job, r);
         return base;
     }

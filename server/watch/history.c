@@ -219,7 +219,7 @@ static struct hub_pass *pass_new(struct hub *hub)
     if (!pass)
         return NULL;
     pass->hub = hub;
-    pass->job = (struct io_job){ .run = pass_run, .done = pass_done, .lane = IO_LANE_CHUNK };
+    pass->job = (struct io_job){ .run = pass_run, .done = pass_done, .pool = IO_POOL_CHUNK };
     list_init(&pass->job.link);
     arena_init(&pass->arena, PASS_ARENA_BYTES_MAX);
     range_index_init(&pass->index, pass->buckets, PASS_BUCKETS, hub->index.seed);

@@ -13,14 +13,14 @@ enum {
     AT_SUM = 0,
     AT_MAGIC = 8,
     AT_FORMAT = 16,
-    AT_FORMATION_BYTES = 20,
+    AT_BOOTSTRAP_BYTES = 20,
     AT_CLUSTER = 24,
     AT_MEMBER = 32,
     AT_INCARNATION = 40,
     AT_FORMED = 56,
     AT_JOINED = 57,
     AT_KEYS_ID = 60,
-    AT_FORMATION = 64,
+    AT_BOOTSTRAP = 64,
 };
 
 enum { IDENTITY_FORMAT = 2, MAGIC_BYTES = 8 };
@@ -91,15 +91,15 @@ enum identity_err identity_lock(struct io *io, int dir_fd, int *ret_lock_fd)
 
 static enum identity_err decode(struct slice in, struct identity *ret_identity)
 {
-    if (in.size < AT_FORMATION || memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
+    if (in.size < AT_BOOTSTRAP || memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
         get_le64(in.data + AT_SUM) != checksum_of(in.data, in.size))
         return IDENTITY_E_CORRUPT;
     /* The checksum is valid, so an unknown format comes from another version. */
     if (get_le32(in.data + AT_FORMAT) != IDENTITY_FORMAT)
         return IDENTITY_E_VERSION;
-    size_t formation_bytes = get_le32(in.data + AT_FORMATION_BYTES);
-    if (formation_bytes > IDENTITY_FORMATION_BYTES_MAX ||
-        formation_bytes != in.size - AT_FORMATION || in.data[AT_FORMED] > 1 ||
+    size_t bootstrap_bytes = get_le32(in.data + AT_BOOTSTRAP_BYTES);
+    if (bootstrap_bytes > IDENTITY_BOOTSTRAP_BYTES_MAX ||
+        bootstrap_bytes != in.size - AT_BOOTSTRAP || in.data[AT_FORMED] > 1 ||
         in.data[AT_JOINED] > 1)
         return IDENTITY_E_CORRUPT;
     ret_identity->cluster_id = get_le64(in.data + AT_CLUSTER);
@@ -108,15 +108,15 @@ static enum identity_err decode(struct slice in, struct identity *ret_identity)
     ret_identity->formed = in.data[AT_FORMED] == 1;
     ret_identity->joined = in.data[AT_JOINED] == 1;
     ret_identity->keys_id = get_le32(in.data + AT_KEYS_ID);
-    memcpy(ret_identity->formation, in.data + AT_FORMATION, formation_bytes);
-    ret_identity->formation_bytes = formation_bytes;
+    memcpy(ret_identity->bootstrap, in.data + AT_BOOTSTRAP, bootstrap_bytes);
+    ret_identity->bootstrap_bytes = bootstrap_bytes;
     return IDENTITY_OK;
 }
 
 enum identity_err identity_load(struct io *io, int dir_fd, struct identity *ret_identity)
 {
     /* Read one extra byte, so that an oversized file fails verification. */
-    enum { BYTES_MAX = AT_FORMATION + IDENTITY_FORMATION_BYTES_MAX + 1 };
+    enum { BYTES_MAX = AT_BOOTSTRAP + IDENTITY_BOOTSTRAP_BYTES_MAX + 1 };
     uint8_t *bytes = malloc(BYTES_MAX);
     if (!bytes)
         return IDENTITY_E_IO;
@@ -132,26 +132,26 @@ enum identity_err identity_load(struct io *io, int dir_fd, struct identity *ret_
 
 static size_t encode(uint8_t *to, const struct identity *identity)
 {
-    size_t size = AT_FORMATION + identity->formation_bytes;
-    memset(to, 0, AT_FORMATION);
+    size_t size = AT_BOOTSTRAP + identity->bootstrap_bytes;
+    memset(to, 0, AT_BOOTSTRAP);
     memcpy(to + AT_MAGIC, magic, MAGIC_BYTES);
     put_le32(to + AT_FORMAT, IDENTITY_FORMAT);
-    put_le32(to + AT_FORMATION_BYTES, (uint32_t)identity->formation_bytes);
+    put_le32(to + AT_BOOTSTRAP_BYTES, (uint32_t)identity->bootstrap_bytes);
     put_le64(to + AT_CLUSTER, identity->cluster_id);
     put_le64(to + AT_MEMBER, identity->member_id);
     memcpy(to + AT_INCARNATION, identity->incarnation, INCARNATION_BYTES);
     to[AT_FORMED] = identity->formed ? 1 : 0;
     to[AT_JOINED] = identity->joined;
     put_le32(to + AT_KEYS_ID, identity->keys_id);
-    memcpy(to + AT_FORMATION, identity->formation, identity->formation_bytes);
+    memcpy(to + AT_BOOTSTRAP, identity->bootstrap, identity->bootstrap_bytes);
     put_le64(to + AT_SUM, checksum_of(to, size));
     return size;
 }
 
 enum identity_err identity_save(struct io *io, int dir_fd, const struct identity *identity)
 {
-    ASSERT(identity->formation_bytes <= IDENTITY_FORMATION_BYTES_MAX);
-    uint8_t *bytes = malloc(AT_FORMATION + identity->formation_bytes);
+    ASSERT(identity->bootstrap_bytes <= IDENTITY_BOOTSTRAP_BYTES_MAX);
+    uint8_t *bytes = malloc(AT_BOOTSTRAP + identity->bootstrap_bytes);
     if (!bytes)
         return IDENTITY_E_IO;
     size_t size = encode(bytes, identity);

@@ -3,8 +3,8 @@
  * The file `identity` is replaced atomically: write, sync, rename, sync the directory (I7a).
  * Layout, little-endian:
  *   0 checksum of the rest (8) | 8 magic "HFIDENT" and a zero (8) | 16 format, 2 (4) |
- *   20 formation bytes (4) | 24 cluster ID (8) | 32 member ID (8) | 40 incarnation (16) |
- *   56 formed (1) | 57 joined (1) | 58 zero (2) | 60 keyring ID (4) | 64 formation
+ *   20 bootstrap bytes (4) | 24 cluster ID (8) | 32 member ID (8) | 40 incarnation (16) |
+ *   56 formed (1) | 57 joined (1) | 58 zero (2) | 60 keyring ID (4) | 64 bootstrap
  *
  * Thread: one at a time. Blocking: call before the loop starts, or from a job.
  * Errors: IDENTITY_ERRORS. */
@@ -15,7 +15,7 @@
 #include "base/error.h"
 #include "base/io.h"
 
-enum { INCARNATION_BYTES = 16, IDENTITY_FORMATION_BYTES_MAX = 1 << 16 };
+enum { INCARNATION_BYTES = 16, IDENTITY_BOOTSTRAP_BYTES_MAX = 1 << 16 };
 
 #define IDENTITY_ERRORS(X)                                                                        \
     X(IDENTITY_OK, "ok")                                                                          \
@@ -38,8 +38,8 @@ struct identity {
     bool formed;      /* the initial members have agreed on their incarnations */
     bool joined;      /* added to an existing cluster, so flags do not define the membership */
     uint32_t keys_id; /* keyring_id; 0: the directory is not encrypted */
-    uint8_t formation[IDENTITY_FORMATION_BYTES_MAX]; /* holdfastpb.Formation, opaque here */
-    size_t formation_bytes;
+    uint8_t bootstrap[IDENTITY_BOOTSTRAP_BYTES_MAX]; /* holdfastpb.Bootstrap, opaque here */
+    size_t bootstrap_bytes;
 };
 
 /* Derives a unique ID from the incarnation, for a node that holds a copy but is not a member. */

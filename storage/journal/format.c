@@ -149,8 +149,8 @@ size_t journal_batch_entries_at(const struct journal_owner *owner)
     return JOURNAL_BATCH_HEADER_BYTES + (owner->cipher ? CIPHER_HEADER_BYTES : 0);
 }
 
-uint64_t journal_batch_seal(uint8_t *to, const struct journal_owner *owner,
-                            const struct journal_batch_header *header)
+uint64_t journal_batch_finalize(uint8_t *to, const struct journal_owner *owner,
+                                const struct journal_batch_header *header)
 {
     uint64_t used = JOURNAL_BATCH_HEADER_BYTES + (uint64_t)header->payload_bytes;
     uint64_t size = journal_batch_bytes(header->payload_bytes);

@@ -105,14 +105,14 @@ struct journal_batch_header {
 /* Returns the on-disk size of a batch, including padding. */
 uint64_t journal_batch_bytes(uint64_t payload_bytes);
 
-/* Returns the offset in a batch at which to put the entries before sealing it. */
+/* Returns the offset in a batch at which to put the entries before finalizing it. */
 size_t journal_batch_entries_at(const struct journal_owner *owner);
 
 /* Writes the header and padding around a payload that is already in place, encrypting the payload
  * if is_encrypted is set. The result is journal_batch_bytes long. Returns the batch's checksum,
  * which becomes the prev_sum of the next batch. */
-uint64_t journal_batch_seal(uint8_t *to, const struct journal_owner *owner,
-                            const struct journal_batch_header *header);
+uint64_t journal_batch_finalize(uint8_t *to, const struct journal_owner *owner,
+                                const struct journal_batch_header *header);
 
 /* Checks only the header; `in` must hold at least JOURNAL_ALIGN_BYTES. Returns OK, BLANK, BAD or
  * VERSION. */

@@ -69,8 +69,8 @@ static bool write_needs_segment(const struct journal *j, uint64_t size)
     return !current || size > j->segment_bytes - current->end;
 }
 
-/* Seals the batch and determines its offset on disk. A segment's header and first batch go in one
- * write; if either is torn, neither counts. */
+/* Finalizes the batch and determines its offset on disk. A segment's header and first batch go in
+ * one write; if either is torn, neither counts. */
 static void write_prepare(struct journal *j)
 {
     struct journal_pending_write *w = &j->write;
@@ -79,7 +79,7 @@ static void write_prepare(struct journal *j)
         journal_segment_activate(j);
     struct journal_segment *s = journal_current(j);
     w->header.generation = s->generation;
-    w->sum = journal_batch_seal(j->buffer + JOURNAL_ALIGN_BYTES, &j->owner, &w->header);
+    w->sum = journal_batch_finalize(j->buffer + JOURNAL_ALIGN_BYTES, &j->owner, &w->header);
     j->op.fd = s->fd;
     j->op.flags = IO_WRITE_DURABLE;
     j->op.offset = s->end;

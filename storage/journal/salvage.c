@@ -215,7 +215,7 @@ static uint64_t batch_build(struct salvage *s)
         .reset = JOURNAL_RESET_DROP,
         .reset_pos = s->flushed,
     };
-    j->sum = journal_batch_seal(j->buffer + JOURNAL_ALIGN_BYTES, &j->owner, &header);
+    j->sum = journal_batch_finalize(j->buffer + JOURNAL_ALIGN_BYTES, &j->owner, &header);
     j->number = header.number;
     j->hard = header.hard;
     return journal_batch_bytes(header.payload_bytes);

@@ -1,7 +1,7 @@
 #include "storage/snapshot/etcd_file.h"
 
 #include "base/bytes.h"
-#include "storage/snapshot/seal.h"
+#include "storage/snapshot/trailer.h"
 #include "storage/tree/rev.h"
 
 enum {
@@ -67,7 +67,7 @@ enum bolt_err etcd_file_open(struct etcd_file *file, struct io *io, int fd)
     if (size < 0)
         return FAIL(&file->bolt.error, BOLT_E_IO, "%s", strerror((int)-size));
     uint64_t file_bytes = (uint64_t)size;
-    uint64_t hash_bytes = file_bytes % SECTOR_BYTES == SEAL_HASH_BYTES ? SEAL_HASH_BYTES : 0;
+    uint64_t hash_bytes = file_bytes % SECTOR_BYTES == ETCD_SHA256_BYTES ? ETCD_SHA256_BYTES : 0;
     enum bolt_err err = bolt_file_open(&file->bolt, io, fd, file_bytes - hash_bytes);
     file->file_bytes = file_bytes;
     return err == BOLT_OK ? meta_load(file) : err;

@@ -19,7 +19,7 @@ extern const char *const etcd_file_buckets[ETCD_BUCKET_COUNT];
 
 struct etcd_file {
     struct bolt_file bolt;
-    uint64_t file_bytes;                      /* including seal and hash */
+    uint64_t file_bytes;                      /* including trailer and hash */
     int64_t compact_revision;                 /* as reported to clients; 0: never compacted */
     int64_t compacted_revision;               /* superseded rows are removed up to here */
     uint64_t applied_index;                   /* 0 before etcd 3.4 */

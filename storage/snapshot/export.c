@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "storage/snapshot/bolt_write.h"
 #include "storage/snapshot/etcd_row.h"
-#include "storage/snapshot/seal.h"
+#include "storage/snapshot/trailer.h"
 #include "storage/store/write.h"
 #include "storage/tree/rev.h"
 #include "storage/tree/table.h"
@@ -43,9 +43,9 @@ struct snapshot_export {
     struct buffer packed; /* the row's value in etcd's format */
     struct pass pass;
     uint64_t pages_bytes; /* 0: not measured yet */
-    struct seal_writer *seal;
+    struct trailer_writer *trailer;
     uint64_t waiting_offset; /* file offset of `waiting` */
-    struct slice waiting;    /* generated but not yet returned; owned by the writer or the seal */
+    struct slice waiting; /* generated but not yet returned; owned by the writer or the trailer */
 };
 
 /* ---- rows ---- */
@@ -223,14 +223,14 @@ static enum snapshot_err pass_begin(struct snapshot_export *e)
     e->waiting = slice_of(NULL, 0);
     e->waiting_offset = 0;
     if (e->pages_bytes > 0) {
-        seal_writer_free(e->seal);
-        e->seal = seal_writer_new(e->pages_bytes);
+        trailer_writer_free(e->trailer);
+        e->trailer = trailer_writer_new(e->pages_bytes);
     }
-    bool ok = e->pass.writer != NULL && (e->pages_bytes == 0 || e->seal != NULL) &&
+    bool ok = e->pass.writer != NULL && (e->pages_bytes == 0 || e->trailer != NULL) &&
               bolt_writer_bucket(e->pass.writer, buckets[0].name);
     if (ok && e->pages_bytes > 0) {
         e->waiting = bolt_writer_output(e->pass.writer);
-        seal_writer_add(e->seal, e->waiting);
+        trailer_writer_add(e->trailer, e->waiting);
     }
     return ok ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
@@ -258,7 +258,7 @@ static enum snapshot_err pass_advance(struct snapshot_export *e)
 
 static uint64_t file_bytes(const struct snapshot_export *e)
 {
-    return e->pages_bytes + seal_bytes(e->pages_bytes);
+    return e->pages_bytes + trailer_bytes(e->pages_bytes);
 }
 
 /* Generates the next part of the file into `waiting`. */
@@ -268,13 +268,13 @@ static enum snapshot_err file_advance(struct snapshot_export *e)
     bolt_writer_output_taken(e->pass.writer);
     e->waiting = slice_of(NULL, 0);
     if (e->pass.ended) {
-        e->waiting = seal_writer_end(e->seal);
+        e->waiting = trailer_writer_end(e->trailer);
         return SNAPSHOT_OK;
     }
     enum snapshot_err err = pass_advance(e);
     e->waiting = bolt_writer_output(e->pass.writer);
     if (err == SNAPSHOT_OK)
-        seal_writer_add(e->seal, e->waiting);
+        trailer_writer_add(e->trailer, e->waiting);
     return err;
 }
 
@@ -344,7 +344,7 @@ void snapshot_export_close(struct snapshot_export *e)
     ASSERT(e->reading == NULL);
     store_hold_end(e->store, &e->hold);
     bolt_writer_free(e->pass.writer);
-    seal_writer_free(e->seal);
+    trailer_writer_free(e->trailer);
     arena_done(&e->arena);
     buffer_done(&e->packed);
     free(e);
@@ -388,9 +388,9 @@ void snapshot_export_read(struct snapshot_export *e, struct snapshot_export_read
     read->bytes = slice_of(NULL, 0);
     read->last = false;
     read->remaining_bytes = 0;
-    /* Queued behind long reads (IO_LANE_READ), each chunk could wait for a minute. */
+    /* Queued behind long reads (IO_POOL_READ), each chunk could wait for a minute. */
     read->job = (struct io_job){
-        .run = read_run, .done = read_done, .lane = IO_LANE_CHUNK, .is_first = true
+        .run = read_run, .done = read_done, .pool = IO_POOL_CHUNK, .is_first = true
     };
     list_init(&read->job.link);
     io_offload(e->store->io, &read->job);

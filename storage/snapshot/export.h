@@ -1,8 +1,8 @@
 /* export.h: streams the published state of a store as a snapshot file, in chunks.
  *
- * The file is an etcd database (bolt_format.h, etcd_row.h) followed by a seal and a SHA-256
- * (seal.h). This is what `etcdctl snapshot save` expects from a server, and etcdutl can restore it.
- * Holdfast has no snapshot file format of its own: one would be no smaller, and a shared format
+ * The file is an etcd database (bolt_format.h, etcd_row.h) followed by a trailer and a SHA-256
+ * (trailer.h). This is what `etcdctl snapshot save` expects from a server, and etcdutl can restore
+ * it. Holdfast has no snapshot file format of its own: one would be no smaller, and a shared format
  * lets clusters migrate in either direction without conversion.
  *
  * The rows are read twice, as bolt_write.h requires: once to measure and once to write. Nothing is

@@ -14,7 +14,7 @@ enum {
 };
 
 /* A member this far behind has nothing more urgent to do. */
-static const enum io_lane sink_lane = IO_LANE_COLD;
+static const enum io_pool sink_pool = IO_POOL_DISK;
 
 /* Records waiting to be written to the rev tree, already in its order. */
 struct pending {
@@ -120,7 +120,7 @@ static bool memtable_is_full(const struct snapshot_sink *sink)
     return memtable_bytes(sink->memtable) >= sink->options.batch_bytes;
 }
 
-/* Until the last batch, the meta row publishes nothing. */
+/* Batches stay invisible to readers until the last one. */
 static enum store_err batch_write(struct snapshot_sink *sink, bool is_last)
 {
     struct store_writer w;
@@ -396,7 +396,7 @@ void snapshot_sink_add(struct snapshot_sink *sink, struct snapshot_add *add)
     add->sink = sink;
     add->err = sink->failed;
     add->complete = false;
-    io_job_start(sink->options.io, &add->job, sink_lane, add_run, add_done);
+    io_job_start(sink->options.io, &add->job, sink_pool, add_run, add_done);
 }
 
 const struct snapshot_meta *snapshot_sink_meta(const struct snapshot_sink *sink)
@@ -440,5 +440,5 @@ void snapshot_sink_end(struct snapshot_sink *sink, bool keep, void (*fn)(void *o
     sink->keep = keep;
     sink->end_fn = fn;
     sink->end_owner = owner;
-    io_job_start(sink->options.io, &sink->end_job, sink_lane, end_run, end_done);
+    io_job_start(sink->options.io, &sink->end_job, sink_pool, end_run, end_done);
 }

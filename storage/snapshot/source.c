@@ -367,10 +367,10 @@ void snapshot_source_read(struct snapshot_source *source, struct snapshot_read *
     read->block = NULL;
     read->chunk = slice_of(NULL, 0);
     read->last = false;
-    /* A member is waiting for each chunk, and would time out behind long reads (IO_LANE_READ). */
+    /* A member is waiting for each chunk, and would time out behind long reads (IO_POOL_READ). */
     read->job = (struct io_job){ .run = source->hold.ended ? expired_run : read_run,
                                  .done = read_done,
-                                 .lane = IO_LANE_COLD };
+                                 .pool = IO_POOL_DISK };
     list_init(&read->job.link);
     io_offload(source->store->io, &read->job);
 }

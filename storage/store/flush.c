@@ -283,7 +283,7 @@ void store_flush_begin(struct store *s, struct store_flush *flush)
     flush->reclaim_errno = 0;
     flush->job.run = flush_run;
     flush->job.done = flush_done;
-    flush->job.lane = flush->lane;
-    flush->job.is_first = flush->lane != IO_LANE_BACKGROUND;
+    flush->job.pool = flush->pool;
+    flush->job.is_first = flush->pool != IO_POOL_BACKGROUND;
     io_offload(s->io, &flush->job);
 }

@@ -103,7 +103,7 @@ struct store_flush {
     uint64_t log_keep_index; /* entries from this index on are kept */
     uint64_t compact_rows_max;
     bool reclaim;                            /* afterwards, return free pages to the filesystem */
-    enum io_lane lane;                       /* determines its priority on a busy machine */
+    enum io_pool pool;                       /* determines its priority on a busy machine */
     void (*done)(struct store_flush *flush); /* called on the loop */
     void *owner;
     /* Set on completion. */

@@ -2,7 +2,7 @@
  *
  * Completions and jobs are queued until file_io_run. Time advances only in file_io_advance. Network
  * calls return -ENOSYS.
- * Owner: the caller, in place. Thread: one.
+ * Owner: the caller (embedded). Thread: one.
  * Bounds: FILE_IO_WAITING_MAX completions and jobs, then -EAGAIN or an assert. */
 #ifndef TESTS_CRASH_FILE_IO_H
 #define TESTS_CRASH_FILE_IO_H

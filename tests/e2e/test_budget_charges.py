@@ -222,7 +222,7 @@ def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(nod
 
 
 def test_concurrent_huge_reads_take_turns(node):
-    """Each needs more memory than a job may use without the burst permit (server/api/job.h)."""
+    """Each needs more memory than a job may use without the oversize permit (server/api/job.h)."""
     read = pb.RequestOp(request_range=pb.RangeRequest(key=b"v"))
     with Rpc(node) as rpc:
         rpc.put(b"v", bytes(MB))

@@ -4,7 +4,7 @@
 #include "storage/snapshot/bolt_write.h"
 #include "storage/snapshot/etcd_status.h"
 #include "storage/snapshot/import.h"
-#include "storage/snapshot/seal.h"
+#include "storage/snapshot/trailer.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { RESEALED = 1, ROWS = 6 };
@@ -72,7 +72,7 @@ static void run(struct slice input)
             put_le64(file_bytes + at + BOLT_AT_SUM, bolt_meta_checksum(file_bytes + at));
     }
     struct error error;
-    IGNORE(seal_check(&io, 0, file_size, NULL, NULL, &error) == SEAL_INTACT, "any");
+    IGNORE(trailer_check(&io, 0, file_size, NULL, NULL, &error) == TRAILER_INTACT, "any");
     struct etcd_file file;
     struct etcd_status status;
     struct etcd_hash_kv hash;

@@ -53,7 +53,7 @@ extern const struct fuzz_target fuzz_snapshot;
 extern const struct fuzz_target fuzz_etcd_file;
 extern const struct fuzz_target fuzz_config;
 extern const struct fuzz_target fuzz_membership;
-extern const struct fuzz_target fuzz_formation;
+extern const struct fuzz_target fuzz_bootstrap;
 extern const struct fuzz_target fuzz_options;
 extern const struct fuzz_target fuzz_request;
 extern const struct fuzz_target fuzz_http2;

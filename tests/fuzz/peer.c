@@ -1,5 +1,5 @@
 /* Fuzzes the entire byte stream of a peer connection: frames, messages, and the Raft core,
- * formation and validation code that consume them. A bad frame must always be counted and must
+ * bootstrap and validation code that consume them. A bad frame must always be counted and must
  * close its connection. */
 #include <stdlib.h>
 
@@ -10,7 +10,7 @@
 #include "rpc/peer/frame.h"
 #include "rpc/peer/peer.h"
 #include "server/keyspace/check.h"
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
 #include "storage/snapshot/format.h"
 #include "tests/fuzz/core.h"
 #include "tests/fuzz/fuzz.h"
@@ -32,7 +32,7 @@ enum op {
 static struct fake_net net;
 static struct peer_net *peers;
 static struct core core;
-static struct formation formation;
+static struct bootstrap bootstrap;
 static bool closed;
 
 /* ---- link callbacks ---- */
@@ -45,8 +45,8 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
         IGNORE(peer_net_add(peers, hello->member_id, hello->peer_urls, hello->peer_url_count) != 0,
                "either result is valid");
     bool is_final = false;
-    struct formation_effects effects;
-    const char *refusal = formation_on_hello(&formation, hello->member_id, hello->incarnation,
+    struct bootstrap_effects effects;
+    const char *refusal = bootstrap_on_hello(&bootstrap, hello->member_id, hello->incarnation,
                                              hello->initial_cluster_hash, &is_final, &effects);
     *ret_why = is_final ? PEER_REJECTION_DISK : PEER_REJECTION_TEMPORARY;
     return refusal;
@@ -55,8 +55,8 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
 static void on_refused(void *owner, uint64_t member, struct slice text, enum peer_rejection why)
 {
     (void)owner, (void)text;
-    struct formation_effects effects;
-    formation_on_refused(&formation, member, why == PEER_REJECTION_DISK, &effects);
+    struct bootstrap_effects effects;
+    bootstrap_on_refused(&bootstrap, member, why == PEER_REJECTION_DISK, &effects);
 }
 
 static void on_link(void *owner, uint64_t member, bool up)
@@ -75,13 +75,13 @@ static bool on_raft(void *owner, const struct raft_msg *msg)
     return core_message(&core, msg);
 }
 
-static bool on_formation(void *owner, uint64_t member, struct slice bytes)
+static bool on_bootstrap(void *owner, uint64_t member, struct slice bytes)
 {
     (void)owner;
-    struct formation_effects effects;
-    bool is_possible = formation_on_announce(&formation, member, bytes, &effects);
+    struct bootstrap_effects effects;
+    bool is_possible = bootstrap_on_announce(&bootstrap, member, bytes, &effects);
     if (effects.save)
-        formation_on_saved(&formation, &effects);
+        bootstrap_on_saved(&bootstrap, &effects);
     return is_possible;
 }
 
@@ -188,7 +188,7 @@ static struct peer_hello hello_of(uint64_t from, uint64_t to)
                                 .member_id = from,
                                 .to_member_id = to,
                                 .feature_level_max = 1,
-                                .initial_cluster_hash = formation_hello_hash(&formation),
+                                .initial_cluster_hash = bootstrap_hello_hash(&bootstrap),
                                 .server_version = slice_of_text("3.7.1"),
                                 .peer_url_count = from == 3,
                                 .peer_urls = { "http://127.0.0.1:3" } };
@@ -208,16 +208,16 @@ static void membership_build(struct membership *m)
     }
 }
 
-static void formation_create(void)
+static void bootstrap_create(void)
 {
     static const uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES] = { 0x21 };
     struct membership initial;
     membership_build(&initial);
-    struct formation_options options = { .own_id = OWN,
+    struct bootstrap_options options = { .own_id = OWN,
                                          .incarnation = incarnation,
                                          .initial = &initial };
-    struct formation_effects effects;
-    ASSERT(formation_open(&formation, &options, &effects) == FORMATION_OK);
+    struct bootstrap_effects effects;
+    ASSERT(bootstrap_open(&bootstrap, &options, &effects) == BOOTSTRAP_OK);
     membership_done(&initial);
 }
 
@@ -225,7 +225,7 @@ static void node_create(uint8_t start)
 {
     fake_net_init(&net);
     core_open(&core, start);
-    formation_create();
+    bootstrap_create();
     struct peer_options options = {
         .io = &net.io,
         .self = hello_of(OWN, 0),
@@ -235,7 +235,7 @@ static void node_create(uint8_t start)
             .on_link = on_link,
             .on_process_dead = on_process_dead,
             .on_raft = on_raft,
-            .on_formation = on_formation,
+            .on_bootstrap = on_bootstrap,
             .on_forward = on_forward,
             .on_forward_refused = on_forward_refused,
             .on_link_error = on_link_error,
@@ -329,7 +329,7 @@ static void feed_frame(int fd, struct slice head, struct slice attachment)
         memcpy(to + head.size, attachment.data, attachment.size);
     reseal_entries(to + head.size, attachment.size);
     reseal_chunk(to + head.size, attachment.size);
-    peer_frame_seal(frame, (uint32_t)head.size, (uint32_t)attachment.size);
+    peer_frame_finalize(frame, (uint32_t)head.size, (uint32_t)attachment.size);
     feed(fd, slice_of(frame, size));
     free(frame);
 }
@@ -437,7 +437,7 @@ static struct raft_entry config_entry(struct raft_pos pos)
     struct block *block = block_new(entry_size_bytes(&header));
     ASSERT(block);
     memcpy(block->data + entry_payload_offset(&header), bytes.data, bytes.size);
-    entry_seal(block->data, &header);
+    entry_finalize(block->data, &header);
     arena_done(&arena);
     return (struct raft_entry){ pos, RAFT_ENTRY_CONFIG,
                                 slice_of(block->data, block->capacity_bytes), block };
@@ -572,9 +572,9 @@ static void seed_reader(fuzz_seed_fn *add, void *owner)
 
 static void seeds(fuzz_seed_fn *add, void *owner)
 {
-    static const uint8_t formation_bytes[] = { 0x08, 0x01 };
+    static const uint8_t bootstrap_bytes[] = { 0x08, 0x01 };
     static const uint8_t command[] = { 0x0a, 0x06, 0x0a, 0x01, 'k', 0x12, 0x01, 'v' };
-    formation_create();
+    bootstrap_create();
     seeds_raft(add, owner);
     seed_configs(add, owner);
     seed_repair(add, owner);
@@ -583,7 +583,7 @@ static void seeds(fuzz_seed_fn *add, void *owner)
     seed_reader(add, owner);
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_ping());
-    put_frame(peer_encode_formation(slice_of(formation_bytes, sizeof formation_bytes)));
+    put_frame(peer_encode_bootstrap(slice_of(bootstrap_bytes, sizeof bootstrap_bytes)));
     struct peer_forward forward = { .request_id = 5,
                                     .term = 2,
                                     .user = slice_of_text("u"),

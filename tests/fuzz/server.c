@@ -1,4 +1,4 @@
-/* Fuzzes the remaining input from operators, clients and members: memberships, formation records,
+/* Fuzzes the remaining input from operators, clients and members: memberships, bootstrap records,
  * flags, configuration files and requests. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 #include "proto/pb_arena.h"
 #include "server/daemon/options.h"
 #include "server/keyspace/check.h"
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/support/request_maker.h"
 
@@ -93,56 +93,56 @@ static void membership_seeds(fuzz_seed_fn *add, void *owner)
 const struct fuzz_target fuzz_membership = { "membership", 30000, membership_run, membership_seeds,
                                              NULL };
 
-/* ---- formation ---- */
+/* ---- bootstrap ---- */
 
 static const uint8_t own_incarnation[MEMBERSHIP_INCARNATION_BYTES] = { 1 };
 
 /* If the first byte is even, the rest is the record saved in the data directory; if odd, a record
  * announced by another member. */
-static void formation_run(struct slice input)
+static void bootstrap_run(struct slice input)
 {
-    static struct formation f;
+    static struct bootstrap f;
     struct fuzz_reader r = { input };
     bool is_announced = fuzz_u8(&r) % 2 != 0;
     struct membership m;
     membership_three(&m);
-    struct formation_options options = { .own_id = m.members[0].id,
+    struct bootstrap_options options = { .own_id = m.members[0].id,
                                          .incarnation = own_incarnation,
                                          .initial = &m };
     if (!is_announced)
         options.saved = r.left;
-    struct formation_effects effects;
+    struct bootstrap_effects effects;
     bool final = false;
-    if (formation_open(&f, &options, &effects) == FORMATION_OK && is_announced) {
-        IGNORE(formation_on_hello(&f, m.members[1].id, own_incarnation, formation_hello_hash(&f),
+    if (bootstrap_open(&f, &options, &effects) == BOOTSTRAP_OK && is_announced) {
+        IGNORE(bootstrap_on_hello(&f, m.members[1].id, own_incarnation, bootstrap_hello_hash(&f),
                                   &final, &effects) != NULL,
                "either result is valid");
         if (effects.save)
-            formation_on_saved(&f, &effects);
-        IGNORE(!formation_on_announce(&f, m.members[1].id, r.left, &effects), "likewise");
+            bootstrap_on_saved(&f, &effects);
+        IGNORE(!bootstrap_on_announce(&f, m.members[1].id, r.left, &effects), "likewise");
         if (effects.save)
-            formation_on_saved(&f, &effects);
+            bootstrap_on_saved(&f, &effects);
     }
     membership_done(&m);
 }
 
-static void formation_seeds(fuzz_seed_fn *add, void *owner)
+static void bootstrap_seeds(fuzz_seed_fn *add, void *owner)
 {
-    static struct formation f;
+    static struct bootstrap f;
     struct membership m;
-    struct formation_effects effects;
+    struct bootstrap_effects effects;
     bool final = false;
     membership_three(&m);
-    struct formation_options options = { .own_id = m.members[1].id,
+    struct bootstrap_options options = { .own_id = m.members[1].id,
                                          .incarnation = own_incarnation,
                                          .initial = &m };
-    ASSERT(formation_open(&f, &options, &effects) == FORMATION_OK);
+    ASSERT(bootstrap_open(&f, &options, &effects) == BOOTSTRAP_OK);
     for (uint32_t i = 0; i < 3; i += 2) {
-        ASSERT(formation_on_hello(&f, m.members[i].id, own_incarnation, formation_hello_hash(&f),
+        ASSERT(bootstrap_on_hello(&f, m.members[i].id, own_incarnation, bootstrap_hello_hash(&f),
                                   &final, &effects) == NULL);
         if (effects.save) {
             add_kind(add, owner, "saved", 0, effects.save_bytes);
-            formation_on_saved(&f, &effects);
+            bootstrap_on_saved(&f, &effects);
         }
         if (effects.announce_all || effects.announce_to != 0)
             add_kind(add, owner, "announced", 1, effects.announce);
@@ -151,7 +151,7 @@ static void formation_seeds(fuzz_seed_fn *add, void *owner)
     membership_done(&m);
 }
 
-const struct fuzz_target fuzz_formation = { "formation", 20000, formation_run, formation_seeds,
+const struct fuzz_target fuzz_bootstrap = { "bootstrap", 20000, bootstrap_run, bootstrap_seeds,
                                             NULL };
 
 /* ---- flags and files ---- */

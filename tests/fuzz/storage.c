@@ -49,7 +49,7 @@ static void entry_check(struct slice bytes, struct entry_header header)
     uint8_t *again = copy_of(bytes);
     header.user.data = again + (header.user.data - bytes.data);
     ASSERT(bytes.size == entry_size_bytes(&header));
-    entry_seal(again, &header);
+    entry_finalize(again, &header);
     ASSERT(memcmp(again, bytes.data, bytes.size) == 0);
     free(again);
 }
@@ -90,7 +90,7 @@ static void entry_seeds(fuzz_seed_fn *add, void *owner)
                                    .user = slice_of_text("somebody"),
                                    .payload_bytes = 4 };
     uint8_t bytes[ENTRY_HEADER_BYTES_MAX + 4] = { 0 };
-    entry_seal(bytes, &header);
+    entry_finalize(bytes, &header);
     add_sealed(add, owner, "user", slice_of(bytes, entry_size_bytes(&header)));
 }
 
@@ -153,7 +153,7 @@ static void page_seeds(fuzz_seed_fn *add, void *owner)
                                            .entry_count = 1,
                                            .payload_bytes = (uint32_t)entry.bytes.size };
     memcpy(bytes + JOURNAL_BATCH_HEADER_BYTES, entry.bytes.data, entry.bytes.size);
-    journal_batch_seal(bytes, &of, &header);
+    journal_batch_finalize(bytes, &of, &header);
     add_sealed(add, owner, "batch", slice_of(bytes, 512));
     block_unref(entry.block);
 }
@@ -211,7 +211,7 @@ static void journal_image(uint8_t image[FILES][SEGMENT_BYTES], enum journal_rese
         prev = entry.pos;
         header.payload_bytes = (uint32_t)entry.bytes.size;
         memcpy(image[file] + at + JOURNAL_BATCH_HEADER_BYTES, entry.bytes.data, entry.bytes.size);
-        sum = journal_batch_seal(image[file] + at, &owner, &header);
+        sum = journal_batch_finalize(image[file] + at, &owner, &header);
         at += journal_batch_bytes(header.payload_bytes);
         block_unref(entry.block);
     }
@@ -415,7 +415,7 @@ static void identity_run(struct slice input)
     struct identity *identity = calloc(1, sizeof *identity);
     ASSERT(identity != NULL);
     if (identity_load(io, root_fd, identity) == IDENTITY_OK)
-        ASSERT(identity->formation_bytes <= IDENTITY_FORMATION_BYTES_MAX);
+        ASSERT(identity->bootstrap_bytes <= IDENTITY_BOOTSTRAP_BYTES_MAX);
     free(identity);
     free(copy);
     fake_io_free(fake);
@@ -424,7 +424,7 @@ static void identity_run(struct slice input)
 static void identity_seeds(fuzz_seed_fn *add, void *owner)
 {
     static struct identity identity = {
-        .cluster_id = 7, .member_id = 3, .formed = true, .formation = { 8, 1 }, .formation_bytes = 2
+        .cluster_id = 7, .member_id = 3, .formed = true, .bootstrap = { 8, 1 }, .bootstrap_bytes = 2
     };
     struct fake_io *fake = fake_io_new(1);
     struct io *io = fake_io_io(fake);

@@ -53,7 +53,7 @@ static void seal(void)
     for (uint32_t i = 0; i < PERF_BATCH; i++, header.pos.index++) {
         header.request_id = i + 1;
         memcpy(batch->data + i * size + entry_payload_offset(&header), payload, sizeof payload);
-        entry_seal(batch->data + i * size, &header);
+        entry_finalize(batch->data + i * size, &header);
     }
     block_unref(batch);
 }

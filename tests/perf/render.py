@@ -51,8 +51,8 @@ def factor(verdict):
 def condition(target, unit):
     if target.times:
         return f"{target.times:,g} ×"
-    if target.times_limit:
-        return f"≤ {target.times_limit:g} × limit"
+    if target.times_baseline:
+        return f"≤ {target.times_baseline:g} × limit"
     if target.at_most:
         return "≤ " + with_unit(f"{target.at_most:g}", unit)
     return "worst ≤ " + with_unit(f"{target.worst:g}", unit)
@@ -65,10 +65,10 @@ def target_text(targets, met, unit):
     return f"{', '.join(condition(t, unit) for t in targets)}: {mark}"
 
 
-def limit_text(verdict):
-    if verdict.limit is None:
+def baseline_text(verdict):
+    if verdict.baseline is None:
         return ""
-    return f"{with_unit(number(verdict.limit), verdict.row.unit)} ({verdict.row.limit[2]})"
+    return f"{with_unit(number(verdict.baseline), verdict.row.unit)} ({verdict.row.baseline[2]})"
 
 
 def markdown(heads, lines):
@@ -93,7 +93,7 @@ def targets_table(found, settings):
     return markdown(
         ["", "etcd", "Holdfast", "improvement", "limit", "required", "goal"],
         [[title(v.row, settings), measured(v.theirs, v.row.unit),
-          measured(v.ours, v.row.unit), factor(v), limit_text(v),
+          measured(v.ours, v.row.unit), factor(v), baseline_text(v),
           target_text(v.row.required, v.required, v.row.unit),
           target_text(v.row.goal, v.goal, v.row.unit)] for v in found])
 

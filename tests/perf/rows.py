@@ -78,10 +78,10 @@ NAMES = (LIMIT, *(w.name for s in SCENARIOS for w in s.workloads), *LONG)
 
 @dataclass(frozen=True)
 class Target:
-    """One condition: `times` better than etcd, at most `times_limit` times the machine's limit, a median of
+    """One condition: `times` better than etcd, at most `times_baseline` times the baseline, a median of
     at most `at_most`, or a maximum over all runs of at most `worst`."""
     times: float = 0
-    times_limit: float = 0
+    times_baseline: float = 0
     at_most: float = 0
     worst: float = 0
 
@@ -95,26 +95,26 @@ class Row:
     required: tuple = ()
     goal: tuple = ()
     higher_is_better: bool = False
-    limit: tuple = ()  # (workload, metric, label) of the limit, measured by the probe or on Holdfast
+    baseline: tuple = ()  # (workload, metric, label), measured by the probe or on Holdfast
 
 
-def rate(title, workload, required, goal, limit=()):
+def rate(title, workload, required, goal, baseline=()):
     return Row(title, workload, "ops_per_s", "/s", (Target(required),), (Target(goal),) if goal else (),
-               higher_is_better=True, limit=limit)
+               higher_is_better=True, baseline=baseline)
 
 
 def p99(title, workload, required, goal):
     return Row(title, workload, "p99_ms", "ms", (Target(required),), (Target(goal),) if goal else ())
 
 
-def cpu(title, workload, required, goal, limit=(), metric="cpu_us"):
+def cpu(title, workload, required, goal, baseline=(), metric="cpu_us"):
     return Row(title, workload, metric, "µs", (Target(required),), (Target(goal),) if goal else (),
-               limit=limit)
+               baseline=baseline)
 
 
 def maintenance(title, workload):
-    return Row(title, workload, "p99_ms", "ms", (Target(times_limit=2),),
-               limit=(MAINTENANCE_NONE, "p99_ms", "baseline"))
+    return Row(title, workload, "p99_ms", "ms", (Target(times_baseline=2),),
+               baseline=(MAINTENANCE_NONE, "p99_ms", "baseline"))
 
 
 ECHO_RATE = ("echo-1000", "ops_per_s", "echo")
@@ -122,8 +122,8 @@ ECHO_CPU = ("echo-1000", "cpu_us", "echo")
 
 ROWS = (
     Row("put, one in flight: median", "put-1", "p50_ms", "ms",
-        (Target(times=2.5), Target(times_limit=1.5)), (Target(times_limit=1.2),),
-        limit=(LIMIT, "total_p50_ms", "probe")),
+        (Target(times=2.5), Target(times_baseline=1.5)), (Target(times_baseline=1.2),),
+        baseline=(LIMIT, "total_p50_ms", "probe")),
     rate("put, 64 in flight, one key", "put-64-one", 5, 7, ECHO_RATE),
     p99("– p99", "put-64-one", 6, 10),
     rate("put, 64 in flight, random over 1 M keys", "put-64", 5, 7, ECHO_RATE),
@@ -140,7 +140,7 @@ ROWS = (
     rate("serializable get, 1,000 in flight", "get-1000-ser", 3.5, 4.5, ECHO_RATE),
     cpu("– server CPU", "get-1000-ser", 5, 8, ECHO_CPU),
     Row("linearizable get, one in flight: median", "get-1", "p50_ms", "ms", (Target(2),),
-        (Target(3),), limit=("echo-1", "p50_ms", "echo")),
+        (Target(3),), baseline=("echo-1", "p50_ms", "echo")),
     cpu("1,000 watches on one key: server CPU per event", "watch-one", 5, 0, metric="event_cpu_us"),
     cpu("10,000 watches on all keys: server CPU per event", "watch-all", 5, 0, metric="event_cpu_us"),
     Row("16 watches from an old revision: events", "watch-old", "events_per_s", "/s", (Target(5),),

@@ -15,7 +15,7 @@ class Verdict:
         self.ratio = self.ratio_of(self.theirs and self.theirs.median,
                                    self.ours and self.ours.median)
         self.ratios = self.pair_ratios(results)
-        self.limit = limit_of(row, results)
+        self.baseline = baseline_of(row, results)
         self.required = self.check(row.required)
         self.goal = self.check(row.goal)
 
@@ -42,18 +42,18 @@ class Verdict:
             return None
         if target.times:
             return None if self.ratio is None else self.ratio >= target.times
-        if target.times_limit:
-            return (None if self.limit is None else
-                    self.ours.median <= target.times_limit * self.limit)
+        if target.times_baseline:
+            return (None if self.baseline is None else
+                    self.ours.median <= target.times_baseline * self.baseline)
         if target.at_most:
             return self.ours.median <= target.at_most
         return self.ours.high <= target.worst
 
 
-def limit_of(row, results):
-    if not row.limit:
+def baseline_of(row, results):
+    if not row.baseline:
         return None
-    workload, metric, _ = row.limit
+    workload, metric, _ = row.baseline
     found = (results.summary("machine", workload, metric) or
              results.summary(US, workload, metric))
     return found.median if found else None

@@ -8,7 +8,7 @@
 #include "base/map.h"
 #include "maintenance.pb-c.h"
 #include "storage/snapshot/etcd_file.h"
-#include "storage/snapshot/seal.h"
+#include "storage/snapshot/trailer.h"
 #include "tests/sim/client.h"
 #include "tests/sim/host.h"
 
@@ -101,7 +101,7 @@ static const char *file_parse(struct file *file, struct saved *ret_saved)
     struct etcd_file etcd;
     struct etcd_walk walk;
     file->io.ops = &file_ops;
-    if (seal_check(&file->io, 0, file->size, NULL, NULL, &error) != SEAL_INTACT)
+    if (trailer_check(&file->io, 0, file->size, NULL, NULL, &error) != TRAILER_INTACT)
         return error.message;
     enum bolt_err err = etcd_file_open(&etcd, &file->io, 0);
     if (err == BOLT_OK)

@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "proto/config.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "tests/sim/check_internal.h"
 #include "tests/sim/lease_clients.h"
 #include "tests/support/counts_check.h"
@@ -40,8 +40,8 @@ void sim_check_free(struct sim_check *check)
 void sim_check_on_start(struct sim_host *h)
 {
     h->sim->check->nodes[h->index] = (struct node_view){ 0 };
-    if (sim_host_window(h))
-        sim_promise_on_start(&h->sim->check->promises[h->index], h, sim_host_window(h));
+    if (sim_host_inspect(h))
+        sim_promise_on_start(&h->sim->check->promises[h->index], h, sim_host_inspect(h));
 }
 
 void sim_check_on_end(struct sim_host *h)
@@ -58,10 +58,10 @@ uint64_t sim_check_applied(const struct sim *sim)
 
 /* Checks that a new leader has the committed entries. A cluster created by a failover is checked
  * only once it has committed something (check_timeline_fork). */
-static void check_completeness(struct sim_host *h, const struct node_window *node)
+static void check_completeness(struct sim_host *h, const struct node_debug_state *node)
 {
     const struct check_timeline *timeline = check_timeline_of(h->sim->check, node->status.term);
-    uint64_t index = era_of(node->status.term) > timeline->era ? 0 : timeline->log_count;
+    uint64_t index = epoch_of(node->status.term) > timeline->epoch ? 0 : timeline->log_count;
     /* Votes may arrive so late that the leader of a later term has already committed entries. The
      * stale leader need not have those, and cannot commit anything itself. */
     while (index > 0 && timeline->log[index - 1].by >= node->status.term)
@@ -85,7 +85,7 @@ static void check_completeness(struct sim_host *h, const struct node_window *nod
     }
 }
 
-static void check_leader(struct sim_host *h, const struct node_window *node)
+static void check_leader(struct sim_host *h, const struct node_debug_state *node)
 {
     struct sim_check *check = h->sim->check;
     uint64_t term = node->status.term;
@@ -115,7 +115,7 @@ static void check_state(struct sim_host *h, struct raft_pos at, uint64_t hash)
 }
 
 /* Records an entry that is applied for the first time, as the reference for all other members. */
-static void entry_take(struct sim_host *h, const struct node_window *node,
+static void entry_take(struct sim_host *h, const struct node_debug_state *node,
                        struct check_timeline *timeline, const struct raft_entry *entry)
 {
     struct raft_config config;
@@ -133,7 +133,7 @@ static void entry_take(struct sim_host *h, const struct node_window *node,
         check_config_learn(h->sim->check, timeline, &config);
 }
 
-static void check_entry(struct sim_host *h, const struct node_window *node, uint64_t index)
+static void check_entry(struct sim_host *h, const struct node_debug_state *node, uint64_t index)
 {
     struct sim_check *check = h->sim->check;
     const struct raft_entry *entry = raft_entry_at(node->raft, index);
@@ -145,7 +145,7 @@ static void check_entry(struct sim_host *h, const struct node_window *node, uint
         return;
     }
     struct check_timeline *timeline = check_timeline_of(check, entry->pos.term);
-    if (era_of(entry->pos.term) > timeline->era)
+    if (epoch_of(entry->pos.term) > timeline->epoch)
         timeline = check_timeline_fork(h, entry->pos);
     if (index <= timeline->log_count) {
         const struct applied_entry *known = check_timeline_at(timeline, index);
@@ -166,7 +166,8 @@ static void check_entry(struct sim_host *h, const struct node_window *node, uint
         check_state(h, entry->pos, seen.hash);
 }
 
-static void check_progress(struct sim_host *h, const struct node_window *node, struct node_view *v)
+static void check_progress(struct sim_host *h, const struct node_debug_state *node,
+                           struct node_view *v)
 {
     const struct machine_state *state = node->state;
     uint64_t commit = raft_commit_index(node->raft);
@@ -198,7 +199,7 @@ static void check_progress(struct sim_host *h, const struct node_window *node, s
 }
 
 /* Checks that every bounded resource stays within its cap, no matter what is blocked (I8). */
-static void check_bounds(struct sim_host *h, const struct node_window *node)
+static void check_bounds(struct sim_host *h, const struct node_debug_state *node)
 {
     const struct node_options *o = node->options;
     struct journal_usage journal = journal_usage(node->journal);
@@ -215,7 +216,7 @@ static void check_bounds(struct sim_host *h, const struct node_window *node)
 /* Marks a host as intact once a restart or a repair has dealt with its damage. The only legitimate
  * repair without damage is that of a standby that was ahead of the cluster it joins
  * (server/cluster/force.c). */
-static void damage_clear_if_repaired(struct sim_host *h, const struct node_window *node)
+static void damage_clear_if_repaired(struct sim_host *h, const struct node_debug_state *node)
 {
     bool heals =
         h->damage == DAMAGE_JOURNAL || h->damage == DAMAGE_STORE || h->damage == DAMAGE_VOTE;
@@ -223,7 +224,7 @@ static void damage_clear_if_repaired(struct sim_host *h, const struct node_windo
         if (!heals && !h->changes_role)
             sim_fail(h->sim, "%s is repairing data that was not damaged", h->name);
         h->was_repairing = heals;
-    } else if (heals && (h->was_repairing || h->damage != DAMAGE_STORE) && !node->is_marked) {
+    } else if (heals && (h->was_repairing || h->damage != DAMAGE_STORE) && !node->needs_repair) {
         sim_trace_line(h->sim, "%s is intact again%s", h->name,
                        h->was_repairing ? ", repaired" : "");
         h->damage = DAMAGE_NONE;
@@ -233,7 +234,7 @@ static void damage_clear_if_repaired(struct sim_host *h, const struct node_windo
 
 void sim_check_turn(struct sim_host *h)
 {
-    const struct node_window *node = h->is_node ? sim_host_window(h) : NULL;
+    const struct node_debug_state *node = h->is_node ? sim_host_inspect(h) : NULL;
     if (!node)
         return;
     struct node_view *v = &h->sim->check->nodes[h->index];
@@ -267,7 +268,7 @@ void sim_check_turn(struct sim_host *h)
     check_bounds(h, node);
 }
 
-uint64_t sim_check_lag_us(const struct sim *sim, const struct node_window *node)
+uint64_t sim_check_lag_us(const struct sim *sim, const struct node_debug_state *node)
 {
     const struct check_timeline *timeline = check_timeline_newest(sim->check);
     struct raft_pos applied = node->state->applied;
@@ -282,7 +283,7 @@ bool sim_check_has_converged(const struct sim *sim)
 {
     uint64_t leader = 0;
     for (uint32_t i = 0; i < sim->options.node_count; i++) {
-        const struct node_window *node = sim_host_window(&sim->hosts[i]);
+        const struct node_debug_state *node = sim_host_inspect(&sim->hosts[i]);
         if (!sim_host_must_serve(&sim->hosts[i]))
             continue;
         if (!node || !node->is_serving)
@@ -297,7 +298,7 @@ bool sim_check_has_converged(const struct sim *sim)
 
 /* ---- final store contents ---- */
 
-static bool hash_of(const struct node_window *node, uint64_t *ret_hash)
+static bool hash_of(const struct node_debug_state *node, uint64_t *ret_hash)
 {
     const struct machine_state *state = node->state;
     struct kv_view *view;
@@ -329,7 +330,7 @@ static enum kv_err walk_count(struct kv_view *view, const struct kv_range *range
 
 /* Compares the key counts reported to clients, both on the event loop and by a job, with a full
  * scan, at the current revision and at the compaction revision. */
-static bool counts_agree(const struct node_window *node)
+static bool counts_agree(const struct node_debug_state *node)
 {
     const struct machine_state *state = node->state;
     struct kv_view *view;
@@ -357,7 +358,7 @@ void sim_check_find_damage(struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->options.node_count; i++) {
         struct sim_host *h = &sim->hosts[i];
-        const struct node_window *node = sim_host_window(h);
+        const struct node_debug_state *node = sim_host_inspect(h);
         uint64_t hash;
         struct error error;
         if (h->damage != DAMAGE_STORE || !node ||
@@ -379,7 +380,7 @@ void sim_check_stores(struct sim *sim)
     const struct sim_host *first_host = NULL;
     for (uint32_t i = 0; i < sim->host_count; i++) {
         struct sim_host *h = &sim->hosts[i];
-        const struct node_window *node = h->is_node ? sim_host_window(h) : NULL;
+        const struct node_debug_state *node = h->is_node ? sim_host_inspect(h) : NULL;
         uint64_t hash;
         if (!node || !(start_is_read_only(&node->options->start) || sim_host_must_serve(h)))
             continue;

@@ -31,8 +31,8 @@ void sim_check_on_end(struct sim_host *h);
 
 /* Returns how long the node has been missing an entry of the newest cluster, or UINT64_MAX if its
  * log has diverged. */
-struct node_window;
-uint64_t sim_check_lag_us(const struct sim *sim, const struct node_window *node);
+struct node_debug_state;
+uint64_t sim_check_lag_us(const struct sim *sim, const struct node_debug_state *node);
 
 /* Returns true if all running members are at the same index and follow the same leader. */
 bool sim_check_has_converged(const struct sim *sim);

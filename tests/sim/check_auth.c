@@ -6,7 +6,7 @@
 #include "server/keyspace/users.h"
 #include "tests/sim/check_internal.h"
 
-void check_auth_state(struct sim_host *h, const struct node_window *node, bool is_first)
+void check_auth_state(struct sim_host *h, const struct node_debug_state *node, bool is_first)
 {
     struct sim_check *check = h->sim->check;
     struct check_auth_floor *floor = &check->auth_floors[h->index];
@@ -16,7 +16,8 @@ void check_auth_state(struct sim_host *h, const struct node_window *node, bool i
     /* A promoted standby restarts as a member before its timeline exists. It may lag behind the old
      * cluster, but not behind what it enforced as a standby. */
     floor->was_standby |= start_is_read_only(&node->options->start);
-    if (is_first && !floor->was_standby && (floor->member_id != node->member_id || node->is_marked))
+    if (is_first && !floor->was_standby &&
+        (floor->member_id != node->member_id || node->needs_repair))
         floor->epoch = check->auth_epoch;
     if (!node_auth_is_known(n))
         return;

@@ -26,7 +26,7 @@ static void note(struct sim_changes *c, const struct kv_record *record)
                                               .checksum = record->checksum };
 }
 
-void check_changes(struct sim_host *h, const struct node_window *node)
+void check_changes(struct sim_host *h, const struct node_debug_state *node)
 {
     struct sim_changes *c = &h->sim->check->changes;
     const struct machine_state *state = node->state;

@@ -24,9 +24,9 @@ struct applied_entry {
 };
 
 /* One history of the log. A failover forks a new timeline, which starts as a copy of its parent up
- * to the fork point. An entry's term identifies its timeline (server/members/era.h). */
+ * to the fork point. An entry's term identifies its timeline (server/members/epoch.h). */
 struct check_timeline {
-    uint64_t era;
+    uint64_t epoch;
     struct applied_entry *log;
     uint64_t log_count;
     uint64_t log_capacity;
@@ -80,26 +80,26 @@ struct sim_check {
 };
 
 /* check_auth.c. `is_first` is true in the first turn of a process. */
-void check_auth_state(struct sim_host *h, const struct node_window *node, bool is_first);
+void check_auth_state(struct sim_host *h, const struct node_debug_state *node, bool is_first);
 
 /* check_timeline.c */
 struct check_timeline *check_timeline_newest(struct sim_check *check);
 struct check_timeline *check_timeline_of(struct sim_check *check, uint64_t term);
 struct applied_entry *check_timeline_at(struct check_timeline *timeline, uint64_t index);
-/* Forks a new timeline. `first` is the first entry of its era. */
+/* Forks a new timeline. `first` is the first entry of its epoch. */
 struct check_timeline *check_timeline_fork(struct sim_host *h, struct raft_pos first);
 void check_timelines_done(struct sim_check *check);
 
 /* check_changes.c */
-void check_changes(struct sim_host *h, const struct node_window *node);
+void check_changes(struct sim_host *h, const struct node_debug_state *node);
 void check_changes_done(struct sim_check *check);
 
 /* check_quorum.c */
 void check_config_learn(struct sim_check *check, struct check_timeline *timeline,
                         const struct raft_config *config);
-void check_promises(struct sim_host *h, const struct node_window *node, bool is_first);
+void check_promises(struct sim_host *h, const struct node_debug_state *node, bool is_first);
 void check_commit(struct sim_host *h, const struct check_timeline *timeline, struct raft_pos pos);
-void check_election(struct sim_host *h, const struct node_window *node);
+void check_election(struct sim_host *h, const struct node_debug_state *node);
 void check_quorum_done(struct sim_check *check);
 
 #endif

@@ -51,7 +51,7 @@ static void note_match(struct sim_promise *promise, struct sim_host *h, const st
 }
 
 void sim_promise_turn(struct sim_promise *promise, struct sim_host *h,
-                      const struct node_window *node)
+                      const struct node_debug_state *node)
 {
     const struct raft *r = node->raft;
     if (node->has_failed || !r->may_vote)
@@ -65,7 +65,7 @@ void sim_promise_turn(struct sim_promise *promise, struct sim_host *h,
 /* ---- after a restart ---- */
 
 void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
-                          const struct node_window *node)
+                          const struct node_debug_state *node)
 {
     const struct raft *r = node->raft;
     if (promise->member != r->options.id) {

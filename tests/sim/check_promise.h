@@ -11,7 +11,7 @@
 #include "raft/types.h"
 #include "tests/sim/sim.h"
 
-struct node_window;
+struct node_debug_state;
 
 /* The promises of one host, across restarts. */
 struct sim_promise {
@@ -23,10 +23,10 @@ struct sim_promise {
 
 /* Called after each turn; `node` is open. */
 void sim_promise_turn(struct sim_promise *promise, struct sim_host *h,
-                      const struct node_window *node);
+                      const struct node_debug_state *node);
 
 /* Called after the member has finished recovery, before it does anything else. */
 void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
-                          const struct node_window *node);
+                          const struct node_debug_state *node);
 
 #endif

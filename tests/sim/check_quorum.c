@@ -129,7 +129,7 @@ void check_commit(struct sim_host *h, const struct check_timeline *timeline, str
         return;
     for (uint32_t i = 0; i < sim->host_count; i++) {
         const struct sim_host *other = &sim->hosts[i];
-        const struct node_window *node = other->is_node ? sim_host_window(other) : NULL;
+        const struct node_debug_state *node = other->is_node ? sim_host_inspect(other) : NULL;
         if (!node)
             continue;
         struct raft_config config = raft_config_in_force(node->raft).config;
@@ -142,7 +142,7 @@ void check_commit(struct sim_host *h, const struct check_timeline *timeline, str
              h->name, pos.index, pos.term);
 }
 
-void check_election(struct sim_host *h, const struct node_window *node)
+void check_election(struct sim_host *h, const struct node_debug_state *node)
 {
     uint64_t term = node->status.term;
     struct raft_config config = raft_config_in_force(node->raft).config;
@@ -179,7 +179,7 @@ static void terms_reserve(struct check_member *m, uint64_t index)
     m->terms_capacity = capacity;
 }
 
-void check_promises(struct sim_host *h, const struct node_window *node, bool is_first)
+void check_promises(struct sim_host *h, const struct node_debug_state *node, bool is_first)
 {
     const struct raft *r = node->raft;
     struct check_member *m = member_add(h->sim->check, node->member_id);

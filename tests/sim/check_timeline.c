@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "tests/sim/check_internal.h"
 #include "tests/sim/lease_clients.h"
 
@@ -15,7 +15,7 @@ struct check_timeline *check_timeline_newest(struct sim_check *check)
 struct check_timeline *check_timeline_of(struct sim_check *check, uint64_t term)
 {
     uint32_t i = check->timeline_count - 1;
-    while (i > 0 && check->timelines[i].era > era_of(term))
+    while (i > 0 && check->timelines[i].epoch > epoch_of(term))
         i--;
     return &check->timelines[i];
 }
@@ -53,7 +53,7 @@ struct check_timeline *check_timeline_fork(struct sim_host *h, struct raft_pos f
     ASSERT(check->timeline_count < CHECK_TIMELINES_MAX);
     struct check_timeline *timeline = &check->timelines[check->timeline_count++];
     *timeline = *parent;
-    timeline->era = era_of(first.term);
+    timeline->epoch = epoch_of(first.term);
     timeline->log_count = fork < parent->log_count ? fork : parent->log_count;
     timeline->log = malloc(timeline->log_capacity * sizeof *timeline->log);
     ASSERT(timeline->log);

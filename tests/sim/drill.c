@@ -180,7 +180,7 @@ static void test_small_disks(struct context *t)
     for (uint32_t i = 0; i < NODES && !scenario_has_failed(t->scenario_run); i++) {
         const struct sim_host *h = scenario_host(t->scenario_run, i);
         scenario_expect(t->scenario_run,
-                        store_published(sim_host_window(h)->store)->log_start.index > archived,
+                        store_published(sim_host_inspect(h)->store)->log_start.index > archived,
                         "%s retains more log than its disk has space for", h->name);
     }
     t->bases++;
@@ -232,7 +232,7 @@ static void test_old_leader_first(struct context *t)
 static bool is_about_to_put(const struct sim_proc *p)
 {
     for (size_t i = 0; i < PROC_JOBS; i++)
-        if (p->jobs[i].job && p->jobs[i].job->lane == IO_LANE_REMOTE && !p->jobs[i].has_run)
+        if (p->jobs[i].job && p->jobs[i].job->pool == IO_POOL_REMOTE && !p->jobs[i].has_run)
             return true;
     return false;
 }

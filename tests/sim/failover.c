@@ -91,7 +91,7 @@ static uint32_t promoted_leader(struct failover *t)
 {
     const struct sim_options *o = &t->sim->options;
     for (uint32_t i = o->node_count; i < o->node_count + o->standby_count; i++) {
-        const struct node_window *w = sim_host_window(scenario_host(&t->scenario_run, i));
+        const struct node_debug_state *w = sim_host_inspect(scenario_host(&t->scenario_run, i));
         if (w && w->status.role == RAFT_LEADER && membership_by_id(w->membership, w->member_id))
             return i;
     }

@@ -194,7 +194,7 @@ struct sim_host *fault_leader(const struct fault_state *p)
     struct sim_host *leader = NULL;
     uint64_t term = 0;
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        const struct node_window *node = sim_host_window(fault_host(p, i));
+        const struct node_debug_state *node = sim_host_inspect(fault_host(p, i));
         if (!node || node->status.role != RAFT_LEADER || node->status.term < term)
             continue;
         leader = fault_host(p, i);

@@ -66,7 +66,7 @@ bool fault_may_damage(const struct fault_state *p, const struct sim_host *h,
         !survives(p, h, sim_check_config(p->nemesis->sim)))
         return false;
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        const struct node_window *node = sim_host_window(fault_host(p, i));
+        const struct node_debug_state *node = sim_host_inspect(fault_host(p, i));
         if (!node)
             continue;
         struct raft_config config = raft_config_in_force(node->raft).config;
@@ -108,7 +108,7 @@ static uint64_t last_write_at(const struct sim_host *h, const struct journal *j,
  * indistinguishable from a torn tail, so nothing is guaranteed for it. */
 static bool journal_find(const struct sim_host *h, char path[64], uint64_t *ret_end)
 {
-    const struct node_window *node = sim_host_window(h);
+    const struct node_debug_state *node = sim_host_inspect(h);
     const struct journal *j = node ? node->journal : NULL;
     if (!j || list_is_empty(&j->live))
         return false;

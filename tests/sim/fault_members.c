@@ -68,7 +68,7 @@ static struct membership_urls urls_of(const struct sim_host *h, bool both, uint3
 static uint64_t cluster_id(const struct fault_state *p)
 {
     for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        const struct node_window *node = sim_host_window(fault_host(p, i));
+        const struct node_debug_state *node = sim_host_inspect(fault_host(p, i));
         if (node)
             return node->cluster_id;
     }
@@ -88,7 +88,7 @@ static void join_begin(struct fault_state *p, struct sim_host *h)
  * of its removal. */
 static void retire_uncontacted(struct sim_host *h)
 {
-    const struct node_window *node = sim_host_window(h);
+    const struct node_debug_state *node = sim_host_inspect(h);
     if (!node || node->membership->member_count > 0 || !sim_check_was_removed(h->sim, h->member_id))
         return;
     sim_host_kill(h);
@@ -252,7 +252,7 @@ static void change_make(struct fault_state *p)
 }
 
 /* Returns true if an operator who follows the documented rules would make this request. */
-static bool is_allowed(const struct fault_state *p, const struct node_window *node)
+static bool is_allowed(const struct fault_state *p, const struct node_debug_state *node)
 {
     const struct fault_change *c = &p->change;
     if (membership_is_joint(node->membership))
@@ -309,10 +309,10 @@ static void submit(struct fault_state *p, struct sim_host *leader)
     else
         change_make(p);
     struct node *node = sim_host_node(leader);
-    if (!node || !sim_host_window(leader)) /* the leader itself was chosen to lose its disk */
+    if (!node || !sim_host_inspect(leader)) /* the leader itself was chosen to lose its disk */
         return;
     if (is_transfer ? c->transfer.to == 0
-                    : c->request.change_count == 0 || !is_allowed(p, sim_host_window(leader)))
+                    : c->request.change_count == 0 || !is_allowed(p, sim_host_inspect(leader)))
         return;
     sim_trace_line(p->nemesis->sim, "fault %td: %s request to %s: %zu changes",
                    p - p->nemesis->planned, sim_fault_name(p->fault->kind), leader->name,

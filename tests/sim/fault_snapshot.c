@@ -70,16 +70,16 @@ void fault_snapshot_begin(struct fault_state *p)
 static bool needs_snapshot(const struct fault_state *p, const struct sim_host *h)
 {
     const struct sim_host *leader = fault_leader(p);
-    const struct node_window *node = sim_host_window(h);
+    const struct node_debug_state *node = sim_host_inspect(h);
     if (!leader || leader == h || !node)
         return false;
-    const struct node_window *leading = sim_host_window(leader);
+    const struct node_debug_state *leading = sim_host_inspect(leader);
     uint64_t last = raft_last_pos(node->raft).index;
     return !raft_entry_at(leading->raft, last + 1) &&
            store_published(leading->store)->log_start.index > last;
 }
 
-static bool is_triggered(const struct fault_state *p, const struct node_window *node)
+static bool is_triggered(const struct fault_state *p, const struct node_debug_state *node)
 {
     switch ((enum trigger)(p->fault->size % TRIGGERS)) {
     case TRIGGER_RECEIVING:
@@ -143,7 +143,7 @@ static void inject(struct fault_state *p, struct sim_host *h)
 void fault_snapshot_on_step(struct fault_state *p)
 {
     struct sim_host *h = target_host(p);
-    const struct node_window *node = sim_host_window(h);
+    const struct node_debug_state *node = sim_host_inspect(h);
     if (p->stage == 0) {
         if (needs_snapshot(p, h)) {
             sim_trace_line(h->sim, "fault %td: %s needs a snapshot", p - p->nemesis->planned,

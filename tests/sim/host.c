@@ -233,10 +233,10 @@ struct node *sim_host_node(const struct sim_host *h)
     return h->daemon ? daemon_node(h->daemon) : NULL;
 }
 
-const struct node_window *sim_host_window(const struct sim_host *h)
+const struct node_debug_state *sim_host_inspect(const struct sim_host *h)
 {
     const struct node *node = sim_host_node(h);
-    return node && node_window(node, h->window) ? h->window : NULL;
+    return node && node_debug_state(node, h->window) ? h->window : NULL;
 }
 
 struct io *sim_host_io(struct sim_host *h)
@@ -506,7 +506,7 @@ static bool send_promotion_request(const char *url, struct wire_filter *filter,
     (void)filter, (void)timeout_ms;
     error_clear(error);
     *ret_answer = (struct peer_join_response){ .cluster_id = 0 };
-    if (!h || caller->is_dead || h->proc->is_paused || !sim_host_window(h))
+    if (!h || caller->is_dead || h->proc->is_paused || !sim_host_inspect(h))
         return false;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_on_join(sim_host_node(h), query, ret_answer);
@@ -562,7 +562,7 @@ bool sim_host_start(struct sim_host *h)
     h->proc->busy_until_us =
         h->sim->now_us + START_US_MIN + prng_below(&h->job_rng, START_US_MAX - START_US_MIN);
     sim_proc_wake(h->proc, h->proc->busy_until_us);
-    h->member_id = sim_host_window(h)->member_id;
+    h->member_id = sim_host_inspect(h)->member_id;
     sim_trace_line(h->sim, "%s starts", h->name);
     sim_check_on_start(h);
     return true;

@@ -59,12 +59,12 @@ struct sim_host {
     struct sim_proc *proc;
     struct daemon *daemon; /* NULL: not running */
     struct options flags;
-    struct node_window *window;    /* as of the last sim_host_window */
-    uint64_t memtable_bytes_max;   /* scenario override; 0: chosen by the seed */
-    struct keyspace_slices slices; /* likewise */
-    uint64_t snapshot_bytes_per_s; /* likewise */
-    uint32_t lease_checkpoint_ms;  /* likewise */
-    int64_t disk_space_bytes;      /* set by a scenario before the start; 0: not monitored */
+    struct node_debug_state *window; /* as of the last sim_host_inspect */
+    uint64_t memtable_bytes_max;     /* scenario override; 0: chosen by the seed */
+    struct keyspace_slices slices;   /* likewise */
+    uint64_t snapshot_bytes_per_s;   /* likewise */
+    uint32_t lease_checkpoint_ms;    /* likewise */
+    int64_t disk_space_bytes;        /* set by a scenario before the start; 0: not monitored */
     bool is_serving;
     bool is_stopping; /* SIGTERM was sent */
     enum sim_damage damage;
@@ -96,7 +96,7 @@ bool sim_host_is_up(const struct sim_host *h); /* true if its process is alive *
 struct node *sim_host_node(const struct sim_host *h);
 const struct operator_keys *sim_host_encryption(const struct sim_host *h); /* NULL: none */
 /* Returns the node's current internal state, or NULL if there is no node or it is closing. */
-const struct node_window *sim_host_window(const struct sim_host *h);
+const struct node_debug_state *sim_host_inspect(const struct sim_host *h);
 
 /* Starts the daemon. Returns false on failure, with the reason in exit_text. */
 bool sim_host_start(struct sim_host *h);

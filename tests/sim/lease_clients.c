@@ -81,7 +81,7 @@ static struct sim_host *host_pick(struct lease_clients *all)
 {
     struct sim *sim = all->sim;
     struct sim_host *h = &sim->hosts[prng_below(&all->rng, sim->options.node_count)];
-    const struct node_window *node = sim_host_window(h);
+    const struct node_debug_state *node = sim_host_inspect(h);
     bool takes = node && h->proc && !h->proc->is_dead && !h->proc->is_paused && node->is_serving;
     return takes ? h : NULL;
 }
@@ -242,7 +242,7 @@ static void on_step(void *owner)
 
 /* ---- checks ---- */
 
-static bool lease_exists(const struct node_window *node, int64_t id)
+static bool lease_exists(const struct node_debug_state *node, int64_t id)
 {
     struct kv_view *view;
     struct keyspace_lease lease;
@@ -263,7 +263,7 @@ static struct lease_client *lease_client_find(struct lease_clients *all, int64_t
     return NULL;
 }
 
-static void on_revoke_applied(struct lease_clients *all, const struct node_window *node,
+static void on_revoke_applied(struct lease_clients *all, const struct node_debug_state *node,
                               const Holdfastpb__LeaseRevoke *r)
 {
     for (size_t i = 0; i < r->n_ids; i++) {
@@ -293,7 +293,7 @@ static void on_grant_applied(struct lease_clients *all, uint64_t index,
     promised(l);
 }
 
-void lease_clients_on_command(struct lease_clients *all, const struct node_window *node,
+void lease_clients_on_command(struct lease_clients *all, const struct node_debug_state *node,
                               uint64_t index, struct slice payload)
 {
     Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
@@ -322,7 +322,7 @@ void lease_clients_stop(struct lease_clients *all)
     all->has_stopped = true;
 }
 
-static bool has_lease(const struct node_window *node)
+static bool has_lease(const struct node_debug_state *node)
 {
     struct kv_view *view;
     struct keyspace_rows walk;
@@ -357,7 +357,7 @@ bool lease_clients_have_no_leases(const struct lease_clients *all)
 {
     for (uint32_t i = 0; i < all->sim->options.node_count; i++) {
         struct sim_host *h = &all->sim->hosts[i];
-        const struct node_window *node = sim_host_must_serve(h) ? sim_host_window(h) : NULL;
+        const struct node_debug_state *node = sim_host_must_serve(h) ? sim_host_inspect(h) : NULL;
         if (sim_host_must_serve(h) && (!node || has_lease(node)))
             return false;
     }

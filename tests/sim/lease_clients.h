@@ -14,10 +14,10 @@ struct lease_clients;
 struct lease_clients *lease_clients_new(struct sim *sim);
 void lease_clients_free(struct lease_clients *all); /* accepts NULL; no request may be in flight */
 
-struct node_window;
+struct node_debug_state;
 
 /* Called with a command's payload when the first member has applied it. */
-void lease_clients_on_command(struct lease_clients *all, const struct node_window *node,
+void lease_clients_on_command(struct lease_clients *all, const struct node_debug_state *node,
                               uint64_t index, struct slice payload);
 
 /* Called when a new cluster continues the log after `index`. A grant that is lost in the fork

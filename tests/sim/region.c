@@ -157,7 +157,7 @@ void region_heal(struct region *r)
 
 static bool is_caught_up(const struct sim_host *h)
 {
-    const struct node_window *node = sim_host_window(h);
+    const struct node_debug_state *node = sim_host_inspect(h);
     return node && node->is_serving && sim_check_lag_us(h->sim, node) < LAG_US &&
            (start_is_read_only(&node->options->start) ||
             sim_check_is_member(h->sim, node->member_id));

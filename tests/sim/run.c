@@ -70,7 +70,7 @@ static bool wait_until(struct run *r, bool (*condition)(struct run *r), uint64_t
  * is exempt, because it cannot learn of its removal. */
 static bool has_left(const struct sim_host *h)
 {
-    const struct node_window *node = sim_host_window(h);
+    const struct node_debug_state *node = sim_host_inspect(h);
     return h->is_used && h->member_id != 0 && sim_check_was_removed(h->sim, h->member_id) &&
            !(node && node->membership->member_count == 0);
 }
@@ -79,7 +79,7 @@ static bool has_left(const struct sim_host *h)
  * expected to. */
 static const char *host_problem(const struct sim_host *h)
 {
-    const struct node_window *node = sim_host_window(h);
+    const struct node_debug_state *node = sim_host_inspect(h);
     if (has_left(h))
         return "was removed but is still running";
     if (!sim_host_must_serve(h))

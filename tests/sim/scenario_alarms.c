@@ -142,7 +142,7 @@ static void report_wrong_hash(struct scenario_run *s, uint32_t node)
     struct sim_host *h = scenario_host(s, node);
     if (scenario_has_failed(s))
         return;
-    const struct machine_state *state = sim_host_window(h)->state;
+    const struct machine_state *state = sim_host_inspect(h)->state;
     struct raft_event applied = {
         .type = RAFT_EV_APPLIED,
         .applied = { state->applied.index, ~machine_state_hash(state) },

@@ -101,7 +101,7 @@ static const struct batch_location *newest_before(const struct batch_location *p
 static uint64_t kill_with_tail(struct scenario_run *s, uint32_t node, uint32_t leader)
 {
     for (int i = 0; i < 200 && !scenario_has_failed(s); i++) {
-        const struct node_window *n = sim_host_window(scenario_host(s, node));
+        const struct node_debug_state *n = sim_host_inspect(scenario_host(s, node));
         uint64_t flushed = store_published(n->store)->applied.index;
         bool is_quiet = !n->is_flushing && !n->is_writing;
         if (is_quiet && raft_last_pos(n->raft).index >= flushed + 3) {
@@ -136,7 +136,7 @@ static bool rot(struct scenario_run *s, uint32_t node, uint64_t flushed)
 
 static bool awaits_repair(struct scenario_run *s, uint32_t node)
 {
-    const struct node_window *n = sim_host_window(scenario_host(s, node));
+    const struct node_debug_state *n = sim_host_inspect(scenario_host(s, node));
     return n && raft_awaits_repair(n->raft);
 }
 
@@ -191,7 +191,7 @@ static void store_seems_damaged(struct scenario_run *s, uint32_t node)
     h->damage = DAMAGE_STORE;
     h->was_repairing = false;
     struct sim_proc *before = sim_proc_enter(h->proc);
-    node_fail_store(sim_host_node(h), sim_host_window(h)->kv, KV_E_CORRUPT);
+    node_fail_store(sim_host_node(h), sim_host_inspect(h)->kv, KV_E_CORRUPT);
     sim_proc_enter(before);
     sim_proc_wake(h->proc, s->sim->now_us);
 }
@@ -209,9 +209,9 @@ static void test_damage_during_repair(struct scenario_run *s)
         return;
     scenario_start_node(s, damaged);
     struct sim_host *h = scenario_host(s, damaged);
-    const struct node_window *n = NULL;
+    const struct node_debug_state *n = NULL;
     for (int i = 0; i < 200000 && !scenario_has_failed(s); i++) {
-        n = sim_host_window(h);
+        n = sim_host_inspect(h);
         if (n && n->mark_is_changing)
             break;
         scenario_advance_us(s, 10);
@@ -287,7 +287,7 @@ static void test_torn(struct scenario_run *s)
         uint32_t node = (uint32_t)prng_below(&s->rng, s->sim->options.node_count);
         scenario_advance_us(s, 100000 + prng_below(&s->rng, 300000));
         for (int i = 0; i < 100000 && !scenario_has_failed(s); i++) {
-            const struct node_window *n = sim_host_window(scenario_host(s, node));
+            const struct node_debug_state *n = sim_host_inspect(scenario_host(s, node));
             if (n && n->is_writing)
                 break;
             scenario_advance_us(s, 10);
@@ -335,7 +335,7 @@ static void test_long_tail(struct scenario_run *s)
     }
     if (scenario_has_failed(s))
         return;
-    const struct node_window *n = sim_host_window(scenario_host(s, leader));
+    const struct node_debug_state *n = sim_host_inspect(scenario_host(s, leader));
     uint64_t bytes = 0;
     for (uint64_t i = raft_last_pos(n->raft).index; i > n->state->applied.index; i--)
         bytes += raft_entry_at(n->raft, i)->bytes.size;

@@ -25,8 +25,8 @@ static bool is_followed(struct scenario_run *s)
 
 static bool is_member(struct scenario_run *s, uint32_t node)
 {
-    const struct node_window *w = sim_host_window(scenario_host(s, node));
-    return w && !w->is_marked && membership_by_id(w->membership, w->member_id);
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, node));
+    return w && !w->needs_repair && membership_by_id(w->membership, w->member_id);
 }
 
 static bool two_are_members(struct scenario_run *s)
@@ -41,7 +41,7 @@ static bool all_are_members(struct scenario_run *s)
 
 static bool second_is_initial_member(struct scenario_run *s)
 {
-    const struct node_window *w = sim_host_window(scenario_host(s, SECOND));
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, SECOND));
     return w && start_promoted_group(&w->options->start);
 }
 
@@ -95,7 +95,7 @@ static void lagging_standbys_join(struct scenario_run *s, uint32_t writes, bool 
                     "the lagging standbys elected a leader among themselves");
     scenario_expect(s,
                     scenario_has_failed(s) ||
-                        sim_host_window(scenario_host(s, SECOND))->is_marked == quarantines,
+                        sim_host_inspect(scenario_host(s, SECOND))->needs_repair == quarantines,
                     "the lagging standby %s its data", quarantines ? "keeps" : "sets aside");
     scenario_unblock_all(s);
     wait_until(s, region, all_are_members, "not all standbys became members");

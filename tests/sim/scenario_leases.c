@@ -54,7 +54,7 @@ static bool load_delay(struct scenario_run *s, struct sim_host *h)
         return false;
     for (size_t i = 0; i < PROC_JOBS; i++) {
         struct sim_job *j = &h->proc->jobs[i];
-        if (j->job && j->job->lane == IO_LANE_COLD)
+        if (j->job && j->job->pool == IO_POOL_DISK)
             event_set(&s->sim->events, &j->due, s->sim->now_us + LOAD_MS * UINT64_C(1000));
     }
     return true;

@@ -77,7 +77,7 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
 
 static uint64_t id_of(struct scenario_run *s, uint32_t node)
 {
-    return sim_host_window(scenario_host(s, node))->member_id;
+    return sim_host_inspect(scenario_host(s, node))->member_id;
 }
 
 /* Submits a membership change directly to the leader's node. */

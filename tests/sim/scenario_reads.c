@@ -59,7 +59,7 @@ static void cut_after_entry(struct scenario_run *s, uint32_t leader, uint64_t in
         have = 0;
         for (uint32_t k = 0; k < n; k++)
             have += k != leader &&
-                    raft_last_pos(sim_host_window(scenario_host(s, k))->raft).index >= index;
+                    raft_last_pos(sim_host_inspect(scenario_host(s, k))->raft).index >= index;
     }
     scenario_expect(s, have == n - 1, "the entry did not arrive");
     for (uint32_t k = 0; k < n; k++)
@@ -70,7 +70,7 @@ static uint32_t wait_for_any_leader(struct scenario_run *s)
 {
     for (int i = 0; i < 100000 && !scenario_has_failed(s); i++) {
         for (uint32_t k = 0; k < s->sim->options.node_count; k++) {
-            const struct node_window *node = sim_host_window(scenario_host(s, k));
+            const struct node_debug_state *node = sim_host_inspect(scenario_host(s, k));
             if (node && node->status.role == RAFT_LEADER)
                 return k;
         }
@@ -92,7 +92,7 @@ static void test_7331(struct scenario_run *s)
     scenario_heal(s);
     if (scenario_has_failed(s))
         return;
-    uint64_t last = raft_last_pos(sim_host_window(scenario_host(s, old))->raft).index;
+    uint64_t last = raft_last_pos(sim_host_inspect(scenario_host(s, old))->raft).index;
     struct scenario_op *put = scenario_begin_put(s, old, "key", "new");
     cut_after_entry(s, old, last + 1);
     scenario_expect(s, scenario_await(s, put)->is_ok, "the put failed although a majority has it");
@@ -103,7 +103,7 @@ static void test_7331(struct scenario_run *s)
     uint32_t other = scenario_other(s, old, leader);
     if (scenario_has_failed(s))
         return;
-    const struct node_window *node = sim_host_window(scenario_host(s, leader));
+    const struct node_debug_state *node = sim_host_inspect(scenario_host(s, leader));
     scenario_expect(s, raft_commit_index(node->raft) <= last,
                     "the new leader already knows of the commit");
     scenario_block(s, other, leader);

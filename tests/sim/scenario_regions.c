@@ -79,7 +79,7 @@ static bool is_followed(struct scenario_run *s)
 static uint32_t promoted_leader(struct scenario_run *s)
 {
     for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++) {
-        const struct node_window *w = sim_host_window(scenario_host(s, i));
+        const struct node_debug_state *w = sim_host_inspect(scenario_host(s, i));
         if (w && w->status.role == RAFT_LEADER && membership_by_id(w->membership, w->member_id))
             return i;
     }
@@ -376,7 +376,7 @@ static void test_another_state(struct scenario_run *s)
                         node_machine_state(node)->applied.term < node_min_point(node).term &&
                             !node_auth_is_known(node),
                         "%s replicates or serves clients", scenario_host(s, i)->name);
-        scenario_expect(s, node_history_floor(node).id.is_promoted,
+        scenario_expect(s, node_history_required(node).id.is_promoted,
                         "%s did not record its successor's history", scenario_host(s, i)->name);
         scenario_expect(s, node_min_point_is_invalidated(node) && node_min_point_is_durable(node),
                         "%s would forget its divergence on restart", scenario_host(s, i)->name);
@@ -461,7 +461,7 @@ static bool all_follow_members(struct scenario_run *s)
 {
     for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++) {
         const struct sim_host *h = scenario_host(s, i);
-        if (!sim_host_window(h) ||
+        if (!sim_host_inspect(h) ||
             standby_status(daemon_monitor(h->daemon)->standby).member[0] == '\0')
             return false;
     }
@@ -582,7 +582,7 @@ static void test_promoted_while_ahead(struct scenario_run *s)
 
 static bool late_standby_is_member(struct scenario_run *s)
 {
-    const struct node_window *w = sim_host_window(scenario_host(s, NODES + 2));
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, NODES + 2));
     return w && !start_is_read_only(&w->options->start) && w->is_serving;
 }
 
@@ -636,7 +636,7 @@ static void test_sources_differ(struct scenario_run *s)
 static bool first_standby_is_open(struct scenario_run *s)
 {
     struct sim_host *h = scenario_host(s, NODES);
-    return sim_host_window(h) && node_auth_is_known(sim_host_node(h));
+    return sim_host_inspect(h) && node_auth_is_known(sim_host_node(h));
 }
 
 /* A new standby reaches only a follower that still receives heartbeats but gets no ReadIndex. */

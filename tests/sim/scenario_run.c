@@ -160,7 +160,7 @@ struct sim_host *scenario_host(struct scenario_run *s, uint32_t node)
 
 static bool node_serves(struct scenario_run *s, uint32_t i)
 {
-    const struct node_window *node = sim_host_window(scenario_host(s, i));
+    const struct node_debug_state *node = sim_host_inspect(scenario_host(s, i));
     return node && node->is_serving && node->status.leader != 0;
 }
 
@@ -210,7 +210,7 @@ static uint32_t leader_now(struct scenario_run *s)
     uint32_t leader = SCENARIO_NO_NODE;
     uint64_t term = 0;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        const struct node_window *node = sim_host_window(scenario_host(s, i));
+        const struct node_debug_state *node = sim_host_inspect(scenario_host(s, i));
         if (node && node->status.role == RAFT_LEADER && node->status.term > term) {
             leader = i;
             term = node->status.term;
@@ -218,7 +218,7 @@ static uint32_t leader_now(struct scenario_run *s)
     }
     uint32_t followers = 0;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        const struct node_window *node = sim_host_window(scenario_host(s, i));
+        const struct node_debug_state *node = sim_host_inspect(scenario_host(s, i));
         followers += node && node->status.term == term && node->status.leader != 0;
     }
     return 2 * followers > s->sim->options.node_count ? leader : SCENARIO_NO_NODE;
@@ -255,7 +255,7 @@ uint64_t scenario_term(struct scenario_run *s)
 {
     uint64_t term = 0;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        const struct node_window *node = sim_host_window(scenario_host(s, i));
+        const struct node_debug_state *node = sim_host_inspect(scenario_host(s, i));
         if (node && node->status.term > term)
             term = node->status.term;
     }
@@ -287,7 +287,7 @@ void scenario_wait_exit(struct scenario_run *s, uint32_t node, enum exit_code co
 void scenario_wait_caught_up(struct scenario_run *s, uint32_t i)
 {
     for (uint64_t ms = 0; !scenario_has_failed(s); ms++) {
-        const struct node_window *node = sim_host_window(scenario_host(s, i));
+        const struct node_debug_state *node = sim_host_inspect(scenario_host(s, i));
         if (node && node->state->applied.index == sim_check_applied(s->sim))
             return;
         if (ms == TIMEOUT_MS)

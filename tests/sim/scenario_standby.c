@@ -22,7 +22,7 @@ static void role_set(struct scenario_run *s, uint32_t node, const struct role *r
 
 static bool is_member(struct scenario_run *s, uint32_t node, uint32_t members)
 {
-    const struct node_window *w = sim_host_window(scenario_host(s, node));
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, node));
     return w && w->membership->member_count == members &&
            membership_by_id(w->membership, w->member_id) != NULL && w->status.term >= FIRST_TERM;
 }
@@ -228,7 +228,7 @@ static void test_gap_and_leader_change(struct scenario_run *s)
 static void promote(struct scenario_run *s, uint32_t node)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
-    const struct node_window *w = sim_host_window(scenario_host(s, node));
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, node));
     if (!w || w->state->applied.term >= FIRST_TERM)
         return;
     request.promotes = true;
@@ -302,7 +302,7 @@ static void test_stop(struct scenario_run *s)
     scenario_advance(s, 1000); /* let the followers learn of it */
     if (scenario_has_failed(s))
         return;
-    uint64_t applied = sim_host_window(scenario_host(s, node))->state->applied.index;
+    uint64_t applied = sim_host_inspect(scenario_host(s, node))->state->applied.index;
     sim_host_terminate(scenario_host(s, node));
     scenario_wait_exit(s, node, EXIT_CODE_OK);
     scenario_start_node(s, node);
@@ -310,7 +310,7 @@ static void test_stop(struct scenario_run *s)
     if (!scenario_has_failed(s))
         scenario_expect(
             s,
-            store_published(sim_host_window(scenario_host(s, node))->store)->applied.index >=
+            store_published(sim_host_inspect(scenario_host(s, node))->store)->applied.index >=
                 applied,
             "%s did not flush before it exited", scenario_host(s, node)->name);
 }

@@ -25,7 +25,7 @@ static void expect_raised(struct scenario_run *s, bool is_raised)
     scenario_advance(s, SCENARIO_ELECTION_MS);
     scenario_heal(s);
     for (uint32_t i = 0; i < s->sim->options.node_count && !scenario_has_failed(s); i++) {
-        uint32_t level = sim_host_window(scenario_host(s, i))->state->feature_level;
+        uint32_t level = sim_host_inspect(scenario_host(s, i))->state->feature_level;
         scenario_expect(s, level == machine_level_max() + is_raised,
                         "node %u is at feature level %u", i, level);
     }
@@ -68,7 +68,7 @@ static void replay(struct scenario_run *s, uint32_t node, enum etcd_error want)
 
 static uint64_t applied_index(struct scenario_run *s, uint32_t node)
 {
-    const struct node_window *window = sim_host_window(scenario_host(s, node));
+    const struct node_debug_state *window = sim_host_inspect(scenario_host(s, node));
     return window ? window->state->applied.index : 0;
 }
 

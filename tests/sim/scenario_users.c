@@ -289,13 +289,13 @@ static void test_late_response(struct scenario_run *s)
                     "an applied transaction was reported as rejected: %s", a->text);
 }
 
-/* Delays the next job in the cold lane. Returns false if none appears. */
+/* Delays the next job in the disk pool. Returns false if none appears. */
 static bool cold_job_delay(struct scenario_run *s, struct sim_proc *p)
 {
     enum { STEP_US = 10, POLL_US = 100 * 1000, DELAY_US = 2 * 1000 * 1000 };
     for (int us = 0; us < POLL_US && !scenario_has_failed(s); us += STEP_US) {
         for (struct sim_job *j = p->jobs; j < p->jobs + PROC_JOBS; j++) {
-            if (j->job && j->job->lane == IO_LANE_COLD && !j->has_run) {
+            if (j->job && j->job->pool == IO_POOL_DISK && !j->has_run) {
                 event_set(&s->sim->events, &j->due, s->sim->now_us + DELAY_US);
                 return true;
             }
@@ -394,7 +394,7 @@ static void restart(struct scenario_run *s, uint32_t node)
 static bool all_have_formed(struct scenario_run *s)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        const struct node_window *w = sim_host_window(scenario_host(s, i));
+        const struct node_debug_state *w = sim_host_inspect(scenario_host(s, i));
         if (!w || !w->may_vote)
             return false;
     }
@@ -412,7 +412,7 @@ static void test_first_catch_up(struct scenario_run *s)
         scenario_advance_us(s, 100);
     }
     scenario_isolate(s, late);
-    if (scenario_has_failed(s) || sim_host_window(scenario_host(s, late))->status.leader != 0)
+    if (scenario_has_failed(s) || sim_host_inspect(scenario_host(s, late))->status.leader != 0)
         return; /* with this seed, the election came first */
     scenario_enable_auth(s);
     expect_closed(s, late, "before the first catch-up");
@@ -487,7 +487,7 @@ static void expect_admin_refused(struct scenario_run *s, uint32_t node, const ch
     Etcdserverpb__MemberRemoveRequest removal = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     if (scenario_has_failed(s))
         return;
-    maintenance.id = removal.id = sim_host_window(scenario_host(s, node))->member_id;
+    maintenance.id = removal.id = sim_host_inspect(scenario_host(s, node))->member_id;
     maintenance.is_on = true;
     struct scenario_op *ops[] = {
         scenario_begin(s, node, "/holdfastpb.Operations/ClusterState", &state.base),

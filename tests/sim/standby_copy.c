@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/keyring.h"
 #include "storage/disk/role.h"
@@ -54,7 +54,7 @@ static void identity_begin(struct copy *c)
     }
     is->member_id = identity_replica_id(is->incarnation);
     is->formed = is->joined = true;
-    is->formation_bytes = formation_of_one(is->member_id, is->incarnation, is->formation).size;
+    is->bootstrap_bytes = bootstrap_of_one(is->member_id, is->incarnation, is->bootstrap).size;
 }
 
 static void keys_make(struct copy *c)

@@ -1,5 +1,5 @@
 /* standby_copy.h: bootstraps a standby's data directory from the newest base backup in the archive,
- * as holdfastd does before it starts its event loop (server/backup/restore/bootstrap.h).
+ * as holdfastd does before it starts its event loop (server/backup/restore/initial_copy.h).
  *
  * Thread: the simulator's, but not from within an event, because it advances virtual time. */
 #ifndef TESTS_SIM_STANDBY_COPY_H

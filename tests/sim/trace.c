@@ -21,7 +21,7 @@ void sim_trace(struct sim *sim, enum sim_trace_kind kind, uint64_t host, uint64_
 
 static void print_column(const struct sim_host *h)
 {
-    const struct node_window *node = sim_host_window(h);
+    const struct node_debug_state *node = sim_host_inspect(h);
     if (!node) {
         printf(" %-18s", h->has_power ? "-" : "--");
         return;

@@ -84,7 +84,7 @@ void archive_rig_log(struct archive_rig *rig, size_t count, uint64_t wall_ms)
                                        .pos = { .term = rig->term ? rig->term : 1,
                                                 .index = ++rig->index },
                                        .wall_ms = wall_ms };
-        entry_seal(bytes[i], &header);
+        entry_finalize(bytes[i], &header);
         entries[i] = (struct raft_entry){ .pos = header.pos,
                                           .type = header.type,
                                           .bytes = slice_of(bytes[i], entry_size_bytes(&header)) };

@@ -166,7 +166,7 @@ static size_t entry_make(struct journal_rig *rig, uint8_t *to, struct raft_pos p
                                    .request_id = ++rig->request_id,
                                    .payload_bytes = payload_bytes };
     memset(to + entry_payload_offset(&header), (int)rig->request_id & 0xff, payload_bytes);
-    entry_seal(to, &header);
+    entry_finalize(to, &header);
     return entry_size_bytes(&header);
 }
 

@@ -21,7 +21,7 @@ struct peer_entries peer_entries_new(struct raft_pos first, uint32_t count, uint
         uint8_t *at = result.block->data + i * size;
         header.request_id = i + 1;
         memset(at + entry_payload_offset(&header), 'a' + (int)(i % 26), payload_bytes);
-        entry_seal(at, &header);
+        entry_finalize(at, &header);
         result.entries[i] = (struct raft_entry){ .pos = header.pos,
                                                  .type = header.type,
                                                  .bytes = slice_of(at, size),

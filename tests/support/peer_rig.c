@@ -87,13 +87,13 @@ static bool on_raft(void *owner, const struct raft_msg *msg)
     return !n->refuse_messages;
 }
 
-static bool on_formation(void *owner, uint64_t member, struct slice formation)
+static bool on_bootstrap(void *owner, uint64_t member, struct slice bootstrap)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
-    n->formations++;
-    text_save(n->formation, formation);
-    n->formation_bytes = formation.size;
+    n->bootstraps++;
+    text_save(n->bootstrap, bootstrap);
+    n->bootstrap_bytes = bootstrap.size;
     return !n->refuse_messages;
 }
 
@@ -260,7 +260,7 @@ void peer_rig_open(struct peer_rig *rig)
                       .feature_level_max = 1,
                       .initial_cluster_hash = slice_of_text("12345678"),
                       .server_version = slice_of_text("0.1.0") },
-            .handlers = { n, on_hello, on_refused, on_link, on_process_dead, on_raft, on_formation,
+            .handlers = { n, on_hello, on_refused, on_link, on_process_dead, on_raft, on_bootstrap,
                           on_forward, on_forward_refused, on_link_error, on_forward_query,
                           on_forward_query_result, on_join, on_rpc_request, on_rpc_response,
                           on_snapshot_chunk, on_snapshot_ack, on_lease_rpc, on_lease_response },

@@ -42,9 +42,9 @@ struct peer_rig_node {
     uint32_t forwards_refused;
     uint64_t forward_term;
     enum peer_refusal forward_why;
-    uint32_t formations;
-    char formation[PEER_RIG_TEXT_BYTES];
-    size_t formation_bytes;
+    uint32_t bootstraps;
+    char bootstrap[PEER_RIG_TEXT_BYTES];
+    size_t bootstrap_bytes;
     uint32_t queries;
     struct peer_forward_query query;
     uint32_t reaches;
@@ -68,7 +68,7 @@ struct peer_rig_node {
     const char *add_on_hello; /* if set, on_hello adds the sender with this URL */
     bool remove_in_handler;   /* on_raft removes the sender */
     bool close_in_handler;    /* on_raft closes the net */
-    bool refuse_messages;     /* on_raft and on_formation reject messages as invalid */
+    bool refuse_messages;     /* on_raft and on_bootstrap reject messages as invalid */
 };
 
 struct peer_rig {

@@ -124,7 +124,7 @@ struct raft_entry store_rig_entry(struct raft_pos pos, uint32_t payload_bytes)
     struct prng p = prng_seeded(pos.index * 1000 + pos.term);
     for (uint32_t i = 0; i < payload_bytes; i++)
         payload[i] = (uint8_t)prng_next(&p);
-    entry_seal(block->data, &header);
+    entry_finalize(block->data, &header);
     return (struct raft_entry){
         .pos = pos, .type = header.type, .bytes = slice_of(block->data, size), .block = block
     };

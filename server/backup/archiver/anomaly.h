@@ -5,7 +5,7 @@
  * blocks pruning until the operator accepts the change. The comparison uses a profile
  * (server/backup/format/profile.h) that is stored with each base backup.
  *
- * Owner:    the upload, in place.
+ * Owner:    the upload (embedded).
  * Thread:   one at a time; call anomaly_read and anomaly_end from jobs.
  * Bounds:   memory: two profiles, and one row that spans two chunks.
  * Errors:   a step that fails is skipped, except as described at anomaly_end. */

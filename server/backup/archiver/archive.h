@@ -6,7 +6,7 @@
  *
  * Owner:    the daemon.
  * Lifetime: archive_open; archive_stop before the node closes; archive_free afterwards.
- * Thread:   the loop's. The repository is used only in jobs, on a separate lane.
+ * Thread:   the loop's. The repository is used only in jobs, on a separate pool.
  * Bounds:   memory: one segment and one base backup file, each twice during compression.
  * Errors:   never fatal. Failed operations are retried, and reported by archive_status. */
 #ifndef SERVER_BACKUP_ARCHIVER_ARCHIVE_H

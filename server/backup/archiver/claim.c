@@ -6,7 +6,7 @@
 #include "base/log.h"
 #include "server/backup/format/object.h"
 #include "server/backup/format/timelines.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 
 void claim_set_holder(struct claim *claim, const char *name, const char *peer_url)
 {
@@ -80,7 +80,7 @@ static bool claim_read(struct repository *r, const struct timeline_id *timeline,
 }
 
 /* A standby signs its claim before its cluster exists, and that cluster may never form. Only a
- * cluster that is already running signs a claim for an unreserved era. */
+ * cluster that is already running signs a claim for an unreserved epoch. */
 enum claims { CLAIMS_ALL, CLAIMS_OF_RUNNING_CLUSTERS };
 
 /* *ret_next is the first free number after the newest claim. Standbys that race choose the same
@@ -99,7 +99,7 @@ static bool claims_scan(struct repository *r, const struct timeline_id *timeline
             *ret_next = number;
         else if (!claim_read(r, timeline, number, ret_claim, error))
             return false;
-        if (which == CLAIMS_OF_RUNNING_CLUSTERS && era_is_claimed(ret_claim->first_term))
+        if (which == CLAIMS_OF_RUNNING_CLUSTERS && epoch_is_claimed(ret_claim->first_term))
             *ret_claim = (struct claim){ .number = 0 };
     }
     return true;
@@ -181,7 +181,7 @@ bool claim_take(struct repository *r, const struct timeline_id *timeline, const 
         if (!number_check(timeline, number, error))
             return false;
         struct claim next = *ours;
-        uint64_t term_min = ret_claim->number > 0 ? era_next_claimed(ret_claim->first_term) : 0;
+        uint64_t term_min = ret_claim->number > 0 ? epoch_next_claimed(ret_claim->first_term) : 0;
         next.number = number;
         next.first_term = next.first_term > term_min ? next.first_term : term_min;
         if (!claim_put(r, timeline, &next, &is_put, error))
@@ -193,13 +193,14 @@ bool claim_take(struct repository *r, const struct timeline_id *timeline, const 
 
 uint64_t claim_first_term(uint64_t term, const char *instead_of)
 {
-    return instead_of[0] == '\0' ? era_coordinated(term) : era_next_claimed(era_coordinated(term));
+    return instead_of[0] == '\0' ? epoch_coordinated(term)
+                                 : epoch_next_claimed(epoch_coordinated(term));
 }
 
 static bool is_rival(uint64_t first_term, const struct claim *ours)
 {
-    return era_of(first_term) != era_of(ours->first_term) &&
-           !era_supersedes(ours->first_term, first_term);
+    return epoch_of(first_term) != epoch_of(ours->first_term) &&
+           !epoch_supersedes(ours->first_term, first_term);
 }
 
 /* The number is chosen before the search for a rival, so of two clusters that race, one either
@@ -219,10 +220,11 @@ static bool claim_acquire(struct repository *r, const struct timeline_id *timeli
                              "cluster is lost, remove %.300s",
                              running.name, running.peer_url,
                              path_claim(timeline, running.number).text);
-        /* Later standbys derive their era from the newest claim, so never lower a reserved era. */
+        /* Later standbys derive their epoch from the newest claim, so never lower a reserved epoch.
+         */
         if (newest.number > 0 &&
-            (era_of(newest.first_term) == era_of(ours->first_term) ||
-             (era_is_claimed(ours->first_term) && is_rival(newest.first_term, ours))))
+            (epoch_of(newest.first_term) == epoch_of(ours->first_term) ||
+             (epoch_is_claimed(ours->first_term) && is_rival(newest.first_term, ours))))
             return true;
         if (!number_check(timeline, next.number, error) ||
             !claim_put(r, timeline, &next, &is_put, error))

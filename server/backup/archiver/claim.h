@@ -22,9 +22,9 @@
  * - In a signed repository, a claim counts only if the cluster's key signed it for this timeline
  *   and number. Anything else is skipped, so planted or copied files cannot fence a cluster.
  *
- * Every promotion, with or without a claim, starts an era (server/members/era.h). Entries of two
- * promoted clusters therefore cannot be confused, and a cluster recognizes its own claim. A cluster
- * that won its claim before it started never yields to an earlier era.
+ * Every promotion, with or without a claim, starts an epoch (server/members/epoch.h). Entries of
+ * two promoted clusters therefore cannot be confused, and a cluster recognizes its own claim. A
+ * cluster that won its claim before it started never yields to an earlier epoch.
  *
  * Thread:   that of the repository handle; blocking.
  * Errors:   false, with a message in `error`. */
@@ -62,11 +62,11 @@ bool claim_take(struct repository *r, const struct timeline_id *timeline, const 
                 const char *instead_of, struct claim *ret_claim, struct error *error) MUST_USE;
 
 /* Returns the first term for a standby that has applied `term`. A standby that replaces another
- * gets a later era, even if the other's claim is hidden from it. */
+ * gets a later epoch, even if the other's claim is hidden from it. */
 uint64_t claim_first_term(uint64_t term, const char *instead_of);
 
 /* Called by a promoted cluster when it starts its timeline. Sets *ret_is_preempted if another
- * promotion has stored a timeline record that ours does not overrule (era_supersedes). Otherwise
+ * promotion has stored a timeline record that ours does not overrule (epoch_supersedes). Otherwise
  * stores our claim if it is missing, and fails while another running cluster holds one. */
 bool claim_confirm(struct repository *r, const struct timeline_id *timeline,
                    const struct claim *ours, bool *ret_is_preempted, struct error *error) MUST_USE;

@@ -1,7 +1,7 @@
 /* fence_check.h: tracks whether the leader's checks for a promotion succeed in time. While they do
  * not, a superseded cluster keeps accepting writes, so the operator has to know.
  *
- * Owner:    the archive, in place.
+ * Owner:    the archive (embedded).
  * Thread:   the loop's. */
 #ifndef SERVER_BACKUP_ARCHIVER_FENCE_CHECK_H
 #define SERVER_BACKUP_ARCHIVER_FENCE_CHECK_H

@@ -60,7 +60,7 @@ void repository_job_begin(struct repository_job *job, repository_job_run_fn *run
     job->done = done;
     error_clear(&job->error);
     job->is_running = true;
-    io_job_start(job->options.io, &job->io_job, IO_LANE_REMOTE, job_run, job_done);
+    io_job_start(job->options.io, &job->io_job, IO_POOL_REMOTE, job_run, job_done);
 }
 
 bool repository_job_fail(struct repository_job *job)

@@ -3,7 +3,7 @@
  * The first job opens the handle, and later ones try again until that succeeds. The archiver, the
  * standby and the demotion check each choose their own retry delay (repository_job_defer).
  *
- * Owner:    the caller, in place.
+ * Owner:    the caller (embedded).
  * Lifetime: repository_job_init; repository_job_stop before the node closes; repository_job_close
  *           once is_running is false.
  * Thread:   the loop's, except for `open`, `check` and `run`.

@@ -11,7 +11,7 @@
 #include "base/log.h"
 #include "server/backup/archiver/internal.h"
 #include "server/backup/format/timelines.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 
 static void log_close(struct ship *s)
 {
@@ -55,11 +55,11 @@ static void begin_with_base(struct archive *a, const struct timeline_record *tim
 }
 
 /* Returns the term of the first entry after the fork. A restored cluster lacks that entry, but its
- * era is later than all previous terms. */
+ * epoch is later than all previous terms. */
 static uint64_t first_term(const struct archive *a, uint64_t parent_index)
 {
     uint64_t term = node_log_term(a->options.node, parent_index + 1);
-    return term != 0 ? term : era_of(node_status(a->options.node).raft.term) * ERA_TERMS;
+    return term != 0 ? term : epoch_of(node_status(a->options.node).raft.term) * EPOCH_TERMS;
 }
 
 static bool is_fenced(const struct archive *a)

@@ -4,7 +4,7 @@
  * A bundle is a tar archive of the unmodified segments, so each remains encrypted and signed, and
  * `tar -x` extracts them. Readers treat it as one large segment.
  *
- * Owner:    the caller, in place; bundle_done frees it.
+ * Owner:    the caller (embedded); bundle_done frees it.
  * Bounds:   BUNDLE_ENTRY_BYTES_MAX, since readers hold all entries in memory. They reject a file
  *           that exceeds this or BUNDLE_FILE_BYTES_MAX.
  * Errors:   as in container.h. */

@@ -1,7 +1,7 @@
 /* catalog.h: an index of the base backups and log files that a repository holds for a cluster,
  * built without reading their content.
  *
- * Owner:    the caller, in place; catalog_done frees what it holds.
+ * Owner:    the caller (embedded); catalog_done frees what it holds.
  * Thread:   one at a time; blocking.
  * Bounds:   memory: 32 bytes per log file, and twice that during sorting. Members and standbys set
  *           a window, which limits the total to 128 MiB.

@@ -8,7 +8,7 @@
  * Lines that start with # are comments, except for "# holdfast1…". This lets the same file work
  * with `age -i`, which accepts only its own keys.
  *
- * Owner:    the caller, in place.
+ * Owner:    the caller (embedded).
  * Thread:   any.
  * Bounds:   CONTAINER_RECIPIENTS_MAX keys of each kind, and one signing key.
  * Errors:   false, with a message in `error`. */

@@ -10,7 +10,7 @@
  * PROFILE_SKETCH_KEYS keys, and estimates beyond that: a base backup includes the history of each
  * key, so exact counts would need memory per key.
  *
- * Owner:    the caller, in place (about 500 KiB).
+ * Owner:    the caller (embedded) (about 500 KiB).
  * Thread:   any; no clock, no I/O.
  * Bounds:   PROFILE_SAMPLES and PROFILE_PREFIXES. When the table is full, the prefix with the most
  *           direct children absorbs them. */

@@ -15,9 +15,9 @@ static uint64_t period_of(uint64_t wall_ms, enum unit unit)
     /* With years starting in March, one formula gives the days before each month (Hinnant,
      * "chrono-Compatible Low-Level Date Algorithms"). */
     uint64_t shifted = day + 719468;
-    uint64_t of_era = shifted % 146097;
-    uint64_t year = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-    uint64_t of_year = of_era - (365 * year + year / 4 - year / 100);
+    uint64_t of_epoch = shifted % 146097;
+    uint64_t year = (of_epoch - of_epoch / 1460 + of_epoch / 36524 - of_epoch / 146096) / 365;
+    uint64_t of_year = of_epoch - (365 * year + year / 4 - year / 100);
     return (shifted / 146097 * 400 + year) * 12 + (5 * of_year + 2) / 153;
 }
 

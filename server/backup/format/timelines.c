@@ -6,7 +6,7 @@
 
 #include "base/buffer.h"
 #include "server/backup/format/catalog.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 
 /* ---- directories ---- */
 
@@ -133,7 +133,7 @@ static const struct timeline_record *promotion_find(const struct timelines *t,
     for (size_t i = 0; i < t->count; i++) {
         const struct timeline_record *record = &t->items[i].record;
         if (record->is_failover && strcmp(t->items[i].source.name, origin->name) == 0 &&
-            (!found || (era_supersedes(record->first_term, found->first_term) &&
+            (!found || (epoch_supersedes(record->first_term, found->first_term) &&
                         is_child_of(t, record, origin))))
             found = record;
     }
@@ -159,7 +159,7 @@ static struct timeline item_derive(const struct timelines *t, const struct timel
         item.source = parent.has_lost ? parent.source : parent.origin;
         item.has_lost = record->is_preempted || parent.has_lost ||
                         (first && (strcmp(first->parent.text, record->parent.text) != 0 ||
-                                   era_supersedes(first->first_term, record->first_term)));
+                                   epoch_supersedes(first->first_term, record->first_term)));
     }
     return item;
 }

@@ -3,7 +3,7 @@
  * A directory of any size can be listed in order by reading it once per batch: each pass starts at
  * the `next` of the previous batch.
  *
- * Owner:    the caller, in place; name_batch_done frees what it holds.
+ * Owner:    the caller (embedded); name_batch_done frees what it holds.
  * Thread:   one at a time.
  * Bounds:   bytes_max, which covers the names and the space to sort them.
  * Errors:   false if out of memory. */

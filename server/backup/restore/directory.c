@@ -10,8 +10,8 @@
 #include "base/assert.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/restore/wait.h"
-#include "server/members/era.h"
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
+#include "server/members/epoch.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/operator_keys.h"
 #include "storage/disk/role.h"
@@ -151,8 +151,8 @@ static enum journal_err reset_write(const struct directory *d, struct journal *j
     const struct journal_batch batch = {
         .reset = JOURNAL_RESET_DROP,
         .reset_pos = applied,
-        /* A restored cluster starts a new era (era.h). */
-        .hard = { .term = d->is_copy ? applied.term : era_next(applied.term),
+        /* A restored cluster starts a new epoch (epoch.h). */
+        .hard = { .term = d->is_copy ? applied.term : epoch_next(applied.term),
                   .commit = applied.index },
         .prev = applied,
     };
@@ -204,8 +204,8 @@ static bool identity_make(const struct directory *d)
     memcpy(identity->incarnation, d->incarnation, sizeof d->incarnation);
     if (d->is_copy) {
         identity->formed = identity->joined = true;
-        identity->formation_bytes =
-            formation_of_one(d->member_id, d->incarnation, identity->formation).size;
+        identity->bootstrap_bytes =
+            bootstrap_of_one(d->member_id, d->incarnation, identity->bootstrap).size;
     }
     enum identity_err err = identity_save(d->io, d->dir_fd, identity);
     free(identity);

@@ -4,12 +4,12 @@
  * Each member is restored separately, with the same state and flags. All get identical stores and a
  * journal that starts where the store ends, but each gets its own identity. The cluster then
  * bootstraps like an empty one, except that all members must have the same state
- * (server/members/formation.h).
+ * (server/members/bootstrap.h).
  *
  * The directory has a temporary name until it is complete, so a member can never start from an
  * interrupted restore.
  *
- * Owner:    the caller, in place.
+ * Owner:    the caller (embedded).
  * Lifetime: directory_begin; the caller builds the store in `path`; directory_finish. Always call
  *           directory_done.
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.

@@ -184,7 +184,7 @@ static void reader_begin(struct reader *r, size_t at)
     r->file = r->options->catalog->segments[at].file;
     r->entries = NULL;
     r->wait = (struct wait){ .loop = r->options->loop };
-    io_job_start(loop_io(r->options->loop), &r->job, IO_LANE_REMOTE, reader_run, reader_done);
+    io_job_start(loop_io(r->options->loop), &r->job, IO_POOL_REMOTE, reader_run, reader_done);
 }
 
 /* Discards a read-ahead that was not needed. */

@@ -53,7 +53,7 @@ struct redo_options {
      * handle_count is 0, the catalog's own handle is used. */
     struct repository *const *handles;
     size_t handle_count;
-    struct loop *loop; /* needs one IO_LANE_REMOTE thread per handle */
+    struct loop *loop; /* needs one IO_POOL_REMOTE thread per handle */
     struct recovery_target recovery_target;
     void (*progress)(void *owner, uint64_t bytes); /* of plan.log_bytes; may be NULL */
     redo_change_fn *on_change;                     /* may be NULL; false stops the replay */

@@ -13,7 +13,7 @@
 #include "server/backup/restore/etcd_tables.h"
 #include "server/machine/machine.h"
 #include "storage/snapshot/import.h"
-#include "storage/snapshot/seal.h"
+#include "storage/snapshot/trailer.h"
 
 enum {
     PATH_BYTES_MAX = 4096,
@@ -84,20 +84,20 @@ static bool hash_check(struct restore *r)
     if (r->options->skip_hash_check || r->source_lock_fd >= 0)
         return true;
     struct error error;
-    switch (seal_check(r->io, r->source_fd, r->file.file_bytes, on_check_progress, r, &error)) {
-    case SEAL_INTACT:
+    switch (trailer_check(r->io, r->source_fd, r->file.file_bytes, on_check_progress, r, &error)) {
+    case TRAILER_INTACT:
         return true;
-    case SEAL_NO_HASH:
+    case TRAILER_NO_HASH:
         return error_set(r->error,
                          "%.200s has no SHA-256 at its end: it is truncated, or is a copy of a "
                          "database file; for a copy, use --skip-hash-check",
                          source);
-    case SEAL_DAMAGED:
+    case TRAILER_DAMAGED:
         return error_set(r->error, "%.200s is damaged: %s; use another snapshot", source,
                          error.message);
-    case SEAL_UNREADABLE:
+    case TRAILER_UNREADABLE:
         return error_set(r->error, "%.200s cannot be read: %s", source, error.message);
-    case SEAL_NO_MEMORY:
+    case TRAILER_NO_MEMORY:
         break;
     }
     return error_set(r->error, "out of memory");

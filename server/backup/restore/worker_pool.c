@@ -48,7 +48,7 @@ static void worker_begin(struct worker *worker, struct loop *loop, size_t number
     worker->number = number;
     memset(worker->item, 0, worker->task->item_bytes);
     worker->wait = (struct wait){ .loop = loop };
-    io_job_start(loop_io(loop), &worker->job, IO_LANE_REMOTE, worker_run, worker_done);
+    io_job_start(loop_io(loop), &worker->job, IO_POOL_REMOTE, worker_run, worker_done);
 }
 
 bool worker_pool_run(const struct worker_pool *worker_pool, const struct worker_pool_task *task,

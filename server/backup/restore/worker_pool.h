@@ -15,7 +15,7 @@ struct loop;
 enum { WORKER_POOL_HANDLES_MAX = 16 };
 
 struct worker_pool {
-    struct loop *loop;                 /* needs one IO_LANE_REMOTE thread per handle */
+    struct loop *loop;                 /* needs one IO_POOL_REMOTE thread per handle */
     struct repository *const *handles; /* of one repository */
     size_t handle_count;               /* > 0 */
 };

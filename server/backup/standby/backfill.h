@@ -6,7 +6,7 @@
  * gap. If the leader is still alive, it finds the segment, compares it with its log, and continues
  * after it (server/backup/archiver/ship.c).
  *
- * Owner:    the standby, in place; zeroed initially, released by backfill_end.
+ * Owner:    the standby (embedded); zeroed initially, released by backfill_end.
  * Thread:   the loop's, except for backfill_put, which blocks.
  * Bounds:   memory: one segment, twice during compression. */
 #ifndef SERVER_BACKUP_STANDBY_BACKFILL_H

@@ -71,7 +71,7 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
     if (now_ms < d->job.not_before_ms)
         *ret_wake_ms = d->job.not_before_ms;
     d->last_term = node_log_term(d->config->node, node_status(d->config->node).last_index);
-    d->history = node_history_floor(d->config->node).id;
+    d->history = node_history_required(d->config->node).id;
     /* Until a restored cluster has a leader, its state has the history ID of its source. */
     bool is_restored = slot && slot->has_ended && !slot->is_failover;
     return now_ms >= d->job.not_before_ms && has_cause(d, now_ms) && slot && !is_restored &&

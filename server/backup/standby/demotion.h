@@ -4,7 +4,7 @@
  * while it has no leader, and for a while after startup. If its cluster is superseded, it stores
  * the tail of its log (server/backup/format/tail.h) and then changes its role.
  *
- * Owner:    the role manager, in place.
+ * Owner:    the role manager (embedded).
  * Lifetime: demotion_init; demotion_stop before the node closes; demotion_done once it is idle.
  * Thread:   the loop's; the repository is used in jobs.
  * Bounds:   memory: one segment.
@@ -30,7 +30,7 @@ struct demotion {
     uint64_t opened_ms;
     uint64_t scanned_ms;
     struct timeline_id timeline; /* from the slot; may be outdated after a restart */
-    struct history_id history;   /* of node_history_floor */
+    struct history_id history;   /* of node_history_required */
     uint64_t last_term;          /* of the newest entry in the log */
     struct raft_entry *entries;  /* that the archive may lack; referenced */
     size_t entry_count;

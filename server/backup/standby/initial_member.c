@@ -3,7 +3,7 @@
 #include "server/backup/standby/promotion.h"
 #include "server/cluster/admit.h"
 #include "server/cluster/force.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 
 enum { RESEND_MS = 500 };
 
@@ -40,7 +40,7 @@ static void send_begin(struct initial_member *m)
 {
     m->member_id = node_status(m->config->node).member_id;
     m->is_sending = true;
-    io_job_start(m->config->io, &m->job, IO_LANE_REMOTE, send_run, send_done);
+    io_job_start(m->config->io, &m->job, IO_POOL_REMOTE, send_run, send_done);
 }
 
 /* Without a claim, standbys of one group that are promoted concurrently can start different
@@ -48,7 +48,7 @@ static void send_begin(struct initial_member *m)
 static bool yield_to_rival(struct initial_member *m)
 {
     uint64_t own = m->role.first_term;
-    return !era_is_claimed(own) && node_promotion_request(m->config->node)->first_term > own &&
+    return !epoch_is_claimed(own) && node_promotion_request(m->config->node)->first_term > own &&
            node_force_withdraw(m->config->node);
 }
 

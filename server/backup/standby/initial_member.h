@@ -3,7 +3,7 @@
  * It keeps sending PROMOTE requests to its group (promotion.h), since some standbys may be down.
  * It reverts to a standby if they have formed a cluster without it, or if a rival promotion wins.
  *
- * Owner:    the role manager, in place.
+ * Owner:    the role manager (embedded).
  * Lifetime: initial_member_init; initial_member_stop before the node closes; it may be freed once
  *           it is idle.
  * Thread:   the loop's; requests are sent in a job.

@@ -68,12 +68,12 @@ struct standby {
     uint32_t promotion_empty_polls; /* empty polls since the promotion was requested */
     uint64_t progress_ms;  /* like responded_ms, but ignores responses that leave the end unknown */
     uint64_t responded_ms; /* time of the last archive response or PROMOTE request */
-    uint64_t era_min;      /* members of an older era have been superseded */
+    uint64_t epoch_min;    /* members of an older epoch have been superseded */
     uint64_t backfill_ms;  /* earliest retry after a failed backfill */
     bool has_followed;     /* since startup */
     /* Owned by the repository job while it runs. */
     uint64_t cluster_id;       /* copied from the node, which the job must not access */
-    struct history_id history; /* of node_history_floor */
+    struct history_id history; /* of node_history_required */
     struct raft_pos at;        /* the job reads the entry after this one */
     struct timeline_history timeline_history; /* where that entry is */
     struct lineage lineage;                   /* whether that continues this standby's data */

@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "server/backup/archiver/archive.h"
 #include "server/backup/format/timelines.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "server/node/follow.h"
 #include "storage/disk/timeline_file.h"
 
@@ -59,12 +59,12 @@ static bool belongs_to(const struct lineage *l, const struct timelines *t, const
     return belongs;
 }
 
-/* Unapplied entries in the new timeline's era could be those of a sibling. */
+/* Unapplied entries in the new timeline's epoch could be those of a sibling. */
 static bool is_at_fork(const struct lineage *l, const struct timeline_history *timeline_history)
 {
     return l->applied_index == timeline_history->fork_index &&
            (timeline_history->first_term == 0 ||
-            era_of(l->last_term) != era_of(timeline_history->first_term));
+            epoch_of(l->last_term) != epoch_of(timeline_history->first_term));
 }
 
 static enum timeline_history_err timeline_check(const struct lineage *l, const struct timelines *t,

@@ -1,12 +1,13 @@
 /* lineage.h: checks that a timeline continues a standby's data, before anything is applied.
  *
- * Two restores or forced restarts from the same point share their terms (server/members/era.h), so
- * a log position does not identify a history. Timeline names do, and a standby has two sources:
+ * Two restores or forced restarts from the same point share their terms (server/members/epoch.h),
+ * so a log position does not identify a history. Timeline names do, and a standby has two sources:
  *   - its replication slots name the timelines that the cluster was writing;
  *   - the `timeline` file names the one that it was copied from, last read, or wrote as a member.
  *     This covers the first entries of a new timeline, while the slots still name the parent.
  * One of these must be in the incarnation (server/backup/format/timelines.h) that is about to be
- * read, or descend from it. A descendant has a later era, so its terms do show where it forks off.
+ * read, or descend from it. A descendant has a later epoch, so its terms do show where it forks
+ * off.
  *
  * Thread:   the loop's for lineage_capture; lineage_check blocks, and runs in a job. */
 #ifndef SERVER_BACKUP_STANDBY_LINEAGE_H

@@ -7,7 +7,7 @@
 #include "base/block.h"
 #include "base/log.h"
 #include "rpc/wire/addr.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
 
@@ -166,11 +166,11 @@ static const char *why_rejected(const struct log_receiver *t)
     if (segment->timeline.cluster_id != query->cluster_id ||
         segment->first_index != query->after.index + 1)
         return "it sent entries that were not requested";
-    if (era_of(segment->last.term) != era_of(query->after.term))
+    if (epoch_of(segment->last.term) != epoch_of(query->after.term))
         return "it belongs to a promoted cluster, which the archive has yet to confirm";
     if (!continues_state(t))
         return "its log is not known to continue this standby's data";
-    const struct history_id floor = node_history_floor(t->options.node).id;
+    const struct history_id floor = node_history_required(t->options.node).id;
     if (t->has_history && history_compare(&t->history, &floor) == HISTORY_NOT_LATER)
         return "its history has been superseded";
     return NULL;
@@ -237,7 +237,7 @@ static void on_response(struct peer_log_request *request, const struct peer_log_
         t->encoded = response->segment;
         t->is_running = true;
         t->job = (struct io_job){
-            .run = open_run, .done = open_done, .lane = IO_LANE_CHUNK, .is_first = true
+            .run = open_run, .done = open_done, .pool = IO_POOL_CHUNK, .is_first = true
         };
         list_init(&t->job.link);
         io_offload(t->options.io, &t->job);

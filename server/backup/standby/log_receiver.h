@@ -2,11 +2,11 @@
  *
  * It queries one member for as long as that member responds, and then moves on to the next: first
  * those that the operator named, then those in the log, excluding http URLs if the operator named
- * only https ones. It rejects entries of another era (server/members/era.h), because only the
+ * only https ones. It rejects entries of another epoch (server/members/epoch.h), because only the
  * archive can confirm a promotion. Only a member of the standby's own history can confirm that it
  * has caught up. Every response is also passed to the probe (probe.h).
  *
- * Owner:    the standby, in place.
+ * Owner:    the standby (embedded).
  * Lifetime: log_receiver_init; log_receiver_stop before the node closes; it may be freed once
  *           is_running is false.
  * Thread:   the loop's. Segments are unpacked in jobs.

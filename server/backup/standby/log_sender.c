@@ -131,7 +131,7 @@ static void pack_begin(struct query *q)
                       q->after.index + q->batch.count == node_machine_state(o->node)->applied.index;
     q->log_sender->packing = q;
     q->job = (struct io_job){
-        .run = pack_run, .done = pack_done, .lane = IO_LANE_CHUNK, .is_first = true
+        .run = pack_run, .done = pack_done, .pool = IO_POOL_CHUNK, .is_first = true
     };
     list_init(&q->job.link);
     io_offload(o->io, &q->job);

@@ -1,6 +1,6 @@
 /* pending_segment.h: the entries of one segment, while they are appended to a standby's log.
  *
- * Owner:    the caller, in place. It is empty when zeroed, and after pending_segment_drop.
+ * Owner:    the caller (embedded). It is empty when zeroed, and after pending_segment_drop.
  * Thread:   any for pending_segment_fill; otherwise the loop's.
  * Bounds:   a copy of the segment's content. */
 #ifndef SERVER_BACKUP_STANDBY_PENDING_SEGMENT_H

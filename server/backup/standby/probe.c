@@ -2,7 +2,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "server/node/auth_state.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
@@ -23,8 +23,8 @@ static bool lacks_auth(const struct probe *p, const struct probe_report *report)
     enum history_order order = history_compare(&report->applied.id, &own.id);
     if (order != HISTORY_SAME)
         return order == HISTORY_LATER;
-    return era_of(report->applied.pos.term) == era_of(own.pos.term) && lacks_position(p, report) &&
-           report->auth_epoch > node_auth_epoch(p->node);
+    return epoch_of(report->applied.pos.term) == epoch_of(own.pos.term) &&
+           lacks_position(p, report) && report->auth_epoch > node_auth_epoch(p->node);
 }
 
 /* Ordinary writes must not keep raising the minimum recovery point, or a lagging standby would
@@ -56,7 +56,7 @@ void probe_record(struct probe *p, const char *url, const struct peer_log_respon
         .auth_epoch = response->auth_epoch,
         .at_ms = io_now_ms(p->io),
     };
-    const struct history_pos floor = node_history_floor(p->node);
+    const struct history_pos floor = node_history_required(p->node);
     enum history_order order = history_compare(&report.applied.id, &floor.id);
     if (order == HISTORY_NOT_LATER)
         return;

@@ -10,7 +10,7 @@
  *     minimum recovery point is raised to the member's position, so that this survives a restart.
  *   - Any other history is ignored, since the standby may be ahead of that member.
  *
- * Owner:    the standby, in place.
+ * Owner:    the standby (embedded).
  * Lifetime: probe_init; probe_stop before the node closes.
  * Thread:   the loop's.
  * Bounds:   one query per member every PROBE_INTERVAL_MS, without entries.

@@ -2,7 +2,7 @@
 
 #include "base/checksum.h"
 #include "base/log.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 
 enum {
     CONFIRM_AGAIN_MS = 2000, /* the standby cannot read the archive during a request */
@@ -27,8 +27,8 @@ uint64_t promotion_term_without_claim(const struct membership *initial_members,
 {
     uint64_t initial_member =
         initial_members->member_count > 0 ? initial_members->members[0].id : 0;
-    return era_unilateral(point->pos.term, initial_member ^ point->timeline ^
-                                               (point->pos.term << 32) ^ point->pos.index);
+    return epoch_unilateral(point->pos.term, initial_member ^ point->timeline ^
+                                                 (point->pos.term << 32) ^ point->pos.index);
 }
 
 void promotion_point_make(const struct node *node, const char *timeline,
@@ -44,7 +44,7 @@ void promotion_point_make(const struct node *node, const char *timeline,
 }
 
 /* A state hash vouches only for what precedes it. Entries beyond the point must also belong to its
- * timeline and era, or they could be those of a restore that started there and was abandoned. */
+ * timeline and epoch, or they could be those of a restore that started there and was abandoned. */
 const char *promotion_compare(const struct promotion_point *point,
                               const struct promotion_point *own, uint64_t hash_at_point)
 {
@@ -52,7 +52,8 @@ const char *promotion_compare(const struct promotion_point *point,
     if (point->hash_count == 0 || own->hash_count == 0)
         return "it has no state hash to compare";
     if (own->pos.index > point->pos.index) {
-        if (own->timeline != point->timeline || era_of(own->pos.term) != era_of(point->pos.term))
+        if (own->timeline != point->timeline ||
+            epoch_of(own->pos.term) != epoch_of(point->pos.term))
             return differs;
         if (hash_at_point == 0)
             return "it is too far ahead of the promoted standby to compare their histories";
@@ -127,6 +128,6 @@ bool late_join_confirm_begin(struct late_join *j, uint64_t id, uint64_t now_ms)
     j->member_id = id;
     j->cluster_id = node_status(j->config->node).cluster_id;
     j->is_running = true;
-    io_job_start(j->config->io, &j->job, IO_LANE_REMOTE, confirm_run, confirm_done);
+    io_job_start(j->config->io, &j->job, IO_POOL_REMOTE, confirm_run, confirm_done);
     return true;
 }

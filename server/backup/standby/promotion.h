@@ -6,7 +6,7 @@
  *
  * The standby that the operator promoted defines the new cluster's history, by its promotion point.
  * The repository may show each standby something different, and a term and index do not identify an
- * entry across restores (server/members/era.h). Therefore:
+ * entry across restores (server/members/epoch.h). Therefore:
  *   - another standby keeps its data only if promotion_compare proves that it belongs to that
  *     history. Otherwise it sets the data aside, and joins with an empty log;
  *   - no standby campaigns until its log has reached the promotion point.

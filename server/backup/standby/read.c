@@ -7,9 +7,9 @@
 #include "base/log.h"
 #include "server/backup/format/catalog.h"
 #include "server/backup/format/timelines.h"
-#include "server/backup/restore/bootstrap.h"
+#include "server/backup/restore/initial_copy.h"
 #include "server/backup/standby/internal.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "server/node/auth_state.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
@@ -44,7 +44,7 @@ static struct history_pos newest_base_find(const struct standby *s)
     struct error ignored;
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
     if (catalog_open_newest(&c, s->job.repository, cluster, &ignored))
-        pos = bootstrap_newest_base(&c);
+        pos = initial_copy_newest_base(&c);
     catalog_done(&c);
     return pos;
 }
@@ -142,7 +142,7 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
         return;
     }
     s->scanned_ms = now_ms;
-    s->era_min = UINT64_MAX; /* no member can continue this log */
+    s->epoch_min = UINT64_MAX; /* no member can continue this log */
     standby_fail(s, "its log has diverged from the current timeline, and it needs a newer base "
                     "backup");
     copy_request(
@@ -319,8 +319,8 @@ static void segment_done(struct repository_job *job, bool ok)
     s->is_contradicted = false;
     if (s->needs_rescan && s->timeline_history_err == TIMELINE_HISTORY_OK) {
         s->scanned_ms = now_ms;
-        s->era_min =
-            precedes_later_history(s) ? UINT64_MAX : era_of(s->timeline_history.first_term);
+        s->epoch_min =
+            precedes_later_history(s) ? UINT64_MAX : epoch_of(s->timeline_history.first_term);
     }
     if (s->err == FETCH_OK || s->err == FETCH_ABSENT)
         s->responded_ms = now_ms;
@@ -357,7 +357,7 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     /* Entries from a member may have advanced the standby into the middle of a file. */
     bool has_jumped = has_moved(s) && at.index + 1 != s->timeline_history.file.first_index;
     s->cluster_id = node_status(s->config->node).cluster_id;
-    s->history = node_history_floor(s->config->node).id;
+    s->history = node_history_required(s->config->node).id;
     s->at = at;
     lineage_capture(&s->lineage, s->config->node);
     s->needs_rescan |= has_jumped || at.index >= s->timeline_history.last_index ||
@@ -419,7 +419,7 @@ bool standby_may_follow_members(const struct standby *s)
     if (s->scanned_ms == 0)
         return error_is_set(&s->job.last_error) ||
                io_now_ms(s->config->io) >= s->opened_ms + FIRST_SCAN_MS;
-    return era_of(node_machine_state(node)->applied.term) >= s->era_min;
+    return epoch_of(node_machine_state(node)->applied.term) >= s->epoch_min;
 }
 
 bool standby_read_is_idle(const struct standby *s, uint64_t now_ms)

@@ -85,7 +85,7 @@ void role_change_begin(struct role_change *change, const struct role *role)
         lineage_capture(change->lineage, change->config->node);
     change->role = *role;
     change->is_running = true;
-    io_job_start(change->config->io, &change->job, IO_LANE_REMOTE, save_run, save_done);
+    io_job_start(change->config->io, &change->job, IO_POOL_REMOTE, save_run, save_done);
 }
 
 void role_change_stop(struct role_change *change)

@@ -235,7 +235,7 @@ static void dry_run_begin(struct standby *s)
     s->dry_run.is_running = true;
     s->cluster_id = status.cluster_id;
     s->ours.standby_id = status.member_id;
-    s->history = node_history_floor(s->config->node).id;
+    s->history = node_history_required(s->config->node).id;
     s->dry_run.applied = node_machine_state(s->config->node)->applied;
     memcpy(s->replaced, s->dry_run.instead_of, sizeof s->replaced);
     repository_job_begin(&s->job, dry_run_check, dry_run_done);

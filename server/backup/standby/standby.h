@@ -37,7 +37,8 @@ struct standby_status standby_status(const struct standby *s);
 void standby_check_claim(struct standby *s, const char *instead_of);
 
 /* Whether the standby has applied the log up to `fence`, where a switchover stopped writes, and
- * writes are still stopped. fence.term only serves to check that it is the same cluster (era.h). */
+ * writes are still stopped. fence.term only serves to check that it is the same cluster (epoch.h).
+ */
 bool standby_has_fence(const struct standby *s, struct raft_pos fence);
 
 struct standby_promotion {

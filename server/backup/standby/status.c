@@ -1,6 +1,6 @@
 /* What a standby reports about itself. */
 #include "server/backup/standby/internal.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 
 struct standby_status standby_status(const struct standby *s)
 {
@@ -33,5 +33,5 @@ bool standby_has_fence(const struct standby *s, struct raft_pos fence)
 {
     struct raft_pos applied = node_machine_state(s->config->node)->applied;
     return fence.index > 0 && applied.index >= fence.index &&
-           era_of(applied.term) == era_of(fence.term) && standby_is_fenced(s);
+           epoch_of(applied.term) == epoch_of(fence.term) && standby_is_fenced(s);
 }

@@ -11,8 +11,8 @@ static void known_add(struct timeline_history *timeline_history, struct raft_pos
         timeline_history->known[timeline_history->known_count++] = pos;
 }
 
-/* Terms distinguish a timeline from its ancestors (server/members/era.h), but not from its siblings
- * (lineage.h). */
+/* Terms distinguish a timeline from its ancestors (server/members/epoch.h), but not from its
+ * siblings (lineage.h). */
 static const struct timeline_record *timeline_at(const struct timelines *timelines,
                                                  const struct timeline_record *timeline,
                                                  struct raft_pos at,

@@ -64,7 +64,7 @@ static struct block *batch_encode(struct node *node, struct batch *b)
         struct slice payload = b->payloads[i];
         size_t offset = entry_payload_offset(header);
         slice_copy(at + offset, payload);
-        entry_seal(at, header);
+        entry_finalize(at, header);
         size_t size = offset + payload.size;
         b->entries[i] = (struct raft_entry){ header->pos, header->type, slice_of(at, size), block };
         at += size;

@@ -188,10 +188,10 @@ bool node_config_is_linked(const struct node *node, uint64_t id)
     return link_find(node, id) < node->config->link_count;
 }
 
-void node_config_announce(struct node *node, struct slice formation)
+void node_config_announce(struct node *node, struct slice bootstrap)
 {
     for (uint32_t i = 0; i < node->config->link_count; i++)
-        peer_net_send_formation(node->peers, node->config->links[i].id, formation);
+        peer_net_send_bootstrap(node->peers, node->config->links[i].id, bootstrap);
 }
 
 bool node_config_should_log_refusal(struct node *node, uint64_t id, struct slice text)

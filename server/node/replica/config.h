@@ -17,8 +17,8 @@ const struct membership *node_config_in_force(const struct node *node);
 bool node_config_is_member(const struct node *node, uint64_t id);
 
 bool node_config_is_linked(const struct node *node, uint64_t id);
-/* Sends the formation record to all linked peers. */
-void node_config_announce(struct node *node, struct slice formation);
+/* Sends the bootstrap record to all linked peers. */
+void node_config_announce(struct node *node, struct slice bootstrap);
 /* Whether to log a member's rejection, which it repeats each time we reconnect. */
 bool node_config_should_log_refusal(struct node *node, uint64_t id, struct slice text);
 bool node_config_admit_unknown_peer(struct node *node, const struct peer_hello *hello);

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "proto/config.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -62,7 +62,7 @@ static struct raft_options raft_options_of(const struct node *node)
 
 /* Entries after the flushed state may come from a cluster that this node has left, so they are not
  * committed until a leader or the archive confirms them. The old members' votes do not count in a
- * new cluster, so none of their terms may be reused (era.h). */
+ * new cluster, so none of their terms may be reused (epoch.h). */
 static void adjust_hard_state(const struct node *node, struct raft_hard_state *hard)
 {
     if (node->is_forced || node_is_read_only(node))
@@ -71,7 +71,7 @@ static void adjust_hard_state(const struct node *node, struct raft_hard_state *h
         return;
     uint64_t first = node_promoted_group(node)
                          ? node->options.start.promoted.first_term
-                         : era_unilateral(hard->term, node->identity.member_id);
+                         : epoch_unilateral(hard->term, node->identity.member_id);
     if (hard->term < first) /* otherwise the initial members have already voted */
         *hard = (struct raft_hard_state){ .term = first };
 }

@@ -41,7 +41,7 @@ static void read_begin(struct node *node, struct node_log_read *read)
     read->count = 0;
     read->block = NULL;
     /* A lagging reader must outpace the writers, even on a busy machine. */
-    io_job_start(node->io, &read->job, IO_LANE_COLD, read_run, read_done);
+    io_job_start(node->io, &read->job, IO_POOL_DISK, read_run, read_done);
 }
 
 bool node_log_read(struct node *node, struct node_log_read *read)

@@ -136,13 +136,13 @@ static bool writes_await_flush(const struct node *node)
            journal_is_short(node);
 }
 
-/* IO_LANE_BACKGROUND threads have a low priority and make little progress on a busy machine. A
- * flush must not queue behind long reads (IO_LANE_READ) either, or memory fills and writes
+/* IO_POOL_BACKGROUND threads have a low priority and make little progress on a busy machine. A
+ * flush must not queue behind long reads (IO_POOL_READ) either, or memory fills and writes
  * stall. */
-static enum io_lane flush_lane(const struct node *node)
+static enum io_pool flush_pool(const struct node *node)
 {
-    return writes_await_flush(node) || node_flush_has_reclaim_requests(node) ? IO_LANE_COLD
-                                                                             : IO_LANE_BACKGROUND;
+    return writes_await_flush(node) || node_flush_has_reclaim_requests(node) ? IO_POOL_DISK
+                                                                             : IO_POOL_BACKGROUND;
 }
 
 static void flush_free(struct node_flush *f)
@@ -195,7 +195,7 @@ static void archive_wait_end(struct node *node)
         return;
     }
     f->began_us = node->io->ops->now_us(node->io);
-    f->flush.lane = flush_lane(node); /* it may have become urgent since it was prepared */
+    f->flush.pool = flush_pool(node); /* it may have become urgent since it was prepared */
     store_flush_begin(node->store, &f->flush);
 }
 

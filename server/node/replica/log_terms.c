@@ -1,5 +1,5 @@
-/* The terms of log entries, and the point in the log where a new era starts. */
-#include "server/members/era.h"
+/* The terms of log entries, and the point in the log where a new epoch starts. */
+#include "server/members/epoch.h"
 #include "server/node/node.h"
 #include "server/node/replica/state.h"
 
@@ -22,9 +22,9 @@ uint64_t node_log_branch_point(const struct node *node, uint64_t index)
     struct raft_pos last = raft_last_pos(node->raft);
     uint32_t count = raft_term_starts(node->raft, last.index, runs, RUNS_MAX);
     uint32_t i = 0;
-    while (i < count && era_of(runs[i].term) < era_of(last.term))
+    while (i < count && epoch_of(runs[i].term) < epoch_of(last.term))
         i++;
-    bool is_new = term != 0 && era_of(term) < era_of(last.term);
+    bool is_new = term != 0 && epoch_of(term) < epoch_of(last.term);
     bool is_known = is_new && i < count && (i > 0 || count < RUNS_MAX);
     return is_known ? runs[i].first_index - 1 : index;
 }

@@ -56,7 +56,7 @@ static void read_ahead_begin(struct node *node, int number, struct kv_view *view
     const struct read_ahead_window_job *run = &node->read_ahead->window.jobs[number];
     struct read_ahead_job *job = &node->read_ahead->jobs[number];
     job->job =
-        (struct io_job){ .run = read_ahead_run, .done = read_ahead_done, .lane = IO_LANE_COLD };
+        (struct io_job){ .run = read_ahead_run, .done = read_ahead_done, .pool = IO_POOL_DISK };
     job->node = node;
     job->view = view;
     job->entry_count = run->count;

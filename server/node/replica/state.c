@@ -29,9 +29,9 @@ void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io
                     void (*done)(struct io_job *))
 {
     gate_enter(&node->gate, GATE_JOB);
-    /* The node waits for these jobs, and IO_LANE_BACKGROUND makes little progress on a busy
+    /* The node waits for these jobs, and IO_POOL_BACKGROUND makes little progress on a busy
      * machine. */
-    io_job_start(node->io, job, IO_LANE_COLD, run, done);
+    io_job_start(node->io, job, IO_POOL_DISK, run, done);
 }
 
 enum exit_code node_error_set(struct error *error, enum exit_code code, const char *what,

@@ -21,8 +21,8 @@ enum { KEYS_OUTSIDE = 4 };
 
 static uint64_t membership_changes(void)
 {
-    struct node_window window;
-    bool is_open = node_window(harness_node(), &window);
+    struct node_debug_state window;
+    bool is_open = node_debug_state(harness_node(), &window);
     ASSERT(is_open);
     return window.membership_changes;
 }

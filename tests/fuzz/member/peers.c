@@ -39,7 +39,7 @@ static void message_send(enum harness_side side, int fd, struct recipe *r)
     harness_allow_stop(); /* without TLS, anyone can claim to be a member and report a removal */
     frame.size = PEER_FRAME_HEADER_BYTES;
     fuzz_put(&frame, head);
-    peer_frame_seal(frame.bytes, (uint32_t)head.size, 0);
+    peer_frame_finalize(frame.bytes, (uint32_t)head.size, 0);
     harness_send(side, fd, slice_of(frame.bytes, frame.size));
 }
 

@@ -101,7 +101,7 @@ static struct slice entry_of(uint8_t *buffer, enum raft_entry_type type, struct 
         .payload_bytes = (uint32_t)payload.size,
     };
     memcpy(buffer + entry_payload_offset(&header), payload.data, payload.size);
-    entry_seal(buffer, &header);
+    entry_finalize(buffer, &header);
     return slice_of(buffer, entry_size_bytes(&header));
 }
 

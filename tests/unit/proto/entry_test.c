@@ -71,7 +71,7 @@ Test(entry, golden_bytes)
     struct entry_header header = sample_header();
     cr_assert_eq(entry_size_bytes(&header), GOLDEN_BYTES);
     memcpy(bytes + entry_payload_offset(&header), "payload", 7);
-    entry_seal(bytes, &header);
+    entry_finalize(bytes, &header);
     bytes_expect(bytes, whole);
 }
 
@@ -98,7 +98,7 @@ static size_t round_trip(const struct entry_header *want)
     size_t want_bytes = entry_size_bytes(want);
     cr_assert_leq(want_bytes, sizeof bytes);
     memset(bytes + entry_payload_offset(want), 'p', want->payload_bytes);
-    entry_seal(bytes, want);
+    entry_finalize(bytes, want);
     struct entry_header header;
     struct slice payload;
     size_t size = 0;

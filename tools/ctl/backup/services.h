@@ -8,7 +8,7 @@
  * The shell runs each command with two extra arguments: "mark" or "restore", and the name of the
  * restore point.
  *
- * Owner:    the caller, in place.
+ * Owner:    the caller (embedded).
  * Bounds:   SERVICES_MAX, SERVICES_BYTES_MAX for the file.
  * Errors:   struct ctl_error. */
 #ifndef TOOLS_CTL_BACKUP_SERVICES_H

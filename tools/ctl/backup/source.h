@@ -1,8 +1,7 @@
 /* source.h: the archive that a command reads, as specified by its flags.
  *
- * Owner:    the command, in place. source_close frees everything and removes the scratch directory.
- * Thread:   one.
- * Errors:   struct ctl_error. */
+ * Owner:    the command (embedded). source_close frees everything and removes the scratch
+ * directory. Thread:   one. Errors:   struct ctl_error. */
 #ifndef TOOLS_CTL_BACKUP_SOURCE_H
 #define TOOLS_CTL_BACKUP_SOURCE_H
 

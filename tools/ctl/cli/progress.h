@@ -1,6 +1,6 @@
 /* progress.h: a progress bar for long operations. It is shown only when stderr is a terminal.
  *
- * Owner: the caller, in place. Thread: one at a time. Drawn at most ten times a second. */
+ * Owner: the caller (embedded). Thread: one at a time. Drawn at most ten times a second. */
 #ifndef TOOLS_CTL_CLI_PROGRESS_H
 #define TOOLS_CTL_CLI_PROGRESS_H
 

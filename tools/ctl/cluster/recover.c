@@ -20,8 +20,8 @@ static bool loop_make(struct loop **ret_loop, struct ctl_error *ret_error)
         .recv_buffer_count = 1,
         .recv_buffer_bytes = 4096,
     };
-    for (size_t lane = 0; lane < IO_LANE_COUNT; lane++)
-        options.thread_counts[lane] = 1;
+    for (size_t pool = 0; pool < IO_POOL_COUNT; pool++)
+        options.thread_counts[pool] = 1;
     struct error error = { 0 };
     enum loop_err err = loop_open(ret_loop, &options, &error);
     return err == LOOP_OK ||

@@ -9,7 +9,7 @@
 
 #include "base/assert.h"
 #include "rpc/loop/plain_files.h"
-#include "storage/snapshot/seal.h"
+#include "storage/snapshot/trailer.h"
 #include "tools/client/stream.h"
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/commands.h"
@@ -169,11 +169,11 @@ static void on_check(void *owner, uint64_t bytes)
 static bool hash_check(struct save *save)
 {
     struct error error;
-    enum seal_verdict verdict =
-        seal_check(plain_files_io(), save->fd, save->bytes, on_check, save, &error);
-    if (verdict == SEAL_INTACT)
+    enum trailer_verdict verdict =
+        trailer_check(plain_files_io(), save->fd, save->bytes, on_check, save, &error);
+    if (verdict == TRAILER_INTACT)
         return true;
-    if (verdict == SEAL_NO_HASH)
+    if (verdict == TRAILER_NO_HASH)
         return ctl_fail(save->error, CTL_EXIT_INTERRUPTED,
                         "sha256 checksum not found [bytes: %llu]", (unsigned long long)save->bytes);
     return ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "the received snapshot is damaged: %s",

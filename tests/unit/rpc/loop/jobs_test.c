@@ -58,7 +58,7 @@ static void task_done(struct io_job *job)
 static struct job_pool *job_pool_open(uint32_t thread_count)
 {
     struct loop_options options = loop_fixture_options();
-    options.thread_counts[IO_LANE_BACKGROUND] = thread_count;
+    options.thread_counts[IO_POOL_BACKGROUND] = thread_count;
     struct job_pool *b = calloc(1, sizeof *b);
     cr_assert(b);
     b->loop = loop_fixture_open(&options);
@@ -181,15 +181,15 @@ static void read_run(struct io_job *job)
     task_run(job);
 }
 
-/* Every thread of one lane blocks until a job in another lane has run. */
-LOOP_TEST(loop_jobs, lanes_do_not_wait_for_each_other, .timeout = 600)
+/* Every thread of one pool blocks until a job in another pool has run. */
+LOOP_TEST(loop_jobs, pools_do_not_wait_for_each_other, .timeout = 600)
 {
     struct job_pool *b = job_pool_open(2);
     for (unsigned i = 0; i < JOBS; i++) {
         b->tasks[i].job.run = wait_for_read;
         if (i == JOBS - 1) {
             b->tasks[i].job.run = read_run;
-            b->tasks[i].job.lane = IO_LANE_READ;
+            b->tasks[i].job.pool = IO_POOL_READ;
         }
         io_offload(loop_io(b->loop), &b->tasks[i].job);
     }

@@ -46,7 +46,7 @@ static void send_head(struct peer_rig_raw *raw, const uint8_t *head, uint32_t si
     uint8_t frame[PEER_FRAME_HEADER_BYTES + 256];
     cr_assert_leq(size, 256);
     memcpy(frame + PEER_FRAME_HEADER_BYTES, head, size);
-    peer_frame_seal(frame, size, 0);
+    peer_frame_finalize(frame, size, 0);
     peer_rig_raw_send(raw, slice_of(frame, PEER_FRAME_HEADER_BYTES + size));
 }
 
@@ -69,7 +69,7 @@ static void send_bad_magic(struct peer_rig_raw *raw)
 static void send_newer_frame(struct peer_rig_raw *raw)
 {
     uint8_t frame[PEER_FRAME_HEADER_BYTES];
-    peer_frame_seal(frame, 0, 0);
+    peer_frame_finalize(frame, 0, 0);
     frame[4]++;
     peer_rig_raw_send(raw, slice_of(frame, sizeof frame));
 }
@@ -101,10 +101,10 @@ static void send_raft(struct peer_rig_raw *raw)
     send_out(raw, peer_encode_raft(&msg, 1 << 20));
 }
 
-static void send_formation(struct peer_rig_raw *raw)
+static void send_bootstrap(struct peer_rig_raw *raw)
 {
-    static const uint8_t formation[] = { 0x08, 0x01 };
-    send_out(raw, peer_encode_formation(slice_of(formation, sizeof formation)));
+    static const uint8_t bootstrap[] = { 0x08, 0x01 };
+    send_out(raw, peer_encode_bootstrap(slice_of(bootstrap, sizeof bootstrap)));
 }
 
 static const struct {
@@ -117,7 +117,7 @@ static const struct {
     { send_no_message, "malformed" },
     { send_unknown_type, "unknown message type" },
     { send_raft, "invalid Raft message" },
-    { send_formation, "invalid bootstrap announcement" },
+    { send_bootstrap, "invalid bootstrap announcement" },
 };
 
 static void send_bad_input(size_t kind)

@@ -161,7 +161,7 @@ Test(peer_bytes, messages_before_the_hello, .init = pair_up, .fini = pair_done)
 Test(peer_bytes, a_large_frame_before_the_hello, .init = pair_up, .fini = pair_done)
 {
     uint8_t header[PEER_FRAME_HEADER_BYTES + PEER_FRAME_BYTES_MIN] = { 0 };
-    peer_frame_seal(header, 0, PEER_FRAME_BYTES_MIN);
+    peer_frame_finalize(header, 0, PEER_FRAME_BYTES_MIN);
     struct peer_rig_raw raw;
     uint64_t before = bad();
     peer_rig_raw_open(&raw, b);

@@ -217,7 +217,7 @@ static struct peer_out *append_with_config(struct block *block, struct slice pay
     for (uint32_t i = 0; i < 2; i++) {
         if (header.payload_bytes > 0)
             memcpy(at + entry_payload_offset(&header), payload.data, payload.size);
-        entry_seal(at, &header);
+        entry_finalize(at, &header);
         size_t size = entry_size_bytes(&header);
         entries[i] = (struct raft_entry){ header.pos, header.type, slice_of(at, size), block };
         at += size;
@@ -520,13 +520,13 @@ Test(peer_codec, snapshot_acks_round_trip)
     }
 }
 
-Test(peer_codec, a_formation_is_validated_before_sending)
+Test(peer_codec, a_bootstrap_is_validated_before_sending)
 {
-    cr_assert_null(peer_encode_formation(slice_of_text("\xff\xff")));
-    struct peer_out *out = peer_encode_formation(slice_of("\x08\x01", 2));
+    cr_assert_null(peer_encode_bootstrap(slice_of_text("\xff\xff")));
+    struct peer_out *out = peer_encode_bootstrap(slice_of("\x08\x01", 2));
     struct received r = receive(out);
-    cr_assert_eq(r.message->message_case, HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORMATION);
-    cr_assert(r.message->formation->formed);
+    cr_assert_eq(r.message->message_case, HOLDFASTPB__PEER_MESSAGE__MESSAGE_BOOTSTRAP);
+    cr_assert(r.message->bootstrap->formed);
     received_done(&r);
     free(out);
 }
@@ -574,7 +574,7 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RPC:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LEASE_RESPONSE:
         return true;
-    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORMATION:
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_BOOTSTRAP:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE__NOT_SET:
     case _HOLDFASTPB__PEER_MESSAGE__MESSAGE__CASE_IS_INT_SIZE:
         break;

@@ -16,7 +16,7 @@ static const uint8_t golden[FRAME_BYTES] = {
 static void frame_fill(uint8_t frame[FRAME_BYTES])
 {
     memcpy(frame + PEER_FRAME_HEADER_BYTES, "abcde", 5);
-    peer_frame_seal(frame, 3, 2);
+    peer_frame_finalize(frame, 3, 2);
 }
 
 Test(peer_frame, golden_bytes)

@@ -102,15 +102,15 @@ Test(peer_link, many_small_messages_keep_their_order, .init = pair_up, .fini = r
 static bool all_types_arrived(struct peer_rig *r)
 {
     (void)r;
-    return b->formations == 1 && b->forwards == 1 && b->forwards_refused == 1 && b->queries == 1 &&
+    return b->bootstraps == 1 && b->forwards == 1 && b->forwards_refused == 1 && b->queries == 1 &&
            b->reaches == 1 && b->rpc_requests == 1 && b->rpc_responses == 1 && b->lease_rpcs == 1 &&
            b->lease_responses == 1;
 }
 
 Test(peer_link, other_message_types_arrive, .init = pair_up, .fini = rig_done)
 {
-    static const uint8_t formation[] = { 8, 1 };
-    peer_net_send_formation(a->net, b->id, slice_of(formation, sizeof formation));
+    static const uint8_t bootstrap[] = { 8, 1 };
+    peer_net_send_bootstrap(a->net, b->id, slice_of(bootstrap, sizeof bootstrap));
     struct peer_forward forward = { 5, 3, 6, 0, slice_of_text("root"), slice_of_text("put") };
     cr_assert(peer_net_send_forward(a->net, b->id, &forward));
     struct peer_forward_refused refused = { 9, 3, PEER_REFUSED_BUSY };
@@ -137,8 +137,8 @@ Test(peer_link, other_message_types_arrive, .init = pair_up, .fini = rig_done)
               b->lease_response.remaining_s == 9);
     cr_assert(b->query.term == 4 && b->query.context == 5);
     cr_assert(b->reach.term == 6 && b->reach.context == 7 && b->reach.last_index == 8);
-    cr_assert_eq(b->formation_bytes, sizeof formation);
-    cr_assert_arr_eq(b->formation, formation, sizeof formation);
+    cr_assert_eq(b->bootstrap_bytes, sizeof bootstrap);
+    cr_assert_arr_eq(b->bootstrap, bootstrap, sizeof bootstrap);
     cr_assert_str_eq(b->forward_command, "put");
     cr_assert_eq(b->forward_id, 9);
     cr_assert_eq(b->forward_why, PEER_REFUSED_BUSY);
@@ -651,7 +651,7 @@ Test(peer_link, chunks_have_their_own_limit, .init = pair_up, .fini = rig_done)
 
 /* ---- the second connection ---- */
 
-static bool both_lanes_are_up(struct peer_rig *r)
+static bool both_links_are_up(struct peer_rig *r)
 {
     const struct peer_member *m = peer_net_find(a->net, b->id);
     return both_are_up(r) && m->urgent && m->urgent->state == PEER_CONN_UP;
@@ -666,7 +666,7 @@ static bool b_has_a_heartbeat(struct peer_rig *r)
 /* 800 kB is more than a socket accepts in one write. */
 Test(peer_link, a_heartbeat_overtakes_a_large_entry, .init = pair_up, .fini = rig_done)
 {
-    peer_rig_run(&rig, both_lanes_are_up);
+    peer_rig_run(&rig, both_links_are_up);
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 2, 400000);
     send_append(&entries);
     peer_net_flush(a->net);
@@ -683,11 +683,11 @@ Test(peer_link, a_heartbeat_overtakes_a_large_entry, .init = pair_up, .fini = ri
 /* If the second connection is lost, its traffic uses the first until it is reestablished. */
 Test(peer_link, slow_the_second_connection_may_be_lost, .init = pair_up, .fini = rig_done)
 {
-    peer_rig_run(&rig, both_lanes_are_up);
+    peer_rig_run(&rig, both_links_are_up);
     peer_conn_fail(peer_net_find(a->net, b->id)->urgent);
     struct raft_msg heartbeat = { .type = RAFT_MSG_HEARTBEAT, .to = b->id, .term = 3 };
     peer_net_send_raft(a->net, &heartbeat);
     peer_rig_run(&rig, b_has_a_heartbeat);
-    peer_rig_run(&rig, both_lanes_are_up);
+    peer_rig_run(&rig, both_links_are_up);
     cr_assert_eq(a->links_down, 0);
 }

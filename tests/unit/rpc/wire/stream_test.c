@@ -154,7 +154,7 @@ LOOP_TEST(wire_stream, a_handshake_does_not_wait_for_long_reads, .timeout = 600)
     struct loop *l = loop_fixture_open(NULL);
     struct split_filter filter = split_filter_new();
     struct long_read read = {
-        .job = { .run = long_read_run, .done = long_read_done, .lane = IO_LANE_READ }
+        .job = { .run = long_read_run, .done = long_read_done, .pool = IO_POOL_READ }
     };
     list_init(&read.job.link);
     io_offload(loop_io(l), &read.job);

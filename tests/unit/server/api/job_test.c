@@ -31,7 +31,7 @@ static void done(struct api_job *job)
     cancelled_count += !job->call && atomic_load(&job->is_cancelled);
 }
 
-static const struct api_job_type type = { .lane = IO_LANE_READ, .run = run, .done = done };
+static const struct api_job_type type = { .pool = IO_POOL_READ, .run = run, .done = done };
 
 static void set_up(void)
 {
@@ -88,11 +88,11 @@ Test(api_job, one_job_at_a_time_exceeds_its_allowance)
     struct api_job *second = job_new();
     cr_assert(admits(first, ALLOWANCE_BYTES + 1));
     cr_assert(admits(second, ALLOWANCE_BYTES));
-    cr_assert_not(second->needs_burst);
+    cr_assert_not(second->needs_oversize);
     cr_assert_not(admits(second, ALLOWANCE_BYTES + 1));
-    cr_assert(second->needs_burst);
+    cr_assert(second->needs_oversize);
     api_job_free(second);
-    cr_assert(api.burst_is_taken);
+    cr_assert(api.oversize_is_taken);
     cr_assert(admits(first, 10 * ALLOWANCE_BYTES));
     api_job_free(first);
     second = job_new();

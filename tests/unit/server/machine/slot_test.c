@@ -6,7 +6,7 @@
 
 #include "server/keyspace/auth.h"
 #include "server/keyspace/users.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "tests/support/machine_rig.h"
 
 static struct machine_rig rig;
@@ -133,20 +133,20 @@ static struct history_id noop_apply(uint64_t term, uint64_t wall_ms)
     return replication_slots(rig.machine)->history;
 }
 
-Test(replication_slot, each_era_starts_a_later_history_even_if_the_clock_is_behind)
+Test(replication_slot, each_epoch_starts_a_later_history_even_if_the_clock_is_behind)
 {
     const struct history_id first = noop_apply(1, 3000);
     move("archive", "", "line", 20);
-    const struct history_id elected = noop_apply(ERA_TERMS - 1, 4000);
+    const struct history_id elected = noop_apply(EPOCH_TERMS - 1, 4000);
     cr_assert_eq(history_compare(&elected, &first), HISTORY_SAME);
-    const struct history_id forced = noop_apply(ERA_TERMS, 5000);
+    const struct history_id forced = noop_apply(EPOCH_TERMS, 5000);
     cr_assert(forced.began_ms == first.began_ms && forced.forced_ms == 5000);
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
     cr_assert_eq(machine_reset(rig.machine, 0), MACHINE_OK);
     machine_batch_end(rig.machine);
-    const struct history_id restored = noop_apply(2 * ERA_TERMS, 10);
+    const struct history_id restored = noop_apply(2 * EPOCH_TERMS, 10);
     cr_assert(restored.began_ms == 5001 && restored.source_ms == first.began_ms);
     cr_assert_eq(history_compare(&restored, &forced), HISTORY_LATER);
-    const struct history_id reelected = noop_apply(2 * ERA_TERMS + 1, 9000);
+    const struct history_id reelected = noop_apply(2 * EPOCH_TERMS + 1, 9000);
     cr_assert_eq(history_compare(&reelected, &restored), HISTORY_SAME);
 }

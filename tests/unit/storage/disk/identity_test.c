@@ -18,8 +18,8 @@ static struct identity identity_build(uint64_t member_id)
         .cluster_id = 0x0102030405060708,
         .member_id = member_id,
         .formed = true,
-        .formation = "form",
-        .formation_bytes = 4,
+        .bootstrap = "form",
+        .bootstrap_bytes = 4,
     };
     for (uint8_t i = 0; i < INCARNATION_BYTES; i++)
         identity.incarnation[i] = (uint8_t)(0x10 + i);
@@ -59,7 +59,7 @@ Test(identity, golden_bytes_and_round_trip)
     cr_assert_eq(read.member_id, want.member_id);
     cr_assert_arr_eq(read.incarnation, want.incarnation, INCARNATION_BYTES);
     cr_assert(read.formed);
-    cr_assert(slice_equal(slice_of(read.formation, read.formation_bytes), slice_of("form", 4)));
+    cr_assert(slice_equal(slice_of(read.bootstrap, read.bootstrap_bytes), slice_of("form", 4)));
     want.keys_id = 0x31323334;
     cr_assert_eq(identity_save(fake_io_io(fake), dir_fd, &want), IDENTITY_OK);
     cr_assert_eq(identity_load(fake_io_io(fake), dir_fd, &read), IDENTITY_OK);

@@ -110,7 +110,7 @@ Test(journal_format, golden_batch)
     uint8_t batch[PAGE];
     memset(batch, 0xee, sizeof batch);
     memcpy(batch + JOURNAL_BATCH_HEADER_BYTES, "hello", 5);
-    uint64_t sum = journal_batch_seal(batch, &owner, &batch_header);
+    uint64_t sum = journal_batch_finalize(batch, &owner, &batch_header);
     expect_bytes(batch, golden_batch, sizeof golden_batch, "batch");
     cr_assert(journal_is_zero(batch + sizeof golden_batch, PAGE - sizeof golden_batch));
     struct journal_batch_header read;
@@ -131,13 +131,13 @@ Test(journal_format, distinguishes_unknown_formats_and_resets_from_damage)
     struct journal_batch_header newer = batch_header;
     newer.reset = (enum journal_reset)3;
     uint8_t batch[PAGE] = { 0 };
-    journal_batch_seal(batch, &owner, &newer);
+    journal_batch_finalize(batch, &owner, &newer);
     struct journal_batch_header read;
     cr_assert_eq(journal_batch_header_decode(slice_of(batch, PAGE), &owner, &read),
                  JOURNAL_VERDICT_VERSION);
     static const uint32_t formats[] = { 0, 1, 2, 5, UINT32_MAX };
     for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
-        journal_batch_seal(batch, &owner, &batch_header);
+        journal_batch_finalize(batch, &owner, &batch_header);
         put_le32(batch + 24, formats[i]);
         put_le64(batch + 8, checksum(slice_of(batch + 16, 112), owner.seed));
         cr_assert_eq(journal_batch_header_decode(slice_of(batch, PAGE), &owner, &read),
@@ -163,7 +163,7 @@ Test(journal_format, detects_every_bit_flip_in_a_batch)
 {
     struct journal_owner owner = test_owner();
     uint8_t batch[PAGE] = { 0 };
-    journal_batch_seal(batch, &owner, &batch_header);
+    journal_batch_finalize(batch, &owner, &batch_header);
     for (size_t bit = 0; bit < (size_t)PAGE * 8; bit++) {
         batch[bit / 8] ^= (uint8_t)(1u << bit % 8);
         struct journal_batch_header read;
@@ -194,7 +194,7 @@ Test(journal_format, rejects_data_of_another_owner)
         cr_assert_eq(journal_page_decode(bytes, JOURNAL_PAGE_WATERMARK, &owner, &page),
                      JOURNAL_VERDICT_BAD, "a page of another kind is rejected");
         memset(bytes, 0, sizeof bytes);
-        journal_batch_seal(bytes, &others[i], &batch_header);
+        journal_batch_finalize(bytes, &others[i], &batch_header);
         cr_assert_eq(journal_batch_header_decode(slice_of(bytes, PAGE), &owner, &read),
                      JOURNAL_VERDICT_BAD, "a client cannot forge a batch without the seed");
     }
@@ -206,7 +206,7 @@ Test(journal_format, rejects_a_truncated_batch)
     static uint8_t batch[3 * PAGE];
     struct journal_batch_header header = batch_header;
     header.payload_bytes = 2 * PAGE;
-    journal_batch_seal(batch, &owner, &header);
+    journal_batch_finalize(batch, &owner, &header);
     cr_assert_eq(journal_batch_bytes(header.payload_bytes), sizeof batch);
     for (size_t size = PAGE; size < sizeof batch; size += 512) {
         uint64_t sum;

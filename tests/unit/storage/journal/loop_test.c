@@ -36,7 +36,7 @@ static void write_next(struct writer *w)
                                    .pos = { .term = 1, .index = w->last.index + 1 },
                                    .payload_bytes = PAYLOAD_BYTES };
     memset(w->entry + entry_payload_offset(&header), (int)header.pos.index, PAYLOAD_BYTES);
-    entry_seal(w->entry, &header);
+    entry_finalize(w->entry, &header);
     struct slice bytes = slice_of(w->entry, entry_size_bytes(&header));
     struct journal_batch batch = { .hard = { .term = 1, .vote = 1 },
                                    .prev = w->last,

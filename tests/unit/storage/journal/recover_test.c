@@ -416,7 +416,7 @@ Test(journal_recover, batch_from_another_history_does_not_chain)
                                          .prev = { .term = 1, .index = 7 },
                                          .known_durable = 7,
                                          .prev_sum = 12345 };
-    journal_batch_seal(batch, &owner, &next);
+    journal_batch_finalize(batch, &owner, &next);
     fake_disk_poke(fake_io_disk(rig->fake), journal_rig_segment_path(1), PAGE + 7 * 2 * PAGE,
                    slice_of(batch, PAGE));
     expect_corrupt(rig, "wrong previous checksum", 0);

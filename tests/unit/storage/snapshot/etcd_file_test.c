@@ -6,7 +6,7 @@
 #include "storage/snapshot/bolt_write.h"
 #include "storage/snapshot/etcd_status.h"
 #include "storage/snapshot/import.h"
-#include "storage/snapshot/seal.h"
+#include "storage/snapshot/trailer.h"
 #include "tests/support/fake_io.h"
 
 enum { FIXTURE_BYTES_MAX = 1 << 20 };
@@ -102,7 +102,7 @@ Test(etcd_file, reads_files_from_each_etcd_version)
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         uint64_t size = fixture_load(files[i].path);
         struct error error;
-        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &error), SEAL_INTACT, "%s",
+        cr_assert_eq(trailer_check(io, fd, size, NULL, NULL, &error), TRAILER_INTACT, "%s",
                      error.message);
         struct etcd_file file;
         cr_assert_eq(etcd_file_open(&file, io, fd), BOLT_OK, "%s", file.bolt.error.message);
@@ -178,7 +178,7 @@ Test(etcd_file, slow_survives_any_flipped_bit)
         fake_disk_flip(fake_io_disk(fake), "db", at, mask);
         file_read();
         struct error error;
-        cr_assert_eq(seal_check(io, fd, size, NULL, NULL, &error), SEAL_DAMAGED);
+        cr_assert_eq(trailer_check(io, fd, size, NULL, NULL, &error), TRAILER_DAMAGED);
         fake_disk_flip(fake_io_disk(fake), "db", at, mask);
     }
 }

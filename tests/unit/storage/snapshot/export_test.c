@@ -5,8 +5,8 @@
 
 #include "storage/snapshot/export.h"
 #include "storage/snapshot/import.h"
-#include "storage/snapshot/seal.h"
 #include "storage/snapshot/switch.h"
+#include "storage/snapshot/trailer.h"
 #include "tests/support/fake_io.h"
 #include "tests/support/snapshot_rig.h"
 #include "tests/support/store_model.h"
@@ -212,9 +212,9 @@ Test(snapshot_export, holds_back_compaction_until_its_deadline)
 
 /* ---- damage ---- */
 
-static enum seal_verdict check(struct error *error)
+static enum trailer_verdict check(struct error *error)
 {
-    return seal_check(io, fd, (uint64_t)io->ops->file_size(io, fd), NULL, NULL, error);
+    return trailer_check(io, fd, (uint64_t)io->ops->file_size(io, fd), NULL, NULL, error);
 }
 
 Test(snapshot_export, reports_where_a_file_is_damaged)
@@ -223,22 +223,22 @@ Test(snapshot_export, reports_where_a_file_is_damaged)
     flush(CHANGES, 0, 1);
     file_export();
     struct error error;
-    cr_assert_eq(check(&error), SEAL_INTACT);
+    cr_assert_eq(check(&error), TRAILER_INTACT);
     uint64_t size = (uint64_t)io->ops->file_size(io, fd);
-    cr_assert_gt(size, 2 * SEAL_BLOCK_BYTES, "%llu", (unsigned long long)size);
+    cr_assert_gt(size, 2 * TRAILER_BLOCK_BYTES, "%llu", (unsigned long long)size);
     for (uint64_t at = 0; at < size; at += 77777) {
         fake_disk_flip(fake_io_disk(fake), "db", at, 0x10);
-        cr_assert_eq(check(&error), SEAL_DAMAGED);
+        cr_assert_eq(check(&error), TRAILER_DAMAGED);
         unsigned long long begin;
         unsigned long long end;
         if (sscanf(error.message, "it is damaged between bytes %llu and %llu", &begin, &end) == 2)
-            cr_assert(begin <= at && at < end && end - begin <= SEAL_BLOCK_BYTES);
+            cr_assert(begin <= at && at < end && end - begin <= TRAILER_BLOCK_BYTES);
         else
             cr_assert_gt(at, size - 8192, "%s", error.message);
         fake_disk_flip(fake_io_disk(fake), "db", at, 0x10);
     }
     fake_disk_flip(fake_io_disk(fake), "db", size - 1, 1);
-    cr_assert_eq(check(&error), SEAL_DAMAGED);
+    cr_assert_eq(check(&error), TRAILER_DAMAGED);
     cr_assert_str_eq(error.message,
                      "its data is intact, but the SHA-256 in its last 32 bytes is damaged");
 }

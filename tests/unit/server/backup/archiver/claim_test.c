@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "server/backup/format/timelines.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "tests/support/archive_rig.h"
 
 static struct archive_rig rig;
@@ -28,7 +28,7 @@ static struct claim take(uint64_t standby_id, const char *instead_of)
 {
     struct error error = { 0 };
     char name[8];
-    struct claim claim, ours = { .standby_id = standby_id, .first_term = 2 * ERA_TERMS };
+    struct claim claim, ours = { .standby_id = standby_id, .first_term = 2 * EPOCH_TERMS };
     snprintf(name, sizeof name, "s%d", (int)standby_id);
     claim_set_holder(&ours, name, "http://s:2380");
     cr_assert(claim_take(rig.repository, &rig.timeline, &ours, instead_of, &claim, &error), "%s",
@@ -44,21 +44,21 @@ Test(claim, the_newest_claim_is_in_effect)
         const char *instead_of;
         uint64_t winner;
         uint32_t number;
-        uint64_t era;
+        uint64_t epoch;
     } rows[] = {
         { "the first standby wins", 1, "", 1, 1, 2 },
         { "a second standby loses", 2, "", 1, 1, 2 },
         { "the winner finds its own claim again", 1, "", 1, 1, 2 },
         { "--instead-of must name the current holder", 2, "s3", 1, 1, 2 },
-        { "the operator replaces a lost standby", 2, "s1", 2, 2, ERA_STRIDE },
-        { "the lost standby learns of its replacement when it returns", 1, "", 2, 2, ERA_STRIDE },
-        { "a repeated call changes nothing", 2, "s1", 2, 2, ERA_STRIDE },
+        { "the operator replaces a lost standby", 2, "s1", 2, 2, EPOCH_STRIDE },
+        { "the lost standby learns of its replacement when it returns", 1, "", 2, 2, EPOCH_STRIDE },
+        { "a repeated call changes nothing", 2, "s1", 2, 2, EPOCH_STRIDE },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct claim claim = take(rows[i].standby_id, rows[i].instead_of);
         cr_assert_eq(claim.standby_id, rows[i].winner, "%s", rows[i].rule);
         cr_assert_eq(claim.number, rows[i].number, "%s", rows[i].rule);
-        cr_assert_eq(era_of(claim.first_term), rows[i].era, "%s", rows[i].rule);
+        cr_assert_eq(epoch_of(claim.first_term), rows[i].epoch, "%s", rows[i].rule);
     }
 }
 
@@ -85,12 +85,12 @@ Test(claim, a_claim_without_a_name_is_valid)
 }
 
 /* Two clusters that start without a claim, unaware of each other, must be distinguishable. */
-Test(claim, each_initial_member_starts_a_different_era)
+Test(claim, each_initial_member_starts_a_different_epoch)
 {
-    uint64_t first = era_unilateral(5, 0x1234), second = era_unilateral(5, 0x1235);
-    cr_assert_neq(era_of(first), era_of(second));
-    cr_assert_gt(era_of(first), era_of(5));
-    cr_assert_gt(era_coordinated(5), era_unilateral(5, ERA_STRIDE - 1));
+    uint64_t first = epoch_unilateral(5, 0x1234), second = epoch_unilateral(5, 0x1235);
+    cr_assert_neq(epoch_of(first), epoch_of(second));
+    cr_assert_gt(epoch_of(first), epoch_of(5));
+    cr_assert_gt(epoch_coordinated(5), epoch_unilateral(5, EPOCH_STRIDE - 1));
 }
 
 Test(claim, the_explanation_names_the_holder_and_the_override_flag)
@@ -264,21 +264,21 @@ Test(claim, deleting_a_claim_does_not_revive_the_one_that_it_replaced)
 Test(claim, a_cluster_without_a_claim_is_preempted_by_any_that_has_started)
 {
     record_add(take_reserved("").first_term);
-    cr_assert(is_preempted(era_unilateral(1, 7)));
-    cr_assert(is_preempted(era_unilateral(1, ERA_STRIDE - 1)));
+    cr_assert(is_preempted(epoch_unilateral(1, 7)));
+    cr_assert(is_preempted(epoch_unilateral(1, EPOCH_STRIDE - 1)));
 }
 
 Test(claim, a_cancelled_claim_fences_no_cluster)
 {
     take_reserved("s7");
     cr_assert_not(is_preempted(claim_first_term(1, "")));
-    cr_assert_not(is_preempted(era_unilateral(1, 7)));
+    cr_assert_not(is_preempted(epoch_unilateral(1, 7)));
 }
 
 Test(claim, a_cluster_is_not_preempted_by_its_own_record)
 {
-    record_add(era_unilateral(1, 7));
-    cr_assert_not(is_preempted(era_unilateral(1, 7)));
+    record_add(epoch_unilateral(1, 7));
+    cr_assert_not(is_preempted(epoch_unilateral(1, 7)));
 }
 
 Test(claim, a_second_cluster_without_a_claim_waits_for_the_record_of_the_first)
@@ -286,11 +286,11 @@ Test(claim, a_second_cluster_without_a_claim_waits_for_the_record_of_the_first)
     struct error error = { 0 };
     bool result;
     take_reserved("");
-    cr_assert_not(is_preempted(era_unilateral(1, 7)));
-    cr_assert_not(confirm(era_unilateral(1, 8), &result, &error));
+    cr_assert_not(is_preempted(epoch_unilateral(1, 7)));
+    cr_assert_not(confirm(epoch_unilateral(1, 8), &result, &error));
     cr_assert_not_null(strstr(error.message, path_claim(&rig.timeline, 2).text), "%s",
                        error.message);
-    record_add(era_unilateral(1, 7));
-    cr_assert(is_preempted(era_unilateral(1, 8)));
-    cr_assert_not(is_preempted(era_unilateral(1, 7)));
+    record_add(epoch_unilateral(1, 7));
+    cr_assert(is_preempted(epoch_unilateral(1, 8)));
+    cr_assert_not(is_preempted(epoch_unilateral(1, 7)));
 }

@@ -28,7 +28,7 @@ static void setup(void)
     for (size_t i = 0; i < SEGMENTS; i++) {
         uint8_t *object;
         struct entry_header header = { .type = RAFT_ENTRY_COMMAND, .pos = { 1, 7 + i } };
-        entry_seal(bytes[i], &header);
+        entry_finalize(bytes[i], &header);
         struct raft_entry entry = { .pos = header.pos,
                                     .type = header.type,
                                     .bytes = slice_of(bytes[i], entry_size_bytes(&header)) };

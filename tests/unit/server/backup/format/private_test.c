@@ -59,7 +59,7 @@ static uint8_t *segment_of(const char pin[4], uint64_t request_id, uint64_t hash
         .type = RAFT_ENTRY_COMMAND, .pos = { 1, 7 }, .request_id = request_id, .payload_bytes = 4
     };
     memcpy(bytes + entry_payload_offset(&header), pin, 4);
-    entry_seal(bytes, &header);
+    entry_finalize(bytes, &header);
     const struct raft_entry entry = { .pos = header.pos,
                                       .type = header.type,
                                       .bytes = slice_of(bytes, entry_size_bytes(&header)) };

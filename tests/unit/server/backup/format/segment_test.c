@@ -21,7 +21,7 @@ static void setup(void)
             .payload_bytes = (uint32_t)(10 + i),
         };
         memset(bytes[i] + entry_payload_offset(&header), (int)i, header.payload_bytes);
-        entry_seal(bytes[i], &header);
+        entry_finalize(bytes[i], &header);
         entries[i] = (struct raft_entry){ .pos = header.pos,
                                           .type = header.type,
                                           .bytes = slice_of(bytes[i], entry_size_bytes(&header)) };

@@ -3,15 +3,15 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "server/backup/restore/bootstrap.h"
+#include "server/backup/restore/initial_copy.h"
 #include "server/backup/standby/timeline_history.h"
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 #include "tests/support/archive_rig.h"
 
 enum { STEPS_MAX = 4, PARTS = 3, ENTRIES = 10, NONE = -1 };
 
-#define CLAIMED_ERA    (2 * ERA_STRIDE)
-#define PREEMPTING_ERA (3 * ERA_STRIDE)
+#define CLAIMED_EPOCH    (2 * EPOCH_STRIDE)
+#define PREEMPTING_EPOCH (3 * EPOCH_STRIDE)
 
 enum kind { END, BOOTSTRAP, RESTORE, PROMOTION, PREEMPTED, FORCE, GAP };
 
@@ -20,7 +20,7 @@ enum kind { END, BOOTSTRAP, RESTORE, PROMOTION, PREEMPTED, FORCE, GAP };
 struct step {
     enum kind kind;
     int parent;
-    uint64_t era;
+    uint64_t epoch;
     uint64_t began_s;
 };
 
@@ -41,7 +41,7 @@ static struct history_id history_of(const struct step *step)
         return id;
     return (struct history_id){ .began_ms = step->began_s * 1000,
                                 .source_ms = id.began_ms,
-                                .first_term = step->era * ERA_TERMS + 1,
+                                .first_term = step->epoch * EPOCH_TERMS + 1,
                                 .is_promoted = step->kind == PROMOTION || step->kind == PREEMPTED };
 }
 
@@ -50,7 +50,7 @@ static void timeline_add(int i)
 {
     const struct step *step = &steps[i];
     struct raft_pos fork = step->parent == NONE ? (struct raft_pos){ 0 } : ends[step->parent].pos;
-    rig.term = rig.base_term = step->era * ERA_TERMS + 1;
+    rig.term = rig.base_term = step->epoch * EPOCH_TERMS + 1;
     struct timeline_record timeline = { .began_ms = step->began_s * 1000,
                                         .parent_index = fork.index,
                                         .parent_term = fork.term,
@@ -125,7 +125,7 @@ static void decisions_check(unsigned hidden)
     struct history_pos base = { 0 };
     struct error error;
     if (catalog_open_newest(&c, rig.repository, "", &error))
-        base = bootstrap_newest_base(&c);
+        base = initial_copy_newest_base(&c);
     catalog_done(&c);
     for (int own = 0; own < count; own++) {
         if (steps[own].kind == PREEMPTED) /* no standby ever has its data */
@@ -160,15 +160,15 @@ static void scenario_check(const struct step scenario[STEPS_MAX])
         scenario_check((struct step[STEPS_MAX]){ { BOOTSTRAP, NONE, 0, 10 }, __VA_ARGS__ }); \
     }
 
-SCENARIO(undone_promotion, { PROMOTION, 0, CLAIMED_ERA, 20 }, { RESTORE, 0, 1, 30 })
+SCENARIO(undone_promotion, { PROMOTION, 0, CLAIMED_EPOCH, 20 }, { RESTORE, 0, 1, 30 })
 SCENARIO(sibling_restores, { RESTORE, 0, 1, 20 }, { GAP, 1, 1, 30 }, { RESTORE, 0, 1, 40 })
-SCENARIO(promotion_after_a_restore, { RESTORE, 0, 1, 20 }, { PROMOTION, 0, CLAIMED_ERA, 30 })
-SCENARIO(promotion_that_overrules_one_with_a_later_clock, { PROMOTION, 0, CLAIMED_ERA, 30 },
-         { PROMOTION, 0, PREEMPTING_ERA, 20 })
+SCENARIO(promotion_after_a_restore, { RESTORE, 0, 1, 20 }, { PROMOTION, 0, CLAIMED_EPOCH, 30 })
+SCENARIO(promotion_that_overrules_one_with_a_later_clock, { PROMOTION, 0, CLAIMED_EPOCH, 30 },
+         { PROMOTION, 0, PREEMPTING_EPOCH, 20 })
 SCENARIO(preempted_promotion, { PREEMPTED, 0, 9, 30 }, { PROMOTION, 0, 5, 20 })
 SCENARIO(gaps, { GAP, 0, 0, 20 }, { GAP, 1, 0, 30 })
 SCENARIO(forced_twice, { FORCE, 0, 9, 20 }, { FORCE, 0, 5, 30 })
-SCENARIO(forced_after_a_promotion, { FORCE, 0, 9, 30 }, { PROMOTION, 0, CLAIMED_ERA, 20 })
+SCENARIO(forced_after_a_promotion, { FORCE, 0, 9, 30 }, { PROMOTION, 0, CLAIMED_EPOCH, 20 })
 
 Test(order, a_bootstrap_is_not_the_successor_of_any_history)
 {
@@ -181,9 +181,9 @@ Test(order, a_bootstrap_is_not_the_successor_of_any_history)
 Test(order, an_abandoned_incarnation_does_not_outrank_a_later_forced_restart)
 {
     const struct history_id forced = { .began_ms = 1000, .first_term = 1, .forced_ms = 4000 };
-    struct history_id restored = { .began_ms = 2000, .source_ms = 1000, .first_term = ERA_TERMS };
+    struct history_id restored = { .began_ms = 2000, .source_ms = 1000, .first_term = EPOCH_TERMS };
     const struct history_id its_promotion = {
-        .began_ms = 3000, .source_ms = 2000, .first_term = 2 * ERA_TERMS, .is_promoted = true
+        .began_ms = 3000, .source_ms = 2000, .first_term = 2 * EPOCH_TERMS, .is_promoted = true
     };
     cr_assert_eq(history_compare(&restored, &forced), HISTORY_NOT_LATER);
     cr_assert_eq(history_compare(&its_promotion, &forced), HISTORY_NOT_LATER);

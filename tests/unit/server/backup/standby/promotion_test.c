@@ -2,7 +2,7 @@
 
 #include <criterion/criterion.h>
 
-#include "server/members/era.h"
+#include "server/members/epoch.h"
 
 Test(promotion, only_data_of_the_promoted_history_is_kept)
 {
@@ -24,7 +24,7 @@ Test(promotion, only_data_of_the_promoted_history_is_kept)
         { "a continuation", { 6, 150 }, 7, 1500, 1000, NULL },
         { "a longer sibling", { 5, 150 }, 7, 1500, 1001, "history differs" },
         { "a sibling with an equal hash", { 5, 150 }, 8, 1500, 1000, "history differs" },
-        { "a restore from the point", { ERA_TERMS, 150 }, 7, 1500, 1000, "history differs" },
+        { "a restore from the point", { EPOCH_TERMS, 150 }, 7, 1500, 1000, "history differs" },
         { "no common index above", { 5, 150 }, 7, 1500, 0, "too far ahead" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

@@ -1,14 +1,14 @@
-/* bootstrap.h: creates the data directory of a standby or a fork from the archive.
+/* initial_copy.h: creates the data directory of a standby or a fork from the archive.
  *
  * Thread:   one at a time; blocking.
  * Errors:   false, with a message and a hint in `error`. Nothing is left on disk. */
-#ifndef SERVER_BACKUP_RESTORE_BOOTSTRAP_H
-#define SERVER_BACKUP_RESTORE_BOOTSTRAP_H
+#ifndef SERVER_BACKUP_RESTORE_INITIAL_COPY_H
+#define SERVER_BACKUP_RESTORE_INITIAL_COPY_H
 
 #include "base/error.h"
 #include "server/backup/restore/recovery_target.h"
 
-struct bootstrap_options {
+struct initial_copy_options {
     const char *url;
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     const char *cluster;            /* "": the only one in the repository */
@@ -17,18 +17,18 @@ struct bootstrap_options {
     struct history_pos replaces; /* a standby's copy must be later than this; zero: a first copy */
 };
 
-/* Returns the base backup that bootstrap_standby would copy. Without a readable timeline record,
+/* Returns the base backup that initial_copy_standby would copy. Without a readable timeline record,
  * its history ID is zero, so it replaces nothing. */
-struct history_pos bootstrap_newest_base(const struct catalog *c);
+struct history_pos initial_copy_newest_base(const struct catalog *c);
 
 /* Copies the newest base backup. Sets *ret_is_early if there is none yet, or if the repository is
  * unreachable. */
-bool bootstrap_standby(const struct bootstrap_options *options, struct history_pos *ret_made,
-                       bool *ret_is_early, struct error *error) MUST_USE;
+bool initial_copy_standby(const struct initial_copy_options *options, struct history_pos *ret_made,
+                          bool *ret_is_early, struct error *error) MUST_USE;
 
 /* `target` is a recovery target (recovery_target.h) or the name of a restore point. The fork also
  * has the history since the preceding base backup. */
-bool bootstrap_fork(const struct bootstrap_options *options, const char *target, uint64_t now_ms,
-                    struct error *error) MUST_USE;
+bool initial_copy_fork(const struct initial_copy_options *options, const char *target,
+                       uint64_t now_ms, struct error *error) MUST_USE;
 
 #endif

@@ -1,10 +1,10 @@
 #include <criterion/criterion.h>
 
-#include "storage/snapshot/seal.h"
+#include "storage/snapshot/trailer.h"
 
-/* Format 1. Any change to these bytes requires incrementing SEAL_FORMAT. */
+/* Format 1. Any change to these bytes requires incrementing TRAILER_FORMAT. */
 static const uint8_t golden_checksum[8] = { 0x69, 0x04, 0x27, 0xfd, 0xe7, 0x2a, 0xc2, 0x19 };
-static const uint8_t golden_footer[SEAL_FOOTER_BYTES + SEAL_HASH_BYTES] = {
+static const uint8_t golden_footer[TRAILER_FOOTER_BYTES + ETCD_SHA256_BYTES] = {
     0x6f, 0x3e, 0x35, 0xb7, 0x6b, 0x28, 0x52, 0x93, 0x48, 0x46, 0x53, 0x45, 0x41, 0x4c, 0x00, 0x00,
     0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x10, 0x00, 0x00, 0x10, 0x10, 0x00, 0x00, 0x00, 0x00, 0x00,
     0x00, 0x10, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00,
@@ -13,21 +13,22 @@ static const uint8_t golden_footer[SEAL_FOOTER_BYTES + SEAL_HASH_BYTES] = {
     0x0c, 0xe8, 0xa2, 0x66, 0xd9, 0xa5, 0x44, 0x29, 0xdb, 0xe0, 0x1f, 0x9e, 0xa8, 0x92, 0x45, 0x89,
 };
 
-Test(seal, golden_bytes)
+Test(trailer, golden_bytes)
 {
-    static uint8_t pages[SEAL_BLOCK_BYTES + SEAL_PAGE_BYTES];
+    static uint8_t pages[TRAILER_BLOCK_BYTES + TRAILER_PAGE_BYTES];
     for (size_t i = 0; i < sizeof pages; i++)
         pages[i] = (uint8_t)(i * 7 + i / 1000);
-    struct seal_writer *w = seal_writer_new(sizeof pages);
+    struct trailer_writer *w = trailer_writer_new(sizeof pages);
     /* The result does not depend on how the pages are split. */
-    seal_writer_add(w, slice_of(pages, 3 * SEAL_PAGE_BYTES));
-    seal_writer_add(w, slice_of(pages + 3 * SEAL_PAGE_BYTES, sizeof pages - 3 * SEAL_PAGE_BYTES));
-    struct slice seal = seal_writer_end(w);
-    cr_assert_eq(seal.size, seal_bytes(sizeof pages));
-    cr_assert_eq(seal.size, SEAL_PAGE_BYTES + SEAL_HASH_BYTES);
-    cr_assert_arr_eq(seal.data + 8, golden_checksum,
+    trailer_writer_add(w, slice_of(pages, 3 * TRAILER_PAGE_BYTES));
+    trailer_writer_add(
+        w, slice_of(pages + 3 * TRAILER_PAGE_BYTES, sizeof pages - 3 * TRAILER_PAGE_BYTES));
+    struct slice trailer = trailer_writer_end(w);
+    cr_assert_eq(trailer.size, trailer_bytes(sizeof pages));
+    cr_assert_eq(trailer.size, TRAILER_PAGE_BYTES + ETCD_SHA256_BYTES);
+    cr_assert_arr_eq(trailer.data + 8, golden_checksum,
                      sizeof golden_checksum); /* the second block's */
-    cr_assert_arr_eq(seal.data + seal.size - sizeof golden_footer, golden_footer,
+    cr_assert_arr_eq(trailer.data + trailer.size - sizeof golden_footer, golden_footer,
                      sizeof golden_footer);
-    seal_writer_free(w);
+    trailer_writer_free(w);
 }

@@ -1,6 +1,6 @@
-/* Simulates formation under crashes, wipes and lost connections. Messages may arrive long after
+/* Simulates bootstrap under crashes, wipes and lost connections. Messages may arrive long after
  * their sender has died, and in any order across connections. Members may also be added through the
- * log, which records the first disk proposed for each. The link guarantees that formation.h
+ * log, which records the first disk proposed for each. The link guarantees that bootstrap.h
  * requires of its caller are modeled after rpc/peer/peer.h. Everything else is left to the seed. */
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/prng.h"
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
 
 enum {
     MEMBERS_MAX = 5,
@@ -28,7 +28,7 @@ struct item {
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
     uint8_t hash[MEMBERSHIP_HASH_BYTES];
     size_t hash_bytes;
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     size_t size;
 };
 
@@ -55,15 +55,15 @@ struct node {
     uint32_t applied; /* number of log entries applied */
     bool is_known[MEMBERS_MAX];
     uint8_t seen_incarnations[MEMBERS_MAX][MEMBERSHIP_INCARNATION_BYTES];
-    struct formation formation;
+    struct bootstrap bootstrap;
     bool saving;
     bool saving_formed;
-    uint8_t saving_bytes[FORMATION_BYTES_MAX];
+    uint8_t saving_bytes[BOOTSTRAP_BYTES_MAX];
     size_t saving_size;
     /* Durable state. */
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
     bool formed;
-    uint8_t saved[FORMATION_BYTES_MAX];
+    uint8_t saved[BOOTSTRAP_BYTES_MAX];
     size_t saved_size;
 };
 
@@ -119,7 +119,7 @@ static struct item hello_of(const struct node *n)
 {
     struct item item = { .type = ITEM_HELLO };
     memcpy(item.incarnation, n->incarnation, sizeof item.incarnation);
-    struct slice hash = formation_hello_hash(&n->formation);
+    struct slice hash = bootstrap_hello_hash(&n->bootstrap);
     item.hash_bytes = hash.size;
     memcpy(item.hash, hash.data, hash.size);
     return item;
@@ -152,7 +152,7 @@ static void node_kill(struct world *w, uint32_t i)
     }
 }
 
-static void effects_run(struct world *w, uint32_t i, const struct formation_effects *e)
+static void effects_run(struct world *w, uint32_t i, const struct bootstrap_effects *e)
 {
     struct node *n = &w->nodes[i];
     if (e->save) {
@@ -195,7 +195,7 @@ static void step_apply(struct world *w, uint32_t i)
             memcpy(member.incarnation, w->log[e].incarnation, sizeof member.incarnation);
         }
         /* Initial members have the disks that this node formed with. */
-        const struct formation_record *r = &n->formation.durable;
+        const struct bootstrap_record *r = &n->bootstrap.durable;
         for (uint32_t d = 0; d < r->count && k < w->count - w->joiners; d++) {
             if (r->disks[d].member != k + 1)
                 continue;
@@ -204,8 +204,8 @@ static void step_apply(struct world *w, uint32_t i)
         }
         cr_assert_eq(membership_put(&m, &member), MEMBERSHIP_OK);
     }
-    struct formation_effects e;
-    formation_on_members(&n->formation, &m, n->applied, &e);
+    struct bootstrap_effects e;
+    bootstrap_on_members(&n->bootstrap, &m, n->applied, &e);
     membership_done(&m);
     effects_run(w, i, &e);
 }
@@ -235,15 +235,15 @@ static void node_start(struct world *w, uint32_t i)
     n->alive = true;
     n->fatal = false;
     n->process = ++w->next;
-    struct formation_options options = {
+    struct bootstrap_options options = {
         .own_id = i + 1,
         .incarnation = n->incarnation,
         .initial = i < w->count - w->joiners ? &w->initial : &w->no_members,
         .joins = i >= w->count - w->joiners,
         .saved = slice_of(n->saved, n->saved_size),
     };
-    struct formation_effects e;
-    cr_assert_eq(formation_open(&n->formation, &options, &e), FORMATION_OK);
+    struct bootstrap_effects e;
+    cr_assert_eq(bootstrap_open(&n->bootstrap, &options, &e), BOOTSTRAP_OK);
     effects_run(w, i, &e);
 }
 
@@ -270,8 +270,8 @@ static void step_saved(struct world *w, uint32_t i)
         return;
     n->saving = false;
     save_persist(n);
-    struct formation_effects e;
-    formation_on_saved(&n->formation, &e);
+    struct bootstrap_effects e;
+    bootstrap_on_saved(&n->bootstrap, &e);
     effects_run(w, i, &e);
 }
 
@@ -322,9 +322,9 @@ static void deliver_to_acceptor(struct world *w, struct conn *c)
 {
     struct item item = item_pop(&c->to_acceptor);
     struct node *n = &w->nodes[c->acceptor];
-    struct formation_effects e;
+    struct bootstrap_effects e;
     if (item.type == ITEM_ANNOUNCE) {
-        cr_assert(formation_on_announce(&n->formation, c->dialer + 1,
+        cr_assert(bootstrap_on_announce(&n->bootstrap, c->dialer + 1,
                                         slice_of(item.bytes, item.size), &e));
         effects_run(w, c->acceptor, &e);
         return;
@@ -333,12 +333,12 @@ static void deliver_to_acceptor(struct world *w, struct conn *c)
     if (item.type == ITEM_REFUSAL) {
         uint32_t dialer = c->dialer;
         conn_close(c);
-        formation_on_refused(&n->formation, dialer + 1, item.is_final, &e);
+        bootstrap_on_refused(&n->bootstrap, dialer + 1, item.is_final, &e);
         effects_run(w, acceptor, &e);
         return;
     }
     bool is_final = false;
-    const char *why = formation_on_hello(&n->formation, c->dialer + 1, item.incarnation,
+    const char *why = bootstrap_on_hello(&n->bootstrap, c->dialer + 1, item.incarnation,
                                          slice_of(item.hash, item.hash_bytes), &is_final, &e);
     struct item response = hello_of(n);
     if (why) {
@@ -362,15 +362,15 @@ static void deliver_to_dialer(struct world *w, struct conn *c)
     struct node *n = &w->nodes[i];
     if (!n->alive || n->process != c->dialer_process)
         return;
-    struct formation_effects e;
+    struct bootstrap_effects e;
     if (item.type == ITEM_REFUSAL) {
         conn_close(c);
-        formation_on_refused(&n->formation, other + 1, item.is_final, &e);
+        bootstrap_on_refused(&n->bootstrap, other + 1, item.is_final, &e);
         effects_run(w, i, &e);
         return;
     }
     bool is_final = false;
-    if (formation_on_hello(&n->formation, other + 1, item.incarnation,
+    if (bootstrap_on_hello(&n->bootstrap, other + 1, item.incarnation,
                            slice_of(item.hash, item.hash_bytes), &is_final, &e)) {
         struct item refusal = { .type = ITEM_REFUSAL, .is_final = is_final };
         item_push(&c->to_acceptor, &refusal);
@@ -382,7 +382,7 @@ static void deliver_to_dialer(struct world *w, struct conn *c)
     effects_run(w, i, &e);
     if (!n->alive)
         return;
-    formation_on_link_up(&n->formation, other + 1, &e);
+    bootstrap_on_link_up(&n->bootstrap, other + 1, &e);
     effects_run(w, i, &e);
 }
 
@@ -542,7 +542,7 @@ static void run(uint64_t seed, uint32_t count, uint32_t joiners, bool wipes, str
     free(w);
 }
 
-Test(formation_sim, slow_only_one_set_forms_under_any_faults)
+Test(bootstrap_sim, slow_only_one_set_forms_under_any_faults)
 {
     struct coverage cover = { 0 };
     for (uint64_t seed = 1; seed <= RUNS; seed++)
@@ -552,7 +552,7 @@ Test(formation_sim, slow_only_one_set_forms_under_any_faults)
     cr_assert_lt(cover.formed_runs, RUNS - 100, "%u runs formed early", cover.formed_runs);
 }
 
-Test(formation_sim, slow_no_member_exits_unless_one_is_wiped)
+Test(bootstrap_sim, slow_no_member_exits_unless_one_is_wiped)
 {
     struct coverage cover = { 0 };
     for (uint64_t seed = 1; seed <= RUNS / 4; seed++)
@@ -562,7 +562,7 @@ Test(formation_sim, slow_no_member_exits_unless_one_is_wiped)
 
 /* Disks of added members may be wiped at any time. Those of initial members are not, because the
  * log would be lost with them. */
-Test(formation_sim, slow_added_members_have_one_disk_each)
+Test(bootstrap_sim, slow_added_members_have_one_disk_each)
 {
     struct coverage cover = { 0 };
     for (uint64_t seed = 1; seed <= RUNS; seed++)

@@ -1,7 +1,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
 
 enum { DISK_BYTES = MEMBERSHIP_INCARNATION_BYTES };
 
@@ -22,56 +22,56 @@ static void initial_fill(struct membership *m, uint32_t count)
     }
 }
 
-static struct formation_effects opened(struct formation *f, uint64_t own, const uint8_t *disk,
+static struct bootstrap_effects opened(struct bootstrap *f, uint64_t own, const uint8_t *disk,
                                        uint32_t count, struct slice saved)
 {
     struct membership initial;
     initial_fill(&initial, count);
-    struct formation_effects effects;
-    struct formation_options options = {
+    struct bootstrap_effects effects;
+    struct bootstrap_options options = {
         .own_id = own,
         .incarnation = disk,
         .initial = &initial,
         .saved = saved,
     };
-    cr_assert_eq(formation_open(f, &options, &effects), FORMATION_OK);
+    cr_assert_eq(bootstrap_open(f, &options, &effects), BOOTSTRAP_OK);
     membership_done(&initial);
     return effects;
 }
 
-static struct formation_effects receive_hello(struct formation *f, uint64_t member,
+static struct bootstrap_effects receive_hello(struct bootstrap *f, uint64_t member,
                                               const uint8_t *disk)
 {
-    struct formation_effects effects;
+    struct bootstrap_effects effects;
     bool is_final = true;
     const char *why =
-        formation_on_hello(f, member, disk, formation_hello_hash(f), &is_final, &effects);
+        bootstrap_on_hello(f, member, disk, bootstrap_hello_hash(f), &is_final, &effects);
     cr_assert_null(why, "%s", why);
     cr_assert_not(is_final);
     return effects;
 }
 
-static struct formation_effects saved(struct formation *f)
+static struct bootstrap_effects saved(struct bootstrap *f)
 {
-    struct formation_effects effects;
-    formation_on_saved(f, &effects);
+    struct bootstrap_effects effects;
+    bootstrap_on_saved(f, &effects);
     return effects;
 }
 
-static struct formation_effects announced(struct formation *f, uint64_t member, struct slice bytes)
+static struct bootstrap_effects announced(struct bootstrap *f, uint64_t member, struct slice bytes)
 {
-    struct formation_effects effects;
-    cr_assert(formation_on_announce(f, member, bytes, &effects));
+    struct bootstrap_effects effects;
+    cr_assert(bootstrap_on_announce(f, member, bytes, &effects));
     return effects;
 }
 
 /* Returns the record for disks a, b and c, as announced by a member that has met all three. */
-static struct slice abc(uint8_t bytes[FORMATION_BYTES_MAX], bool formed)
+static struct slice abc(uint8_t bytes[BOOTSTRAP_BYTES_MAX], bool formed)
 {
-    struct formation f;
+    struct bootstrap f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     receive_hello(&f, 2, disk_b);
-    struct formation_effects e = receive_hello(&f, 3, disk_c);
+    struct bootstrap_effects e = receive_hello(&f, 3, disk_c);
     cr_assert(e.save);
     memcpy(bytes, e.save_bytes.data, e.save_bytes.size);
     struct slice s = slice_of(bytes, e.save_bytes.size);
@@ -85,9 +85,9 @@ static struct slice abc(uint8_t bytes[FORMATION_BYTES_MAX], bool formed)
     return slice_of(bytes, e.save_bytes.size);
 }
 
-Test(formation, golden_record)
+Test(bootstrap, golden_record)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, true);
     static const uint8_t golden[] = {
         0x08, 1,                                                                       /* formed */
@@ -99,83 +99,83 @@ Test(formation, golden_record)
     cr_assert_arr_eq(s.data, golden, sizeof golden);
 }
 
-Test(formation, one_of_three_members_saves_announces_and_forms)
+Test(bootstrap, one_of_three_members_saves_announces_and_forms)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, false);
-    struct formation f;
-    struct formation_effects e = opened(&f, 1, disk_a, 3, (struct slice){ 0 });
+    struct bootstrap f;
+    struct bootstrap_effects e = opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     cr_assert_not(e.save || e.formed_now);
     e = receive_hello(&f, 2, disk_b);
     cr_assert_not(e.save, "one member is still missing");
-    formation_on_link_up(&f, 2, &e);
+    bootstrap_on_link_up(&f, 2, &e);
     cr_assert_eq(e.announce_to, 0, "nothing is durable yet");
     e = receive_hello(&f, 3, disk_c);
     cr_assert(e.save && !e.save_formed && !e.announce_all, "durable before announced");
-    formation_on_link_up(&f, 3, &e);
+    bootstrap_on_link_up(&f, 3, &e);
     cr_assert_eq(e.announce_to, 0, "still not durable");
     e = saved(&f);
     cr_assert(e.announce_all && !e.formed_now && !e.save);
     cr_assert(slice_equal(e.announce, s));
-    formation_on_link_up(&f, 2, &e);
+    bootstrap_on_link_up(&f, 2, &e);
     cr_assert_eq(e.announce_to, 2);
     e = announced(&f, 2, s);
     cr_assert_not(e.save, "one member has not announced");
     e = announced(&f, 3, s);
     cr_assert(e.save && e.save_formed && !e.formed_now,
               "may not vote before the record is durable");
-    cr_assert_not(formation_is_formed(&f));
+    cr_assert_not(bootstrap_is_formed(&f));
     e = saved(&f);
-    cr_assert(e.formed_now && e.announce_all && formation_is_formed(&f));
-    cr_assert_eq(formation_hello_hash(&f).size, 0);
+    cr_assert(e.formed_now && e.announce_all && bootstrap_is_formed(&f));
+    cr_assert_eq(bootstrap_hello_hash(&f).size, 0);
 }
 
-Test(formation, announcements_count_before_the_local_save_completes)
+Test(bootstrap, announcements_count_before_the_local_save_completes)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, false);
-    struct formation f;
+    struct bootstrap f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     receive_hello(&f, 2, disk_b);
     receive_hello(&f, 3, disk_c);
     cr_assert_not(announced(&f, 2, s).save);
     cr_assert_not(announced(&f, 3, s).save);
-    struct formation_effects e = saved(&f);
+    struct bootstrap_effects e = saved(&f);
     cr_assert(e.announce_all && e.save && e.save_formed);
 }
 
-Test(formation, a_cluster_of_one_forms_immediately)
+Test(bootstrap, a_cluster_of_one_forms_immediately)
 {
-    struct formation f;
-    struct formation_effects e = opened(&f, 1, disk_a, 1, (struct slice){ 0 });
+    struct bootstrap f;
+    struct bootstrap_effects e = opened(&f, 1, disk_a, 1, (struct slice){ 0 });
     cr_assert(e.save && e.save_formed);
     cr_assert(saved(&f).formed_now);
 }
 
-Test(formation, a_restart_resumes)
+Test(bootstrap, a_restart_resumes)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
-    struct formation f;
-    struct formation_effects e = opened(&f, 1, disk_a, 3, abc(bytes, false));
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
+    struct bootstrap f;
+    struct bootstrap_effects e = opened(&f, 1, disk_a, 3, abc(bytes, false));
     cr_assert_not(e.formed_now || e.save);
-    formation_on_link_up(&f, 2, &e);
+    bootstrap_on_link_up(&f, 2, &e);
     cr_assert_eq(e.announce_to, 2);
     announced(&f, 2, abc(bytes, false));
     cr_assert(announced(&f, 3, abc(bytes, false)).save_formed);
     e = opened(&f, 1, disk_a, 3, abc(bytes, true));
-    cr_assert(e.formed_now && formation_is_formed(&f));
+    cr_assert(e.formed_now && bootstrap_is_formed(&f));
     e = opened(&f, 1, disk_a, 0, abc(bytes, true));
     cr_assert(e.formed_now, "once formed, the flags are ignored");
 }
 
-Test(formation, a_new_disk_replaces_the_old_one_until_formed)
+Test(bootstrap, a_new_disk_replaces_the_old_one_until_formed)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, false);
-    struct formation f;
+    struct bootstrap f;
     opened(&f, 1, disk_a, 3, s);
     announced(&f, 2, s);
-    struct formation_effects e = receive_hello(&f, 3, disk_new);
+    struct bootstrap_effects e = receive_hello(&f, 3, disk_new);
     cr_assert(e.save && !e.save_formed);
     cr_assert_not(announced(&f, 3, s).save, "the old disk's announcement no longer counts");
     e = saved(&f);
@@ -183,14 +183,14 @@ Test(formation, a_new_disk_replaces_the_old_one_until_formed)
     cr_assert_not(slice_equal(e.announce, s));
 }
 
-/* Covers step 4 in formation.c. Member 3 had disk c, announced s, and was wiped. Then a
+/* Covers step 4 in bootstrap.c. Member 3 had disk c, announced s, and was wiped. Then a
  * long-delayed Hello from c arrives. What c announced before the new disk's Hello no longer
  * counts. */
-Test(formation, a_stale_hello_does_not_revive_an_announcement)
+Test(bootstrap, a_stale_hello_does_not_revive_an_announcement)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, false);
-    struct formation f;
+    struct bootstrap f;
     opened(&f, 1, disk_a, 3, s);
     announced(&f, 3, s);
     cr_assert(receive_hello(&f, 3, disk_new).save);
@@ -200,156 +200,156 @@ Test(formation, a_stale_hello_does_not_revive_an_announcement)
     cr_assert_not(announced(&f, 2, s).save);
 }
 
-Test(formation, a_disk_change_during_a_save_is_saved_next)
+Test(bootstrap, a_disk_change_during_a_save_is_saved_next)
 {
-    struct formation f;
+    struct bootstrap f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     receive_hello(&f, 2, disk_b);
     cr_assert(receive_hello(&f, 3, disk_c).save);
     cr_assert_not(receive_hello(&f, 3, disk_new).save, "one save at a time");
-    struct formation_effects e = saved(&f);
+    struct bootstrap_effects e = saved(&f);
     cr_assert(e.save && !e.announce_all);
     cr_assert(saved(&f).announce_all);
 }
 
-Test(formation, a_lagging_member_adopts_the_formed_record)
+Test(bootstrap, a_lagging_member_adopts_the_formed_record)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, true);
-    struct formation f;
+    struct bootstrap f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
     cr_assert_not(announced(&f, 2, s).save, "ignored from a member that has not said Hello");
     receive_hello(&f, 2, disk_b);
-    struct formation_effects e = announced(&f, 2, s);
+    struct bootstrap_effects e = announced(&f, 2, s);
     cr_assert(e.save && e.save_formed && !e.fatal);
     cr_assert(slice_equal(e.save_bytes, s));
     cr_assert(saved(&f).formed_now);
 }
 
-Test(formation, a_wiped_disk_under_an_old_name_is_fatal)
+Test(bootstrap, a_wiped_disk_under_an_old_name_is_fatal)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
-    struct formation f;
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
+    struct bootstrap f;
     opened(&f, 1, disk_new, 3, (struct slice){ 0 });
     receive_hello(&f, 2, disk_b);
-    struct formation_effects e = announced(&f, 2, abc(bytes, true));
+    struct bootstrap_effects e = announced(&f, 2, abc(bytes, true));
     cr_assert_str_eq(e.fatal,
                      "member n1 (1): this data directory is blank, but the cluster formed with "
                      "another disk for this member; use the old data directory or, if it is lost, "
                      "replace the member with `holdfastctl member replace NAME`");
     cr_assert_not(e.save);
-    formation_on_refused(&f, 2, false, &e);
+    bootstrap_on_refused(&f, 2, false, &e);
     cr_assert_null(e.fatal, "a transient refusal");
-    formation_on_refused(&f, 9, true, &e);
+    bootstrap_on_refused(&f, 9, true, &e);
     cr_assert_null(e.fatal, "a refusal from an unknown member");
-    formation_on_refused(&f, 2, true, &e);
+    bootstrap_on_refused(&f, 2, true, &e);
     cr_assert_not_null(e.fatal);
 }
 
-Test(formation, a_formed_member_refuses_another_disk_and_keeps_running)
+Test(bootstrap, a_formed_member_refuses_another_disk_and_keeps_running)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
-    struct formation f;
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
+    struct bootstrap f;
     opened(&f, 1, disk_a, 3, abc(bytes, true));
-    struct formation_effects e;
+    struct bootstrap_effects e;
     bool is_final = false;
-    const char *why = formation_on_hello(&f, 3, disk_new, (struct slice){ 0 }, &is_final, &e);
+    const char *why = bootstrap_on_hello(&f, 3, disk_new, (struct slice){ 0 }, &is_final, &e);
     cr_assert_not_null(strstr(why, "member n3 (3): this data directory is blank"));
     cr_assert(is_final && !e.save);
-    cr_assert_null(formation_on_hello(&f, 3, disk_c, (struct slice){ 0 }, &is_final, &e));
-    cr_assert_null(formation_on_hello(&f, 7, disk_c, (struct slice){ 0 }, &is_final, &e),
+    cr_assert_null(bootstrap_on_hello(&f, 3, disk_c, (struct slice){ 0 }, &is_final, &e));
+    cr_assert_null(bootstrap_on_hello(&f, 7, disk_c, (struct slice){ 0 }, &is_final, &e),
                    "later members are checked against the membership");
-    formation_on_refused(&f, 2, true, &e);
+    bootstrap_on_refused(&f, 2, true, &e);
     cr_assert_null(e.fatal);
     cr_assert_not(announced(&f, 2, abc(bytes, false)).save);
 }
 
-Test(formation, a_blank_member_accepts_only_its_initial_cluster)
+Test(bootstrap, a_blank_member_accepts_only_its_initial_cluster)
 {
-    struct formation f;
+    struct bootstrap f;
     opened(&f, 1, disk_a, 3, (struct slice){ 0 });
-    struct formation_effects e;
+    struct bootstrap_effects e;
     bool is_final = true;
-    cr_assert_not_null(formation_on_hello(&f, 7, disk_b, formation_hello_hash(&f), &is_final, &e),
+    cr_assert_not_null(bootstrap_on_hello(&f, 7, disk_b, bootstrap_hello_hash(&f), &is_final, &e),
                        "an unknown member");
     cr_assert_not(is_final);
-    cr_assert_not_null(formation_on_hello(&f, 2, disk_b, slice_of_text("otherone"), &is_final, &e));
-    cr_assert_null(formation_on_hello(&f, 2, disk_b, (struct slice){ 0 }, &is_final, &e),
+    cr_assert_not_null(bootstrap_on_hello(&f, 2, disk_b, slice_of_text("otherone"), &is_final, &e));
+    cr_assert_null(bootstrap_on_hello(&f, 2, disk_b, (struct slice){ 0 }, &is_final, &e),
                    "formed members send no hash");
 }
 
-Test(formation, bad_records_are_refused)
+Test(bootstrap, bad_records_are_refused)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, false);
     struct membership initial;
     initial_fill(&initial, 3);
-    struct formation f;
-    struct formation_effects e;
-    struct formation_options o = { .own_id = 1,
+    struct bootstrap f;
+    struct bootstrap_effects e;
+    struct bootstrap_options o = { .own_id = 1,
                                    .incarnation = disk_a,
                                    .initial = &initial,
                                    .saved = slice_of(s.data, s.size - 1) };
-    cr_assert_eq(formation_open(&f, &o, &e), FORMATION_E_RECORD);
+    cr_assert_eq(bootstrap_open(&f, &o, &e), BOOTSTRAP_E_RECORD);
     o.saved = s;
     o.incarnation = disk_new;
-    cr_assert_eq(formation_open(&f, &o, &e), FORMATION_E_DISK);
+    cr_assert_eq(bootstrap_open(&f, &o, &e), BOOTSTRAP_E_DISK);
     o.incarnation = disk_a;
     o.own_id = 9;
-    cr_assert_eq(formation_open(&f, &o, &e), FORMATION_E_DISK);
+    cr_assert_eq(bootstrap_open(&f, &o, &e), BOOTSTRAP_E_DISK);
     o.saved = (struct slice){ 0 };
-    cr_assert_eq(formation_open(&f, &o, &e), FORMATION_E_OWN);
+    cr_assert_eq(bootstrap_open(&f, &o, &e), BOOTSTRAP_E_OWN);
     membership_done(&initial);
     initial_fill(&initial, 2);
     o.own_id = 1;
     o.saved = s;
-    cr_assert_eq(formation_open(&f, &o, &e), FORMATION_E_MEMBERS);
+    cr_assert_eq(bootstrap_open(&f, &o, &e), BOOTSTRAP_E_MEMBERS);
     membership_done(&initial);
 }
 
-Test(formation, malformed_announcements_are_harmless)
+Test(bootstrap, malformed_announcements_are_harmless)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, true);
     for (size_t size = 0; size < s.size; size++) {
-        struct formation f;
+        struct bootstrap f;
         opened(&f, 1, disk_a, 3, (struct slice){ 0 });
         receive_hello(&f, 2, disk_b);
-        struct formation_effects e;
+        struct bootstrap_effects e;
         bool is_shorter = size > 2 && (size - 2) % 22 == 0; /* a valid record with fewer members */
-        cr_assert_eq(formation_on_announce(&f, 2, slice_of(s.data, size), &e), is_shorter, "%zu",
+        cr_assert_eq(bootstrap_on_announce(&f, 2, slice_of(s.data, size), &e), is_shorter, "%zu",
                      size);
     }
     size_t formed = 0;
     for (size_t bit = 0; bit < s.size * 8; bit++) {
-        uint8_t copy[FORMATION_BYTES_MAX];
+        uint8_t copy[BOOTSTRAP_BYTES_MAX];
         memcpy(copy, s.data, s.size);
         copy[bit / 8] ^= (uint8_t)(1u << (bit % 8));
-        struct formation f;
+        struct bootstrap f;
         opened(&f, 1, disk_a, 3, (struct slice){ 0 });
         receive_hello(&f, 2, disk_b);
-        struct formation_effects e;
-        formed += formation_on_announce(&f, 2, slice_of(copy, s.size), &e) && e.save_formed;
+        struct bootstrap_effects e;
+        formed += bootstrap_on_announce(&f, 2, slice_of(copy, s.size), &e) && e.save_formed;
     }
     /* Flips within the third disk leave a valid record. Frame checksums catch those. */
     cr_assert_lt(formed, s.size * 8 / 2);
 }
 
-static void restored(struct formation *f, uint64_t own, const uint8_t *disk, uint64_t hash)
+static void restored(struct bootstrap *f, uint64_t own, const uint8_t *disk, uint64_t hash)
 {
     struct membership initial;
     initial_fill(&initial, 3);
-    struct formation_effects effects;
-    struct formation_options options = {
+    struct bootstrap_effects effects;
+    struct bootstrap_options options = {
         .own_id = own, .incarnation = disk, .initial = &initial, .restored_hash = hash
     };
-    cr_assert_eq(formation_open(f, &options, &effects), FORMATION_OK);
+    cr_assert_eq(bootstrap_open(f, &options, &effects), BOOTSTRAP_OK);
     membership_done(&initial);
 }
 
 /* Covers two members restored from the same snapshot, from different snapshots, and one blank
  * member. */
-Test(formation, members_must_start_with_identical_stores)
+Test(bootstrap, members_must_start_with_identical_stores)
 {
     static const struct {
         uint64_t ours;
@@ -359,14 +359,14 @@ Test(formation, members_must_start_with_identical_stores)
         { 0, 0, true }, { 7, 7, true }, { 7, 8, false }, { 7, 0, false }, { 0, 7, false }
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct formation f;
-        struct formation other;
+        struct bootstrap f;
+        struct bootstrap other;
         restored(&f, 1, disk_a, cases[i].ours);
         restored(&other, 2, disk_b, cases[i].theirs);
-        struct formation_effects effects;
+        struct bootstrap_effects effects;
         bool is_final = true;
         const char *why =
-            formation_on_hello(&f, 2, disk_b, formation_hello_hash(&other), &is_final, &effects);
+            bootstrap_on_hello(&f, 2, disk_b, bootstrap_hello_hash(&other), &is_final, &effects);
         cr_assert_eq(why == NULL, cases[i].is_accepted);
         cr_assert_not(is_final);
     }
@@ -374,28 +374,28 @@ Test(formation, members_must_start_with_identical_stores)
 
 /* ---- members that are added later ---- */
 
-static struct formation_effects joined(struct formation *f, const uint8_t *disk, struct slice saved)
+static struct bootstrap_effects joined(struct bootstrap *f, const uint8_t *disk, struct slice saved)
 {
     struct membership no_members;
     membership_init(&no_members);
-    struct formation_effects effects;
-    struct formation_options options = {
+    struct bootstrap_effects effects;
+    struct bootstrap_options options = {
         .own_id = 4,
         .incarnation = disk,
         .initial = &no_members,
         .joins = true,
         .saved = saved,
     };
-    cr_assert_eq(formation_open(f, &options, &effects), FORMATION_OK);
+    cr_assert_eq(bootstrap_open(f, &options, &effects), BOOTSTRAP_OK);
     return effects;
 }
 
 /* Restarts member 1 of a formed three-member cluster. */
-static void formed_open(struct formation *f)
+static void formed_open(struct bootstrap *f)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, true);
-    cr_assert_eq(formation_saved_count(s, 1), 3);
+    cr_assert_eq(bootstrap_saved_count(s, 1), 3);
     cr_assert(opened(f, 1, disk_a, 3, s).formed_now);
 }
 
@@ -414,27 +414,27 @@ static struct membership members_of_log(const uint8_t *disk)
     return m;
 }
 
-static struct formation_effects log_apply(struct formation *f, const uint8_t *disk, uint64_t index)
+static struct bootstrap_effects log_apply(struct bootstrap *f, const uint8_t *disk, uint64_t index)
 {
     struct membership m = members_of_log(disk);
-    struct formation_effects e;
-    formation_on_members(f, &m, index, &e);
+    struct bootstrap_effects e;
+    bootstrap_on_members(f, &m, index, &e);
     membership_done(&m);
     return e;
 }
 
-Test(formation, a_joiner_waits_for_a_record_that_names_its_disk)
+Test(bootstrap, a_joiner_waits_for_a_record_that_names_its_disk)
 {
-    struct formation f, g;
-    struct formation_effects e = joined(&f, disk_new, (struct slice){ 0 });
+    struct bootstrap f, g;
+    struct bootstrap_effects e = joined(&f, disk_new, (struct slice){ 0 });
     cr_assert_not(e.save || e.formed_now, "a joiner does not form a cluster of one");
-    cr_assert_eq(formation_hello_hash(&f).size, 0);
+    cr_assert_eq(bootstrap_hello_hash(&f).size, 0);
     cr_assert_not(receive_hello(&f, 1, disk_a).save);
-    formation_on_link_up(&f, 1, &e);
+    bootstrap_on_link_up(&f, 1, &e);
     cr_assert_eq(e.announce_to, 0);
     formed_open(&g);
     cr_assert_null(log_apply(&g, NULL, 7).save_bytes.data, "its disk is not known yet");
-    formation_on_link_up(&g, 4, &e);
+    bootstrap_on_link_up(&g, 4, &e);
     cr_assert_eq(e.announce_to, 0);
     e = log_apply(&g, disk_new, 8);
     cr_assert(e.save && e.save_formed && !e.announce_all, "durable before announced");
@@ -442,70 +442,70 @@ Test(formation, a_joiner_waits_for_a_record_that_names_its_disk)
     cr_assert(e.announce_all);
     e = announced(&f, 1, e.announce);
     cr_assert(e.save && e.save_formed && !e.formed_now);
-    uint8_t bytes[FORMATION_BYTES_MAX];
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     size_t size = e.save_bytes.size;
     memcpy(bytes, e.save_bytes.data, size);
     cr_assert(saved(&f).formed_now);
-    cr_assert_eq(formation_saved_count(slice_of(bytes, size), 4), 4);
+    cr_assert_eq(bootstrap_saved_count(slice_of(bytes, size), 4), 4);
     cr_assert(joined(&f, disk_new, slice_of(bytes, size)).formed_now,
               "still formed after a restart");
-    formation_on_link_up(&g, 4, &e);
+    bootstrap_on_link_up(&g, 4, &e);
     cr_assert_eq(e.announce_to, 4);
 }
 
 /* A single-member cluster adds a learner, and then its store is damaged. If startup counted the
  * learner as a member that can repair it, it would discard the store, and no leader could ever be
  * elected. */
-Test(formation, learners_do_not_count_as_voters_after_a_restart)
+Test(bootstrap, learners_do_not_count_as_voters_after_a_restart)
 {
-    struct formation f;
+    struct bootstrap f;
     formed_open(&f);
     struct membership m = members_of_log(disk_new);
-    struct formation_effects e;
-    formation_on_members(&f, &m, 8, &e);
+    struct bootstrap_effects e;
+    bootstrap_on_members(&f, &m, 8, &e);
     cr_assert(e.save);
     saved(&f);
     for (uint32_t i = 1; i < 4; i++)
         m.members[i].roles = i == 3 ? RAFT_LEARNER | RAFT_VOTER_OUTGOING : RAFT_LEARNER;
-    formation_on_members(&f, &m, 9, &e);
+    bootstrap_on_members(&f, &m, 9, &e);
     cr_assert(e.save, "no disk has changed, but roles have");
-    cr_assert_eq(formation_saved_count(e.save_bytes, 1), 2,
+    cr_assert_eq(bootstrap_saved_count(e.save_bytes, 1), 2,
                  "an outgoing voter in a joint config still votes");
-    cr_assert_eq(formation_saved_count(e.save_bytes, 2), 3,
+    cr_assert_eq(bootstrap_saved_count(e.save_bytes, 2), 3,
                  "a learner counts itself and the voters");
     saved(&f);
     m.members[3].roles = RAFT_LEARNER;
-    formation_on_members(&f, &m, 10, &e);
-    cr_assert_eq(formation_saved_count(e.save_bytes, 1), 1);
+    bootstrap_on_members(&f, &m, 10, &e);
+    cr_assert_eq(bootstrap_saved_count(e.save_bytes, 1), 1);
     cr_assert(saved(&f).formed_now);
-    formation_on_members(&f, &m, 11, &e);
+    bootstrap_on_members(&f, &m, 11, &e);
     cr_assert_not(e.save);
     membership_done(&m);
 }
 
-Test(formation, a_joiner_may_not_vote_unless_the_record_names_its_disk)
+Test(bootstrap, a_joiner_may_not_vote_unless_the_record_names_its_disk)
 {
-    uint8_t bytes[FORMATION_BYTES_MAX];
-    struct formation f;
+    uint8_t bytes[BOOTSTRAP_BYTES_MAX];
+    struct bootstrap f;
     joined(&f, disk_new, (struct slice){ 0 });
     cr_assert_not(announced(&f, 1, abc(bytes, true)).save,
                   "the record does not include the joiner");
     cr_assert_not(announced(&f, 1, abc(bytes, false)).save);
-    struct formation g;
+    struct bootstrap g;
     formed_open(&g);
     log_apply(&g, disk_b, 8);
-    struct formation_effects e = saved(&g);
+    struct bootstrap_effects e = saved(&g);
     cr_assert_not(announced(&f, 5, e.announce).fatal, "the sender is not a member");
     e = announced(&f, 1, e.announce);
     cr_assert_not_null(e.fatal, "the record names another disk");
     cr_assert_not(e.save);
-    formation_on_refused(&f, 9, true, &e);
+    bootstrap_on_refused(&f, 9, true, &e);
     cr_assert_not_null(e.fatal);
 }
 
-Test(formation, an_older_state_of_the_log_changes_nothing)
+Test(bootstrap, an_older_state_of_the_log_changes_nothing)
 {
-    struct formation f;
+    struct bootstrap f;
     formed_open(&f);
     cr_assert(log_apply(&f, disk_new, 8).save);
     saved(&f);
@@ -514,22 +514,22 @@ Test(formation, an_older_state_of_the_log_changes_nothing)
     cr_assert(log_apply(&f, NULL, 10).save);
     saved(&f);
     bool is_final = false;
-    struct formation_effects e;
-    cr_assert_null(formation_on_hello(&f, 4, disk_b, (struct slice){ 0 }, &is_final, &e));
+    struct bootstrap_effects e;
+    cr_assert_null(bootstrap_on_hello(&f, 4, disk_b, (struct slice){ 0 }, &is_final, &e));
     log_apply(&f, disk_new, 11);
-    cr_assert_not_null(formation_on_hello(&f, 4, disk_b, (struct slice){ 0 }, &is_final, &e));
+    cr_assert_not_null(bootstrap_on_hello(&f, 4, disk_b, (struct slice){ 0 }, &is_final, &e));
     cr_assert(is_final, "even while the record is being saved");
 }
 
 /* The others formed and added a member before this one learned of either. */
-Test(formation, an_initial_member_adopts_a_later_record)
+Test(bootstrap, an_initial_member_adopts_a_later_record)
 {
-    struct formation f, g;
+    struct bootstrap f, g;
     opened(&f, 2, disk_b, 3, (struct slice){ 0 });
     receive_hello(&f, 1, disk_a);
     formed_open(&g);
     log_apply(&g, disk_new, 8);
-    struct formation_effects e = saved(&g);
+    struct bootstrap_effects e = saved(&g);
     e = announced(&f, 1, e.announce);
     cr_assert(e.save && e.save_formed);
     cr_assert(saved(&f).formed_now);

@@ -1,4 +1,4 @@
-#include "server/members/formation.h"
+#include "server/members/bootstrap.h"
 
 #include <stdio.h>
 
@@ -47,7 +47,7 @@
  *     unless a majority of the disks is lost. B replaces A in every record, and the members agree
  *     on a new set.
  *
- * It also holds for members added through the log (formation_on_members, joins). The log records a
+ * It also holds for members added through the log (bootstrap_on_members, joins). The log records a
  * disk for a member that has none, and never replaces it (server/machine/members.c,
  * record_incarnation; a removed ID is not reused). A disk that has formed has S in its membership
  * before it applies anything:
@@ -63,7 +63,7 @@
  *           other member is that of its live disk. All records then become equal, each is saved and
  *           announced, and every member forms or adopts. */
 
-DEFINE_STRERROR(formation_strerror, enum formation_err, FORMATION_ERRORS)
+DEFINE_STRERROR(bootstrap_strerror, enum bootstrap_err, BOOTSTRAP_ERRORS)
 
 /* ---- records ---- */
 
@@ -72,7 +72,7 @@ static bool incarnation_equal(const uint8_t *a, const uint8_t *b)
     return memcmp(a, b, MEMBERSHIP_INCARNATION_BYTES) == 0;
 }
 
-static bool disks_equal(const struct formation_record *a, const struct formation_record *b)
+static bool disks_equal(const struct bootstrap_record *a, const struct bootstrap_record *b)
 {
     if (a->count != b->count)
         return false;
@@ -86,7 +86,7 @@ static bool disks_equal(const struct formation_record *a, const struct formation
 }
 
 /* Compares the roles in two records that have equal disks. */
-static bool roles_equal(const struct formation_record *a, const struct formation_record *b)
+static bool roles_equal(const struct bootstrap_record *a, const struct bootstrap_record *b)
 {
     for (uint32_t i = 0; i < a->count; i++) {
         if (a->disks[i].is_learner != b->disks[i].is_learner)
@@ -95,12 +95,12 @@ static bool roles_equal(const struct formation_record *a, const struct formation
     return true;
 }
 
-static bool record_equal(const struct formation_record *a, const struct formation_record *b)
+static bool record_equal(const struct bootstrap_record *a, const struct bootstrap_record *b)
 {
     return a->formed == b->formed && a->index == b->index && disks_equal(a, b) && roles_equal(a, b);
 }
 
-static bool members_equal(const struct formation_record *a, const struct formation_record *b)
+static bool members_equal(const struct bootstrap_record *a, const struct bootstrap_record *b)
 {
     if (a->count != b->count)
         return false;
@@ -111,7 +111,7 @@ static bool members_equal(const struct formation_record *a, const struct formati
     return true;
 }
 
-static bool record_is_complete(const struct formation_record *r)
+static bool record_is_complete(const struct bootstrap_record *r)
 {
     for (uint32_t i = 0; i < r->count; i++) {
         if (!r->disks[i].is_known)
@@ -121,7 +121,7 @@ static bool record_is_complete(const struct formation_record *r)
 }
 
 /* Returns the member's position, or RAFT_MEMBERS_MAX if the record does not contain it. */
-static uint32_t record_find(const struct formation_record *r, uint64_t member)
+static uint32_t record_find(const struct bootstrap_record *r, uint64_t member)
 {
     for (uint32_t i = 0; i < r->count; i++) {
         if (r->disks[i].member == member)
@@ -131,12 +131,12 @@ static uint32_t record_find(const struct formation_record *r, uint64_t member)
 }
 
 /* Only complete records leave this module. */
-static struct slice record_encode(struct formation_record *r, uint8_t bytes[FORMATION_BYTES_MAX])
+static struct slice record_encode(struct bootstrap_record *r, uint8_t bytes[BOOTSTRAP_BYTES_MAX])
 {
     ASSERT(record_is_complete(r));
     Holdfastpb__MemberRecord disks[RAFT_MEMBERS_MAX];
     Holdfastpb__MemberRecord *pointers[RAFT_MEMBERS_MAX];
-    Holdfastpb__Formation pb = HOLDFASTPB__FORMATION__INIT;
+    Holdfastpb__Bootstrap pb = HOLDFASTPB__BOOTSTRAP__INIT;
     pb.formed = r->formed;
     pb.index = r->index;
     pb.n_members = r->count;
@@ -149,31 +149,31 @@ static struct slice record_encode(struct formation_record *r, uint8_t bytes[FORM
             (ProtobufCBinaryData){ MEMBERSHIP_INCARNATION_BYTES, r->disks[i].incarnation };
         pointers[i] = &disks[i];
     }
-    ASSERT(holdfastpb__formation__get_packed_size(&pb) <= FORMATION_BYTES_MAX);
-    return slice_of(bytes, holdfastpb__formation__pack(&pb, bytes));
+    ASSERT(holdfastpb__bootstrap__get_packed_size(&pb) <= BOOTSTRAP_BYTES_MAX);
+    return slice_of(bytes, holdfastpb__bootstrap__pack(&pb, bytes));
 }
 
-struct slice formation_of_one(uint64_t member,
+struct slice bootstrap_of_one(uint64_t member,
                               const uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES],
-                              uint8_t bytes[FORMATION_BYTES_MAX])
+                              uint8_t bytes[BOOTSTRAP_BYTES_MAX])
 {
-    struct formation_record alone = { .formed = true, .count = 1 };
-    alone.disks[0] = (struct formation_disk){ .member = member, .is_known = true };
+    struct bootstrap_record alone = { .formed = true, .count = 1 };
+    alone.disks[0] = (struct bootstrap_disk){ .member = member, .is_known = true };
     memcpy(alone.disks[0].incarnation, incarnation, MEMBERSHIP_INCARNATION_BYTES);
     return record_encode(&alone, bytes);
 }
 
-static bool record_of_pb(const Holdfastpb__Formation *pb, struct formation_record *ret_record)
+static bool record_of_pb(const Holdfastpb__Bootstrap *pb, struct bootstrap_record *ret_record)
 {
     if (pb->n_members == 0 || pb->n_members > RAFT_MEMBERS_MAX)
         return false;
-    *ret_record = (struct formation_record){ .formed = pb->formed,
+    *ret_record = (struct bootstrap_record){ .formed = pb->formed,
                                              .index = pb->index,
                                              .count = (uint32_t)pb->n_members };
     uint64_t before = 0;
     for (uint32_t i = 0; i < ret_record->count; i++) {
         const Holdfastpb__MemberRecord *member = pb->members[i];
-        struct formation_disk *disk = &ret_record->disks[i];
+        struct bootstrap_disk *disk = &ret_record->disks[i];
         if (member->id <= before || member->incarnation.len != MEMBERSHIP_INCARNATION_BYTES)
             return false;
         disk->member = member->id;
@@ -185,14 +185,14 @@ static bool record_of_pb(const Holdfastpb__Formation *pb, struct formation_recor
     return true;
 }
 
-static bool record_decode(struct slice bytes, struct formation_record *ret_record)
+static bool record_decode(struct slice bytes, struct bootstrap_record *ret_record)
 {
-    if (bytes.size > FORMATION_BYTES_MAX)
+    if (bytes.size > BOOTSTRAP_BYTES_MAX)
         return false;
     struct arena a;
-    arena_init(&a, 64 * (size_t)FORMATION_BYTES_MAX);
-    Holdfastpb__Formation *pb =
-        (Holdfastpb__Formation *)pb_arena_unpack(&a, &holdfastpb__formation__descriptor, bytes);
+    arena_init(&a, 64 * (size_t)BOOTSTRAP_BYTES_MAX);
+    Holdfastpb__Bootstrap *pb =
+        (Holdfastpb__Bootstrap *)pb_arena_unpack(&a, &holdfastpb__bootstrap__descriptor, bytes);
     bool is_valid = pb && record_of_pb(pb, ret_record);
     arena_done(&a);
     return is_valid;
@@ -200,7 +200,7 @@ static bool record_decode(struct slice bytes, struct formation_record *ret_recor
 
 /* ---- decisions ---- */
 
-static const char *refuse(struct formation *f, uint64_t member, const char *what)
+static const char *refuse(struct bootstrap *f, uint64_t member, const char *what)
 {
     uint32_t i = record_find(&f->wanted, member);
     const char *name = i < RAFT_MEMBERS_MAX && f->names[i][0] != '\0' ? f->names[i] : "unnamed";
@@ -210,7 +210,7 @@ static const char *refuse(struct formation *f, uint64_t member, const char *what
     return f->text;
 }
 
-static const char *refuse_wiped(struct formation *f, uint64_t member)
+static const char *refuse_wiped(struct bootstrap *f, uint64_t member)
 {
     return refuse(f, member,
                   "this data directory is blank, but the cluster formed with another disk for "
@@ -218,18 +218,18 @@ static const char *refuse_wiped(struct formation *f, uint64_t member)
                   "with `holdfastctl member replace NAME`");
 }
 
-static void announce_prepare(struct formation *f, struct formation_effects *effects)
+static void announce_prepare(struct bootstrap *f, struct bootstrap_effects *effects)
 {
     effects->announce = record_encode(&f->durable, f->announce_bytes);
 }
 
 /* Whether the newest known record is durable. */
-static bool is_settled(const struct formation *f)
+static bool is_settled(const struct bootstrap *f)
 {
     return record_equal(&f->wanted, &f->durable);
 }
 
-static bool all_announced(const struct formation *f)
+static bool all_announced(const struct bootstrap *f)
 {
     for (uint32_t i = 0; i < f->wanted.count; i++) {
         if (f->wanted.disks[i].member == f->own_id)
@@ -241,7 +241,7 @@ static bool all_announced(const struct formation *f)
 }
 
 /* Takes the next step, if one is possible: form, or save. */
-static void formation_advance(struct formation *f, struct formation_effects *effects)
+static void bootstrap_advance(struct bootstrap *f, struct bootstrap_effects *effects)
 {
     if (f->save_in_flight || !record_is_complete(&f->wanted) || (f->joins && !f->wanted.formed))
         return;
@@ -259,7 +259,7 @@ static void formation_advance(struct formation *f, struct formation_effects *eff
 
 /* ---- events ---- */
 
-static void names_copy(struct formation *f, const struct membership *initial)
+static void names_copy(struct bootstrap *f, const struct membership *initial)
 {
     for (uint32_t i = 0; i < f->wanted.count; i++) {
         const struct membership_member *m = membership_by_id(initial, f->wanted.disks[i].member);
@@ -269,25 +269,25 @@ static void names_copy(struct formation *f, const struct membership *initial)
     }
 }
 
-static enum formation_err record_restore(struct formation *f,
-                                         const struct formation_options *options)
+static enum bootstrap_err record_restore(struct bootstrap *f,
+                                         const struct bootstrap_options *options)
 {
-    struct formation_record saved;
+    struct bootstrap_record saved;
     if (!record_decode(options->saved, &saved))
-        return FORMATION_E_RECORD;
+        return BOOTSTRAP_E_RECORD;
     uint32_t own = record_find(&saved, options->own_id);
     if (own == RAFT_MEMBERS_MAX ||
         !incarnation_equal(saved.disks[own].incarnation, options->incarnation))
-        return FORMATION_E_DISK;
+        return BOOTSTRAP_E_DISK;
     /* Once formed, the flags no longer matter, as in etcd. */
     if (!saved.formed && f->wanted.count > 0 && !members_equal(&saved, &f->wanted))
-        return FORMATION_E_MEMBERS;
+        return BOOTSTRAP_E_MEMBERS;
     f->wanted = saved;
     f->durable = saved;
-    return FORMATION_OK;
+    return BOOTSTRAP_OK;
 }
 
-static void initial_hash(const struct formation_options *options,
+static void initial_hash(const struct bootstrap_options *options,
                          uint8_t ret_hash[MEMBERSHIP_HASH_BYTES])
 {
     membership_initial_hash(options->initial, ret_hash);
@@ -295,11 +295,11 @@ static void initial_hash(const struct formation_options *options,
         put_le64(ret_hash, checksum_u64(get_le64(ret_hash), options->restored_hash));
 }
 
-enum formation_err formation_open(struct formation *f, const struct formation_options *options,
-                                  struct formation_effects *ret_effects)
+enum bootstrap_err bootstrap_open(struct bootstrap *f, const struct bootstrap_options *options,
+                                  struct bootstrap_effects *ret_effects)
 {
-    *ret_effects = (struct formation_effects){ 0 };
-    *f = (struct formation){ .own_id = options->own_id, .joins = options->joins };
+    *ret_effects = (struct bootstrap_effects){ 0 };
+    *f = (struct bootstrap){ .own_id = options->own_id, .joins = options->joins };
     f->wanted.count = options->initial->member_count;
     for (uint32_t i = 0; i < f->wanted.count; i++)
         f->wanted.disks[i].member = options->initial->members[i].id;
@@ -308,31 +308,31 @@ enum formation_err formation_open(struct formation *f, const struct formation_op
         f->wanted.disks[0].member = options->own_id;
     }
     if (options->saved.size > 0) {
-        enum formation_err err = record_restore(f, options);
-        if (err != FORMATION_OK)
+        enum bootstrap_err err = record_restore(f, options);
+        if (err != BOOTSTRAP_OK)
             return err;
     }
     uint32_t own = record_find(&f->wanted, options->own_id);
     if (own == RAFT_MEMBERS_MAX)
-        return FORMATION_E_OWN;
+        return BOOTSTRAP_E_OWN;
     f->wanted.disks[own].is_known = true;
     memcpy(f->wanted.disks[own].incarnation, options->incarnation, MEMBERSHIP_INCARNATION_BYTES);
     if (!f->joins)
         initial_hash(options, f->initial_cluster_hash);
     names_copy(f, options->initial);
     ret_effects->formed_now = f->durable.formed;
-    formation_advance(f, ret_effects);
-    return FORMATION_OK;
+    bootstrap_advance(f, ret_effects);
+    return BOOTSTRAP_OK;
 }
 
-bool formation_is_formed(const struct formation *f)
+bool bootstrap_is_formed(const struct bootstrap *f)
 {
     return f->durable.formed;
 }
 
-uint32_t formation_saved_count(struct slice saved, uint64_t own_id)
+uint32_t bootstrap_saved_count(struct slice saved, uint64_t own_id)
 {
-    struct formation_record record;
+    struct bootstrap_record record;
     if (!record_decode(saved, &record) || !record.formed)
         return 0;
     uint32_t count = 0;
@@ -341,24 +341,24 @@ uint32_t formation_saved_count(struct slice saved, uint64_t own_id)
     return count;
 }
 
-struct slice formation_hello_hash(const struct formation *f)
+struct slice bootstrap_hello_hash(const struct bootstrap *f)
 {
     bool has_hash = !f->wanted.formed && !f->joins;
     return slice_of(f->initial_cluster_hash, has_hash ? MEMBERSHIP_HASH_BYTES : 0);
 }
 
-const char *formation_on_hello(struct formation *f, uint64_t member, const uint8_t *incarnation,
+const char *bootstrap_on_hello(struct bootstrap *f, uint64_t member, const uint8_t *incarnation,
                                struct slice initial_cluster_hash, bool *ret_final,
-                               struct formation_effects *ret_effects)
+                               struct bootstrap_effects *ret_effects)
 {
-    *ret_effects = (struct formation_effects){ 0 };
+    *ret_effects = (struct bootstrap_effects){ 0 };
     *ret_final = false;
     uint32_t i = record_find(&f->wanted, member);
     if (i == RAFT_MEMBERS_MAX)
         return f->wanted.formed || f->joins
                    ? NULL
                    : refuse(f, member, "not listed in the peer's --initial-cluster");
-    struct formation_disk *disk = &f->wanted.disks[i];
+    struct bootstrap_disk *disk = &f->wanted.disks[i];
     bool is_same = disk->is_known && incarnation_equal(disk->incarnation, incarnation);
     if (f->wanted.formed) {
         /* This also applies while `formed` is still being written, since it may already be on
@@ -366,7 +366,7 @@ const char *formation_on_hello(struct formation *f, uint64_t member, const uint8
         *ret_final = !is_same;
         return is_same ? NULL : refuse_wiped(f, member);
     }
-    struct slice own_hash = formation_hello_hash(f);
+    struct slice own_hash = bootstrap_hello_hash(f);
     if (initial_cluster_hash.size > 0 && !slice_equal(initial_cluster_hash, own_hash))
         return refuse(
             f, member,
@@ -376,16 +376,16 @@ const char *formation_on_hello(struct formation *f, uint64_t member, const uint8
     if (!is_same) {
         disk->is_known = true;
         memcpy(disk->incarnation, incarnation, MEMBERSHIP_INCARNATION_BYTES);
-        f->heard[i] = (struct formation_announcement){ 0 };
-        formation_advance(f, ret_effects);
+        f->heard[i] = (struct bootstrap_announcement){ 0 };
+        bootstrap_advance(f, ret_effects);
     }
     return NULL;
 }
 
-void formation_on_link_up(struct formation *f, uint64_t member,
-                          struct formation_effects *ret_effects)
+void bootstrap_on_link_up(struct bootstrap *f, uint64_t member,
+                          struct bootstrap_effects *ret_effects)
 {
-    *ret_effects = (struct formation_effects){ 0 };
+    *ret_effects = (struct bootstrap_effects){ 0 };
     /* If not settled, a save is in flight or a member is missing. The announcement is sent once
      * that is resolved. */
     if (!is_settled(f) || record_find(&f->wanted, member) == RAFT_MEMBERS_MAX)
@@ -396,8 +396,8 @@ void formation_on_link_up(struct formation *f, uint64_t member,
 
 /* Handles the record of a member that has already formed. Either its set contains our disk, or the
  * cluster formed without it. */
-static void on_formed_member(struct formation *f, const struct formation_record *theirs,
-                             struct formation_effects *effects)
+static void on_formed_member(struct bootstrap *f, const struct bootstrap_record *theirs,
+                             struct bootstrap_effects *effects)
 {
     uint32_t own = record_find(&f->wanted, f->own_id);
     uint32_t their_i = record_find(theirs, f->own_id);
@@ -410,14 +410,14 @@ static void on_formed_member(struct formation *f, const struct formation_record 
     if (!members_equal(theirs, &f->wanted))
         memset(f->names, 0, sizeof f->names);
     f->wanted = *theirs;
-    formation_advance(f, effects);
+    bootstrap_advance(f, effects);
 }
 
-bool formation_on_announce(struct formation *f, uint64_t member, struct slice bytes,
-                           struct formation_effects *ret_effects)
+bool bootstrap_on_announce(struct bootstrap *f, uint64_t member, struct slice bytes,
+                           struct bootstrap_effects *ret_effects)
 {
-    *ret_effects = (struct formation_effects){ 0 };
-    struct formation_record theirs;
+    *ret_effects = (struct bootstrap_effects){ 0 };
+    struct bootstrap_record theirs;
     if (!record_decode(bytes, &theirs))
         return false;
     if (f->wanted.formed)
@@ -436,7 +436,7 @@ bool formation_on_announce(struct formation *f, uint64_t member, struct slice by
     if (!theirs.formed && !members_equal(&theirs, &f->wanted))
         return false;
     /* Ignore an announcement from a disk other than the one in the member's last Hello (step 4). */
-    const struct formation_disk *disk = &f->wanted.disks[i];
+    const struct bootstrap_disk *disk = &f->wanted.disks[i];
     if (their_i == RAFT_MEMBERS_MAX || !disk->is_known ||
         !incarnation_equal(theirs.disks[their_i].incarnation, disk->incarnation))
         return true;
@@ -444,15 +444,15 @@ bool formation_on_announce(struct formation *f, uint64_t member, struct slice by
         on_formed_member(f, &theirs, ret_effects);
         return true;
     }
-    f->heard[i] = (struct formation_announcement){ .any = true, .record = theirs };
-    formation_advance(f, ret_effects);
+    f->heard[i] = (struct bootstrap_announcement){ .any = true, .record = theirs };
+    bootstrap_advance(f, ret_effects);
     return true;
 }
 
-void formation_on_refused(struct formation *f, uint64_t member, bool is_final,
-                          struct formation_effects *ret_effects)
+void bootstrap_on_refused(struct bootstrap *f, uint64_t member, bool is_final,
+                          struct bootstrap_effects *ret_effects)
 {
-    *ret_effects = (struct formation_effects){ 0 };
+    *ret_effects = (struct bootstrap_effects){ 0 };
     /* A disk that has formed ignores rejections. Only other initial members can know that an
      * initial member's disk was replaced. */
     bool can_know = f->joins || record_find(&f->wanted, member) < RAFT_MEMBERS_MAX;
@@ -460,20 +460,20 @@ void formation_on_refused(struct formation *f, uint64_t member, bool is_final,
         ret_effects->fatal = refuse_wiped(f, f->own_id);
 }
 
-void formation_on_members(struct formation *f, const struct membership *members, uint64_t index,
-                          struct formation_effects *ret_effects)
+void bootstrap_on_members(struct bootstrap *f, const struct membership *members, uint64_t index,
+                          struct bootstrap_effects *ret_effects)
 {
-    *ret_effects = (struct formation_effects){ 0 };
+    *ret_effects = (struct bootstrap_effects){ 0 };
     if (!f->wanted.formed || index <= f->wanted.index || !membership_by_id(members, f->own_id))
         return;
-    struct formation_record record = { .formed = true, .index = index };
+    struct bootstrap_record record = { .formed = true, .index = index };
     for (uint32_t i = 0; i < members->member_count; i++) {
         const struct membership_member *member = &members->members[i];
         bool is_own = member->id == f->own_id;
         if (!is_own && !member->has_incarnation)
             continue;
-        struct formation_disk *disk = &record.disks[record.count++];
-        *disk = (struct formation_disk){ .member = member->id, .is_known = true };
+        struct bootstrap_disk *disk = &record.disks[record.count++];
+        *disk = (struct bootstrap_disk){ .member = member->id, .is_known = true };
         disk->is_learner = !(member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING));
         const uint8_t *incarnation = member->incarnation;
         if (is_own)
@@ -485,12 +485,12 @@ void formation_on_members(struct formation *f, const struct membership *members,
     f->wanted = record;
     memset(f->names, 0, sizeof f->names);
     names_copy(f, members);
-    formation_advance(f, ret_effects);
+    bootstrap_advance(f, ret_effects);
 }
 
-void formation_on_saved(struct formation *f, struct formation_effects *ret_effects)
+void bootstrap_on_saved(struct bootstrap *f, struct bootstrap_effects *ret_effects)
 {
-    *ret_effects = (struct formation_effects){ 0 };
+    *ret_effects = (struct bootstrap_effects){ 0 };
     ASSERT(f->save_in_flight);
     f->save_in_flight = false;
     f->durable = f->saving;
@@ -499,5 +499,5 @@ void formation_on_saved(struct formation *f, struct formation_effects *ret_effec
         announce_prepare(f, ret_effects);
         ret_effects->formed_now = f->durable.formed;
     }
-    formation_advance(f, ret_effects);
+    bootstrap_advance(f, ret_effects);
 }

@@ -1,4 +1,4 @@
-/* formation.h: bootstraps a cluster from blank disks, exactly once (I7a).
+/* bootstrap.h: bootstraps a cluster from blank disks, exactly once (I7a).
  *
  * A blank disk must never vote under an existing member's identity: the old disk may have granted a
  * vote or stored an entry that the blank one lacks. The initial members therefore first agree on
@@ -6,11 +6,11 @@
  * others, and may vote only after it has received the same S from every disk in S. A disk that is
  * wiped later returns with an incarnation that is not in S, and is rejected.
  *
- * After that, the log defines the members and their disks, and formation_on_members copies them
+ * After that, the log defines the members and their disks, and bootstrap_on_members copies them
  * into the record. An added member starts on a blank disk with `joins`. It may vote once a formed
  * member sends it a record that names this disk.
  *
- * Pure: events in, effects out; no clock, no I/O. The proof is in formation.c. The caller must
+ * Pure: events in, effects out; no clock, no I/O. The proof is in bootstrap.c. The caller must
  * ensure that:
  *   - its own incarnation is durable before the first Hello;
  *   - on_hello is called for every received Hello that passes all other checks, and a connection is
@@ -18,71 +18,71 @@
  *   - announcements are sent only on connections whose Hello the peer has acknowledged, and are
  *     accepted only from connections whose Hello on_hello has accepted (rpc/peer/peer.h does both).
  *
- * Owner:    the caller, in place; nothing to free. Returned slices and strings, including those in
+ * Owner:    the caller (embedded); nothing to free. Returned slices and strings, including those in
  *           effects, are valid until the next call.
  * Thread:   the event loop.
  * Bounds:   RAFT_MEMBERS_MAX members; fixed size.
  * Errors:   malformed input from a peer is rejected (I9). */
-#ifndef SERVER_MEMBERS_FORMATION_H
-#define SERVER_MEMBERS_FORMATION_H
+#ifndef SERVER_MEMBERS_BOOTSTRAP_H
+#define SERVER_MEMBERS_BOOTSTRAP_H
 
 #include "base/assert.h"
 #include "base/error.h"
 #include "server/members/membership.h"
 
-enum { FORMATION_BYTES_MAX = 1024, FORMATION_TEXT_BYTES = 512 };
+enum { BOOTSTRAP_BYTES_MAX = 1024, BOOTSTRAP_TEXT_BYTES = 512 };
 
-#define FORMATION_ERRORS(X)                                                                   \
-    X(FORMATION_OK, "ok")                                                                     \
-    X(FORMATION_E_RECORD, "the formation record in the data directory is damaged")            \
-    X(FORMATION_E_DISK, "the formation record in the data directory belongs to another disk") \
-    X(FORMATION_E_MEMBERS,                                                                    \
+#define BOOTSTRAP_ERRORS(X)                                                                   \
+    X(BOOTSTRAP_OK, "ok")                                                                     \
+    X(BOOTSTRAP_E_RECORD, "the bootstrap record in the data directory is damaged")            \
+    X(BOOTSTRAP_E_DISK, "the bootstrap record in the data directory belongs to another disk") \
+    X(BOOTSTRAP_E_MEMBERS,                                                                    \
       "--initial-cluster lists different members than when this data directory was created")  \
-    X(FORMATION_E_OWN, "this member is not in the initial cluster")
+    X(BOOTSTRAP_E_OWN, "this member is not in the initial cluster")
 
-enum formation_err { FORMATION_ERRORS(ERROR_CONSTANT) };
+enum bootstrap_err { BOOTSTRAP_ERRORS(ERROR_CONSTANT) };
 
-const char *formation_strerror(enum formation_err err);
+const char *bootstrap_strerror(enum bootstrap_err err);
 
-struct formation_disk {
+struct bootstrap_disk {
     uint64_t member;
     bool is_known;   /* false: its incarnation is not known yet */
     bool is_learner; /* from the log, once formed; a learner alone cannot restore lost data */
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
 };
 
-/* holdfastpb.Formation */
-struct formation_record {
+/* holdfastpb.Bootstrap */
+struct bootstrap_record {
     bool formed;
     uint64_t index;                                /* log index, once formed; 0: initial */
     uint32_t count;                                /* 0: none */
-    struct formation_disk disks[RAFT_MEMBERS_MAX]; /* sorted by member, ascending */
+    struct bootstrap_disk disks[RAFT_MEMBERS_MAX]; /* sorted by member, ascending */
 };
 
 /* What a member last announced. */
-struct formation_announcement {
+struct bootstrap_announcement {
     bool any;
-    struct formation_record record;
+    struct bootstrap_record record;
 };
 
-struct formation {
+struct bootstrap {
     uint64_t own_id;
     bool joins;
     uint8_t initial_cluster_hash[MEMBERSHIP_HASH_BYTES];
     char names[RAFT_MEMBERS_MAX][MEMBERSHIP_NAME_BYTES_MAX + 1]; /* parallel to wanted.disks */
-    struct formation_record wanted;                              /* the newest known record */
-    struct formation_record saving;                              /* being written to disk */
-    struct formation_record durable;
+    struct bootstrap_record wanted;                              /* the newest known record */
+    struct bootstrap_record saving;                              /* being written to disk */
+    struct bootstrap_record durable;
     bool save_in_flight;
-    struct formation_announcement heard[RAFT_MEMBERS_MAX]; /* parallel to wanted.disks */
-    uint8_t save_bytes[FORMATION_BYTES_MAX];
-    uint8_t announce_bytes[FORMATION_BYTES_MAX];
-    char text[FORMATION_TEXT_BYTES];
+    struct bootstrap_announcement heard[RAFT_MEMBERS_MAX]; /* parallel to wanted.disks */
+    uint8_t save_bytes[BOOTSTRAP_BYTES_MAX];
+    uint8_t announce_bytes[BOOTSTRAP_BYTES_MAX];
+    char text[BOOTSTRAP_TEXT_BYTES];
 };
 
 /* What the caller must do now. */
-struct formation_effects {
-    bool save;        /* write save_bytes to the identity, then call formation_on_saved */
+struct bootstrap_effects {
+    bool save;        /* write save_bytes to the identity, then call bootstrap_on_saved */
     bool save_formed; /* with identity.formed set to this */
     struct slice save_bytes;
     bool announce_all;    /* send `announce` to every member whose link is up */
@@ -92,12 +92,12 @@ struct formation_effects {
     const char *fatal; /* if set, log it and stop; restarting will not help */
 };
 
-struct formation_options {
+struct bootstrap_options {
     uint64_t own_id;
     const uint8_t *incarnation;       /* of our disk, MEMBERSHIP_INCARNATION_BYTES; copied */
     const struct membership *initial; /* copied; may be empty if `saved` is not, or with `joins` */
     bool joins;                       /* this member was added to an existing cluster */
-    struct slice saved;               /* identity.formation; empty: none */
+    struct slice saved;               /* identity.bootstrap; empty: none */
     /* Hash of the initial state if this blank member's store was restored from a snapshot, else 0.
      * Only members with equal hashes form a cluster. Otherwise a majority with empty stores could
      * elect a leader, and the others would lose their restored data. */
@@ -105,51 +105,51 @@ struct formation_options {
 };
 
 /* *ret_effects may already request a save (single-member cluster) or set formed_now (restart). */
-enum formation_err formation_open(struct formation *f, const struct formation_options *options,
-                                  struct formation_effects *ret_effects) MUST_USE;
+enum bootstrap_err bootstrap_open(struct bootstrap *f, const struct bootstrap_options *options,
+                                  struct bootstrap_effects *ret_effects) MUST_USE;
 
 /* Whether this disk has durably formed. */
-bool formation_is_formed(const struct formation *f);
+bool bootstrap_is_formed(const struct bootstrap *f);
 
 /* Counts this member and the other voters in a saved record, for a start that has only the identity
  * file. Returns 0 if the disk has not formed or the record is damaged. */
-uint32_t formation_saved_count(struct slice saved, uint64_t own_id);
+uint32_t bootstrap_saved_count(struct slice saved, uint64_t own_id);
 
 /* Encodes the record of a disk that formed on its own: a standby (node/follow.h), which may later
  * be promoted. */
-struct slice formation_of_one(uint64_t member,
+struct slice bootstrap_of_one(uint64_t member,
                               const uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES],
-                              uint8_t bytes[FORMATION_BYTES_MAX]);
+                              uint8_t bytes[BOOTSTRAP_BYTES_MAX]);
 
 /* Updates the record from the membership as of `index`. Does nothing if this disk has not formed or
  * the record is already that recent. */
-void formation_on_members(struct formation *f, const struct membership *members, uint64_t index,
-                          struct formation_effects *ret_effects);
+void bootstrap_on_members(struct bootstrap *f, const struct membership *members, uint64_t index,
+                          struct bootstrap_effects *ret_effects);
 
 /* Returns the hash to send in our own Hello; empty once formed. */
-struct slice formation_hello_hash(const struct formation *f);
+struct slice bootstrap_hello_hash(const struct bootstrap *f);
 
 /* Checks a member's Hello. Returns NULL if it is acceptable, and otherwise the reason, with
  * *ret_final set if the rejection is permanent for that disk. Once formed, members that are not in
  * the record are not checked. A joining member checks none. */
-const char *formation_on_hello(struct formation *f, uint64_t member, const uint8_t *incarnation,
+const char *bootstrap_on_hello(struct bootstrap *f, uint64_t member, const uint8_t *incarnation,
                                struct slice initial_cluster_hash, bool *ret_final,
-                               struct formation_effects *ret_effects);
+                               struct bootstrap_effects *ret_effects);
 
 /* Call when our own connection to a member has completed the handshake. */
-void formation_on_link_up(struct formation *f, uint64_t member,
-                          struct formation_effects *ret_effects);
+void bootstrap_on_link_up(struct bootstrap *f, uint64_t member,
+                          struct bootstrap_effects *ret_effects);
 
-/* Processes an encoded holdfastpb.Formation. Returns false if it is malformed or from another
+/* Processes an encoded holdfastpb.Bootstrap. Returns false if it is malformed or from another
  * cluster. */
-bool formation_on_announce(struct formation *f, uint64_t member, struct slice bytes,
-                           struct formation_effects *ret_effects);
+bool bootstrap_on_announce(struct bootstrap *f, uint64_t member, struct slice bytes,
+                           struct bootstrap_effects *ret_effects);
 
-/* Call when a member has rejected our Hello; is_final is what its formation_on_hello returned. */
-void formation_on_refused(struct formation *f, uint64_t member, bool is_final,
-                          struct formation_effects *ret_effects);
+/* Call when a member has rejected our Hello; is_final is what its bootstrap_on_hello returned. */
+void bootstrap_on_refused(struct bootstrap *f, uint64_t member, bool is_final,
+                          struct bootstrap_effects *ret_effects);
 
 /* Call when the save requested by effects.save is durable. At most one save is in flight. */
-void formation_on_saved(struct formation *f, struct formation_effects *ret_effects);
+void bootstrap_on_saved(struct bootstrap *f, struct bootstrap_effects *ret_effects);
 
 #endif

@@ -1,4 +1,4 @@
-#include "server/backup/restore/bootstrap.h"
+#include "server/backup/restore/initial_copy.h"
 
 #include <inttypes.h>
 
@@ -11,8 +11,8 @@
 
 enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the node needs later */
 
-struct bootstrap {
-    const struct bootstrap_options *options;
+struct copy {
+    const struct initial_copy_options *options;
     struct loop *loop; /* private: no clients are served yet, so its jobs need not yield */
     struct repository *handles[WORKER_POOL_HANDLES_MAX];
     struct catalog catalog;
@@ -21,7 +21,7 @@ struct bootstrap {
     struct error *error;
 };
 
-static bool repository_begin(struct bootstrap *s)
+static bool repository_begin(struct copy *s)
 {
     const struct loop_options options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
     if (loop_open(&s->loop, &options, s->error) != LOOP_OK)
@@ -29,7 +29,7 @@ static bool repository_begin(struct bootstrap *s)
     return worker_pool_handles_open(s->handles, s->options->url, s->options->keys, s->error);
 }
 
-static bool catalog_begin(struct bootstrap *s)
+static bool catalog_begin(struct copy *s)
 {
     const char *cluster = s->options->cluster;
     return s->is_fork ? catalog_open(&s->catalog, s->handles[0], cluster, "", s->error)
@@ -42,7 +42,7 @@ static void on_warning(void *owner, const char *text)
     LOG_WARNF("the archive is incomplete for this copy", log_text("what", text));
 }
 
-static bool store_make(struct bootstrap *s, const struct directory *d, struct raft_pos *ret_applied)
+static bool store_make(struct copy *s, const struct directory *d, struct raft_pos *ret_applied)
 {
     const struct replay_options options = {
         .loop = s->loop,
@@ -71,13 +71,13 @@ static bool store_make(struct bootstrap *s, const struct directory *d, struct ra
     return ok;
 }
 
-static bool timeline_save(struct bootstrap *s, const struct directory *d)
+static bool timeline_save(struct copy *s, const struct directory *d)
 {
     int err = timeline_file_save(d->io, d->dir_fd, timeline_id_text(&s->catalog.timeline.id).text);
     return err == 0 || error_set(s->error, "cannot write %.200s: %s", d->path, strerror(-err));
 }
 
-static bool directory_make(struct bootstrap *s)
+static bool directory_make(struct copy *s)
 {
     const struct directory_options options = {
         .loop = s->loop,
@@ -93,14 +93,14 @@ static bool directory_make(struct bootstrap *s)
     return ok;
 }
 
-static void bootstrap_done(struct bootstrap *s)
+static void copy_done(struct copy *s)
 {
     catalog_done(&s->catalog);
     loop_close(s->loop);
     worker_pool_handles_close(s->handles);
 }
 
-struct history_pos bootstrap_newest_base(const struct catalog *c)
+struct history_pos initial_copy_newest_base(const struct catalog *c)
 {
     struct timeline_record timeline;
     struct error ignored;
@@ -110,9 +110,9 @@ struct history_pos bootstrap_newest_base(const struct catalog *c)
     return base;
 }
 
-static bool base_check(struct bootstrap *s, struct history_pos *ret_base)
+static bool base_check(struct copy *s, struct history_pos *ret_base)
 {
-    *ret_base = bootstrap_newest_base(&s->catalog);
+    *ret_base = initial_copy_newest_base(&s->catalog);
     return history_pos_is_later(ret_base, &s->options->replaces) ||
            error_set(s->error,
                      "the newest base backup, of timeline %s, is not later than this standby's "
@@ -120,10 +120,10 @@ static bool base_check(struct bootstrap *s, struct history_pos *ret_base)
                      s->catalog.timeline.id.name);
 }
 
-bool bootstrap_standby(const struct bootstrap_options *options, struct history_pos *ret_made,
-                       bool *ret_is_early, struct error *error)
+bool initial_copy_standby(const struct initial_copy_options *options, struct history_pos *ret_made,
+                          bool *ret_is_early, struct error *error)
 {
-    struct bootstrap s = { .options = options, .error = error };
+    struct copy s = { .options = options, .error = error };
     *ret_is_early = false;
     bool is_begun = repository_begin(&s);
     bool ok = is_begun && catalog_begin(&s);
@@ -133,13 +133,13 @@ bool bootstrap_standby(const struct bootstrap_options *options, struct history_p
         s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
         ok = base_check(&s, ret_made) && directory_make(&s);
     }
-    bootstrap_done(&s);
+    copy_done(&s);
     return ok;
 }
 
 /* Text that is not a recovery target may name a restore point. A fork enforces the users and roles
  * of its target and starts unattended, so the repository's writer must not be able to choose it. */
-static bool recovery_target_find(struct bootstrap *s, const char *text, uint64_t now_ms,
+static bool recovery_target_find(struct copy *s, const char *text, uint64_t now_ms,
                                  struct recovery_target *ret_target)
 {
     struct error error;
@@ -154,15 +154,15 @@ static bool recovery_target_find(struct bootstrap *s, const char *text, uint64_t
                      text, ret_target->revision);
 }
 
-bool bootstrap_fork(const struct bootstrap_options *options, const char *text, uint64_t now_ms,
-                    struct error *error)
+bool initial_copy_fork(const struct initial_copy_options *options, const char *text,
+                       uint64_t now_ms, struct error *error)
 {
-    struct bootstrap s = { .options = options, .is_fork = true, .error = error };
+    struct copy s = { .options = options, .is_fork = true, .error = error };
     struct recovery_target target;
     bool ok = repository_begin(&s) && catalog_begin(&s) && trust_check(s.handles[0], error) &&
               recovery_target_find(&s, text, now_ms, &target) &&
               plan_make(&s.catalog, &target, &s.plan, error) &&
               plan_check_timeline(&s.catalog, &target, error) && directory_make(&s);
-    bootstrap_done(&s);
+    copy_done(&s);
     return ok;
 }
