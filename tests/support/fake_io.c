@@ -339,7 +339,10 @@ static int fake_file_open(struct io *io, int dir_fd, const char *name, enum io_o
     int err = flags & IO_OPEN_CREATE ? call_begin(f, FAKE_IO_NAME) : 0;
     if (err != 0 || f->dead)
         return err != 0 ? err : -EIO;
-    return fake_disk_open(f->disk, dir_fd, name, flags & IO_OPEN_CREATE, flags & IO_OPEN_DIRECT);
+    int fd = fake_disk_open(f->disk, dir_fd, name, flags & IO_OPEN_CREATE, flags & IO_OPEN_DIRECT);
+    if (fd >= 0 && (flags & IO_OPEN_EXCL))
+        fake_disk_own(f->disk, fd);
+    return fd;
 }
 
 static void fake_file_close(struct io *io, int fd)

@@ -471,3 +471,22 @@ Test(journal_recover, reads_each_segment_once)
     }
     cr_assert_eq(reads[0], reads[1], "%lu for two batches, %lu for twelve", reads[0], reads[1]);
 }
+
+/* A write that landed after recovery had read the segment could overwrite a later batch (I6). */
+Test(journal_recover, waits_for_the_last_write_of_a_killed_process)
+{
+    static uint8_t zeros[2 * PAGE], batch[2 * PAGE];
+    struct journal_rig *rig = journal_rig_filled(false);
+    struct fake_disk *disk = fake_io_disk(rig->fake);
+    const char *path = journal_rig_segment_path(1);
+    const uint64_t last = PAGE + 6 * sizeof batch;
+    fake_disk_peek(disk, path, last, batch, sizeof batch);
+    fake_disk_poke(disk, path, last, slice_of(zeros, sizeof zeros));
+    int dir_fd = fake_disk_open_dir(disk, rig->root_fd, "journal", false);
+    int fd = fake_disk_open(disk, dir_fd, strchr(path, '/') + 1, false, false);
+    fake_disk_write_late(disk, fd, slice_of(batch, sizeof batch), last);
+    fake_disk_close(disk, fd);
+    fake_disk_close(disk, dir_fd);
+    cr_assert_eq(journal_rig_open(rig), JOURNAL_OK); /* checks that all seven batches are there */
+    journal_rig_free(rig);
+}
