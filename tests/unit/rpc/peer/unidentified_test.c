@@ -61,7 +61,7 @@ static int held_count;
 
 static void holding_offload(struct io *io, struct io_job *job)
 {
-    if (job->priority == IO_POOL_HANDSHAKE && holds_jobs)
+    if (job->pool == IO_POOL_HANDSHAKE && holds_jobs)
         held_jobs[held_count++] = job;
     else
         real_ops->offload(io, job);
