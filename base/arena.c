@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 
-enum { CHUNK_BYTES_MIN = 2048, METERED_GROWTH_PARTS = 16 };
+enum { CHUNK_BYTES_MIN = 2048, METERED_GROWTH_DIVISOR = 16 };
 
 struct arena_chunk {
     struct arena_chunk *older;
@@ -26,7 +26,7 @@ static size_t next_chunk_bytes(const struct arena *a)
         return CHUNK_BYTES_MIN;
     if (!a->meter)
         return a->chunks->size * 2;
-    size_t part = a->total_bytes / METERED_GROWTH_PARTS;
+    size_t part = a->total_bytes / METERED_GROWTH_DIVISOR;
     return part > 2 * CHUNK_BYTES_MIN ? part : 2 * CHUNK_BYTES_MIN;
 }
 

@@ -5,7 +5,7 @@
  * parsed.
  *
  * Owner:    the caller (embedded). Nothing is allocated, and the struct may be copied by
- * assignment. A zeroed struct holds no message. `error` is never NULL. Thread:   one at a time.
+ *           assignment. A zeroed struct holds no message. `error` is never NULL. Not thread-safe.
  * Bounds:   a message that does not fit is truncated at a UTF-8 character boundary and ends in
  *           "...". At 1 KiB, the struct is too large to embed in a connection or request.
  * Errors:   none. errno is preserved. */

@@ -45,7 +45,7 @@ static const struct flag *find_letter(const struct flag_set *set, uint8_t letter
     return NULL;
 }
 
-const struct flag *flags_find_variable(const struct flag_set *set, struct slice variable)
+const struct flag *flags_find_env(const struct flag_set *set, struct slice variable)
 {
     uint8_t name[FLAG_NAME_BYTES_MAX];
     if (variable.size > sizeof name)
@@ -55,7 +55,7 @@ const struct flag *flags_find_variable(const struct flag_set *set, struct slice 
     return flags_find(set, slice_of(name, variable.size));
 }
 
-void flag_variable(const struct flag *flag, char ret_name[FLAG_NAME_BYTES_MAX + 1])
+void flag_env_name(const struct flag *flag, char ret_name[FLAG_NAME_BYTES_MAX + 1])
 {
     size_t size = strlen(flag->name);
     ASSERT(size <= FLAG_NAME_BYTES_MAX);
@@ -142,10 +142,10 @@ enum flag_status flag_value_parse(const struct flag *flag, struct slice text,
             return FLAG_MALFORMED;
         break;
     case FLAG_UINT:
-        if (!number_parse_uint(string, 10, &ret_value->amount, ret_why))
+        if (!number_parse_uint(string, 10, &ret_value->uint_value, ret_why))
             return FLAG_MALFORMED;
         *ret_why = "value out of range";
-        return check_bounds(flag, ret_value->amount);
+        return check_bounds(flag, ret_value->uint_value);
     case FLAG_DURATION:
         if (!duration_parse(string, &ret_value->ms, ret_why))
             return FLAG_MALFORMED;
@@ -170,7 +170,7 @@ void flag_store(const struct flag *flag, const struct flag_value *value, void *o
         *(int64_t *)field = value->number;
         break;
     case FLAG_UINT:
-        *(uint64_t *)field = value->amount;
+        *(uint64_t *)field = value->uint_value;
         break;
     case FLAG_DURATION:
         *(uint64_t *)field = value->ms;

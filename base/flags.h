@@ -58,7 +58,7 @@ struct flag_set {
 
 /* These return NULL if nothing matches, and otherwise the first flag that does. */
 const struct flag *flags_find(const struct flag_set *set, struct slice name);
-const struct flag *flags_find_variable(const struct flag_set *set, struct slice variable);
+const struct flag *flags_find_env(const struct flag_set *set, struct slice variable);
 
 /* Returns the closest match for a misspelled name, or NULL if none is within `edits_max` edits. */
 const struct flag *flags_nearest(const struct flag_set *set, struct slice name, unsigned edits_max);
@@ -68,7 +68,7 @@ const struct flag *flags_nearest(const struct flag_set *set, struct slice name, 
 unsigned flag_name_distance(struct slice a, struct slice b);
 
 /* Derives the flag's environment variable, without the program's prefix: DIAL_TIMEOUT. */
-void flag_variable(const struct flag *flag, char ret_name[FLAG_NAME_BYTES_MAX + 1]);
+void flag_env_name(const struct flag *flag, char ret_name[FLAG_NAME_BYTES_MAX + 1]);
 
 /* ---- values ---- */
 
@@ -77,7 +77,7 @@ struct flag_value {
     struct slice text; /* NUL-terminated */
     bool is_true;
     int64_t number;
-    uint64_t amount; /* FLAG_UINT */
+    uint64_t uint_value; /* FLAG_UINT */
     uint64_t ms;
 };
 

@@ -77,17 +77,17 @@ struct io_job {
     void (*run)(struct io_job *job);
     void (*done)(struct io_job *job);
     enum io_pool pool;
-    bool is_first; /* queue ahead of the pool's ordinary jobs */
+    bool is_urgent; /* queue ahead of the pool's ordinary jobs */
     struct list link;
 };
 
 enum io_open_flags {
     IO_OPEN_CREATE = 1, /* create the file if it does not exist */
     IO_OPEN_DIRECT = 2, /* bypass the page cache if supported; requires IO_ALIGN_BYTES alignment */
-    /* Exclusive access until the descriptor is closed. A killed process may still have writes in
+    /* Locks the file until the descriptor is closed. A killed process may still have writes in
      * flight after all its descriptors are gone, so the call waits until the last of them has
      * completed (I6). */
-    IO_OPEN_EXCL = 4,
+    IO_OPEN_LOCK = 4,
 };
 
 enum io_write_flags {

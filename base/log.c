@@ -9,7 +9,7 @@
 #include "base/buffer.h"
 #include "base/utf8.h"
 
-static struct log_options log_setting = { .level_min = LOG_INFO, .fd = STDERR_FILENO };
+static struct log_options log_config = { .level_min = LOG_INFO, .fd = STDERR_FILENO };
 
 struct line {
     struct buffer text;
@@ -21,12 +21,12 @@ enum { ELLIPSIS_BYTES = 4, TAIL_BYTES = 2 };
 
 void log_setup(const struct log_options *options)
 {
-    log_setting = *options;
+    log_config = *options;
 }
 
 bool log_is_on(enum log_level level)
 {
-    return level >= log_setting.level_min;
+    return level >= log_config.level_min;
 }
 
 /* Adds all of the text or none of it. */
@@ -95,8 +95,8 @@ void log_time_format(uint64_t wall_ms, char to[LOG_TIME_BYTES])
 static void line_add_time(struct line *l)
 {
     uint64_t wall_ms;
-    if (log_setting.wall_ms) {
-        wall_ms = log_setting.wall_ms(log_setting.wall_owner);
+    if (log_config.wall_ms) {
+        wall_ms = log_config.wall_ms(log_config.wall_owner);
     } else {
         struct timespec now;
         clock_gettime(CLOCK_REALTIME, &now);
@@ -202,13 +202,13 @@ void log_event(enum log_level level, const char *file, int line, const char *msg
 {
     char storage[LOG_LINE_BYTES_MAX];
     struct line l = { .text = buffer_fixed(storage, sizeof storage) };
-    bool json = log_setting.format == LOG_JSON;
+    bool json = log_config.format == LOG_JSON;
     if (json)
         line_add_json(&l, level, file, line, msg, fields);
     else
         line_add_console(&l, level, file, line, msg, fields);
     bool has_brace = json || fields->type != LOG_FIELD_END;
     buffer_add_text(&l.text, has_brace ? "}\n" : "\n");
-    ssize_t written = write(log_setting.fd, l.text.data, l.text.size);
+    ssize_t written = write(log_config.fd, l.text.data, l.text.size);
     IGNORE(written < 0, "there is nowhere to report a failure to log");
 }

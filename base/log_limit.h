@@ -14,7 +14,7 @@ enum { LOG_LIMIT_MS = 60000, LOG_LIMIT_PER_MINUTE = 16 };
 struct log_limit {
     uint64_t text_hash; /* checksum of the last text that was logged */
     uint64_t logged_ms;
-    uint64_t minute_ms; /* when the current minute began */
+    uint64_t window_ms; /* when the current minute began */
     uint32_t count;     /* lines logged in that minute; 0: none ever */
 };
 

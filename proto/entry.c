@@ -6,7 +6,7 @@
 
 /* Offsets that all formats share. */
 enum {
-    AT_HEADER_SUM = 0,
+    AT_HEADER_CHECKSUM = 0,
     AT_FORMAT = 8,
     AT_TYPE = 9,
     AT_HEADER_BYTES = 10,
@@ -14,23 +14,23 @@ enum {
 };
 
 enum {
-    AT_PAYLOAD_SUM = 12,
+    AT_PAYLOAD_CHECKSUM = 12,
     AT_REQUEST_ID = 20,
-    AT_NUMBERS = 28,
+    AT_VARINTS = 28,
     TYPE_HAS_PASSWORD_EPOCH = 0x80,
-    NUMBERS = 5,            /* without the password epoch */
+    VARINTS = 5,            /* without the password epoch */
     VARINT31_BYTES_MAX = 5, /* payload_bytes */
-    NUMBERS_END_MAX = AT_NUMBERS + VARINT31_BYTES_MAX + NUMBERS * VARINT_BYTES_MAX,
+    VARINTS_END_MAX = AT_VARINTS + VARINT31_BYTES_MAX + VARINTS * VARINT_BYTES_MAX,
 };
-_Static_assert(AT_NUMBERS + NUMBERS == ENTRY_HEADER_BYTES_MIN, "minimum header size");
-_Static_assert(NUMBERS_END_MAX + ENTRY_USER_BYTES_MAX == ENTRY_HEADER_BYTES_MAX,
+_Static_assert(AT_VARINTS + VARINTS == ENTRY_HEADER_BYTES_MIN, "minimum header size");
+_Static_assert(VARINTS_END_MAX + ENTRY_USER_BYTES_MAX == ENTRY_HEADER_BYTES_MAX,
                "maximum header size");
 
 DEFINE_STRERROR(entry_strerror, enum entry_err, ENTRY_ERRORS)
 
 size_t entry_payload_offset(const struct entry_header *header)
 {
-    return AT_NUMBERS + varint_size(header->payload_bytes) + varint_size(header->pos.index) +
+    return AT_VARINTS + varint_size(header->payload_bytes) + varint_size(header->pos.index) +
            varint_size(header->pos.term) + varint_size(header->wall_ms) +
            varint_size(header->auth_revision) +
            (header->password_epoch != 0 ? varint_size(header->password_epoch) : 0) +
@@ -53,7 +53,7 @@ void entry_finalize(uint8_t *buffer, const struct entry_header *header)
 {
     ASSERT(header->user.size <= ENTRY_USER_BYTES_MAX);
     ASSERT(header->payload_bytes <= ENTRY_PAYLOAD_BYTES_MAX);
-    uint8_t *to = varint_put(buffer + AT_NUMBERS, header->payload_bytes);
+    uint8_t *to = varint_put(buffer + AT_VARINTS, header->payload_bytes);
     to = varint_put(to, header->pos.index);
     to = varint_put(to, header->pos.term);
     to = varint_put(to, header->wall_ms);
@@ -69,8 +69,8 @@ void entry_finalize(uint8_t *buffer, const struct entry_header *header)
     buffer[AT_FORMAT] = ENTRY_FORMAT;
     put_le16(buffer + AT_HEADER_BYTES, (uint16_t)header_bytes);
     put_le64(buffer + AT_REQUEST_ID, header->request_id);
-    put_le64(buffer + AT_PAYLOAD_SUM, checksum(slice_of(payload, header->payload_bytes), 0));
-    put_le64(buffer + AT_HEADER_SUM,
+    put_le64(buffer + AT_PAYLOAD_CHECKSUM, checksum(slice_of(payload, header->payload_bytes), 0));
+    put_le64(buffer + AT_HEADER_CHECKSUM,
              checksum(slice_of(buffer + AT_FORMAT, header_bytes - AT_FORMAT), 0));
 }
 
@@ -104,8 +104,8 @@ static enum entry_err prefix_check(struct slice in)
         return ENTRY_E_BOUNDS;
     if (header_bytes > in.size)
         return ENTRY_E_TRUNCATED;
-    struct slice summed = slice_of(in.data + AT_FORMAT, header_bytes - AT_FORMAT);
-    if (checksum(summed, 0) != get_le64(in.data + AT_HEADER_SUM))
+    struct slice covered = slice_of(in.data + AT_FORMAT, header_bytes - AT_FORMAT);
+    if (checksum(covered, 0) != get_le64(in.data + AT_HEADER_CHECKSUM))
         return ENTRY_E_CHECKSUM;
     /* Checked after the checksum, so that an unknown value means a newer version, not
      * corruption. */
@@ -118,13 +118,13 @@ static enum entry_err prefix_check(struct slice in)
 struct parsed_header {
     struct entry_header header;
     uint64_t payload_bytes;
-    uint64_t payload_sum;
+    uint64_t payload_checksum;
 };
 
 static bool header_read(const uint8_t *in, const uint8_t *end, struct parsed_header *r)
 {
     struct entry_header *h = &r->header;
-    const uint8_t *at = varint_get(in + AT_NUMBERS, end, &r->payload_bytes);
+    const uint8_t *at = varint_get(in + AT_VARINTS, end, &r->payload_bytes);
     if (at != NULL)
         at = varint_get(at, end, &h->pos.index);
     if (at != NULL)
@@ -143,7 +143,7 @@ static bool header_read(const uint8_t *in, const uint8_t *end, struct parsed_hea
         return false;
     h->user = slice_of(at, (size_t)(end - at));
     h->request_id = get_le64(in + AT_REQUEST_ID);
-    r->payload_sum = get_le64(in + AT_PAYLOAD_SUM);
+    r->payload_checksum = get_le64(in + AT_PAYLOAD_CHECKSUM);
     return true;
 }
 
@@ -163,7 +163,7 @@ enum entry_err entry_decode(struct slice in, struct entry_header *ret_header,
     if (r.payload_bytes > in.size - header_bytes)
         return ENTRY_E_TRUNCATED;
     struct slice payload = slice_of(end, r.payload_bytes);
-    if (checksum(payload, 0) != r.payload_sum)
+    if (checksum(payload, 0) != r.payload_checksum)
         return ENTRY_E_CHECKSUM;
     r.header.type = (enum raft_entry_type)type_of(in.data);
     r.header.payload_bytes = (uint32_t)r.payload_bytes;

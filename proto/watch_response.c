@@ -28,13 +28,13 @@ size_t watch_event_pack(const Mvccpb__Event *event, uint8_t *to)
     return (size_t)(to - begin);
 }
 
-size_t watch_head_size(const Etcdserverpb__WatchResponse *r)
+size_t watch_preamble_size(const Etcdserverpb__WatchResponse *r)
 {
     return field_message_size(field_header_size(r->header)) +
            field_number_size((uint64_t)r->watch_id) + field_number_size(r->fragment != 0);
 }
 
-size_t watch_head_pack(const Etcdserverpb__WatchResponse *r, uint8_t *to)
+size_t watch_preamble_pack(const Etcdserverpb__WatchResponse *r, uint8_t *to)
 {
     uint8_t *begin = to;
     to = field_header_put(to, r->header);

@@ -1,7 +1,7 @@
 /* watch_response.h: packs WatchResponses in two parts, so that an event is packed only once for all
  * its watchers.
  *
- * A response is a head followed by any number of events. The output is identical to protobuf-c's.
+ * A response is a preamble followed by any number of events. The output matches protobuf-c's.
  * Owner: the caller; nothing is retained. Thread: any. */
 #ifndef PROTO_WATCH_RESPONSE_H
 #define PROTO_WATCH_RESPONSE_H
@@ -12,9 +12,9 @@
 size_t watch_event_size(const Mvccpb__Event *event);
 size_t watch_event_pack(const Mvccpb__Event *event, uint8_t *to);
 
-/* The head of a response: header, watch_id and fragment. Other fields are ignored. Both functions
+/* A response's preamble: header, watch_id and fragment. Other fields are ignored. Both functions
  * return the size. */
-size_t watch_head_size(const Etcdserverpb__WatchResponse *response);
-size_t watch_head_pack(const Etcdserverpb__WatchResponse *response, uint8_t *to);
+size_t watch_preamble_size(const Etcdserverpb__WatchResponse *response);
+size_t watch_preamble_pack(const Etcdserverpb__WatchResponse *response, uint8_t *to);
 
 #endif

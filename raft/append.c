@@ -50,18 +50,18 @@ static uint32_t count_matching(const struct raft *r, const struct raft_msg_appen
 /* Returns whether the append conflicts with entries that cannot change. Every leader has all
  * committed entries, which include the previous configuration (membership.c), and a leader never
  * overwrites its own entries. */
-static bool conflicts_with_settled(const struct raft *r, const struct raft_msg *msg)
+static bool conflicts_with_immutable(const struct raft *r, const struct raft_msg *msg)
 {
     const struct raft_msg_append *a = &msg->append;
-    uint64_t settled = r->log.commit;
-    if (r->config_before.index > settled)
-        settled = r->config_before.index;
-    if (msg->term == r->term && r->verified > settled)
-        settled = r->verified;
+    uint64_t immutable = r->log.commit;
+    if (r->config_before.index > immutable)
+        immutable = r->config_before.index;
+    if (msg->term == r->term && r->verified > immutable)
+        immutable = r->verified;
     if (!log_contains(r, a->prev))
-        return a->prev.index <= settled;
+        return a->prev.index <= immutable;
     uint32_t matching = count_matching(r, a);
-    return matching < a->entry_count && a->entries[matching].pos.index <= settled;
+    return matching < a->entry_count && a->entries[matching].pos.index <= immutable;
 }
 
 enum raft_err raft_append_check(const struct raft *r, const struct raft_msg *msg)
@@ -72,7 +72,7 @@ enum raft_err raft_append_check(const struct raft *r, const struct raft_msg *msg
         return RAFT_OK;
     bool is_second_leader =
         msg->term == r->term && r->term_leader != 0 && r->term_leader != msg->from;
-    return is_second_leader || conflicts_with_settled(r, msg) ? RAFT_E_MESSAGE : RAFT_OK;
+    return is_second_leader || conflicts_with_immutable(r, msg) ? RAFT_E_MESSAGE : RAFT_OK;
 }
 
 /* ---- responses ---- */

@@ -181,7 +181,7 @@ static void cast_own_ballot(struct raft *r)
     struct raft_progress *self = raft_member(r, r->options.id);
     if (self)
         self->ballot = RAFT_BALLOT_GRANTED;
-    raft_ballots_count(r);
+    raft_tally_votes(r);
 }
 
 static void become_pre_candidate(struct raft *r)
@@ -249,7 +249,7 @@ static void become_leader(struct raft *r)
     raft_reads_on_elected(r);
 }
 
-void raft_ballots_count(struct raft *r)
+void raft_tally_votes(struct raft *r)
 {
     switch (raft_quorum_vote(r)) {
     case RAFT_QUORUM_PENDING:

@@ -27,7 +27,7 @@ static void check_window(const struct raft *r)
         ASSERT(i < log->start.index || (raft_log_term(log, i, &term) && term == e->pos.term));
         ASSERT(e->block && e->block->refs > 0);
         bytes += e->bytes.size;
-        ASSERT(log->bytes_ends[slot] == bytes);
+        ASSERT(log->end_offsets[slot] == bytes);
         ASSERT(log->persist_seqs[slot] >= seq);
         seq = log->persist_seqs[slot];
         ASSERT(seq <= r->seq_last);
@@ -107,7 +107,7 @@ static void check_role(const struct raft *r)
     }
 }
 
-static void check_promises(const struct raft *r)
+static void check_durability(const struct raft *r)
 {
     ASSERT(r->term >= r->log.last.term);
     ASSERT(r->hard_seq <= r->seq_last && r->seq_durable <= r->seq_last);
@@ -207,7 +207,7 @@ void raft_check_invariants(const struct raft *r)
     check_window(r);
     check_runs(&r->log);
     check_role(r);
-    check_promises(r);
+    check_durability(r);
     check_members(r);
     check_config(r);
     check_transfer(r);

@@ -3,17 +3,17 @@
 #include "base/assert.h"
 #include "base/number.h"
 
-static uint64_t bytes_end(const struct raft_log *log, uint64_t index)
+static uint64_t end_offset(const struct raft_log *log, uint64_t index)
 {
     if (index < log->first)
         return log->bytes_before;
-    return log->bytes_ends[raft_log_slot(log, index)];
+    return log->end_offsets[raft_log_slot(log, index)];
 }
 
 uint64_t raft_log_bytes(const struct raft_log *log, uint64_t after, uint64_t up_to)
 {
     ASSERT(after <= up_to && up_to <= log->last.index);
-    return bytes_end(log, up_to) - bytes_end(log, after);
+    return end_offset(log, up_to) - end_offset(log, after);
 }
 
 static uint64_t pinned_bytes(const struct raft_log *log)
@@ -53,7 +53,7 @@ static void drop_first(struct raft_log *log)
     uint32_t slot = raft_log_slot(log, log->first);
     block_unref(log->entries[slot].block);
     log->entries[slot] = (struct raft_entry){ 0 };
-    log->bytes_before = log->bytes_ends[slot];
+    log->bytes_before = log->end_offsets[slot];
     log->first++;
 }
 
@@ -68,7 +68,7 @@ void raft_log_evict(struct raft_log *log)
     enum { EVICT_ENTRIES_MAX = 256, EVICT_BYTES_MAX = 1 << 20 };
     if (log->first > log->flushed)
         return;
-    uint64_t flushed = bytes_end(log, log->flushed);
+    uint64_t flushed = end_offset(log, log->flushed);
     uint64_t up_to = log->bytes_before + EVICT_BYTES_MAX;
     for (int i = 0; i < EVICT_ENTRIES_MAX && log->first <= log->flushed; i++) {
         if (flushed - log->bytes_before <= log->bytes_keep || log->bytes_before >= up_to)
@@ -92,7 +92,7 @@ void raft_log_append(struct raft_log *log, const struct raft_entry *entry, uint6
     log->entries[slot] = *entry;
     block_ref(entry->block);
     log->persist_seqs[slot] = persist_seq;
-    log->bytes_ends[slot] = bytes_end(log, log->last.index) + entry->bytes.size;
+    log->end_offsets[slot] = end_offset(log, log->last.index) + entry->bytes.size;
     log->last = entry->pos;
 }
 
@@ -218,7 +218,7 @@ static void forget_runs(struct raft_log *log, uint64_t after)
         log->runs[0].first_index = after + 1;
 }
 
-void raft_log_begin_after(struct raft_log *log, struct raft_pos pos, bool keeps_rest)
+void raft_log_reset_to(struct raft_log *log, struct raft_pos pos, bool keeps_rest)
 {
     ASSERT(pos.index > log->applied);
     ASSERT(keeps_rest ? pos.index <= log->last.index : pos.index > log->commit);

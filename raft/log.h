@@ -16,7 +16,7 @@ struct raft_log {
     /* The window: parallel ring buffers with a power-of-two capacity, addressed by log index. */
     struct raft_entry *entries;
     uint64_t *persist_seqs; /* of the ready that emitted the entry; non-decreasing */
-    uint64_t *bytes_ends;   /* cumulative size, including this entry */
+    uint64_t *end_offsets;  /* cumulative size, including this entry */
     uint32_t capacity;
     uint64_t bytes_max;  /* limit for the entries after `flushed` */
     uint64_t bytes_keep; /* flushed entries beyond this are evicted, a few per step */
@@ -75,7 +75,7 @@ void raft_log_truncate(struct raft_log *log, uint64_t index);
 
 /* Resets the log after a snapshot up to pos has been installed durably. The entries after pos are
  * either all kept or all discarded. */
-void raft_log_begin_after(struct raft_log *log, struct raft_pos pos, bool keeps_rest);
+void raft_log_reset_to(struct raft_log *log, struct raft_pos pos, bool keeps_rest);
 
 /* Marks the entries emitted by readies up to persist_seq as durable. */
 void raft_log_on_durable(struct raft_log *log, uint64_t persist_seq);

@@ -34,7 +34,7 @@ static bool are_options_valid(const struct raft_options *o)
 
 /* The offset of each array from the start of the core, in bytes. */
 struct layout {
-    size_t entries, persist_seqs, bytes_ends, runs, inflights, reads, messages, results;
+    size_t entries, persist_seqs, end_offsets, runs, inflights, reads, messages, results;
     size_t size;
 };
 
@@ -56,7 +56,7 @@ static struct layout layout_of(const struct raft_options *o)
     size_t entries = o->window_entries_max;
     l.entries = place(&l.size, entries, sizeof(struct raft_entry));
     l.persist_seqs = place(&l.size, entries, sizeof(uint64_t));
-    l.bytes_ends = place(&l.size, entries, sizeof(uint64_t));
+    l.end_offsets = place(&l.size, entries, sizeof(uint64_t));
     l.runs = place(&l.size, runs_capacity(o), sizeof(struct raft_term_start));
     l.inflights =
         place(&l.size, RAFT_MEMBERS_MAX * (size_t)o->inflight_max, sizeof(struct raft_inflight));
@@ -80,7 +80,7 @@ static struct raft *lay_out(void *memory, const struct raft_options *options)
     r->options = *options;
     r->log.entries = (void *)(base + l.entries);
     r->log.persist_seqs = (void *)(base + l.persist_seqs);
-    r->log.bytes_ends = (void *)(base + l.bytes_ends);
+    r->log.end_offsets = (void *)(base + l.end_offsets);
     r->log.runs = (void *)(base + l.runs);
     r->reads = (void *)(base + l.reads);
     r->messages = (void *)(base + l.messages);

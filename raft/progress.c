@@ -139,7 +139,7 @@ void raft_progress_reset_match(const struct raft *r, struct raft_progress *p)
     raft_progress_probe(p, r->log.last.index > 0 ? r->log.last.index : 1);
 }
 
-uint64_t raft_progress_counted(const struct raft_progress *p)
+uint64_t raft_progress_quorum_index(const struct raft_progress *p)
 {
     return p->repairing != 0 ? 0 : p->match;
 }

@@ -4,8 +4,8 @@
 
 /* Returns the highest value that a majority of the members with this role have reached, or
  * UINT64_MAX if there are none, so that an absent half imposes no constraint. */
-static uint64_t half_value(const struct raft *r, const uint64_t values[RAFT_MEMBERS_MAX],
-                           enum raft_member_role half)
+static uint64_t majority_value(const struct raft *r, const uint64_t values[RAFT_MEMBERS_MAX],
+                               enum raft_member_role half)
 {
     uint64_t sorted[RAFT_MEMBERS_MAX]; /* descending */
     uint32_t count = 0;
@@ -22,8 +22,8 @@ static uint64_t half_value(const struct raft *r, const uint64_t values[RAFT_MEMB
 
 uint64_t raft_quorum_value(const struct raft *r, const uint64_t values[RAFT_MEMBERS_MAX])
 {
-    uint64_t a = half_value(r, values, RAFT_VOTER);
-    uint64_t b = half_value(r, values, RAFT_VOTER_OUTGOING);
+    uint64_t a = majority_value(r, values, RAFT_VOTER);
+    uint64_t b = majority_value(r, values, RAFT_VOTER_OUTGOING);
     return a < b ? a : b;
 }
 

@@ -8,11 +8,11 @@
  *           entries of RAFT_EV_FETCHED, which must therefore stay valid until they are sent.
  * Thread:   one at a time. No clock, no I/O, no allocation; all randomness comes from options.seed.
  * Bounds:   raft_memory_bytes(options), fixed at open. window_entries_max and window_bytes_max
- *           bound the entries in memory. Beyond them, a proposal fails with RAFT_E_FULL, and an
- *           append is rejected with window_full and retried later. At most RAFT_READS_WAITING_MAX
- * reads can be pending. Order:    everything in ready.messages may be sent immediately. The core
- * itself holds back granted votes and append acknowledgements until RAFT_EV_DURABLE covers them
- * (I1, thesis §3.8), and requests votes only after its own vote is durable. */
+ *           bound the entries in memory (the window). Beyond them, proposals get RAFT_E_FULL and
+ *           appends window_full. At most RAFT_READS_WAITING_MAX reads can be pending.
+ * Order:    everything in ready.messages may be sent immediately. The core itself holds back
+ *           granted votes and append acknowledgements until RAFT_EV_DURABLE covers them (I1,
+ *           thesis §3.8), and requests votes only after its own vote is durable. */
 #ifndef RAFT_RAFT_H
 #define RAFT_RAFT_H
 
@@ -260,7 +260,7 @@ struct raft_fetch {
  * RAFT_EV_SNAPSHOT_SENT. The request is made once, and lapses when this node stops being the leader
  * of this term. Meanwhile, heartbeats continue, as does one empty append per election timeout, in
  * case the member is restored by other means. */
-struct raft_snapshot_need {
+struct raft_snapshot_req {
     uint64_t member;
 };
 
@@ -283,7 +283,7 @@ struct raft_ready {
     const struct raft_fetch *fetches;
     uint32_t fetch_count;
 
-    const struct raft_snapshot_need *snapshots;
+    const struct raft_snapshot_req *snapshots;
     uint32_t snapshot_count;
 
     /* The configuration in force has changed: an entry was appended or truncated, a snapshot was

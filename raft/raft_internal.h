@@ -178,7 +178,7 @@ struct raft {
     uint32_t result_count;
     struct raft_fetch fetches[RAFT_MEMBERS_MAX];
     uint32_t fetch_count;
-    struct raft_snapshot_need snapshots[RAFT_MEMBERS_MAX];
+    struct raft_snapshot_req snapshots[RAFT_MEMBERS_MAX];
     uint32_t snapshot_count;
 };
 
@@ -212,7 +212,7 @@ void raft_on_vote(struct raft *r, const struct raft_msg *msg);
 void raft_on_vote_result(struct raft *r, const struct raft_msg *msg);
 void raft_vote_reject(struct raft *r, const struct raft_msg *msg);
 void raft_vote_on_durable(struct raft *r);
-void raft_ballots_count(struct raft *r); /* acts on the outcome, if the election is decided */
+void raft_tally_votes(struct raft *r); /* acts on the outcome, if the election is decided */
 
 /* append.c: the follower's side */
 enum raft_err raft_append_check(const struct raft *r, const struct raft_msg *msg);
@@ -260,7 +260,7 @@ void raft_progress_probe(struct raft_progress *p, uint64_t next);
 void raft_progress_replicate(const struct raft *r, struct raft_progress *p);
 void raft_progress_snapshot(struct raft_progress *p);
 void raft_progress_reset_match(const struct raft *r, struct raft_progress *p);
-uint64_t raft_progress_counted(const struct raft_progress *p); /* its match index for quorums */
+uint64_t raft_progress_quorum_index(const struct raft_progress *p); /* match; 0 during repair */
 void raft_progress_mark_active(const struct raft *r, struct raft_progress *p);
 bool raft_progress_is_active(const struct raft *r, const struct raft_progress *p);
 bool raft_progress_is_full(const struct raft *r, const struct raft_progress *p);

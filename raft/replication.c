@@ -12,7 +12,7 @@ void raft_commit_advance(struct raft *r)
     for (uint32_t i = 0; i < r->member_count; i++) {
         if (r->members[i].id == r->options.id)
             r->members[i].match = r->log.durable;
-        values[i] = raft_progress_counted(&r->members[i]);
+        values[i] = raft_progress_quorum_index(&r->members[i]);
     }
     uint64_t reached = raft_quorum_value(r, values);
     if (reached >= r->term_first_index && reached > r->log.commit) {
@@ -64,8 +64,8 @@ enum raft_err raft_propose_check(const struct raft *r, const struct raft_event *
         ASSERT(entries[i].pos.index == r->log.last.index + 1 + i);
         ASSERT(entries[i].block);
     }
-    bool is_first = r->log.last.index + 1 == r->term_first_index;
-    if (count > 0 && is_first)
+    bool is_term_start = r->log.last.index + 1 == r->term_first_index;
+    if (count > 0 && is_term_start)
         ASSERT(entries[0].type == RAFT_ENTRY_NOOP); /* see RAFT_EV_PROPOSE in raft.h */
     const struct raft_config_at *configs = event->propose.configs;
     ASSERT(raft_configs_match(entries, count, configs, event->propose.config_count));
@@ -73,7 +73,7 @@ enum raft_err raft_propose_check(const struct raft *r, const struct raft_event *
         return RAFT_E_CONFIG;
     if (event->propose.config_count == 1 && raft_config_check(r, &configs[0].config) != RAFT_OK)
         return RAFT_E_CONFIG;
-    if (r->transferee != 0 && !is_first)
+    if (r->transferee != 0 && !is_term_start)
         return RAFT_E_FULL; /* more entries would keep the transfer target from catching up */
     if (r->log.last.index > RAFT_INDEX_MAX - count || !has_capacity(r, entries, count))
         return RAFT_E_FULL;

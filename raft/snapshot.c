@@ -12,7 +12,7 @@ void raft_snapshot_request(struct raft *r, struct raft_progress *p)
         return;
     p->snapshot_requested = true;
     ASSERT(r->snapshot_count < RAFT_MEMBERS_MAX);
-    r->snapshots[r->snapshot_count++] = (struct raft_snapshot_need){ .member = p->id };
+    r->snapshots[r->snapshot_count++] = (struct raft_snapshot_req){ .member = p->id };
 }
 
 static void back_off(struct raft *r, struct raft_progress *p)
@@ -58,12 +58,12 @@ uint64_t raft_snapshot_check_next(const struct raft *r, const struct raft_progre
  * leader. */
 static bool conflicts_with_log(const struct raft *r, struct raft_pos pos)
 {
-    uint64_t settled = r->log.commit > r->verified ? r->log.commit : r->verified;
-    if (r->config_before.index > settled)
-        settled = r->config_before.index;
+    uint64_t immutable = r->log.commit > r->verified ? r->log.commit : r->verified;
+    if (r->config_before.index > immutable)
+        immutable = r->config_before.index;
     uint64_t term;
     bool is_in_log = raft_log_term(&r->log, pos.index, &term) && term == pos.term;
-    return pos.index > r->log.applied && pos.index <= settled && !is_in_log;
+    return pos.index > r->log.applied && pos.index <= immutable && !is_in_log;
 }
 
 enum raft_err raft_snapshot_check(const struct raft *r, struct raft_pos pos,
@@ -98,7 +98,7 @@ void raft_on_snapshot_installed(struct raft *r, struct raft_pos pos,
         raft_become_follower(r, r->term, 0);
     uint64_t term;
     bool is_kept = raft_log_term(&r->log, pos.index, &term) && term == pos.term;
-    raft_log_begin_after(&r->log, pos, is_kept);
+    raft_log_reset_to(&r->log, pos, is_kept);
     raft_config_on_snapshot(r, config, pos.index, is_kept);
     r->state = (struct raft_state_hash){ .index = pos.index, .hash = hash };
     if (r->verified < pos.index)

@@ -117,5 +117,5 @@ void raft_on_vote_result(struct raft *r, const struct raft_msg *msg)
     if (p->ballot == RAFT_BALLOT_GRANTED)
         return; /* a delayed duplicate */
     p->ballot = msg->vote_result.granted ? RAFT_BALLOT_GRANTED : RAFT_BALLOT_REJECTED;
-    raft_ballots_count(r);
+    raft_tally_votes(r);
 }

@@ -20,7 +20,7 @@ const struct grpc_metadata *grpc_call_metadata(const struct grpc_call *call)
 
 const char *grpc_call_cert_name(const struct grpc_call *call)
 {
-    return wire_user(&call->stream.session->conn->stream);
+    return wire_cert_name(&call->stream.session->conn->stream);
 }
 
 bool grpc_call_is_control(const struct grpc_call *call)
@@ -28,12 +28,12 @@ bool grpc_call_is_control(const struct grpc_call *call)
     return call->stream.session->conn->kind & CONN_CONTROL;
 }
 
-bool grpc_call_is_inner(const struct grpc_call *call)
+bool grpc_call_is_nested(const struct grpc_call *call)
 {
-    return call->is_inner;
+    return call->is_nested;
 }
 
-size_t grpc_call_data_step(const struct http2_stream *s)
+size_t grpc_call_bytes_to_boundary(const struct http2_stream *s)
 {
     const struct grpc_call *call = (const struct grpc_call *)s;
     if (s->finished || !call->type_is_grpc || !call->method || !call->method->client_streams)
@@ -48,14 +48,14 @@ bool grpc_call_identify(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
     enum grpc_caller caller = grpc_identify(server, call->stream.session->conn, &call->metadata);
-    if (caller == GRPC_CALLER_KNOWN)
+    if (caller == GRPC_CALLER_IDENTIFIED)
         call->anonymous_until_ms = 0;
     else if (call->anonymous_until_ms == 0)
         call->anonymous_until_ms = io_now_ms(server->options.io) + GRPC_ANONYMOUS_CALL_MS;
     return caller != GRPC_CALLER_OVER_BUDGET;
 }
 
-bool grpc_call_identify_again(struct grpc_call *call)
+bool grpc_call_reidentify(struct grpc_call *call)
 {
     bool has_user = grpc_account_of(call)->principal->identity.name.size > 0;
     return (call->anonymous_until_ms == 0 && has_user) || grpc_call_identify(call);
@@ -214,20 +214,20 @@ uint8_t *grpc_call_send(struct grpc_call *call, size_t size)
 
 bool grpc_call_reserve(struct grpc_call *call, size_t count, size_t size)
 {
-    ASSERT(call->stream.held_bytes == 0);
+    ASSERT(call->stream.staged_bytes == 0);
     if (!admits_response(call, size, grpc_call_is_blocked(call)) ||
         !http2_stream_reserve(&call->stream, size)) {
         call->server->counters.responses_refused++;
         return false;
     }
     counters_of(call)->sent += count;
-    call->stream.held_bytes = size;
+    call->stream.staged_bytes = size;
     return true;
 }
 
 uint8_t *grpc_call_reserved(struct grpc_call *call)
 {
-    return call->stream.out.data + call->stream.out.size - call->stream.held_bytes;
+    return call->stream.out.data + call->stream.out.size - call->stream.staged_bytes;
 }
 
 void grpc_call_commit(struct grpc_call *call)
@@ -251,15 +251,15 @@ void grpc_call_finish(struct grpc_call *call, enum grpc_status status, const cha
     http2_stream_finish(&call->stream, (uint32_t)status, slice_of_text(text ? text : ""));
 }
 
-void grpc_call_hold(struct grpc_call *call)
+void grpc_call_throttle(struct grpc_call *call)
 {
-    conn_hold(call->stream.session->conn);
+    conn_throttle(call->stream.session->conn);
 }
 
 void grpc_call_finish_busy(struct grpc_call *call, const char *text)
 {
     call->server->counters.calls_busy++;
-    grpc_call_hold(call);
+    grpc_call_throttle(call);
     grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, text);
 }
 
@@ -305,8 +305,7 @@ bool grpc_call_set_timer(struct grpc_call *call)
  * UNAVAILABLE makes etcd's clients reopen the stream with their current token. */
 static void on_anonymous_deadline(struct grpc_call *call)
 {
-    if (grpc_call_identify_again(call) && call->anonymous_until_ms == 0 &&
-        grpc_call_set_timer(call))
+    if (grpc_call_reidentify(call) && call->anonymous_until_ms == 0 && grpc_call_set_timer(call))
         return;
     call->server->counters.calls_anonymous++;
     grpc_call_reject(

@@ -62,7 +62,7 @@ struct grpc_metadata {
 };
 
 enum grpc_caller {
-    GRPC_CALLER_KNOWN,
+    GRPC_CALLER_IDENTIFIED,
     GRPC_CALLER_ANONYMOUS,  /* the connection stays with its principal */
     GRPC_CALLER_OVER_BUDGET /* the connection does not fit in the principal's share */
 };
@@ -191,11 +191,11 @@ struct grpc_usage grpc_server_usage(const struct grpc_server *s);
 /* Returns an array parallel to grpc_options.methods. */
 const struct grpc_method_counters *grpc_server_method_counters(const struct grpc_server *s);
 
-/* Resumes reading from this many held connections, oldest first, once there is capacity again. */
-void grpc_server_resume(struct grpc_server *s, size_t connections);
+/* Resumes reading from this many throttled connections, oldest first. */
+void grpc_server_unthrottle(struct grpc_server *s, size_t connections);
 
 /* Returns how many times a connection has stopped being congested (grpc_call_is_congested). */
-uint64_t grpc_server_drains(const struct grpc_server *s);
+uint64_t grpc_server_drain_count(const struct grpc_server *s);
 
 /* Stops accepting, sends GOAWAY, gives open calls grace_ms to finish, then closes all connections.
  * `fn` runs at the end, after the server has been freed. */
@@ -220,15 +220,15 @@ const char *grpc_call_cert_name(const struct grpc_call *call);
 /* Returns whether the call came over the control socket, which grants all permissions. */
 bool grpc_call_is_control(const struct grpc_call *call);
 
-/* Returns whether this call was made by another call (grpc_local_open_within). */
-bool grpc_call_is_inner(const struct grpc_call *call);
+/* Returns whether this call was made by another call (grpc_local_open_nested). */
+bool grpc_call_is_nested(const struct grpc_call *call);
 
 /* Returns the time since the call started. */
 uint64_t grpc_call_age_us(const struct grpc_call *call);
 
 /* Rechecks the call's credentials, unless it is already charged to a user. Returns false if the
  * caller's principal has no capacity for this connection; the call must then be rejected. */
-bool grpc_call_identify_again(struct grpc_call *call) MUST_USE;
+bool grpc_call_reidentify(struct grpc_call *call) MUST_USE;
 
 /* Returns the client's address. */
 void grpc_call_remote(const struct grpc_call *call, struct io_remote *ret_remote);
@@ -260,7 +260,7 @@ void *grpc_call_owner(const struct grpc_call *call);
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size);
 
 /* Adds `count` messages that take several turns to write. `size` includes their prefixes
- * (grpc_codec.h), which the caller also writes. These and any later messages are held until
+ * (grpc_codec.h), which the caller also writes. These and any later messages are staged until
  * grpc_call_commit, and dropped if the call ends first. Returns false where grpc_call_send
  * fails. */
 bool grpc_call_reserve(struct grpc_call *call, size_t count, size_t size) MUST_USE;
@@ -268,7 +268,7 @@ uint8_t *grpc_call_reserved(struct grpc_call *call); /* may move when a message 
 void grpc_call_commit(struct grpc_call *call);
 
 /* Returns whether this client has so much unread output that a large response should be delayed
- * until grpc_server_drains changes. */
+ * until grpc_server_drain_count changes. */
 bool grpc_call_is_congested(const struct grpc_call *call);
 
 /* Returns whether this client has so much unread grpc_call_send output that its new calls are
@@ -295,10 +295,10 @@ void grpc_call_on_drained(struct grpc_call *call, void (*fn)(void *owner, struct
  * on the wire), or NULL with GRPC_OK. */
 void grpc_call_finish(struct grpc_call *call, enum grpc_status status, const char *text);
 
-/* Stops reading from the call's connection until grpc_server_resume, or for half a second. */
-void grpc_call_hold(struct grpc_call *call);
+/* Stops reading from the call's connection until grpc_server_unthrottle, or for 500 ms. */
+void grpc_call_throttle(struct grpc_call *call);
 
-/* Ends the call with RESOURCE_EXHAUSTED and holds its connection. Without the hold, a client that
+/* Ends the call with RESOURCE_EXHAUSTED and throttles its connection. Otherwise a client that
  * keeps retrying would keep the server busy rejecting it. */
 void grpc_call_finish_busy(struct grpc_call *call, const char *text);
 

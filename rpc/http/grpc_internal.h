@@ -15,7 +15,7 @@ enum {
     GRPC_ACCEPT_RETRY_MS = 100,
     GRPC_UPLOAD_STALL_MS = 10 * 1000,
     /* less does not count as progress, unless it completes a message */
-    GRPC_UPLOAD_STEP_BYTES = 8 * 1024,
+    GRPC_PROGRESS_BYTES = 8 * 1024,
 };
 
 /* Reassembles a request message that arrived in fragments. */
@@ -23,14 +23,14 @@ struct grpc_in {
     uint8_t *data;
     size_t size;
     size_t capacity;
-    uint64_t counted_bytes; /* charged as BUDGET_REQUEST_BYTES, for this buffer or the arena */
+    uint64_t charged_bytes; /* charged as BUDGET_REQUEST_BYTES, for this buffer or the arena */
 };
 
 struct grpc_call {
     struct http2_stream stream; /* must be the first member */
     struct grpc_server *server;
     const struct grpc_method *method; /* NULL: unknown */
-    struct list link;                 /* server->fresh while open, server->spare afterwards */
+    struct list link;                 /* server->in_batch while open, server->spare afterwards */
     struct arena arena;
     struct arena_meter meter; /* charges the arena once the headers have ended */
     bool is_over_budget;      /* the meter has denied an allocation */
@@ -38,7 +38,7 @@ struct grpc_call {
 
     uint64_t began_us;
     bool is_counted; /* its end is recorded in the method's counters */
-    bool is_inner;   /* made by another call */
+    bool is_nested;  /* made by another call */
     uint64_t deadline_ms;
     uint64_t anonymous_until_ms; /* 0: the caller is identified */
     struct timer timer;
@@ -108,8 +108,8 @@ extern const struct http2_events grpc_stream_events;
 /* Ends a call from the server side, notifying the handler if one holds it. */
 void grpc_call_reject(struct grpc_call *call, const struct http2_refusal *refusal);
 
-/* Implements http2_events.data_step. */
-size_t grpc_call_data_step(const struct http2_stream *s);
+/* Implements http2_events.bytes_to_boundary. */
+size_t grpc_call_bytes_to_boundary(const struct http2_stream *s);
 
 /* Record the start and end of the call in its method's counters. */
 void grpc_call_count_begin(struct grpc_call *call);

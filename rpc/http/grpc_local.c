@@ -24,7 +24,7 @@ bool grpc_local_open(struct grpc_local *l, struct grpc_server *server, struct co
            grpc_local_header(l, "content-type", slice_of_text("application/grpc"));
 }
 
-static void on_woken(struct http2 *session)
+static void on_session_output(struct http2 *session)
 {
     struct grpc_local *l = (struct grpc_local *)session;
     struct grpc_server *server = LIST_ENTRY(session->env, struct grpc_server, http2);
@@ -32,15 +32,15 @@ static void on_woken(struct http2 *session)
         list_push_back(&server->ready_locals, &l->ready_link);
 }
 
-bool grpc_local_open_within(struct grpc_local *l, struct grpc_call *outer, struct slice path,
+bool grpc_local_open_nested(struct grpc_local *l, struct grpc_call *outer, struct slice path,
                             void (*on_response)(void *owner), void *owner)
 {
     if (!grpc_local_open(l, outer->server, outer->stream.session->conn, path))
         return false;
     l->on_response = on_response;
     l->owner = owner;
-    l->session.woken = on_woken;
-    ((struct grpc_call *)l->stream)->is_inner = true;
+    l->session.on_output = on_session_output;
+    ((struct grpc_call *)l->stream)->is_nested = true;
     struct slice token = outer->metadata.authorization;
     return token.size == 0 || grpc_local_header(l, "token", token);
 }
@@ -98,16 +98,16 @@ void grpc_local_release(struct conn *c, size_t bytes)
     budget_release(conn_account(c), BUDGET_REQUEST_BYTES, bytes);
 }
 
-static size_t left_bytes(const struct http2_out *out, size_t tail_bytes)
+static size_t left_bytes(const struct http2_out *out, size_t status_bytes)
 {
-    return out->size - out->sent - tail_bytes;
+    return out->size - out->sent - status_bytes;
 }
 
 static void taken_done(struct grpc_local *l)
 {
     http2_count_sent(&l->session, l->taken.size - l->taken.sent, l->is_adopted);
     http2_out_free(&l->session, &l->taken);
-    l->tail_bytes = 0;
+    l->status_bytes = 0;
 }
 
 /* Takes ownership of the stream's buffer for reading, since it could move if the handler sent more.
@@ -118,10 +118,10 @@ static void take(struct grpc_local *l)
     taken_done(l);
     l->taken = s->out;
     l->is_adopted = s->is_adopted;
-    l->tail_bytes = s->tail_bytes;
+    l->status_bytes = s->status_bytes;
     s->out = (struct http2_out){ 0 };
     s->is_adopted = false;
-    s->tail_bytes = 0;
+    s->status_bytes = 0;
     http2_stream_drained(s);
 }
 
@@ -130,10 +130,11 @@ bool grpc_local_next(struct grpc_local *l, struct slice *ret_message)
     l->taken.sent += l->message_bytes;
     http2_count_sent(&l->session, l->message_bytes, l->is_adopted);
     l->message_bytes = 0;
-    if (left_bytes(&l->taken, l->tail_bytes) == 0) {
-        if (l->tail_bytes == 0 && l->taken.data)
+    if (left_bytes(&l->taken, l->status_bytes) == 0) {
+        if (l->status_bytes == 0 && l->taken.data)
             taken_done(l); /* an idle stream holds no buffer */
-        if (left_bytes(&l->stream->out, l->stream->tail_bytes) == 0 || l->stream->held_bytes > 0)
+        if (left_bytes(&l->stream->out, l->stream->status_bytes) == 0 ||
+            l->stream->staged_bytes > 0)
             return false;
         take(l);
     }
@@ -148,11 +149,11 @@ bool grpc_local_has_ended(const struct grpc_local *l, enum grpc_status *ret_stat
                           struct slice *ret_text)
 {
     const struct http2_stream *s = l->stream;
-    if (!s->finished || l->message_bytes > 0 || left_bytes(&l->taken, l->tail_bytes) > 0 ||
-        left_bytes(&s->out, s->tail_bytes) > 0)
+    if (!s->finished || l->message_bytes > 0 || left_bytes(&l->taken, l->status_bytes) > 0 ||
+        left_bytes(&s->out, s->status_bytes) > 0)
         return false;
-    const struct http2_out *out = l->tail_bytes > 0 ? &l->taken : &s->out;
-    size_t size = l->tail_bytes + s->tail_bytes;
+    const struct http2_out *out = l->status_bytes > 0 ? &l->taken : &s->out;
+    size_t size = l->status_bytes + s->status_bytes;
     *ret_status = (enum grpc_status)s->status;
     *ret_text = slice_of(size > 0 ? out->data + out->size - size : NULL, size);
     return true;
@@ -166,6 +167,6 @@ void grpc_local_close(struct grpc_local *l)
     list_remove(&l->ready_link);
     taken_done(l);
     l->stream = NULL;
-    http2_stream_forget(s);
+    http2_stream_detach(s);
     events_of(l)->closed(s);
 }

@@ -1,5 +1,5 @@
 /* grpc_local.h: in-process gRPC calls. The JSON gateway makes one per request, and some methods use
- * them to call others (server/services/inner_call.h).
+ * them to call others (server/services/nested_call.h).
  *
  * A local call has the same handlers, limits, counters and deadlines as one over HTTP/2. Instead of
  * being framed, its requests are passed in directly and its responses are read from the stream's
@@ -20,7 +20,7 @@ struct grpc_local {
     struct http2_stream *stream;
     struct http2_out taken; /* the responses being read; the stream has a new buffer */
     bool is_adopted;        /* `taken` is a block from the handler */
-    size_t tail_bytes;      /* size of the status text at the end of `taken` */
+    size_t status_bytes;    /* size of the status text at the end of `taken` */
     size_t message_bytes;   /* size of the current response, with its prefix; 0: none */
     void (*on_response)(void *owner);
     void *owner;
@@ -28,14 +28,14 @@ struct grpc_local {
 };
 
 /* Opens a call. Next, add its gRPC headers and start it. `c` is the client's connection, which is
- * marked when there is a response and held when the server is overloaded. Returns false if out of
+ * marked dirty when there is a response and throttled under overload. Returns false if out of
  * memory. */
 bool grpc_local_open(struct grpc_local *l, struct grpc_server *server, struct conn *c,
                      struct slice path);
 
 /* Opens a call on behalf of `outer`, with its connection and token. on_response runs from
  * grpc_server_flush when there is a response to read or the call has ended. */
-bool grpc_local_open_within(struct grpc_local *l, struct grpc_call *outer, struct slice path,
+bool grpc_local_open_nested(struct grpc_local *l, struct grpc_call *outer, struct slice path,
                             void (*on_response)(void *owner), void *owner);
 
 bool grpc_local_header(struct grpc_local *l, const char *name, struct slice value);

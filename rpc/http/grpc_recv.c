@@ -94,7 +94,7 @@ static struct http2_stream *on_open(void *owner, struct conn *c)
 static void in_free(struct grpc_call *call)
 {
     free(call->in.data);
-    call->in = (struct grpc_in){ .counted_bytes = call->in.counted_bytes };
+    call->in = (struct grpc_in){ .charged_bytes = call->in.charged_bytes };
 }
 
 /* Returns the charge for an arena: the bytes beyond the metadata, or 0 if there are few. */
@@ -108,8 +108,8 @@ static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
 {
     struct grpc_call *call = LIST_ENTRY(meter, struct grpc_call, meter);
     uint64_t bytes = arena_charge(call, total_bytes);
-    if (bytes <= call->in.counted_bytes ||
-        budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes, bytes))
+    if (bytes <= call->in.charged_bytes ||
+        budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.charged_bytes, bytes))
         return true;
     call->server->counters.calls_refused += !call->is_over_budget;
     call->is_over_budget = true;
@@ -119,7 +119,7 @@ static bool arena_admits(struct arena_meter *meter, size_t total_bytes)
 /* Frees the message. The arena stays charged. */
 static void in_release(struct grpc_call *call)
 {
-    budget_adjust(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes,
+    budget_adjust(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.charged_bytes,
                   call->arena.meter ? arena_charge(call, call->arena.total_bytes) : 0);
     in_free(call);
 }
@@ -195,7 +195,7 @@ static const struct grpc_method *method_find(const struct grpc_server *server, s
 }
 
 /* Saves a header that is needed only for an error message, truncated to what that can show. */
-static bool quote(struct grpc_call *call, struct slice value, struct slice *ret_copy)
+static bool save_header(struct grpc_call *call, struct slice value, struct slice *ret_copy)
 {
     size_t size = value.size < TEXT_BYTES_MAX ? value.size : TEXT_BYTES_MAX;
     return arena_copy(&call->arena, slice_of(value.data, size), ret_copy);
@@ -204,13 +204,13 @@ static bool quote(struct grpc_call *call, struct slice value, struct slice *ret_
 static bool on_path(struct grpc_call *call, struct slice path)
 {
     call->method = method_find(call->server, path);
-    return call->method || quote(call, path, &call->path);
+    return call->method || save_header(call, path, &call->path);
 }
 
 static bool on_content_type(struct grpc_call *call, struct slice value)
 {
     call->type_is_grpc = grpc_content_type_is_grpc(value);
-    return call->type_is_grpc || quote(call, value, &call->content_type);
+    return call->type_is_grpc || save_header(call, value, &call->content_type);
 }
 
 static bool on_token(struct grpc_call *call, struct slice value, bool exact)
@@ -241,7 +241,7 @@ static bool on_header(struct http2_stream *s, struct slice name, struct slice va
         return !IS(name, "token") || on_token(call, value, true);
     case sizeof ":method" - 1:
         if (IS(name, ":method") && !IS(value, "POST"))
-            return quote(call, value, &call->http_method);
+            return save_header(call, value, &call->http_method);
         return true;
     case sizeof "hasleader" - 1:
         if (IS(name, "hasleader"))
@@ -257,7 +257,7 @@ static bool on_header(struct http2_stream *s, struct slice name, struct slice va
         if (IS(name, "authorization"))
             return on_token(call, value, false);
         if (IS(name, "grpc-encoding") && !IS(value, "identity"))
-            return quote(call, value, &call->encoding);
+            return save_header(call, value, &call->encoding);
         return true;
     default:
         return true;
@@ -317,7 +317,7 @@ static void refuse_over_budget(struct grpc_call *call)
 
 /* Charges for the call's metadata. A small arena may be left over from an earlier call, and every
  * call needs one eventually, so only its used portion counts. */
-static bool headers_count(struct grpc_call *call)
+static bool headers_charge(struct grpc_call *call)
 {
     const struct arena *arena = &call->arena;
     uint64_t bytes =
@@ -363,7 +363,7 @@ static void on_headers_end(struct http2_stream *s)
         grpc_call_count_begin(call);
     if (list_is_empty(&call->link))
         list_push_back(&call->server->in_batch, &call->link);
-    if (!grpc_call_identify(call) || !headers_count(call))
+    if (!grpc_call_identify(call) || !headers_charge(call))
         headers_refuse(call);
     else if (!call->type_is_grpc)
         return; /* not gRPC: gets an HTTP response once the request ends */
@@ -379,10 +379,10 @@ static void on_headers_end(struct http2_stream *s)
 
 /* ---- messages ---- */
 
-static bool in_count(struct grpc_call *call, uint64_t bytes)
+static bool in_charge(struct grpc_call *call, uint64_t bytes)
 {
-    if (bytes <= call->in.counted_bytes ||
-        budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.counted_bytes, bytes))
+    if (bytes <= call->in.charged_bytes ||
+        budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.charged_bytes, bytes))
         return true;
     refuse_over_budget(call);
     return false;
@@ -399,7 +399,7 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
             capacity = message_bytes;
         if (capacity < need)
             capacity = need;
-        if (!in_count(call, capacity))
+        if (!in_charge(call, capacity))
             return false;
         uint8_t *data = realloc(in->data, capacity);
         if (!data) {
@@ -452,7 +452,7 @@ static bool prefix_is_valid(struct grpc_call *call)
 static void call_dispatch(struct grpc_call *call, struct slice message)
 {
     /* The handler checks the credentials against the current state, so the budget must too. */
-    if (!grpc_call_identify_again(call)) {
+    if (!grpc_call_reidentify(call)) {
         refuse_over_budget(call);
         return;
     }
@@ -471,7 +471,7 @@ static bool message_gunzip(struct grpc_call *call, struct slice *message)
     size_t size;
     switch (gunzip(*message, bytes_max, &bytes, &size)) {
     case GUNZIP_OK:
-        if (!in_count(call, size)) {
+        if (!in_charge(call, size)) {
             free(bytes);
             return false;
         }
@@ -509,7 +509,7 @@ static void on_complete_message(struct grpc_call *call, struct slice message, bo
         borrowed = false;
     }
     call->prefix.count = 0;
-    call->upload_bytes = GRPC_UPLOAD_STEP_BYTES;
+    call->upload_bytes = GRPC_PROGRESS_BYTES;
     if (call->method->client_streams) {
         call_dispatch(call, message);
         in_release(call);
@@ -589,13 +589,13 @@ static void on_request_end(struct http2_stream *s)
                     "cardinality violation: received no request message from "
                     "non-client-streaming RPC");
     } else {
-        /* A handler that starts an inner call triggers on_batch_end, which would otherwise copy the
+        /* A handler that starts a nested call triggers on_batch_end, which would otherwise copy the
          * message or reject this call as over budget. */
         struct slice message = call->message;
         call->message = slice_of(NULL, 0);
         call->message_borrowed = false;
         /* A message that arrived unfragmented has not been charged yet. */
-        if (message.size > SMALL_BYTES && !in_count(call, message.size))
+        if (message.size > SMALL_BYTES && !in_charge(call, message.size))
             return;
         call_dispatch(call, message);
         if (s->finished && arena_charge(call, call->arena.total_bytes) > 0)
@@ -630,11 +630,11 @@ static bool is_uploading(const struct grpc_call *call)
 }
 
 /* Tracks upload progress, since a stalled upload holds memory that other clients need. */
-static void upload_watch(struct grpc_call *call)
+static void upload_track(struct grpc_call *call)
 {
     struct grpc_server *server = call->server;
     struct io *io = server->options.io;
-    if (!list_is_empty(&call->upload_link) && call->upload_bytes < GRPC_UPLOAD_STEP_BYTES)
+    if (!list_is_empty(&call->upload_link) && call->upload_bytes < GRPC_PROGRESS_BYTES)
         return;
     list_remove(&call->upload_link);
     if (!is_uploading(call))
@@ -676,7 +676,7 @@ static void on_batch_end(void *owner)
         struct grpc_call *call = LIST_ENTRY(node, struct grpc_call, link);
         if (call->message_borrowed)
             message_keep(call);
-        upload_watch(call);
+        upload_track(call);
         if (!call->stream.finished && !grpc_call_set_timer(call)) {
             server->counters.calls_refused++;
             call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED, "too many timers");
@@ -689,7 +689,7 @@ const struct http2_events grpc_stream_events = {
     .header = on_header,
     .headers_end = on_headers_end,
     .data = on_data,
-    .data_step = grpc_call_data_step,
+    .bytes_to_boundary = grpc_call_bytes_to_boundary,
     .request_end = on_request_end,
     .dropped = on_dropped,
     .batch_end = on_batch_end,

@@ -87,8 +87,9 @@ static struct budget_identity identity_of(struct grpc_server *server, struct con
 {
     const struct grpc_options *o = &server->options;
     struct slice name = slice_of(NULL, 0);
-    enum budget_tier tier =
-        o->identify ? o->identify(o->owner, metadata, wire_user(&c->stream), &name) : BUDGET_USER;
+    enum budget_tier tier = o->identify
+                                ? o->identify(o->owner, metadata, wire_cert_name(&c->stream), &name)
+                                : BUDGET_USER;
     uint64_t id = name.size > 0 ? budget_id_of(&server->conns.budget, name) : c->address;
     return (struct budget_identity){ tier, id, name };
 }
@@ -97,11 +98,12 @@ enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
                                struct grpc_metadata *metadata)
 {
     if (c->kind & CONN_CONTROL)
-        return GRPC_CALLER_KNOWN;
+        return GRPC_CALLER_IDENTIFIED;
     struct budget_identity identity = identity_of(server, c, metadata);
     if (identity.tier == BUDGET_ANONYMOUS)
         return GRPC_CALLER_ANONYMOUS;
-    return budget_move(conn_account(c), identity) ? GRPC_CALLER_KNOWN : GRPC_CALLER_OVER_BUDGET;
+    return budget_move(conn_account(c), identity) ? GRPC_CALLER_IDENTIFIED
+                                                  : GRPC_CALLER_OVER_BUDGET;
 }
 
 struct reassignment {
@@ -370,12 +372,12 @@ static bool listeners_are_closed(struct grpc_server *s)
     return closed;
 }
 
-void grpc_server_resume(struct grpc_server *s, size_t connections)
+void grpc_server_unthrottle(struct grpc_server *s, size_t connections)
 {
-    conn_set_release(&s->conns, connections);
+    conn_set_unthrottle(&s->conns, connections);
 }
 
-uint64_t grpc_server_drains(const struct grpc_server *s)
+uint64_t grpc_server_drain_count(const struct grpc_server *s)
 {
     return s->http2.drains;
 }

@@ -7,7 +7,7 @@ enum { GZIP_WINDOW_BITS = 16 + MAX_WBITS, GROWTH = 4, BYTES_MIN = 256 };
 
 /* Each deflate block costs microseconds for its Huffman tables, even if it is empty. Real
  * compressors put tens of kilobytes in each. */
-enum { FREE_BLOCKS = 64, BYTES_PER_BLOCK_MIN = 1024, AT_BLOCK_END = 128 /* in data_type */ };
+enum { EXEMPT_BLOCKS = 64, BYTES_PER_BLOCK_MIN = 1024, AT_BLOCK_END = 128 /* in data_type */ };
 
 /* Grows the output buffer, up to bytes_max plus one byte to detect an oversized result. */
 static bool grow(z_stream *z, uint8_t **bytes, size_t *capacity, size_t bytes_max)
@@ -27,7 +27,7 @@ static bool grow(z_stream *z, uint8_t **bytes, size_t *capacity, size_t bytes_ma
 
 static enum gunzip_err inflate_all(z_stream *z, size_t bytes_max, uint8_t **bytes, size_t *capacity)
 {
-    for (size_t blocks = 0; blocks <= FREE_BLOCKS + z->total_out / BYTES_PER_BLOCK_MIN;) {
+    for (size_t blocks = 0; blocks <= EXEMPT_BLOCKS + z->total_out / BYTES_PER_BLOCK_MIN;) {
         if (z->avail_out == 0 && *capacity > bytes_max)
             return GUNZIP_E_TOO_LARGE;
         if (z->avail_out == 0 && !grow(z, bytes, capacity, bytes_max))

@@ -351,7 +351,7 @@ static void parse(struct http1 *h, struct slice *bytes)
 
 static bool takes_bytes(const struct http1 *h)
 {
-    return !h->request_ended && !h->ends && !h->conn->ending;
+    return !h->request_ended && !h->closing && !h->conn->ending;
 }
 
 size_t http1_recv(struct http1 *h, struct slice bytes)
@@ -364,15 +364,15 @@ size_t http1_recv(struct http1 *h, struct slice bytes)
             break;
     }
     size_t taken = size - bytes.size;
-    h->step_bytes = was_open ? h->step_bytes + taken : 0;
-    if (h->step_bytes >= HTTP1_STEP_BYTES) {
-        h->step_bytes = 0;
+    h->progress_bytes = was_open ? h->progress_bytes + taken : 0;
+    if (h->progress_bytes >= HTTP1_PROGRESS_BYTES) {
+        h->progress_bytes = 0;
         h->since_ms = conn_now_ms(h->conn);
     }
     if (bytes.size == 0 || takes_bytes(h))
         return taken;
     /* The next request waits in the connection's backlog, unless the connection is closing. */
-    if (h->ends || h->is_last)
+    if (h->closing || h->is_last)
         return size;
     conn_suspend_input(h->conn);
     return taken;
@@ -390,7 +390,7 @@ static void request_init(struct http1 *h)
     h->is_http_1_0 = false;
     h->request_ended = false;
     h->status = 0;
-    h->is_bare = false;
+    h->omits_env_headers = false;
     h->is_streamed = false;
     h->head_sent = false;
     h->finished = false;
@@ -438,8 +438,8 @@ void http1_shutdown(struct http1 *h)
     h->is_last = true;
     if (h->is_open || h->status != 0)
         return;
-    h->ends = true;
-    conn_close_flushed(h->conn);
+    h->closing = true;
+    conn_close_when_sent(h->conn);
 }
 
 /* Times out a request that makes no progress. A client may stay silent once its response has

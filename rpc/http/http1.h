@@ -32,7 +32,7 @@ enum {
     HTTP1_HEAD_BYTES_MAX = 16 * 1024,
     HTTP1_FILL_BYTES = 16 * 1024, /* the capacity of http1_handler.fill's buffer */
     HTTP1_STALL_MS = 30 * 1000,
-    HTTP1_STEP_BYTES = 8 * 1024, /* fewer body bytes do not count as progress */
+    HTTP1_PROGRESS_BYTES = 8 * 1024, /* fewer body bytes do not count as progress */
     HTTP1_IDLE_MS = 5 * 60 * 1000,
 };
 
@@ -79,8 +79,8 @@ struct http1 {
     size_t block_bytes;
     size_t block_sent;
     uint64_t block_charged_bytes;
-    uint64_t since_ms; /* start or last progress of the request, or end of the last response */
-    size_t step_bytes; /* body bytes received since then */
+    uint64_t since_ms;     /* start or last progress of the request, or end of the last response */
+    size_t progress_bytes; /* body bytes received since then */
 
     /* Request state. */
     enum http1_method method;
@@ -94,13 +94,13 @@ struct http1 {
     uint16_t status; /* 0: none yet */
     const char *type;
     const char *headers;
-    bool is_bare; /* omit env->headers */
+    bool omits_env_headers; /* omit env->headers */
     bool is_streamed;
     bool head_sent;
     bool is_chunked;
     bool finished;
 
-    bool ends; /* accept no further requests */
+    bool closing; /* accept no further requests */
 };
 
 /* ---- for the connection's owner: as in http2.h ---- */

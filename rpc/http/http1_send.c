@@ -88,11 +88,12 @@ static bool head_put(struct http1 *h, int64_t body_bytes)
     else if (h->is_chunked)
         snprintf(length, sizeof length, "Transfer-Encoding: chunked\r\n");
     date_text(h, date);
-    int size = snprintf(
-        text, sizeof text, "HTTP/1.1 %u %s\r\nDate: %s\r\n%s%s%s%s%s%s%s\r\n", h->status,
-        status_text(h->status), date, h->env->headers && !h->is_bare ? h->env->headers : "",
-        h->headers ? h->headers : "", h->type ? "Content-Type: " : "", h->type ? h->type : "",
-        h->type ? "\r\n" : "", length, h->is_last ? "Connection: close\r\n" : "");
+    int size = snprintf(text, sizeof text, "HTTP/1.1 %u %s\r\nDate: %s\r\n%s%s%s%s%s%s%s\r\n",
+                        h->status, status_text(h->status), date,
+                        h->env->headers && !h->omits_env_headers ? h->env->headers : "",
+                        h->headers ? h->headers : "", h->type ? "Content-Type: " : "",
+                        h->type ? h->type : "", h->type ? "\r\n" : "", length,
+                        h->is_last ? "Connection: close\r\n" : "");
     ASSERT(size > 0 && size < RESPONSE_HEAD_BYTES_MAX);
     h->head_sent = true;
     return http1_put(h, slice_of(text, (size_t)size));
@@ -187,10 +188,10 @@ bool http1_pump(struct http1 *h)
             break;
         if (!h->finished)
             continue;
-        h->ends = h->is_last || !h->request_ended;
+        h->closing = h->is_last || !h->request_ended;
         http1_request_close(h);
-        if (h->ends)
-            conn_close_flushed(h->conn);
+        if (h->closing)
+            conn_close_when_sent(h->conn);
         else
             conn_resume_input(h->conn);
     }

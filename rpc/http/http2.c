@@ -55,7 +55,7 @@ static int on_begin_headers(nghttp2_session *ng, const nghttp2_frame *frame, voi
     struct http2_stream *s = NULL;
     /* After the final GOAWAY, the client assumes that later streams were not processed and retries
      * their requests, so we must not process them. */
-    if (!h->ends && http2_copied_bytes(h) <= o->waiting_bytes_max)
+    if (!h->closing && http2_copied_bytes(h) <= o->waiting_bytes_max)
         s = o->events->open(o->owner, h->conn);
     if (!s) {
         /* gRPC clients retry automatically on this error code. */
@@ -89,8 +89,8 @@ static bool field_count(struct http2 *h, size_t size)
     if (h->header_bytes > HTTP2_HEADER_BYTES_HOSTILE)
         return false;
     if (was_within_limit && h->header_bytes > HTTP2_HEADER_BYTES_MAX)
-        h->long_lists++;
-    return h->long_lists <= HTTP2_LONG_LISTS_MAX;
+        h->oversized_lists++;
+    return h->oversized_lists <= HTTP2_OVERSIZED_LISTS_MAX;
 }
 
 static int on_header(nghttp2_session *ng, const nghttp2_frame *frame, const uint8_t *name,
@@ -134,7 +134,7 @@ static int on_stream_close(nghttp2_session *ng, int32_t id, uint32_t error_code,
     if (!s)
         return 0;
     IGNORE(nghttp2_session_set_stream_user_data(ng, id, NULL), "the stream exists");
-    http2_stream_forget(s);
+    http2_stream_detach(s);
     h->env->options.events->closed(s);
     return 0;
 }
@@ -156,17 +156,17 @@ static void on_client_ping(struct http2 *h)
     uint64_t min_ms = idle ? PING_IDLE_MIN_MS : h->env->options.keepalive_min_ms;
     if (last_ms == 0 || now_ms - last_ms >= min_ms)
         return;
-    if (++h->ping_strikes <= PING_STRIKES_MAX || h->ends)
+    if (++h->ping_strikes <= PING_STRIKES_MAX || h->closing)
         return;
     static const char debug[] = "too_many_pings";
-    h->ends = true;
+    h->closing = true;
     h->conn->set->options.counters->pinging++;
     int32_t last_id = nghttp2_session_get_last_proc_stream_id(h->ng);
     if (nghttp2_submit_goaway(h->ng, NGHTTP2_FLAG_NONE, last_id, NGHTTP2_ENHANCE_YOUR_CALM,
                               (const uint8_t *)debug, sizeof debug - 1) != 0)
         conn_fail(h->conn, CONN_END_NOMEM);
     else
-        conn_close_flushed(h->conn);
+        conn_close_when_sent(h->conn);
 }
 
 static void on_settings(struct http2 *h, const nghttp2_settings *settings)
@@ -224,7 +224,7 @@ static int on_frame(nghttp2_session *ng, const nghttp2_frame *frame, void *owner
 
 /* Returns whether the client itself ended the stream (RFC 9113 §5.1). nghttp2 forgets closed
  * streams, and after we reset one, its frames may still be in transit. */
-static bool is_after_end(const struct http2 *h, int32_t id)
+static bool is_client_closed(const struct http2 *h, int32_t id)
 {
     if (id > nghttp2_session_get_last_proc_stream_id(h->ng) ||
         nghttp2_session_find_stream(h->ng, id))
@@ -238,7 +238,7 @@ static int on_begin_frame(nghttp2_session *ng, const nghttp2_frame_hd *hd, void 
     h->data_id = hd->type == NGHTTP2_DATA ? hd->stream_id : 0;
     if (h->current && h->current->id == hd->stream_id)
         return 0;
-    if (hd->type == NGHTTP2_HEADERS && is_after_end(h, hd->stream_id))
+    if (hd->type == NGHTTP2_HEADERS && is_client_closed(h, hd->stream_id))
         return nghttp2_session_terminate_session(ng, NGHTTP2_STREAM_CLOSED);
     if (hd->type == NGHTTP2_PRIORITY && hd->stream_id == 0)
         return nghttp2_session_terminate_session(ng, NGHTTP2_PROTOCOL_ERROR);
@@ -252,7 +252,7 @@ static int on_ignored_frames(struct http2 *h)
     int32_t id = h->resets.data_id;
     if (h->resets.depends_on_itself) /* RFC 7540 §5.3.1; an idle stream cannot be reset */
         return nghttp2_session_terminate_session(h->ng, NGHTTP2_PROTOCOL_ERROR);
-    if (id == 0 || (h->current && h->current->id == id) || !is_after_end(h, id))
+    if (id == 0 || (h->current && h->current->id == id) || !is_client_closed(h, id))
         return 0;
     h->reset_ms = conn_now_ms(h->conn);
     return nghttp2_submit_rst_stream(h->ng, NGHTTP2_FLAG_NONE, id, NGHTTP2_STREAM_CLOSED);
@@ -346,16 +346,16 @@ bool http2_charge_session(struct http2 *h)
 {
     size_t bytes = h->memory.allocated_bytes;
     if (budget_resize(conn_account(h->conn), BUDGET_SESSION_BYTES, &h->memory_charged_bytes,
-                      bytes > HTTP2_SESSION_FREE_BYTES ? bytes - HTTP2_SESSION_FREE_BYTES : 0))
+                      bytes > HTTP2_UNCHARGED_BYTES ? bytes - HTTP2_UNCHARGED_BYTES : 0))
         return true;
     conn_fail(h->conn, CONN_END_EVICTED);
     return false;
 }
 
-static size_t data_step(struct http2 *h, int32_t id)
+static size_t bytes_to_boundary(struct http2 *h, int32_t id)
 {
     const struct http2_stream *s = id != 0 ? stream_of(h, id) : NULL;
-    return s && !s->is_dropped ? h->env->options.events->data_step(s) : SIZE_MAX;
+    return s && !s->is_dropped ? h->env->options.events->bytes_to_boundary(s) : SIZE_MAX;
 }
 
 /* Returns the size of the next step: up to the end of the current frame or message. */
@@ -363,14 +363,14 @@ static size_t step_size(struct http2 *h, struct slice bytes)
 {
     enum { TYPE_AT = 3, STREAM_AT = 5 };
     if (h->resets.left > 0) {
-        size_t step = data_step(h, h->data_id);
+        size_t step = bytes_to_boundary(h, h->data_id);
         return step < h->resets.left ? step : h->resets.left;
     }
     if (!http2_resets_is_between_frames(&h->resets) || bytes.size < HTTP2_FRAME_HEAD_BYTES)
         return 1;
     size_t payload = get_be32(bytes.data) >> 8;
     int32_t id = (int32_t)(get_be32(bytes.data + STREAM_AT) & INT32_MAX);
-    size_t step = bytes.data[TYPE_AT] == NGHTTP2_DATA ? data_step(h, id) : SIZE_MAX;
+    size_t step = bytes.data[TYPE_AT] == NGHTTP2_DATA ? bytes_to_boundary(h, id) : SIZE_MAX;
     return HTTP2_FRAME_HEAD_BYTES + (step < payload ? step : payload);
 }
 
@@ -412,9 +412,9 @@ size_t http2_recv(struct http2 *h, struct slice bytes)
 
 void http2_shutdown(struct http2 *h)
 {
-    if (h->ends)
+    if (h->closing)
         return;
-    h->ends = true;
+    h->closing = true;
     int32_t last_id = nghttp2_session_get_last_proc_stream_id(h->ng);
     if (nghttp2_submit_goaway(h->ng, NGHTTP2_FLAG_NONE, last_id, NGHTTP2_NO_ERROR, NULL, 0) != 0)
         conn_fail(h->conn, CONN_END_NOMEM);
@@ -426,7 +426,7 @@ bool http2_close_stream(struct http2 *h)
     if (list_is_empty(&h->streams))
         return false;
     struct http2_stream *s = LIST_ENTRY(h->streams.next, struct http2_stream, link);
-    http2_stream_forget(s);
+    http2_stream_detach(s);
     h->env->options.events->closed(s);
     return true;
 }

@@ -14,9 +14,9 @@
  *           exceeds waiting_bytes_max, new streams are refused, and a client that reads nothing for
  *           write_stall_ms is disconnected. Blocks from http2_stream_adopt count only toward the
  *           second rule, so that a large response does not make small ones fail; callers check
- *           http2_is_full before giving one. Buffers above HTTP2_OUT_KEPT_BYTES are charged to the
+ *           http2_is_full before adding one. Buffers above HTTP2_OUT_REUSE_BYTES are charged to the
  *           connection's account by capacity. So is nghttp2's own memory above
- *           HTTP2_SESSION_FREE_BYTES, and a connection over budget for that is closed.
+ *           HTTP2_UNCHARGED_BYTES, and a connection over budget for that is closed.
  * Errors:   a stream error resets that stream; a session error closes the connection
  *           (conn_fail). */
 #ifndef RPC_HTTP_HTTP2_H
@@ -36,14 +36,14 @@ enum {
      * references can expand to megabytes. */
     HTTP2_HEADER_BYTES_HOSTILE = 4 * HTTP2_HEADER_BYTES_MAX,
     /* So does exceeding HTTP2_HEADER_BYTES_MAX, which SETTINGS advertises, this many times. */
-    HTTP2_LONG_LISTS_MAX = 32,
+    HTTP2_OVERSIZED_LISTS_MAX = 32,
     HTTP2_SETTINGS_COUNT = 4,
     /* A client whose calls all time out may reset its maximum number of streams at once, and soon
      * do so again. More resets than this are a flood (CVE-2023-44487). */
     HTTP2_RESET_BURST = 40 * 1000,
     HTTP2_RESETS_PER_S = 10 * 1000,
-    HTTP2_OUT_KEPT_BYTES = 4096,          /* stream buffers up to this size are reused */
-    HTTP2_SESSION_FREE_BYTES = 48 * 1024, /* an idle session and a few streams */
+    HTTP2_OUT_REUSE_BYTES = 4096,      /* stream buffers up to this size are reused */
+    HTTP2_UNCHARGED_BYTES = 48 * 1024, /* an idle session and a few streams */
 };
 
 struct http2;
@@ -70,8 +70,8 @@ struct http2_stream {
     bool closed;
     bool is_dropped; /* malformed: being reset, and further input is ignored */
     uint8_t status;
-    size_t tail_bytes; /* size of the status text at the end of `out` */
-    size_t held_bytes; /* bytes at the end of `out` that await http2_stream_commit */
+    size_t status_bytes; /* size of the status text at the end of `out` */
+    size_t staged_bytes; /* bytes at the end of `out` that await http2_stream_commit */
     struct http2_out out;
     struct http2_fields fields;
 };
@@ -92,8 +92,8 @@ struct http2_events {
     bool (*header)(struct http2_stream *s, struct slice name, struct slice value);
     void (*headers_end)(struct http2_stream *s);
     void (*data)(struct http2_stream *s, struct slice bytes);
-    /* Returns how many bytes of data (at least 1) can complete at most one message. */
-    size_t (*data_step)(const struct http2_stream *s);
+    /* Returns the bytes (at least 1) to the next prefix or message boundary. */
+    size_t (*bytes_to_boundary)(const struct http2_stream *s);
     void (*request_end)(struct http2_stream *s);
     /* The stream is malformed. No more of its request will be delivered. */
     void (*dropped)(struct http2_stream *s);
@@ -103,7 +103,7 @@ struct http2_events {
     /* The stream's output has drained and reports_drained was set. This runs while frames are being
      * generated, so the owner may only record the fact. */
     void (*drained)(struct http2_stream *s);
-    /* Returns the stream to its owner. Its buffer is at most HTTP2_OUT_KEPT_BYTES. */
+    /* Returns the stream to its owner. Its buffer is at most HTTP2_OUT_REUSE_BYTES. */
     void (*closed)(struct http2_stream *s);
 };
 
@@ -133,7 +133,7 @@ struct http2_env {
 struct http2 {
     struct conn *conn;
     struct http2_env *env;
-    void (*woken)(struct http2 *h); /* optional; notifies grpc_local.h of a response */
+    void (*on_output)(struct http2 *h); /* optional; notifies grpc_local.h of a response */
     nghttp2_session *ng;
     int32_t data_id; /* stream of the DATA frame being received; 0: another frame type */
     struct http2_resets resets;
@@ -148,12 +148,12 @@ struct http2 {
     uint64_t client_ping_ms;      /* when the client's last ping arrived */
     uint64_t reset_ms;            /* when we last reset a stream; 0: never */
     uint32_t header_bytes;        /* size of the header list being received */
-    uint8_t long_lists;           /* number of oversized header lists */
+    uint8_t oversized_lists;      /* number of oversized header lists */
     uint8_t ping_strikes;
     bool strikes_reset;    /* something was sent since the client's last ping */
     bool settings_seen;    /* the client's first SETTINGS frame has arrived */
     bool trailers_indexed; /* see http2_send.c */
-    bool ends;             /* the final GOAWAY is queued */
+    bool closing;          /* the final GOAWAY is queued */
 };
 
 /* Returns false if out of memory. */
@@ -189,7 +189,7 @@ static inline uint64_t http2_copied_bytes(const struct http2 *h)
  * NULL if out of memory, over budget, or over the limit of 2 GiB per stream. */
 uint8_t *http2_stream_reserve(struct http2_stream *s, size_t size);
 
-/* Releases the stream's held_bytes for sending. */
+/* Releases the stream's staged_bytes for sending. */
 void http2_stream_commit(struct http2_stream *s);
 
 /* Queues a malloc'ed block as output, taking ownership of it. The stream must have no other output

@@ -22,6 +22,6 @@ void http2_count_sent(struct http2 *h, size_t size, bool is_adopted);
 void http2_stream_drained(struct http2_stream *s);
 
 /* Discards the queued output of a closing stream. */
-void http2_stream_forget(struct http2_stream *s);
+void http2_stream_detach(struct http2_stream *s);
 
 #endif

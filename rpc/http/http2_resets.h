@@ -6,7 +6,7 @@
  * and therefore etcd, ignores such a reset. No nghttp2 callback can do the same, so we remove the
  * frame before the session sees it.
  *
- * The filter also notes two kinds of frames that nghttp2 ignores without a callback: DATA on a
+ * The filter also detects two kinds of frames that nghttp2 ignores without a callback: DATA on a
  * closed stream, and PRIORITY.
  *
  * Errors: none. nghttp2 detects any other problem with the frames. */

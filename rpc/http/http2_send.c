@@ -52,7 +52,7 @@ static nghttp2_nv field_with(nghttp2_nv field, struct slice value, uint8_t flags
 /* Charges by capacity, since a client can pin a whole buffer by not reading its last byte. */
 static uint64_t out_charge(size_t capacity)
 {
-    return capacity > HTTP2_OUT_KEPT_BYTES ? capacity : 0;
+    return capacity > HTTP2_OUT_REUSE_BYTES ? capacity : 0;
 }
 
 void http2_out_free(struct http2 *h, struct http2_out *out)
@@ -104,8 +104,8 @@ static uint8_t *out_reserve(struct http2_stream *s, size_t size)
         return NULL;
     if (s->is_adopted)
         s->session->adopted_bytes += size;
-    if (s->held_bytes > 0)
-        s->held_bytes += size;
+    if (s->staged_bytes > 0)
+        s->staged_bytes += size;
     out_count(s->session, size);
     uint8_t *space = s->out.data + s->out.size;
     s->out.size += size;
@@ -134,12 +134,12 @@ static void out_sent(struct http2_stream *s, size_t size)
 {
     s->out.sent += size;
     http2_count_sent(s->session, size, s->is_adopted);
-    if (s->out.sent == s->out.size && s->out.capacity > HTTP2_OUT_KEPT_BYTES)
+    if (s->out.sent == s->out.size && s->out.capacity > HTTP2_OUT_REUSE_BYTES)
         http2_out_free(s->session, &s->out);
     http2_stream_drained(s);
 }
 
-void http2_stream_forget(struct http2_stream *s)
+void http2_stream_detach(struct http2_stream *s)
 {
     struct http2 *h = s->session;
     s->reports_drained = false;
@@ -160,23 +160,23 @@ void http2_stream_done(struct http2_stream *s)
 
 /* ---- nghttp2 callbacks ---- */
 
-static struct slice tail_of(const struct http2_stream *s)
+static struct slice status_text(const struct http2_stream *s)
 {
-    if (s->tail_bytes == 0)
+    if (s->status_bytes == 0)
         return slice_of("", 0);
-    return slice_of(s->out.data + s->out.size - s->tail_bytes, s->tail_bytes);
+    return slice_of(s->out.data + s->out.size - s->status_bytes, s->status_bytes);
 }
 
 static int submit_trailers(struct http2_stream *s)
 {
     char digits[4];
     int size = snprintf(digits, sizeof digits, "%u", (unsigned)s->status);
-    struct slice tail = tail_of(s);
+    struct slice message = status_text(s);
     nghttp2_nv fields[2] = {
         field_with(field_grpc_status, slice_of(digits, (size_t)size), 0),
-        field_with(field_grpc_message, tail, NGHTTP2_NV_FLAG_NO_INDEX),
+        field_with(field_grpc_message, message, NGHTTP2_NV_FLAG_NO_INDEX),
     };
-    return nghttp2_submit_trailer(s->session->ng, s->id, fields, tail.size > 0 ? 2 : 1);
+    return nghttp2_submit_trailer(s->session->ng, s->id, fields, message.size > 0 ? 2 : 1);
 }
 
 static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *buf, size_t size, uint32_t *flags,
@@ -187,7 +187,7 @@ static ssize_t on_read(nghttp2_session *ng, int32_t id, uint8_t *buf, size_t siz
     (void)buf;
     struct http2 *h = owner;
     struct http2_stream *s = source->ptr;
-    size_t left = s->out.size - s->tail_bytes - s->held_bytes - s->out.sent;
+    size_t left = s->out.size - s->status_bytes - s->staged_bytes - s->out.sent;
     if (left == 0 && !s->finished) {
         s->deferred = true;
         return NGHTTP2_ERR_DEFERRED;
@@ -241,7 +241,7 @@ static int on_send_data(nghttp2_session *ng, nghttp2_frame *frame, const uint8_t
         return NGHTTP2_ERR_WOULDBLOCK;
     bool last = frame->hd.flags & NGHTTP2_FLAG_END_STREAM;
     uint8_t block[GRPC_TRAILER_BYTES_MAX];
-    size_t block_size = last ? grpc_trailer_encode(s->status, tail_of(s), block) : 0;
+    size_t block_size = last ? grpc_trailer_encode(s->status, status_text(s), block) : 0;
     size_t data_bytes = size > 0 ? FRAME_HEAD_BYTES + size : 0;
     size_t trailer_bytes = last ? FRAME_HEAD_BYTES + block_size : 0;
     uint8_t *space = conn_out_reserve(h->conn, data_bytes + trailer_bytes);
@@ -286,7 +286,7 @@ static int on_frame_sent(nghttp2_session *ng, const nghttp2_frame *frame, void *
         break;
     case NGHTTP2_GOAWAY:
         /* We did not submit this GOAWAY: nghttp2 has detected a protocol error. */
-        if (frame->goaway.error_code != NGHTTP2_NO_ERROR && !h->ends)
+        if (frame->goaway.error_code != NGHTTP2_NO_ERROR && !h->closing)
             h->conn->set->options.counters->broken++;
         break;
     default:
@@ -333,7 +333,7 @@ bool http2_pump(struct http2 *h)
         conn_wake_by(h->conn, now_ms + h->env->options.write_stall_ms);
     }
     if (!nghttp2_session_want_read(h->ng) && !nghttp2_session_want_write(h->ng))
-        conn_close_flushed(h->conn);
+        conn_close_when_sent(h->conn);
     return http2_charge_session(h);
 }
 
@@ -372,8 +372,8 @@ static bool stream_wake(struct http2_stream *s)
 {
     conn_mark_dirty(s->session->conn);
     if (!s->session->ng) { /* a local call polls for responses when its connection is marked */
-        if (s->session->woken)
-            s->session->woken(s->session);
+        if (s->session->on_output)
+            s->session->on_output(s->session);
         return true;
     }
     bool is_long = !s->is_interleaved && http2_stream_waiting_bytes(s) > SHORT_BYTES;
@@ -398,7 +398,7 @@ uint8_t *http2_stream_reserve(struct http2_stream *s, size_t size)
 
 void http2_stream_commit(struct http2_stream *s)
 {
-    s->held_bytes = 0;
+    s->staged_bytes = 0;
     IGNORE(stream_wake_or_fail(s), "on failure it closes the connection");
 }
 
@@ -424,15 +424,15 @@ bool http2_stream_adopt(struct http2_stream *s, uint8_t *block, size_t size)
  * call. */
 static void stream_end(struct http2_stream *s, uint32_t status, struct slice text)
 {
-    if (s->held_bytes > 0) { /* drop uncommitted messages */
-        s->out.size -= s->held_bytes;
-        http2_count_sent(s->session, s->held_bytes, s->is_adopted);
-        s->held_bytes = 0;
+    if (s->staged_bytes > 0) { /* drop uncommitted messages */
+        s->out.size -= s->staged_bytes;
+        http2_count_sent(s->session, s->staged_bytes, s->is_adopted);
+        s->staged_bytes = 0;
     }
     uint8_t *space = text.size > 0 ? out_reserve(s, text.size) : NULL;
     if (space) {
         memcpy(space, text.data, text.size);
-        s->tail_bytes = text.size;
+        s->status_bytes = text.size;
     } /* without space, the status is sent without its text */
     s->status = (uint8_t)status;
     s->finished = true;

@@ -48,7 +48,7 @@ int loop_file_open(struct io *io, int dir_fd, const char *name, enum io_open_fla
     /* Fall back to the page cache if the file system lacks O_DIRECT (FUSE, older tmpfs). */
     if (fd == -EINVAL)
         fd = open_retrying(dir_fd, name, mode);
-    int err = fd >= 0 && (flags & IO_OPEN_EXCL) ? lock_wait(io, fd, name) : 0;
+    int err = fd >= 0 && (flags & IO_OPEN_LOCK) ? lock_wait(io, fd, name) : 0;
     if (err == 0)
         return fd;
     close(fd);

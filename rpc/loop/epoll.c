@@ -314,7 +314,7 @@ static void epoll_complete_priority(struct loop *l)
         try_op(l, op);
         at = position.next;
         list_remove(&position);
-        if (loop_is_late(l))
+        if (loop_phase_expired(l))
             break;
     }
 }
@@ -328,7 +328,7 @@ static void epoll_complete(struct loop *l)
     list_push_back(ready, &end);
     while ((link = list_pop_front(ready)) != &end) {
         try_op(l, LIST_ENTRY(link, struct loop_op, link));
-        if (loop_is_late(l))
+        if (loop_phase_expired(l))
             break;
     }
     list_remove(&end);

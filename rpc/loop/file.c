@@ -7,7 +7,7 @@ int loop_file_write(struct io *io, int fd, struct slice bytes, uint64_t offset,
     if (bytes.size > INT32_MAX || offset > (uint64_t)INT64_MAX - bytes.size)
         return -EINVAL;
     struct loop_op *op;
-    int err = loop_op_take(l, LOOP_OP_WRITE, fd, owner, &op);
+    int err = loop_op_alloc(l, LOOP_OP_WRITE, fd, owner, &op);
     if (err < 0)
         return err;
     op->fn.done = fn;
@@ -24,7 +24,7 @@ int loop_file_sync(struct io *io, int fd, io_done_fn *fn, void *owner, struct io
 {
     struct loop *l = loop_of(io);
     struct loop_op *op;
-    int err = loop_op_take(l, LOOP_OP_SYNC, fd, owner, &op);
+    int err = loop_op_alloc(l, LOOP_OP_SYNC, fd, owner, &op);
     if (err < 0)
         return err;
     op->fn.done = fn;

@@ -129,10 +129,10 @@ struct loop_engine {
     bool (*cancel)(struct loop *l, struct loop_op *op);
     /* Waits up to wait_us (UINT64_MAX: forever) for something to complete. */
     enum loop_err (*wait)(struct loop *l, uint64_t wait_us);
-    /* Handles the results of priority operations until loop_is_late. Their streams keep receiving
-     * and sending in the meantime, as long as they would not block. */
+    /* Handles the results of priority operations until loop_phase_expired. Their streams keep
+     * receiving and sending in the meantime, as long as they would not block. */
     void (*complete_priority)(struct loop *l);
-    /* Handles the results that are ready on entry, until loop_is_late. The rest, and any that
+    /* Handles the results that are ready on entry, until loop_phase_expired. The rest, and any that
      * callbacks cause, wait for the next turn, so that timers and turn_end get to run. */
     void (*complete)(struct loop *l);
     /* Called just before a stream's descriptor is closed. */
@@ -147,7 +147,7 @@ extern const struct loop_engine loop_epoll_engine;
 /* Jobs of one kind and the threads that run them. */
 struct loop_pool {
     struct loop_jobs *jobs;
-    pthread_cond_t wanted;
+    pthread_cond_t has_work;
     struct list queued; /* protected by jobs->lock */
     uint32_t thread_count;
     pthread_t threads[LOOP_THREADS_MAX];
@@ -183,7 +183,7 @@ struct loop {
     bool closing;
     bool in_turn; /* now_ms is frozen */
     uint64_t now_ms;
-    uint64_t late_us;                     /* see loop_is_late */
+    uint64_t phase_end_us;                /* see loop_phase_expired */
     const struct loop_accepted *accepted; /* NULL outside an accept callback */
     struct loop_op *ops;
     uint32_t ops_high_water; /* high-water mark; the free list holds only slots below it */
@@ -203,7 +203,7 @@ static inline struct loop *loop_of(struct io *io)
 }
 
 /* Returns whether the current phase has used up LOOP_COMPLETE_US_MAX. */
-bool loop_is_late(const struct loop *l);
+bool loop_phase_expired(const struct loop *l);
 
 static inline bool loop_has_priority(const struct loop *l, const struct loop_op *op)
 {
@@ -213,15 +213,15 @@ static inline bool loop_has_priority(const struct loop *l, const struct loop_op 
 /* ---- op.c: slots ---- */
 
 /* Allocates a slot. Returns 0, -EAGAIN at the limit, or -ECANCELED while closing. */
-int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
-                 struct loop_op **ret_op);
-void loop_op_drop(struct loop *l, struct loop_op *op);
+int loop_op_alloc(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
+                  struct loop_op **ret_op);
+void loop_op_free(struct loop *l, struct loop_op *op);
 
 /* Submits a newly allocated op, or drops it and returns -EAGAIN. ret_ref may be NULL. */
 int loop_op_begin(struct loop *l, struct loop_op *op, struct io_ref *ret_ref);
 
 /* Schedules an op whose engine request has ended for resubmission later in this turn. */
-void loop_op_again(struct loop *l, struct loop_op *op);
+void loop_op_requeue(struct loop *l, struct loop_op *op);
 
 /* Frees the slot, then calls the owner for the last time. */
 void loop_op_finish(struct loop *l, struct loop_op *op, int32_t result);

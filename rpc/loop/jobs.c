@@ -20,7 +20,7 @@ static struct io_job *job_next(struct loop_pool *pool)
     struct loop_jobs *j = pool->jobs;
     pthread_mutex_lock(&j->lock);
     while (list_is_empty(&pool->queued) && !j->stopping)
-        pthread_cond_wait(&pool->wanted, &j->lock);
+        pthread_cond_wait(&pool->has_work, &j->lock);
     struct list *link = list_pop_front(&pool->queued);
     pthread_mutex_unlock(&j->lock);
     return link ? LIST_ENTRY(link, struct io_job, link) : NULL;
@@ -29,7 +29,7 @@ static struct io_job *job_next(struct loop_pool *pool)
 /* When cores are scarce, the loop has priority, since its pending work takes only microseconds.
  * Long reads have priority over flushes, since a client is waiting for them. On Linux, nice values
  * are per thread. */
-static void yield_to_loop(const struct loop_pool *pool)
+static void lower_priority(const struct loop_pool *pool)
 {
     enum { BACKGROUND_NICE = 10, READ_NICE = 5 };
     const struct loop_pool *pools = pool->jobs->pools;
@@ -44,7 +44,7 @@ static void yield_to_loop(const struct loop_pool *pool)
 static void *thread_main(void *arg)
 {
     struct loop_pool *pool = arg;
-    yield_to_loop(pool);
+    lower_priority(pool);
     struct loop_jobs *j = pool->jobs;
     for (struct io_job *job = job_next(pool); job; job = job_next(pool)) {
         job->run(job);
@@ -98,7 +98,7 @@ static void pool_init(struct loop_jobs *j, struct loop_pool *pool)
 {
     pool->jobs = j;
     list_init(&pool->queued);
-    pthread_cond_init(&pool->wanted, NULL);
+    pthread_cond_init(&pool->has_work, NULL);
 }
 
 int loop_jobs_open(struct loop *l, const char **ret_call)
@@ -124,7 +124,7 @@ int loop_jobs_open(struct loop *l, const char **ret_call)
         return err;
     *ret_call = "watching the eventfd";
     struct loop_op *op;
-    err = loop_op_take(l, LOOP_OP_WAKE, j->wake_fd, NULL, &op);
+    err = loop_op_alloc(l, LOOP_OP_WAKE, j->wake_fd, NULL, &op);
     return err < 0 ? err : loop_op_begin(l, op, NULL);
 }
 
@@ -136,23 +136,23 @@ void loop_jobs_close(struct loop *l)
     pthread_mutex_lock(&j->lock);
     j->stopping = true;
     for (size_t i = 0; i < LOOP_POOL_COUNT; i++)
-        pthread_cond_broadcast(&j->pools[i].wanted);
+        pthread_cond_broadcast(&j->pools[i].has_work);
     pthread_mutex_unlock(&j->lock);
     for (size_t i = 0; i < LOOP_POOL_COUNT; i++) {
         for (uint32_t k = 0; k < j->pools[i].thread_count; k++)
             pthread_join(j->pools[i].threads[k], NULL);
-        pthread_cond_destroy(&j->pools[i].wanted);
+        pthread_cond_destroy(&j->pools[i].has_work);
     }
     pthread_mutex_destroy(&j->lock);
     close(j->wake_fd);
     j->is_open = false;
 }
 
-/* Returns the position after the is_first jobs, of which there are few. */
-static struct list *after_first(struct loop_pool *pool)
+/* Returns the position after the is_urgent jobs, of which there are few. */
+static struct list *after_urgent(struct loop_pool *pool)
 {
     struct list *at = pool->queued.next;
-    while (at != &pool->queued && LIST_ENTRY(at, struct io_job, link)->is_first)
+    while (at != &pool->queued && LIST_ENTRY(at, struct io_job, link)->is_urgent)
         at = at->next;
     return at;
 }
@@ -161,8 +161,8 @@ static void job_queue(struct loop_jobs *j, struct loop_pool *pool, struct io_job
 {
     j->unfinished++;
     pthread_mutex_lock(&j->lock);
-    list_push_back(job->is_first ? after_first(pool) : &pool->queued, &job->link);
-    pthread_cond_signal(&pool->wanted);
+    list_push_back(job->is_urgent ? after_urgent(pool) : &pool->queued, &job->link);
+    pthread_cond_signal(&pool->has_work);
     pthread_mutex_unlock(&j->lock);
 }
 
@@ -211,6 +211,6 @@ void loop_wake_on_result(struct loop *l, struct loop_op *op, const struct loop_r
     /* Requeue the op before running the callbacks, so that no job can finish unnoticed in
      * between. */
     if (!result->more)
-        loop_op_again(l, op);
+        loop_op_requeue(l, op);
     jobs_finish(&l->jobs);
 }

@@ -246,7 +246,7 @@ const struct loop_counters *loop_counters(const struct loop *l)
 int loop_watch(struct loop *l, int fd, void (*fn)(void *owner), void *owner)
 {
     struct loop_op *op;
-    int err = loop_op_take(l, LOOP_OP_WATCH, fd, owner, &op);
+    int err = loop_op_alloc(l, LOOP_OP_WATCH, fd, owner, &op);
     if (err < 0)
         return err;
     op->fn.watch = fn;
@@ -270,9 +270,9 @@ static uint64_t wait_until_due_us(struct loop *l)
     return due_ms <= now_us / 1000 ? 0 : due_ms * 1000 - now_us;
 }
 
-bool loop_is_late(const struct loop *l)
+bool loop_phase_expired(const struct loop *l)
 {
-    return clock_us(CLOCK_MONOTONIC) >= l->late_us;
+    return clock_us(CLOCK_MONOTONIC) >= l->phase_end_us;
 }
 
 static enum loop_err turn(struct loop *l)
@@ -283,10 +283,10 @@ static enum loop_err turn(struct loop *l)
     l->counters.turns++;
     uint64_t now_us = clock_us(CLOCK_MONOTONIC);
     l->now_ms = now_us / 1000;
-    l->late_us = now_us + LOOP_COMPLETE_US_MAX;
+    l->phase_end_us = now_us + LOOP_COMPLETE_US_MAX;
     l->in_turn = true;
     l->engine->complete_priority(l);
-    l->late_us = clock_us(CLOCK_MONOTONIC) + LOOP_COMPLETE_US_MAX;
+    l->phase_end_us = clock_us(CLOCK_MONOTONIC) + LOOP_COMPLETE_US_MAX;
     l->engine->complete(l);
     timer_heap_run(&l->backoffs, l->now_ms);
     if (!l->closing)

@@ -165,7 +165,7 @@ int loop_accept(struct io *io, int fd, io_accept_fn *fn, void *owner, struct io_
 {
     struct loop *l = loop_of(io);
     struct loop_op *op;
-    int err = loop_op_take(l, LOOP_OP_ACCEPT, fd, owner, &op);
+    int err = loop_op_alloc(l, LOOP_OP_ACCEPT, fd, owner, &op);
     if (err < 0)
         return err;
     op->fn.accept = fn;
@@ -183,7 +183,7 @@ static bool accept_is_fatal(int32_t result)
 static void accept_on_backoff_end(void *owner)
 {
     struct loop_op *op = owner;
-    loop_op_again(op->body.backoff.loop, op);
+    loop_op_requeue(op->body.backoff.loop, op);
 }
 
 static void accept_back_off(struct loop *l, struct loop_op *op, int32_t result)
@@ -220,7 +220,7 @@ static int32_t accept_batch(struct loop *l, struct loop_op *op)
 
 void loop_accept_on_result(struct loop *l, struct loop_op *op, int32_t result)
 {
-    loop_op_again(l, op); /* before the callbacks, which may cancel it */
+    loop_op_requeue(l, op); /* before the callbacks, which may cancel it */
     if (result >= 0)
         result = accept_batch(l, op);
     if (op->cancelled || result == 0 || loop_is_transient(result) || result == -ECONNABORTED)
@@ -244,7 +244,7 @@ int loop_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void
     if (fd < 0)
         return fd;
     struct loop_op *op;
-    int err = loop_op_take(l, LOOP_OP_CONNECT, fd, owner, &op);
+    int err = loop_op_alloc(l, LOOP_OP_CONNECT, fd, owner, &op);
     if (err == 0) {
         op->fn.done = fn;
         if (addr->sa.ss_family == AF_INET)
@@ -262,7 +262,7 @@ void loop_single_on_result(struct loop *l, struct loop_op *op, int32_t result)
 {
     /* Never retry a connect: the second result would refer to the first attempt (EALREADY). */
     if (op->kind == LOOP_OP_SYNC && loop_is_transient(result))
-        loop_op_again(l, op);
+        loop_op_requeue(l, op);
     else
         loop_op_finish(l, op, result);
 }
@@ -273,7 +273,7 @@ int loop_recv(struct io *io, int fd, io_recv_fn *fn, void *owner, struct io_ref 
 {
     struct loop *l = loop_of(io);
     struct loop_op *op;
-    int err = loop_op_take(l, LOOP_OP_RECV, fd, owner, &op);
+    int err = loop_op_alloc(l, LOOP_OP_RECV, fd, owner, &op);
     if (err < 0)
         return err;
     op->fn.recv = fn;
@@ -287,14 +287,14 @@ void loop_recv_on_result(struct loop *l, struct loop_op *op, const struct loop_r
          * before the callback, so that a cancel from there finds it waiting. Bytes that the kernel
          * consumed before a cancel are still delivered, since they cannot be read again. */
         if (!result->more)
-            loop_op_again(l, op);
+            loop_op_requeue(l, op);
         op->fn.recv(op->owner, slice_of(result->bytes, (size_t)result->value), result->value);
         return;
     }
     if (result->more)
         return;
     if (loop_is_transient(result->value))
-        loop_op_again(l, op);
+        loop_op_requeue(l, op);
     else
         loop_op_finish(l, op, result->value);
 }
@@ -308,7 +308,7 @@ int loop_send(struct io *io, int fd, struct slice bytes, io_done_fn *fn, void *o
     if (bytes.size > INT32_MAX)
         return -EINVAL;
     struct loop_op *op;
-    int err = loop_op_take(l, LOOP_OP_SEND, fd, owner, &op);
+    int err = loop_op_alloc(l, LOOP_OP_SEND, fd, owner, &op);
     if (err < 0)
         return err;
     op->fn.done = fn;
@@ -320,7 +320,7 @@ void loop_transfer_on_result(struct loop *l, struct loop_op *op, int32_t result)
 {
     struct loop_transfer *t = &op->body.transfer;
     if (loop_is_transient(result)) {
-        loop_op_again(l, op);
+        loop_op_requeue(l, op);
         return;
     }
     if (result < 0) {
@@ -335,7 +335,7 @@ void loop_transfer_on_result(struct loop *l, struct loop_op *op, int32_t result)
         loop_op_finish(l, op, -EIO); /* no progress, and no error to report */
     } else {
         l->counters.transfers_short++;
-        loop_op_again(l, op);
+        loop_op_requeue(l, op);
     }
 }
 

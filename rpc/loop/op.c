@@ -9,8 +9,8 @@ struct loop_op *loop_op_find(struct loop *l, struct io_ref ref)
     return op->kind != LOOP_OP_FREE && op->generation == ref.generation ? op : NULL;
 }
 
-int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
-                 struct loop_op **ret_op)
+int loop_op_alloc(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
+                  struct loop_op **ret_op)
 {
     if (l->closing)
         return -ECANCELED;
@@ -37,7 +37,7 @@ int loop_op_take(struct loop *l, enum loop_op_kind kind, int fd, void *owner,
     return 0;
 }
 
-void loop_op_drop(struct loop *l, struct loop_op *op)
+void loop_op_free(struct loop *l, struct loop_op *op)
 {
     ASSERT(op->kind != LOOP_OP_FREE && l->ops_live > 0);
     list_remove(&op->link);
@@ -58,7 +58,7 @@ static bool op_arm(struct loop *l, struct loop_op *op)
 int loop_op_begin(struct loop *l, struct loop_op *op, struct io_ref *ret_ref)
 {
     if (!op_arm(l, op)) {
-        loop_op_drop(l, op);
+        loop_op_free(l, op);
         l->counters.operations_refused++;
         return -EAGAIN;
     }
@@ -67,7 +67,7 @@ int loop_op_begin(struct loop *l, struct loop_op *op, struct io_ref *ret_ref)
     return 0;
 }
 
-void loop_op_again(struct loop *l, struct loop_op *op)
+void loop_op_requeue(struct loop *l, struct loop_op *op)
 {
     /* The op may be on the list of pending cancellations, but there is no longer a request to
      * cancel. */
@@ -79,7 +79,7 @@ void loop_op_again(struct loop *l, struct loop_op *op)
 void loop_op_finish(struct loop *l, struct loop_op *op, int32_t result)
 {
     struct loop_op ended = *op;
-    loop_op_drop(l, op);
+    loop_op_free(l, op);
     switch (ended.kind) {
     case LOOP_OP_ACCEPT:
         ended.fn.accept(ended.owner, result);
@@ -119,7 +119,7 @@ void loop_op_cancel(struct loop *l, struct loop_op *op)
         break; /* loop_op_resume sees the flag */
     case LOOP_OP_BACKOFF:
         timer_heap_cancel(&l->backoffs, &op->body.backoff.timer);
-        loop_op_again(l, op);
+        loop_op_requeue(l, op);
         break;
     }
 }
@@ -173,7 +173,7 @@ static void watch_on_result(struct loop *l, struct loop_op *op, const struct loo
         return;
     }
     if (!result->more)
-        loop_op_again(l, op);
+        loop_op_requeue(l, op);
     if (result->value >= 0)
         op->fn.watch(op->owner);
 }

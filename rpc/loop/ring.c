@@ -248,7 +248,7 @@ static void recv_without_buffer(struct loop *l, struct loop_op *op)
         }
         recv_report(l, op, &result);
     } while (result.value == (int32_t)l->options.recv_buffer_bytes && loop_has_priority(l, op) &&
-             !loop_is_late(l));
+             !loop_phase_expired(l));
 }
 
 static struct loop_op *op_of(struct loop *l, const struct io_uring_cqe *cqe)
@@ -290,7 +290,7 @@ static void ring_complete_priority(struct loop *l)
         uint32_t unsubmitted = io_uring_sq_ready(uring);
         entry->user_data = USER_DATA_NONE;
         loop_ring_on_cqe(l, &cqe);
-        if (loop_is_late(l))
+        if (loop_phase_expired(l))
             break;
         if (is_send && io_uring_sq_ready(uring) > unsubmitted)
             IGNORE(io_uring_submit(uring), "on failure the requests stay queued");
@@ -312,7 +312,7 @@ static void ring_complete(struct loop *l)
         if (cqe.user_data == USER_DATA_NONE)
             continue;
         loop_ring_on_cqe(l, &cqe);
-        if (loop_is_late(l))
+        if (loop_phase_expired(l))
             break;
     }
 }

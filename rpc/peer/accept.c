@@ -97,7 +97,7 @@ static void evict(struct peer_conn *c)
 static bool unidentified_make_space(struct peer_net *net, struct addr_source source)
 {
     uint32_t max = net->options.unidentified_max;
-    uint32_t files = peer_unidentified_files(max);
+    uint32_t files = peer_unidentified_fds(max);
     struct peer_unidentified *same = map_get(&net->unidentified_by_source, source_key(net, source));
     if (net->unidentified.count >= files || (same && same->count >= files / 2))
         return false;
@@ -311,7 +311,7 @@ void peer_accept_init(struct peer_net *net)
     list_init(&net->readers);
     list_init(&net->unidentified.open);
     map_init(&net->unidentified_by_source, net->by_id.seed,
-             peer_unidentified_files(net->options.unidentified_max));
+             peer_unidentified_fds(net->options.unidentified_max));
     for (struct peer_pool_time *t = net->pool_time; t < net->pool_time + PEER_POOL_COUNT; t++) {
         t->net = net;
         handshake_queue_init(&t->handshakes, io, net->by_id.seed);

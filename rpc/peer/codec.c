@@ -104,7 +104,7 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.member_id = hello->member_id;
     pb.to_member_id = hello->to_member_id;
     pb.incarnation = pb_of_slice(slice_of(hello->incarnation, PEER_INCARNATION_BYTES));
-    pb.process = pb_of_slice(slice_of(hello->process, PEER_INCARNATION_BYTES));
+    pb.run_id = pb_of_slice(slice_of(hello->run_id, PEER_INCARNATION_BYTES));
     pb.initial_cluster_hash = pb_of_slice(hello->initial_cluster_hash);
     pb.feature_level_max = hello->feature_level_max;
     pb.server_version = version;
@@ -137,8 +137,7 @@ static bool hello_urls_decode(const Holdfastpb__Hello *pb, struct peer_hello *he
 
 bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello)
 {
-    if (pb->incarnation.len != PEER_INCARNATION_BYTES ||
-        pb->process.len != PEER_INCARNATION_BYTES ||
+    if (pb->incarnation.len != PEER_INCARNATION_BYTES || pb->run_id.len != PEER_INCARNATION_BYTES ||
         pb->initial_cluster_hash.len > PEER_CLUSTER_HASH_BYTES_MAX ||
         strlen(pb->server_version) > PEER_VERSION_BYTES_MAX ||
         (uint32_t)pb->priority > HOLDFASTPB__PRIORITY__PRIORITY_URGENT)
@@ -154,7 +153,7 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         .epoch = pb->epoch,
     };
     memcpy(ret_hello->incarnation, pb->incarnation.data, PEER_INCARNATION_BYTES);
-    memcpy(ret_hello->process, pb->process.data, PEER_INCARNATION_BYTES);
+    memcpy(ret_hello->run_id, pb->run_id.data, PEER_INCARNATION_BYTES);
     return hello_urls_decode(pb, ret_hello);
 }
 
@@ -212,8 +211,8 @@ struct peer_out *peer_encode_forward_refused(const struct peer_forward_refused *
     case PEER_REFUSED_BUSY:
         pb.reason = HOLDFASTPB__FORWARD_REFUSED__REASON__BUSY;
         break;
-    case PEER_REFUSED_LEVEL:
-        pb.reason = HOLDFASTPB__FORWARD_REFUSED__REASON__LEVEL;
+    case PEER_REFUSED_FEATURE_LEVEL:
+        pb.reason = HOLDFASTPB__FORWARD_REFUSED__REASON__FEATURE_LEVEL;
         break;
     }
     return out_of_head(&PEER_MESSAGE(FORWARD_REFUSED, forward_refused, &pb));
@@ -227,8 +226,8 @@ bool peer_decode_forward_refused(const Holdfastpb__ForwardRefused *pb,
         refused.why = PEER_REFUSED_NOT_LEADER;
     else if (pb->reason == HOLDFASTPB__FORWARD_REFUSED__REASON__BUSY)
         refused.why = PEER_REFUSED_BUSY;
-    else if (pb->reason == HOLDFASTPB__FORWARD_REFUSED__REASON__LEVEL)
-        refused.why = PEER_REFUSED_LEVEL;
+    else if (pb->reason == HOLDFASTPB__FORWARD_REFUSED__REASON__FEATURE_LEVEL)
+        refused.why = PEER_REFUSED_FEATURE_LEVEL;
     else
         return false;
     *ret_refused = refused;

@@ -4,7 +4,7 @@
 
 #include "rpc/peer/codec.h"
 
-/* Allocates an unsealed frame with its head packed and space for the attachment at *ret_attachment.
+/* Allocates a frame with its head packed and space for the attachment at *ret_attachment.
  * Returns NULL if out of memory or if the frame is too large. */
 struct peer_out *peer_out_new(const Holdfastpb__PeerMessage *message, size_t attachment_bytes,
                               uint32_t frame_bytes_max, uint8_t **ret_attachment);

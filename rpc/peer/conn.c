@@ -20,7 +20,7 @@ static bool conn_timer_set(struct peer_conn *c, uint32_t after_ms)
 
 static bool is_to_source(const struct peer_conn *c)
 {
-    return c->member && c->member->is_source;
+    return c->member && c->member->is_log_source;
 }
 
 /* Returns true if the connection has timed out. */
@@ -30,8 +30,9 @@ static bool conn_tick_timed_out(struct peer_conn *c)
         return true;
     if (is_to_source(c)) { /* no pings here: a member responds promptly to each query */
         c->idle_ticks = c->has_input || !c->awaits_log ? 0 : c->idle_ticks + 1;
-        c->bad_why = c->idle_ticks >= PEER_PING_TICKS_MAX ? "the member is not responding" : NULL;
-        return c->bad_why;
+        c->error_text =
+            c->idle_ticks >= PEER_PING_TICKS_MAX ? "the member is not responding" : NULL;
+        return c->error_text;
     }
     /* This connection's pings may be stuck behind a large frame, so rely on those of the urgent
      * connection. */
@@ -214,8 +215,8 @@ void peer_conn_fail(struct peer_conn *c)
     bool was_up = c->state == PEER_CONN_UP;
     bool was_link = m && m->dial.conn == c;
     peer_conn_close(c);
-    if (was_link && m->is_source)
-        peer_log_on_lost(m, c->bad_why ? c->bad_why : closed_by_peer);
+    if (was_link && m->is_log_source)
+        peer_log_on_lost(m, c->error_text ? c->error_text : closed_by_peer);
     else if (was_link)
         peer_link_on_lost(m, was_up);
 }
@@ -410,7 +411,7 @@ static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const c
 {
     struct peer_hello hello = c->net->options.self;
     hello.to_member_id = to;
-    hello.priority = c->is_urgent ? PEER_PRIORITY_URGENT : PEER_PRIORITY_COMMON;
+    hello.priority = c->is_urgent ? PEER_PRIORITY_URGENT : PEER_PRIORITY_NORMAL;
     return peer_encode_hello(&hello, text, why);
 }
 
@@ -425,12 +426,13 @@ void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum p
     peer_report_error(c->net, to, text);
     c->net->counters.hellos_refused++;
     /* Only a final refusal needs to identify us, and only an authenticated sender gets one. */
-    static const struct peer_hello anonymous = { .priority = PEER_PRIORITY_COMMON };
-    peer_conn_end_with(c, why == PEER_REJECTION_TEMPORARY ? peer_encode_hello(&anonymous, text, why)
-                                                          : hello_to(c, to, text, why));
+    static const struct peer_hello anonymous = { .priority = PEER_PRIORITY_NORMAL };
+    peer_conn_send_final(c, why == PEER_REJECTION_TEMPORARY
+                                ? peer_encode_hello(&anonymous, text, why)
+                                : hello_to(c, to, text, why));
 }
 
-void peer_conn_end_with(struct peer_conn *c, struct peer_out *out)
+void peer_conn_send_final(struct peer_conn *c, struct peer_out *out)
 {
     c->state = PEER_CONN_CLOSING;
     bool has_timer = conn_timer_set(c, c->net->options.handshake_timeout_ms);
@@ -481,9 +483,9 @@ static bool on_frame(struct peer_conn *c, struct block *body)
 {
     size_t body_bytes = (size_t)c->frame.head_bytes + c->frame.attachment_bytes;
     const uint8_t *data = body ? body->data : NULL;
-    c->bad_why = NULL;
+    c->error_text = NULL;
     if (!peer_frame_body_is_intact(&c->frame, slice_of(data, body_bytes))) {
-        c->bad_why = peer_frame_strerror(PEER_FRAME_E_CHECKSUM);
+        c->error_text = peer_frame_strerror(PEER_FRAME_E_CHECKSUM);
         return false;
     }
     c->net->counters.frames_received++;
@@ -516,7 +518,7 @@ static bool conn_take_header(struct peer_conn *c, struct slice *bytes)
         return true;
     enum peer_frame_err err = peer_frame_decode(c->header, frame_cap(c), &c->frame);
     if (err != PEER_FRAME_OK) {
-        c->bad_why = peer_frame_strerror(err);
+        c->error_text = peer_frame_strerror(err);
         return false;
     }
     size_t body_bytes = (size_t)c->frame.head_bytes + c->frame.attachment_bytes;
@@ -524,7 +526,7 @@ static bool conn_take_header(struct peer_conn *c, struct slice *bytes)
     if (body_bytes == 0)
         return true;
     c->body = block_new(body_bytes);
-    c->bad_why = c->body ? NULL : "out of memory for a frame";
+    c->error_text = c->body ? NULL : "out of memory for a frame";
     return c->body != NULL;
 }
 
@@ -574,7 +576,7 @@ static void conn_on_protocol_error(struct peer_conn *c)
     /* a log request gets the error instead */
     if (c->state != PEER_CONN_CLOSED && !net->closing && !is_to_source(c))
         peer_report_error(net, c->member ? c->member->id : 0,
-                          c->bad_why ? c->bad_why : "malformed or unexpected message");
+                          c->error_text ? c->error_text : "malformed or unexpected message");
     /* Everything from this process is now suspect, so close both of its connections. */
     bool is_accepted_urgent = c->is_urgent && c->member && !c->is_dialled;
     peer_conn_fail(is_accepted_urgent ? c->member->accepted : c);

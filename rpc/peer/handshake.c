@@ -127,12 +127,12 @@ static void reject(struct peer_conn *c, const struct request *request, const cha
         break;
     case REQUEST_JOIN:
         snprintf(join.refusal, sizeof join.refusal, "%s", why);
-        peer_conn_end_with(c, peer_encode_join_response(&join));
+        peer_conn_send_final(c, peer_encode_join_response(&join));
         break;
     case REQUEST_LOG:
-        peer_conn_end_with(c,
-                           peer_encode_log_response(&(struct peer_log_response){ .refusal = why },
-                                                    net->options.frame_bytes_max));
+        peer_conn_send_final(c,
+                             peer_encode_log_response(&(struct peer_log_response){ .refusal = why },
+                                                      net->options.frame_bytes_max));
         break;
     }
 }
@@ -187,7 +187,7 @@ enum peer_rejection peer_refusal_kind(const struct peer_conn *c, const Holdfastp
         return PEER_REJECTION_TEMPORARY; /* the response is from a different process */
     if (pb->refusal_is_removal)
         return pb->refusal_is_fence ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
-    return pb->refusal_is_final ? PEER_REJECTION_DISK : PEER_REJECTION_TEMPORARY;
+    return pb->refusal_is_final ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;
 }
 
 /* ---- authenticated requests ---- */
@@ -199,7 +199,7 @@ static void accept_urgent(struct peer_conn *c, const struct peer_hello *hello)
     struct peer_member *m = peer_net_find(c->net, hello->member_id);
     bool is_known = m && m->accepted && hello->cluster_id == self->cluster_id &&
                     hello->to_member_id == self->member_id &&
-                    memcmp(hello->process, m->accepted->process, PEER_INCARNATION_BYTES) == 0;
+                    memcmp(hello->run_id, m->accepted->run_id, PEER_INCARNATION_BYTES) == 0;
     if (!is_known) {
         peer_conn_close(c);
         return;
@@ -209,7 +209,7 @@ static void accept_urgent(struct peer_conn *c, const struct peer_hello *hello)
     c->is_urgent = true;
     c->member = m;
     m->accepted_urgent = c;
-    memcpy(c->process, hello->process, PEER_INCARNATION_BYTES);
+    memcpy(c->run_id, hello->run_id, PEER_INCARNATION_BYTES);
     peer_conn_send_hello(c, m->id);
     if (c->state == PEER_CONN_HELLO)
         peer_conn_up(c);
@@ -229,12 +229,12 @@ static void accept_member(struct peer_conn *c, const struct peer_hello *hello)
         return;
     }
     /* Keep only the newest connection: the member may have lost the older one without our noticing
-     * (see Disks in peer.h). */
+     * (see Identity in peer.h). */
     if (m->accepted)
         peer_conn_close(m->accepted);
     c->member = m;
     m->accepted = c;
-    memcpy(c->process, hello->process, PEER_INCARNATION_BYTES);
+    memcpy(c->run_id, hello->run_id, PEER_INCARNATION_BYTES);
     peer_conn_send_hello(c, m->id);
     if (c->state == PEER_CONN_HELLO)
         peer_conn_up(c);
@@ -251,7 +251,7 @@ static void serve_join(struct peer_conn *c, const struct request *request)
         response.member_id != 0 ? PEER_OUTCOME_ACCEPTED : PEER_OUTCOME_PENDING;
     peer_observe(c, request->message, response.refusal[0] != '\0' ? PEER_OUTCOME_REFUSED : outcome);
     if (c->state == PEER_CONN_HELLO)
-        peer_conn_end_with(c, peer_encode_join_response(&response));
+        peer_conn_send_final(c, peer_encode_join_response(&response));
 }
 
 static bool serve_reader(struct peer_conn *c, const struct request *request)

@@ -101,8 +101,8 @@ struct peer_conn {
     bool awaits_log; /* on either side: a log query is awaiting its response */
     enum peer_conn_state state;
     struct wire_stream stream;
-    uint8_t process[PEER_INCARNATION_BYTES]; /* the peer's, from its Hello */
-    struct timer timer;                      /* the handshake timeout, then periodic ticks */
+    uint8_t run_id[PEER_INCARNATION_BYTES]; /* the peer's, from its Hello */
+    struct timer timer;                     /* the handshake timeout, then periodic ticks */
     bool receiving;
     bool sending;
 
@@ -112,7 +112,7 @@ struct peer_conn {
     struct peer_frame frame;
     struct block *body; /* allocated at the frame's size once its header is verified */
     size_t body_have_bytes;
-    const char *bad_why; /* details about a bad frame, or NULL */
+    const char *error_text; /* details about a bad frame, or NULL */
 
     /* The queued frames, and the bytes being sent: one frame, or several coalesced. */
     struct list waiting;
@@ -167,12 +167,12 @@ struct peer_member {
     struct list link; /* net->members or net->removed */
     uint64_t id;
     bool is_removed;
-    bool is_source;   /* not a member of this net: has no ID, only serves its log (log.h) */
-    uint32_t channel; /* if is_source */
+    bool is_log_source; /* not a member of this net: has no ID, only serves its log (log.h) */
+    uint32_t channel;   /* if is_log_source */
     uint32_t url_count;
     struct addr_url urls[PEER_URLS_MAX];
-    bool process_known;
-    uint8_t process[PEER_INCARNATION_BYTES];
+    bool run_id_known;
+    uint8_t run_id[PEER_INCARNATION_BYTES];
     struct peer_link dial;
     struct addr_host host;      /* of its last accepted connection */
     struct peer_conn *accepted; /* NULL until one has completed its Hello */
@@ -261,7 +261,7 @@ bool peer_urls_parse(const struct peer_net *net, struct peer_member *m, const ch
 void peer_member_begin(struct peer_net *net, struct peer_member *m);
 void peer_member_remove(struct peer_member *m);
 
-/* Records that the member has sent its Hello on `c`, from process c->process. Closes the member's
+/* Records that the member has sent its Hello on `c`, with run ID c->run_id. Closes the member's
  * connections to any other process, which are now stale. */
 void peer_member_on_hello(struct peer_member *m, struct peer_conn *c);
 
@@ -296,7 +296,7 @@ void peer_conn_up(struct peer_conn *c);
 void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum peer_rejection why);
 
 /* Sends one frame, then closes. */
-void peer_conn_end_with(struct peer_conn *c, struct peer_out *out);
+void peer_conn_send_final(struct peer_conn *c, struct peer_out *out);
 
 /* Closes the connection without notifying the link or the member. */
 void peer_conn_close(struct peer_conn *c);

@@ -51,7 +51,7 @@ static void link_wait(struct peer_member *m)
 static void link_failed(struct peer_member *m, const char *why)
 {
     m->net->counters.dials_failed++;
-    if (m->is_source) {
+    if (m->is_log_source) {
         peer_log_on_lost(m, why);
         return;
     }
@@ -196,7 +196,7 @@ static void link_on_connected(void *owner, int32_t result)
         m->dial.state = PEER_LINK_CONNECTED;
         if (!c)
             link_failed(m, "out of memory");
-        else if (m->is_source)
+        else if (m->is_log_source)
             peer_log_on_connected(c);
         else
             peer_conn_send_hello(c, m->id);
@@ -243,7 +243,7 @@ static bool urgent_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
     struct peer_hello hello;
     bool is_same = pb->refusal[0] == '\0' && peer_decode_hello(pb, &hello) &&
                    hello.member_id == m->id && peer_link_is_up(m) &&
-                   memcmp(hello.process, m->dial.conn->process, PEER_INCARNATION_BYTES) == 0;
+                   memcmp(hello.run_id, m->dial.conn->run_id, PEER_INCARNATION_BYTES) == 0;
     if (is_same)
         peer_conn_up(c);
     else
@@ -280,7 +280,7 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
         peer_conn_refuse(c, m->id, text, why);
         return true;
     }
-    memcpy(c->process, hello.process, PEER_INCARNATION_BYTES);
+    memcpy(c->run_id, hello.run_id, PEER_INCARNATION_BYTES);
     net->counters.connects++;
     m->dial.up_addr = m->dial.addr;
     m->dial.backoff_ms = net->options.backoff_min_ms;

@@ -120,7 +120,7 @@ void peer_log_on_connected(struct peer_conn *c)
 bool peer_log_on_response(struct peer_conn *c, const Holdfastpb__LogResponse *pb,
                           struct block *block, struct slice segment)
 {
-    if (!c->awaits_log || !c->member || !c->member->is_source)
+    if (!c->awaits_log || !c->member || !c->member->is_log_source)
         return false;
     c->awaits_log = false;
     struct peer_log_response response = { .refusal = pb->refusal,
@@ -148,7 +148,7 @@ static enum peer_err source_dial(struct peer_net *net, uint32_t channel, const c
     memcpy(net->log.channels[channel].url, url, strlen(url) + 1);
     net->log.channels[channel].source = source;
     source->channel = channel;
-    source->is_source = true;
+    source->is_log_source = true;
     peer_member_begin(net, source);
     return PEER_OK;
 }

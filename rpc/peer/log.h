@@ -31,7 +31,7 @@ struct peer_log_response {
     bool is_caught_up;       /* the member serves clients, has a leader and has no more entries */
     struct slice segment;    /* the next entries; empty: none */
     struct block *block;     /* on receipt, holds the segment and may be referenced */
-    struct slice history;    /* the member's encoded history ID; empty: it cannot vouch for one */
+    struct slice history;    /* history ID (changes at each restore or failover); empty: unknown */
     struct raft_pos applied; /* the member's applied position in that history */
     uint64_t auth_epoch;     /* the member's auth epoch at that position */
 };

@@ -64,10 +64,10 @@ void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *mess
     struct peer_observer *o = &net->observer;
     if (!o->fn)
         return;
-    const char *user = wire_user(&c->stream);
+    const char *user = wire_cert_name(&c->stream);
     struct peer_event event = { .from = &c->from, .user = user ? user : "", .outcome = outcome };
-    /* Seed the hash with the random process ID, so that a sender cannot craft collisions. */
-    uint64_t hash = checksum(slice_of(net->options.self.process, PEER_INCARNATION_BYTES), outcome);
+    /* Seed the hash with the random run ID, so that a sender cannot craft collisions. */
+    uint64_t hash = checksum(slice_of(net->options.self.run_id, PEER_INCARNATION_BYTES), outcome);
     hash = checksum(slice_of(c->host.source.bytes, sizeof c->host.source.bytes), hash);
     hash = describe(message, checksum(slice_of_text(event.user), hash), &event);
     hash = checksum(slice_of_text(event.method), hash);

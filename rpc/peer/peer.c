@@ -55,7 +55,7 @@ uint64_t peer_memory_bytes(const struct peer_options *options)
     uint64_t members = options->members_max;
     uint64_t conns = members * PEER_CONNS_PER_MEMBER + PEER_READERS_MAX;
     uint64_t handshakes =
-        PEER_KNOWN_HOSTS_MAX * PEER_HOST_SLOTS + peer_unidentified_files(options->unidentified_max);
+        PEER_KNOWN_HOSTS_MAX * PEER_HOST_SLOTS + peer_unidentified_fds(options->unidentified_max);
     /* A member's accepted connection receives one frame at a time. Its link has a queue and one
      * frame in flight. */
     uint64_t member_bytes = sizeof(struct peer_member) + options->out_bytes_max +
@@ -153,7 +153,7 @@ void peer_net_leave(struct peer_net *net)
 void peer_member_remove(struct peer_member *m)
 {
     struct peer_net *net = m->net;
-    if (!m->is_source)
+    if (!m->is_log_source)
         IGNORE(map_remove(&net->by_id, m->id) == NULL,
                "the member is in the map, and is freed when reaped");
     m->is_removed = true;
@@ -273,28 +273,28 @@ void peer_net_redial_now(struct peer_net *net, uint64_t member)
 void peer_member_died(struct peer_member *m)
 {
     const struct peer_handlers *h = &m->net->options.handlers;
-    m->process_known = false;
+    m->run_id_known = false;
     m->dial.was_up = false;
     h->on_process_dead(h->owner, m->id);
 }
 
-static bool process_equal(const uint8_t *a, const uint8_t *b)
+static bool run_id_equal(const uint8_t *a, const uint8_t *b)
 {
     return memcmp(a, b, PEER_INCARNATION_BYTES) == 0;
 }
 
 void peer_member_on_hello(struct peer_member *m, struct peer_conn *c)
 {
-    bool is_other = m->process_known && !process_equal(m->process, c->process);
+    bool is_other = m->run_id_known && !run_id_equal(m->run_id, c->run_id);
     if (is_other)
         peer_member_died(m);
     if (c->state != PEER_CONN_UP)
         return; /* the handler has removed the member */
-    m->process_known = true;
-    memcpy(m->process, c->process, PEER_INCARNATION_BYTES);
-    if (m->accepted && !process_equal(m->accepted->process, c->process))
+    m->run_id_known = true;
+    memcpy(m->run_id, c->run_id, PEER_INCARNATION_BYTES);
+    if (m->accepted && !run_id_equal(m->accepted->run_id, c->run_id))
         peer_conn_close(m->accepted);
-    if (peer_link_is_up(m) && !process_equal(m->dial.conn->process, c->process))
+    if (peer_link_is_up(m) && !run_id_equal(m->dial.conn->run_id, c->run_id))
         peer_conn_fail(m->dial.conn);
 }
 
@@ -321,7 +321,7 @@ static bool dispatch_raft(struct peer_conn *c, const Holdfastpb__RaftMessage *pb
         return false;
     msg.from = c->member->id;
     msg.to = c->net->options.self.member_id;
-    c->bad_why = "invalid Raft message";
+    c->error_text = "invalid Raft message";
     return h->on_raft(h->owner, &msg);
 }
 
@@ -331,7 +331,7 @@ static bool dispatch_bootstrap(struct peer_conn *c, const Holdfastpb__Bootstrap 
     struct slice bytes;
     if (!pb_arena_pack(&c->net->arena, &pb->base, &bytes))
         return false;
-    c->bad_why = "invalid bootstrap announcement";
+    c->error_text = "invalid bootstrap announcement";
     return h->on_bootstrap(h->owner, c->member->id, bytes);
 }
 
@@ -484,7 +484,7 @@ bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, 
     case _HOLDFASTPB__PEER_MESSAGE__MESSAGE__CASE_IS_INT_SIZE:
         break;
     }
-    c->bad_why = "unknown message type; is this node too old?";
+    c->error_text = "unknown message type; is this node too old?";
     return false;
 }
 

@@ -6,7 +6,7 @@
  * appends and forwards, an attachment in the log format.
  *
  * The first frame in each direction is a Hello, with the protocol version, cluster ID, both member
- * IDs, data directory incarnation (I7a) and process ID. The owner accepts or refuses it in
+ * IDs, data directory incarnation (I7a) and run ID. The owner accepts or refuses it in
  * on_hello; the reason for a refusal is sent back as text.
  *
  * Trust:    no handler runs for an unauthenticated sender, and the refusal it gets contains no IDs.
@@ -60,14 +60,14 @@ enum {
 struct peer_net;
 
 /* The values of holdfastpb.Priority. */
-enum peer_priority { PEER_PRIORITY_COMMON, PEER_PRIORITY_URGENT };
+enum peer_priority { PEER_PRIORITY_NORMAL, PEER_PRIORITY_URGENT };
 
 struct peer_hello {
     uint64_t cluster_id;
     uint64_t member_id;
     uint64_t to_member_id;
     uint8_t incarnation[PEER_INCARNATION_BYTES];
-    uint8_t process[PEER_INCARNATION_BYTES];
+    uint8_t run_id[PEER_INCARNATION_BYTES]; /* random; changes with each restart */
     struct slice initial_cluster_hash;
     uint32_t feature_level_max;
     struct slice server_version;
@@ -81,10 +81,10 @@ struct peer_hello {
 
 /* Why a member refuses another's Hello. */
 enum peer_rejection {
-    PEER_REJECTION_TEMPORARY, /* temporary; a retry may succeed */
-    PEER_REJECTION_DISK,      /* permanent for the sender's data directory (I7a) */
+    PEER_REJECTION_TEMPORARY, /* a retry may succeed */
+    PEER_REJECTION_DATA_DIR,  /* permanent for the sender's data directory (I7a) */
     PEER_REJECTION_REMOVED,   /* the sender was removed from the cluster */
-    PEER_REJECTION_FENCED,    /* removed, and the cluster is in a later epoch than the sender */
+    PEER_REJECTION_FENCED,    /* removed by a forced recovery that the sender has missed */
 };
 
 /* A write that a follower forwards to the leader. */
@@ -100,7 +100,7 @@ struct peer_forward {
 enum peer_refusal {
     PEER_REFUSED_NOT_LEADER = 1,
     PEER_REFUSED_BUSY = 2,
-    PEER_REFUSED_LEVEL = 3, /* the cluster's feature level does not support this command */
+    PEER_REFUSED_FEATURE_LEVEL = 3, /* the cluster's feature level does not support this command */
 };
 
 /* The response to a rejected forward, with that forward's ID and term. */
@@ -179,7 +179,7 @@ struct peer_snapshot_ack {
 
 /* The role that a joining process requests (join.h). */
 enum peer_join_kind {
-    PEER_JOIN_KNOWN, /* a member that was already added */
+    PEER_JOIN_EXISTING, /* a member that was already added */
     PEER_JOIN_ADD,
     PEER_JOIN_SPARE,        /* a spare, to replace a failed member */
     PEER_JOIN_PROMOTE,      /* a standby being promoted together with the recipient */
@@ -260,7 +260,7 @@ struct peer_options {
 };
 
 /* An evicted connection keeps its descriptor until its operations complete. */
-static inline uint32_t peer_unidentified_files(uint32_t unidentified_max)
+static inline uint32_t peer_unidentified_fds(uint32_t unidentified_max)
 {
     return unidentified_max + unidentified_max / 4;
 }

@@ -108,7 +108,7 @@ void conn_fail(struct conn *c, enum conn_end end)
     conn_count(c->set->options.counters, end);
     budget_dequeue(conn_account(c), BUDGET_QUEUE_INPUT);
     list_remove(&c->dirty_link);
-    list_remove(&c->hold_link);
+    list_remove(&c->throttle_link);
     list_move_back(&c->set->dead, &c->link);
 }
 
@@ -265,7 +265,7 @@ void conn_mark_dirty(struct conn *c)
         list_push_back(&c->set->dirty, &c->dirty_link);
 }
 
-void conn_close_flushed(struct conn *c)
+void conn_close_when_sent(struct conn *c)
 {
     if (c->close_when_sent)
         return; /* otherwise each flush would trigger another */
@@ -387,9 +387,9 @@ static bool conn_check_deadline(struct conn *c, uint64_t now_ms, uint64_t at_ms,
     return false;
 }
 
-static bool conn_is_held_past(const struct conn *c, uint64_t now_ms)
+static bool throttle_has_expired(const struct conn *c, uint64_t now_ms)
 {
-    return !list_is_empty(&c->hold_link) && now_ms >= c->held_ms + CONN_HOLD_MS;
+    return !list_is_empty(&c->throttle_link) && now_ms >= c->throttle_ms + CONN_THROTTLE_MS;
 }
 
 static void on_timer(void *owner)
@@ -414,10 +414,10 @@ static void on_timer(void *owner)
         c->linger_ms = now_ms + CONN_SOCKET_CHECK_MS;
     if (c->linger_ms && conn_check_deadline(c, now_ms, c->linger_ms, CONN_END_CLOSED, &next_ms))
         return;
-    if (conn_is_held_past(c, now_ms))
-        conn_release(c);
-    else if (!list_is_empty(&c->hold_link) && c->held_ms + CONN_HOLD_MS < next_ms)
-        next_ms = c->held_ms + CONN_HOLD_MS;
+    if (throttle_has_expired(c, now_ms))
+        conn_unthrottle(c);
+    else if (!list_is_empty(&c->throttle_link) && c->throttle_ms + CONN_THROTTLE_MS < next_ms)
+        next_ms = c->throttle_ms + CONN_THROTTLE_MS;
     if (c->session) {
         uint64_t session_ms = o->events->time(c, now_ms);
         if (session_ms < next_ms)
@@ -435,8 +435,8 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options)
     list_init(&set->all);
     list_init(&set->dirty);
     list_init(&set->dead);
-    list_init(&set->held);
     list_init(&set->throttled);
+    list_init(&set->cpu_throttled);
     timer_init(&set->backlog_timer, conn_set_on_backlog_timer, set);
     struct hash_seed seed = hash_seed_random(options->io);
     handshake_queue_init(&set->handshakes[false], options->io, seed);
@@ -473,13 +473,13 @@ void conn_set_done(struct conn_set *set)
 }
 
 /* Anonymous connections are charged unconditionally; evict_one then finds the culprit. */
-static void on_memory(struct wire_stream *s, bool in_handshake, size_t held_bytes)
+static void on_memory(struct wire_stream *s, bool in_handshake, size_t backlog_bytes)
 {
     struct conn *c = LIST_ENTRY(s, struct conn, stream);
     if (c->ending)
         return;
     struct budget_account *a = conn_account(c);
-    uint64_t charge = conn_chargeable_bytes(c, held_bytes);
+    uint64_t charge = conn_chargeable_bytes(c, backlog_bytes);
     budget_adjust(a, BUDGET_HANDSHAKES, &c->handshake_charged, in_handshake);
     if (budget_is_anonymous(a))
         budget_adjust(a, BUDGET_BACKLOG_BYTES, &c->ciphertext_charged_bytes, charge);
@@ -570,7 +570,7 @@ static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *f
     c->kind = kind;
     list_init(&c->link);
     list_init(&c->dirty_link);
-    list_init(&c->hold_link);
+    list_init(&c->throttle_link);
     timer_init(&c->timer, on_timer, c);
     c->accepted_ms = conn_now_ms(c);
     c->received_ms = c->accepted_ms;

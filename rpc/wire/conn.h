@@ -44,8 +44,8 @@
 enum {
     CONN_FIRST_BYTES_MAX = 24, /* enough to detect the protocol (RFC 9113 §3.4) */
     CONN_HANDSHAKE_MS = 10 * 1000,
-    CONN_LINGER_MS = 1000, /* delay between the final response and closing */
-    CONN_HOLD_MS = 500,    /* a limit, because later requests may matter more than rejected ones */
+    CONN_LINGER_MS = 1000,  /* delay between the final response and closing */
+    CONN_THROTTLE_MS = 500, /* a limit, because later requests may matter more than rejected ones */
     /* The session stops filling the buffer at CONN_OUT_BYTES, but may overshoot by one frame and
      * its trailers. This is also the granularity at which a slow client's progress is observed. */
     CONN_OUT_BYTES = 128 * 1024,
@@ -127,7 +127,7 @@ struct conn_options {
 struct conn_spare;
 
 /* Time spent on one pool's input. */
-struct conn_clock {
+struct conn_pool_time {
     uint64_t spent_us;       /* in this turn */
     uint64_t descheduled_us; /* the part of spent_us when the process was not running */
     uint64_t resume_ms;      /* input is throttled until this time */
@@ -137,18 +137,18 @@ struct conn_set {
     struct conn_options options;
     struct budget budget; /* the owner sets the limits for what its sessions charge */
     struct handshake_queue handshakes[2]; /* indexed by budget_principal.is_known_address */
-    struct conn_clock clocks[BUDGET_POOL_COUNT];
+    struct conn_pool_time times[BUDGET_POOL_COUNT];
     uint64_t yield_us; /* deadline for the current chunk of input */
     bool is_chunk_anonymous;
     uint64_t cpu_us;      /* a recent reading of the loop's CPU time */
     uint64_t cpu_read_us; /* when it was taken */
     struct timer backlog_timer;
-    struct list throttled;       /* authenticated principals with a backlog and a resume_ms */
-    uint64_t throttled_until_ms; /* their earliest resume_ms */
+    struct list cpu_throttled; /* authenticated principals with a backlog and a resume_ms */
+    uint64_t cpu_resume_ms;    /* their earliest resume_ms */
     struct list all;
     struct list dirty;
     struct list dead;
-    struct list held; /* in conn_hold order */
+    struct list throttled; /* in conn_throttle order */
     size_t count;
     struct conn_spare *spare; /* free list of output buffers */
     size_t spare_count;
@@ -173,17 +173,17 @@ struct conn {
     struct conn_set *set;
     struct list link; /* set->all, or set->dead */
     struct list dirty_link;
-    struct list hold_link; /* set->held */
+    struct list throttle_link; /* set->throttled */
     struct wire_stream stream;
     unsigned kind; /* bits of enum conn_kind */
     enum conn_protocol protocol;
     bool established;     /* the handshake is complete */
     bool reading;         /* a receive is in flight */
     bool paused;          /* do not receive */
-    bool is_full;         /* the session accepts no input until conn_resume_input */
+    bool suspended;       /* the session accepts no input until conn_resume_input */
     bool sending;         /* a send is in flight: the kernel is using out.data */
     bool close_when_sent; /* close once all output is sent */
-    bool read_all;        /* the client has half-closed and is waiting for the response */
+    bool half_closed;     /* the client has half-closed and is waiting for the response */
     bool ending;          /* on set->dead, or already torn down */
     bool may_drain;       /* closing, but output already in the kernel should be delivered */
     bool is_draining;     /* closing, but back on set->all until drained */
@@ -206,7 +206,7 @@ struct conn {
     uint64_t accepted_ms;
     uint64_t received_ms; /* when input last arrived */
     uint64_t sending_ms;  /* when the in-flight send started */
-    uint64_t held_ms;     /* when conn_hold was called */
+    uint64_t throttle_ms; /* when conn_throttle was called */
     uint64_t linger_ms;   /* when the lingering close ends, or 0 */
     struct conn_buffer buffers[IO_DIRECTION_COUNT];
     uint32_t unacknowledged_bytes; /* at the latest check after the final send */
@@ -245,12 +245,12 @@ void conn_fail(struct conn *c, enum conn_end end);
 /* Returns whether the connection is anonymous and other anonymous input is backlogged. */
 bool conn_is_contended(const struct conn *c);
 
-/* Stops reading from the connection until it is released or CONN_HOLD_MS have passed. Its requests
+/* Stops reading from the connection until unthrottled, for at most CONN_THROTTLE_MS. Its requests
  * queue up at the client, at no cost to the server. A second call has no effect. */
-void conn_hold(struct conn *c);
+void conn_throttle(struct conn *c);
 
-/* Releases the `count` connections that have been held longest. */
-void conn_set_release(struct conn_set *set, size_t count);
+/* Resumes the `count` connections that have been throttled longest. */
+void conn_set_unthrottle(struct conn_set *set, size_t count);
 
 /* Between these two calls, input goes to the backlog instead of the session. */
 void conn_suspend_input(struct conn *c);
@@ -278,7 +278,7 @@ void conn_mark_dirty(struct conn *c);
 void conn_establish(struct conn *c);
 
 /* Closes the connection once all output has been sent. */
-void conn_close_flushed(struct conn *c);
+void conn_close_when_sent(struct conn *c);
 
 /* Arranges for events->time to be called no later than at_ms. */
 void conn_wake_by(struct conn *c, uint64_t at_ms);

@@ -69,8 +69,8 @@ static bool has_backlog(const struct conn *c)
 static bool should_read(const struct conn *c)
 {
     bool is_full = c->backlog.size >= CONN_BACKLOG_BYTES ||
-                   (c->backlog.size > 0 && c->unserved_receives >= WIRE_HELD_RECEIVES);
-    return !c->paused && (c->stream.filtered || !is_full) && list_is_empty(&c->hold_link);
+                   (c->backlog.size > 0 && c->unserved_receives >= WIRE_BACKLOG_RECVS);
+    return !c->paused && (c->stream.filtered || !is_full) && list_is_empty(&c->throttle_link);
 }
 
 bool conn_read(struct conn *c)
@@ -87,7 +87,7 @@ static void read_stop(struct conn *c)
 
 static void read_resume(struct conn *c)
 {
-    if (should_read(c) && !c->reading && !c->read_all && !conn_read(c))
+    if (should_read(c) && !c->reading && !c->half_closed && !conn_read(c))
         conn_fail(c, CONN_END_NOMEM);
 }
 
@@ -101,7 +101,7 @@ static void conn_reject_http1(struct conn *c)
     }
     memcpy(space, wrong_version, sizeof wrong_version - 1);
     c->set->options.counters->broken++;
-    conn_close_flushed(c);
+    conn_close_when_sent(c);
 }
 
 /* `earlier` was too short to detect the protocol, so it cannot be a complete request. */
@@ -158,9 +158,9 @@ static uint64_t quantum_us(enum budget_pool_id pool)
 
 static bool has_time(const struct conn_set *set, enum budget_pool_id pool, uint64_t until_us)
 {
-    const struct conn_clock *clock = &set->clocks[pool];
-    return clock->spent_us < until_us &&
-           (clock->resume_ms == 0 || clock->resume_ms <= io_now_ms(set->options.io));
+    const struct conn_pool_time *used = &set->times[pool];
+    return used->spent_us < until_us &&
+           (used->resume_ms == 0 || used->resume_ms <= io_now_ms(set->options.io));
 }
 
 bool conn_is_contended(const struct conn *c)
@@ -171,14 +171,14 @@ bool conn_is_contended(const struct conn *c)
 
 static bool takes_input(const struct conn *c)
 {
-    return !c->ending && !c->paused && !c->is_full;
+    return !c->ending && !c->paused && !c->suspended;
 }
 
 /* One handler can run far longer than the quantum. The responsible client is then throttled for an
  * equal time, so it gets at most half of the loop. io_now_ms is still the start of the turn. */
-static uint64_t throttle_until_ms(const struct conn_set *set, const struct conn_clock *clock)
+static uint64_t cpu_throttle_end(const struct conn_set *set, const struct conn_pool_time *used)
 {
-    return io_now_ms(set->options.io) + (2 * clock->spent_us - clock->descheduled_us) / 1000;
+    return io_now_ms(set->options.io) + (2 * used->spent_us - used->descheduled_us) / 1000;
 }
 
 /* Reading the CPU time is too slow to do for every chunk, so it is sampled at this interval. */
@@ -209,20 +209,20 @@ static void time_charge(struct conn *c, struct budget_identity payer, uint64_t s
     struct budget *b = &c->set->budget;
     struct budget_principal *p = conn_account(c)->principal;
     bool is_anonymous = payer.tier == BUDGET_ANONYMOUS;
-    struct conn_clock *clock =
-        &c->set->clocks[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
+    struct conn_pool_time *used =
+        &c->set->times[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
     /* Otherwise thousands of connections could flood the loop with tiny receives for free. */
-    clock->spent_us += is_anonymous ? (uint64_t)c->unserved_receives * CONN_RECEIVE_US : 0;
+    used->spent_us += is_anonymous ? (uint64_t)c->unserved_receives * CONN_RECEIVE_US : 0;
     c->unserved_receives = 0;
     uint64_t ran_us = spent_us - descheduled_us(c->set, spent_us);
-    clock->spent_us += spent_us;
-    clock->descheduled_us += spent_us - ran_us;
+    used->spent_us += spent_us;
+    used->descheduled_us += spent_us - ran_us;
     budget_spend(b, payer, BUDGET_QUEUE_INPUT, ran_us, conn_now_ms(c));
     if (p->identity.tier != payer.tier || p->identity.id != payer.id)
         budget_spend(b, p->identity, BUDGET_QUEUE_INPUT, ran_us, conn_now_ms(c));
     if (spent_us > 2 * CONN_AUTHENTICATED_US && pool_of(c) == BUDGET_POOL_AUTHENTICATED &&
         p->pool->holders[BUDGET_CONNECTIONS] > 1)
-        p->resume_ms = throttle_until_ms(c->set, clock);
+        p->resume_ms = cpu_throttle_end(c->set, used);
 }
 
 void conn_usage_charge_time(struct conn_usage *usage, uint64_t spent_us)
@@ -239,7 +239,7 @@ void conn_on_read_time(struct wire_stream *s, uint64_t spent_us)
     conn_usage_charge_time(&c->usage, spent_us);
 }
 
-static bool is_throttled(const struct conn *c)
+static bool is_cpu_throttled(const struct conn *c)
 {
     uint64_t resume_ms = c->usage.account.principal->resume_ms;
     return resume_ms != 0 && resume_ms > conn_now_ms(c);
@@ -250,7 +250,7 @@ static bool is_throttled(const struct conn *c)
 static uint64_t slice_us(const struct conn *c, uint64_t until_us)
 {
     enum { CONTENDED_US = 50 };
-    uint64_t left_us = until_us - c->set->clocks[pool_of(c)].spent_us;
+    uint64_t left_us = until_us - c->set->times[pool_of(c)].spent_us;
     return conn_is_contended(c) && left_us > CONTENDED_US ? CONTENDED_US : left_us;
 }
 
@@ -291,11 +291,11 @@ static void backlog_enqueue(struct conn *c)
 static void backlog_wake(struct conn_set *set)
 {
     struct io *io = set->options.io;
-    uint64_t at_ms = list_is_empty(&set->throttled) ? UINT64_MAX : set->throttled_until_ms;
+    uint64_t at_ms = list_is_empty(&set->cpu_throttled) ? UINT64_MAX : set->cpu_resume_ms;
     for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
         if (budget_has_queued(&set->budget, pool, BUDGET_QUEUE_INPUT) &&
-            set->clocks[pool].resume_ms < at_ms)
-            at_ms = set->clocks[pool].resume_ms;
+            set->times[pool].resume_ms < at_ms)
+            at_ms = set->times[pool].resume_ms;
     }
     if (at_ms == UINT64_MAX)
         return;
@@ -336,7 +336,7 @@ static bool backlog_decrypt(struct conn *c, uint64_t until_us)
     for (int i = 0; i < RECORD_CHUNKS && c->backlog.size == 0 && has_backlog(c); i++) {
         wire_decrypt(&c->stream);
         if (!takes_input(c) || pool_of(c) != pool || !has_time(c->set, pool, until_us) ||
-            is_throttled(c))
+            is_cpu_throttled(c))
             return false;
     }
     return c->backlog.size > 0;
@@ -347,10 +347,10 @@ static void backlog_process_chunk(struct conn *c, uint64_t until_us)
     struct budget_account *account = conn_account(c);
     if (!takes_input(c))
         return;
-    if (is_throttled(c)) {
-        budget_skip(account, BUDGET_QUEUE_INPUT, &c->set->throttled);
-        if (account->principal->resume_ms < c->set->throttled_until_ms)
-            c->set->throttled_until_ms = account->principal->resume_ms;
+    if (is_cpu_throttled(c)) {
+        budget_skip(account, BUDGET_QUEUE_INPUT, &c->set->cpu_throttled);
+        if (account->principal->resume_ms < c->set->cpu_resume_ms)
+            c->set->cpu_resume_ms = account->principal->resume_ms;
         return;
     }
     if (backlog_decrypt(c, until_us))
@@ -371,10 +371,10 @@ static void backlog_process_chunk(struct conn *c, uint64_t until_us)
 void conn_set_on_backlog_timer(void *owner)
 {
     struct conn_set *set = owner;
-    budget_unskip(&set->budget, BUDGET_QUEUE_INPUT, &set->throttled);
-    set->throttled_until_ms = UINT64_MAX;
+    budget_unskip(&set->budget, BUDGET_QUEUE_INPUT, &set->cpu_throttled);
+    set->cpu_resume_ms = UINT64_MAX;
     for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
-        uint64_t until_us = set->clocks[pool].spent_us + quantum_us(pool);
+        uint64_t until_us = set->times[pool].spent_us + quantum_us(pool);
         struct budget_account *account;
         while (has_time(set, pool, until_us) &&
                (account = budget_next(&set->budget, pool, BUDGET_QUEUE_INPUT)))
@@ -385,11 +385,11 @@ void conn_set_on_backlog_timer(void *owner)
 /* Anonymous clients can use any number of addresses, so they are throttled as a group. */
 void conn_set_input_turn_end(struct conn_set *set)
 {
-    struct conn_clock *anonymous = &set->clocks[BUDGET_POOL_ANONYMOUS];
+    struct conn_pool_time *anonymous = &set->times[BUDGET_POOL_ANONYMOUS];
     if (anonymous->spent_us >= CONN_ANONYMOUS_US)
-        anonymous->resume_ms = throttle_until_ms(set, anonymous);
+        anonymous->resume_ms = cpu_throttle_end(set, anonymous);
     for (size_t pool = 0; pool < BUDGET_POOL_COUNT; pool++)
-        set->clocks[pool].spent_us = set->clocks[pool].descheduled_us = 0;
+        set->times[pool].spent_us = set->times[pool].descheduled_us = 0;
     backlog_wake(set);
 }
 
@@ -398,7 +398,7 @@ static bool may_process_now(const struct conn *c)
 {
     enum budget_pool_id pool = pool_of(c);
     return !conn_is_contended(c) && c->backlog.size == 0 &&
-           has_time(c->set, pool, quantum_us(pool)) && !is_throttled(c) &&
+           has_time(c->set, pool, quantum_us(pool)) && !is_cpu_throttled(c) &&
            !budget_principal_is_queued(&c->usage.account, BUDGET_QUEUE_INPUT);
 }
 
@@ -450,7 +450,7 @@ static void on_recv(void *owner, struct slice bytes, int32_t result)
         return;
     }
     if (result == 0 && c->close_when_sent && c->linger_ms == 0) {
-        c->read_all = true; /* the client has sent its request and is still reading */
+        c->half_closed = true; /* the client has sent its request and is still reading */
         return;
     }
     /* The receive was cancelled for a pause, which may have ended by now. */
@@ -474,34 +474,34 @@ void conn_resume(struct conn *c)
 
 void conn_suspend_input(struct conn *c)
 {
-    c->is_full = true;
+    c->suspended = true;
 }
 
 void conn_resume_input(struct conn *c)
 {
-    c->is_full = false;
+    c->suspended = false;
     backlog_enqueue(c);
 }
 
-void conn_hold(struct conn *c)
+void conn_throttle(struct conn *c)
 {
-    if (c->ending || !list_is_empty(&c->hold_link))
+    if (c->ending || !list_is_empty(&c->throttle_link))
         return;
-    list_push_back(&c->set->held, &c->hold_link);
-    c->held_ms = conn_now_ms(c);
+    list_push_back(&c->set->throttled, &c->throttle_link);
+    c->throttle_ms = conn_now_ms(c);
     c->set->options.counters->held++;
     read_stop(c);
-    conn_wake_by(c, c->held_ms + CONN_HOLD_MS);
+    conn_wake_by(c, c->throttle_ms + CONN_THROTTLE_MS);
 }
 
-void conn_release(struct conn *c)
+void conn_unthrottle(struct conn *c)
 {
-    list_remove(&c->hold_link);
+    list_remove(&c->throttle_link);
     read_resume(c);
 }
 
-void conn_set_release(struct conn_set *set, size_t count)
+void conn_set_unthrottle(struct conn_set *set, size_t count)
 {
-    for (; count > 0 && !list_is_empty(&set->held); count--)
-        conn_release(LIST_ENTRY(set->held.next, struct conn, hold_link));
+    for (; count > 0 && !list_is_empty(&set->throttled); count--)
+        conn_unthrottle(LIST_ENTRY(set->throttled.next, struct conn, throttle_link));
 }

@@ -21,8 +21,8 @@ bool conn_read(struct conn *c);
 void conn_pause(struct conn *c);
 void conn_resume(struct conn *c);
 
-/* Undoes conn_hold. */
-void conn_release(struct conn *c);
+/* Undoes conn_throttle. */
+void conn_unthrottle(struct conn *c);
 
 void conn_on_ciphertext(struct wire_stream *s);
 void conn_on_read_time(struct wire_stream *s, uint64_t spent_us);

@@ -45,7 +45,7 @@ void conn_socket_on_bytes(struct conn *c, enum io_direction d, size_t size)
 }
 
 /* Shrinking a buffer slows down the next burst, so do it only when permits are scarce. */
-static bool is_permit_spare(struct conn *c, enum io_direction d, uint64_t now_ms)
+static bool is_permit_idle(struct conn *c, enum io_direction d, uint64_t now_ms)
 {
     struct io *io = c->set->options.io;
     const struct conn_buffer *b = &c->buffers[d];
@@ -59,7 +59,7 @@ uint64_t conn_socket_check(struct conn *c, uint64_t now_ms)
 {
     struct io *io = c->set->options.io;
     for (enum io_direction d = 0; d < IO_DIRECTION_COUNT; d++) {
-        if (!is_permit_spare(c, d, now_ms))
+        if (!is_permit_idle(c, d, now_ms))
             continue;
         budget_detached_release(&c->buffers[d].permit, 1);
         io->ops->autotune(io, c->stream.fd, permitted_directions(c));

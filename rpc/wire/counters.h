@@ -13,7 +13,7 @@ struct conn_counters {
     uint64_t stalled;  /* the client did not read for write_stall_ms */
     uint64_t silent;   /* no handshake within 10 s, or no response to a ping */
     uint64_t pinging;  /* too_many_pings */
-    uint64_t held;     /* times that reading was paused by conn_hold */
+    uint64_t held;     /* times that reading was paused by conn_throttle */
     uint64_t deferred; /* times that input had to wait for event loop time */
     uint64_t received_bytes;
     uint64_t sent_bytes;

@@ -31,19 +31,19 @@ struct wire_filtered {
     enum wire_handshake handshake_result;
     atomic_bool is_abandoned; /* shut down: the input is no longer needed */
 
-    struct buffer held; /* ciphertext, consumed up to held_done_bytes */
-    size_t held_done_bytes;
-    uint32_t held_receives;
-    struct slice fresh; /* during `offer`: ciphertext that is still in the receive buffer */
-    bool has_leftover;  /* the filter may hold input that followed the handshake */
-    bool is_offering;
+    struct buffer backlog; /* ciphertext, consumed up to backlog_offset */
+    size_t backlog_offset;
+    uint32_t backlog_recvs;
+    struct slice borrowed; /* during `dispatch`: ciphertext that is still in the receive buffer */
+    bool has_leftover;     /* the filter may hold input that followed the handshake */
+    bool in_dispatch;
 
     io_recv_fn *recv_fn; /* the owner's callback; NULL: no receive is pending */
     void *recv_owner;
-    bool is_receiving;  /* a receive on the socket is in flight */
-    bool is_cancelled;  /* the socket receive has been cancelled */
-    bool is_held_back;  /* do not receive until `held` is consumed */
-    int32_t recv_ended; /* result of the socket's last receive */
+    bool is_receiving;   /* a receive on the socket is in flight */
+    bool is_cancelled;   /* the socket receive has been cancelled */
+    bool is_recv_paused; /* do not receive until `backlog` is consumed */
+    int32_t recv_ended;  /* result of the socket's last receive */
 
     io_done_fn *send_fn; /* the owner's callback; NULL: no send is pending */
     void *send_owner;
@@ -78,7 +78,7 @@ void wire_prioritize(struct wire_stream *s)
         s->io->ops->prioritize(s->io, s->recv_ref);
 }
 
-/* ---- held ciphertext ---- */
+/* ---- the ciphertext backlog ---- */
 
 static struct slice chunk_of(const struct buffer *b, size_t done_bytes)
 {
@@ -90,22 +90,22 @@ static struct slice chunk_of(const struct buffer *b, size_t done_bytes)
 
 static bool has_ciphertext(const struct wire_filtered *f)
 {
-    return f->is_established && (f->held.size > 0 || f->fresh.size > 0 || f->has_leftover);
+    return f->is_established && (f->backlog.size > 0 || f->borrowed.size > 0 || f->has_leftover);
 }
 
 static void report_memory(struct wire_filtered *f)
 {
     if (f->stream->on_memory)
         f->stream->on_memory(f->stream, f->has_begun && !f->is_established,
-                             f->held.capacity + f->job_input.capacity);
+                             f->backlog.capacity + f->job_input.capacity);
 }
 
 static void input_drop(struct wire_filtered *f)
 {
-    bool had_buffer = f->held.capacity > 0;
-    buffer_done(&f->held);
-    f->held_done_bytes = 0;
-    f->fresh.size = 0;
+    bool had_buffer = f->backlog.capacity > 0;
+    buffer_done(&f->backlog);
+    f->backlog_offset = 0;
+    f->borrowed.size = 0;
     f->has_leftover = false;
     if (had_buffer)
         report_memory(f);
@@ -115,7 +115,7 @@ static void input_drop(struct wire_filtered *f)
 
 static void receive_stop(struct wire_filtered *f)
 {
-    f->is_held_back = false;
+    f->is_recv_paused = false;
     if (f->is_receiving && !f->is_cancelled)
         io_cancel(f->stream->io, f->stream->recv_ref);
     f->is_cancelled = true;
@@ -141,7 +141,7 @@ static int32_t recv_result(const struct wire_filtered *f)
  * other operation is pending. */
 static void complete_pending(struct wire_filtered *f)
 {
-    if (f->is_queued || f->has_job || f->is_offering)
+    if (f->is_queued || f->has_job || f->in_dispatch)
         return;
     if (f->failed != 0 || f->has_ended || (!f->is_receiving && f->recv_ended != -ECANCELED))
         input_drop(f);
@@ -157,7 +157,7 @@ static void complete_pending(struct wire_filtered *f)
         if (was_last || f->has_job) /* the owner has shut the stream down */
             return;
     }
-    if (f->recv_fn && !f->is_receiving && !f->is_held_back && !has_ciphertext(f) &&
+    if (f->recv_fn && !f->is_receiving && !f->is_recv_paused && !has_ciphertext(f) &&
         (f->send_fn || !f->is_sending)) {
         io_recv_fn *fn = f->recv_fn;
         f->recv_fn = NULL;
@@ -245,34 +245,34 @@ static void deliver(struct wire_filtered *f)
 }
 
 /* Completions that the kernel has already queued still arrive after the pause. */
-static void hold(struct wire_filtered *f, struct slice bytes)
+static void backlog_add(struct wire_filtered *f, struct slice bytes)
 {
-    f->held_receives = f->held.size > 0 ? f->held_receives + 1 : 1;
-    bool is_full =
-        f->held.size + bytes.size >= WIRE_HELD_BYTES || f->held_receives >= WIRE_HELD_RECEIVES;
-    if (!buffer_add(&f->held, bytes)) {
+    f->backlog_recvs = f->backlog.size > 0 ? f->backlog_recvs + 1 : 1;
+    bool is_full = f->backlog.size + bytes.size >= WIRE_BACKLOG_BYTES ||
+                   f->backlog_recvs >= WIRE_BACKLOG_RECVS;
+    if (!buffer_add(&f->backlog, bytes)) {
         fail(f, -ENOMEM);
     } else if (is_full && f->is_receiving && !f->is_cancelled) {
         receive_stop(f);
-        f->is_held_back = true;
+        f->is_recv_paused = true;
     }
     report_memory(f);
 }
 
 static void decrypt_chunk(struct wire_filtered *f)
 {
-    struct slice chunk = chunk_of(&f->held, f->held_done_bytes);
+    struct slice chunk = chunk_of(&f->backlog, f->backlog_offset);
     if (chunk.size > 0) {
-        f->held_done_bytes += chunk.size;
-    } else if (f->fresh.size > 0) {
-        chunk = f->fresh;
+        f->backlog_offset += chunk.size;
+    } else if (f->borrowed.size > 0) {
+        chunk = f->borrowed;
         chunk.size = chunk.size < WIRE_DECRYPT_BYTES ? chunk.size : WIRE_DECRYPT_BYTES;
-        f->fresh = slice_of(f->fresh.data + chunk.size, f->fresh.size - chunk.size);
+        f->borrowed = slice_of(f->borrowed.data + chunk.size, f->borrowed.size - chunk.size);
     }
     f->has_leftover = false;
     if (chunk.size > 0 && !f->filter->ops->take(f->state, chunk))
         fail(f, -EPROTO);
-    if (f->held.size > 0 && f->held_done_bytes == f->held.size)
+    if (f->backlog.size > 0 && f->backlog_offset == f->backlog.size)
         input_drop(f);
     if (f->failed == 0)
         deliver(f);
@@ -282,21 +282,21 @@ static void decrypt_chunk(struct wire_filtered *f)
 }
 
 /* Bytes that the owner decrypts immediately are not copied. */
-static void offer(struct wire_filtered *f, struct slice bytes)
+static void dispatch(struct wire_filtered *f, struct slice bytes)
 {
-    if (f->held.size > 0 && bytes.size > 0)
-        hold(f, bytes);
+    if (f->backlog.size > 0 && bytes.size > 0)
+        backlog_add(f, bytes);
     else
-        f->fresh = bytes;
-    f->is_offering = true;
+        f->borrowed = bytes;
+    f->in_dispatch = true;
     if (f->stream->on_ciphertext)
         f->stream->on_ciphertext(f->stream);
     while (!f->stream->on_ciphertext && has_ciphertext(f))
         decrypt_chunk(f);
-    f->is_offering = false;
-    if (f->fresh.size > 0)
-        hold(f, f->fresh);
-    f->fresh.size = 0;
+    f->in_dispatch = false;
+    if (f->borrowed.size > 0)
+        backlog_add(f, f->borrowed);
+    f->borrowed.size = 0;
 }
 
 static void take(struct wire_filtered *f, struct slice bytes)
@@ -304,10 +304,10 @@ static void take(struct wire_filtered *f, struct slice bytes)
     if (f->failed != 0 || f->has_ended || atomic_load(&f->is_abandoned))
         return;
     if (f->is_established) {
-        offer(f, bytes);
+        dispatch(f, bytes);
         return;
     }
-    hold(f, bytes);
+    backlog_add(f, bytes);
     if (!f->is_queued && !f->has_job && f->failed == 0)
         handshake_schedule(f);
 }
@@ -325,12 +325,12 @@ static int raw_recv(struct wire_filtered *f)
 /* Resumes a paused receive once the old one has completed and the ciphertext is consumed. */
 static void receive_resume(struct wire_filtered *f)
 {
-    if (!f->is_held_back || f->is_receiving)
+    if (!f->is_recv_paused || f->is_receiving)
         return;
     bool was_paused = f->recv_ended == -ECANCELED;
-    if (was_paused && (f->held.size > 0 || f->has_job))
+    if (was_paused && (f->backlog.size > 0 || f->has_job))
         return;
-    f->is_held_back = false;
+    f->is_recv_paused = false;
     if (was_paused)
         f->recv_ended = raw_recv(f);
 }
@@ -378,11 +378,11 @@ static void on_revoked(void *owner)
 static void job_input_return(struct wire_filtered *f)
 {
     if (f->job_done_bytes < f->job_input.size && !atomic_load(&f->is_abandoned)) {
-        if (f->held.size > 0 && !buffer_add(&f->job_input, buffer_slice(&f->held)))
+        if (f->backlog.size > 0 && !buffer_add(&f->job_input, buffer_slice(&f->backlog)))
             fail(f, -ENOMEM);
-        buffer_done(&f->held);
-        f->held = f->job_input;
-        f->held_done_bytes = f->job_done_bytes;
+        buffer_done(&f->backlog);
+        f->backlog = f->job_input;
+        f->backlog_offset = f->job_done_bytes;
         f->job_input = buffer_growable(BUFFER_UNCAPPED);
     }
     buffer_done(&f->job_input);
@@ -408,8 +408,8 @@ static void handshake_finish(struct io_job *job)
     bool is_wanted = f->failed == 0 && !atomic_load(&f->is_abandoned);
     f->has_leftover = is_wanted && f->is_established;
     if (f->has_leftover)
-        offer(f, slice_of(NULL, 0));
-    else if (is_wanted && f->held.size > 0)
+        dispatch(f, slice_of(NULL, 0));
+    else if (is_wanted && f->backlog.size > 0)
         handshake_schedule(f);
     receive_resume(f);
     complete_pending(f);
@@ -426,9 +426,9 @@ static void handshake_start(struct handshake_step *step)
 {
     struct wire_filtered *f = LIST_ENTRY(step, struct wire_filtered, step);
     f->is_queued = false;
-    f->job_input = f->held;
+    f->job_input = f->backlog;
     f->job_done_bytes = 0;
-    f->held = buffer_growable(BUFFER_UNCAPPED);
+    f->backlog = buffer_growable(BUFFER_UNCAPPED);
     job_start(f, handshake_run, handshake_finish);
 }
 
@@ -475,8 +475,8 @@ bool wire_open(struct wire_stream *s, struct io *io, int fd, struct wire_filter 
     f->stream = s;
     f->filter = filter;
     f->state = state;
-    f->held = buffer_growable(BUFFER_UNCAPPED); /* receiving pauses at WIRE_HELD_BYTES */
-    f->out = buffer_growable(BUFFER_UNCAPPED);  /* loaded one chunk at a time */
+    f->backlog = buffer_growable(BUFFER_UNCAPPED); /* receiving pauses at WIRE_BACKLOG_BYTES */
+    f->out = buffer_growable(BUFFER_UNCAPPED);     /* loaded one chunk at a time */
     f->is_initiator = side == WIRE_DIALLED;
     s->filtered = f;
     return true;
@@ -500,7 +500,7 @@ void wire_decrypt(struct wire_stream *s)
     struct wire_filtered *f = s->filtered;
     ASSERT(has_ciphertext(f));
     decrypt_chunk(f);
-    if (f->is_offering)
+    if (f->in_dispatch)
         return;
     receive_resume(f);
     complete_pending(f);
@@ -573,7 +573,7 @@ void wire_shutdown(struct wire_stream *s)
     s->io->ops->shutdown(s->io, s->fd);
     if (!f || atomic_exchange(&f->is_abandoned, true))
         return;
-    f->is_held_back = false;
+    f->is_recv_paused = false;
     input_drop(f);
     if (f->has_job)
         return;
@@ -595,7 +595,7 @@ void wire_close(struct wire_stream *s)
         ASSERT(!f->is_receiving && !f->is_sending && !f->is_queued && !f->has_job);
         if (f->state)
             f->filter->ops->close(f->state);
-        buffer_done(&f->held);
+        buffer_done(&f->backlog);
         buffer_done(&f->out);
         free(f);
         s->filtered = NULL;
@@ -609,7 +609,7 @@ bool wire_is_encrypted(const struct wire_stream *s)
     return f && f->is_established && f->filter->ops->is_encrypted(f->state);
 }
 
-const char *wire_user(const struct wire_stream *s)
+const char *wire_cert_name(const struct wire_stream *s)
 {
     const struct wire_filtered *f = s->filtered;
     return f && f->is_established ? f->filter->ops->user(f->state) : NULL;

@@ -8,10 +8,9 @@
  *           operations have completed.
  * Thread:   the event loop. Handshakes run as jobs.
  * Bounds:   with a filter, up to WIRE_CHUNK_BYTES are being sent. Receiving pauses while
- *           WIRE_HELD_BYTES of ciphertext await the handshake or wire_decrypt. Idle streams hold no
- *           buffer.
- * Errors:   a failed handshake, invalid input or revoked credentials fail both operations with
- *           -EPROTO. */
+ *           WIRE_BACKLOG_BYTES of ciphertext await the handshake or wire_decrypt. Idle streams hold
+ * no buffer. Errors:   a failed handshake, invalid input or revoked credentials fail both
+ * operations with -EPROTO. */
 #ifndef RPC_WIRE_STREAM_H
 #define RPC_WIRE_STREAM_H
 
@@ -21,8 +20,8 @@
 
 enum {
     WIRE_CHUNK_BYTES = 128 * 1024,
-    WIRE_HELD_BYTES = 16 * 1024,
-    WIRE_HELD_RECEIVES = 8,    /* also pauses receiving: even a tiny receive costs time */
+    WIRE_BACKLOG_BYTES = 16 * 1024,
+    WIRE_BACKLOG_RECVS = 8,    /* also pauses receiving: even a tiny receive costs time */
     WIRE_DECRYPT_BYTES = 2048, /* the most ciphertext passed to the filter at a time */
 };
 
@@ -38,8 +37,8 @@ struct wire_stream {
     /* The hooks are optional and may be set after wire_open.
      *
      * Lets the owner account for memory. in_handshake is true while the filter holds state for an
-     * unfinished handshake, and held_bytes is the buffered ciphertext. */
-    void (*on_memory)(struct wire_stream *s, bool in_handshake, size_t held_bytes);
+     * unfinished handshake, and backlog_bytes is the buffered ciphertext. */
+    void (*on_memory)(struct wire_stream *s, bool in_handshake, size_t backlog_bytes);
     /* Reports that ciphertext has arrived. The owner calls wire_decrypt, now or when it has time.
      * Without this hook, all of it is decrypted immediately. */
     void (*on_ciphertext)(struct wire_stream *s);
@@ -85,7 +84,7 @@ void wire_close(struct wire_stream *s);
 bool wire_is_encrypted(const struct wire_stream *s);
 
 /* Returns the name in the peer's certificate, or NULL. Valid until wire_close. */
-const char *wire_user(const struct wire_stream *s);
+const char *wire_cert_name(const struct wire_stream *s);
 
 /* Returns whether the peer has proved that it is `host`, or true if no proof is required. */
 bool wire_proves_host(const struct wire_stream *s, const char *host);

@@ -378,7 +378,7 @@ static bool state_is_encrypted(const void *state)
 
 static bool is_revoked(const struct tls_state *s)
 {
-    if (!tls_contexts_revoke(&s->tls->contexts, s->ssl))
+    if (!tls_peer_is_revoked(&s->tls->contexts, s->ssl))
         return false;
     if (log_limit_allows(&s->tls->warning_limit, slice_of_text("revoked"), io_now_ms(s->tls->io)))
         LOG_WARNF("closing a connection whose certificate was revoked",
@@ -400,7 +400,7 @@ static bool state_watch(void *state, void (*on_revoked)(void *owner), void *owne
     return true;
 }
 
-void tls_end_revoked(struct tls *t)
+void tls_close_revoked(struct tls *t)
 {
     for (struct list *at = t->watched.next; at != &t->watched;) {
         struct tls_state *s = LIST_ENTRY(at, struct tls_state, link);

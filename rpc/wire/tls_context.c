@@ -213,7 +213,7 @@ static bool rules_set(SSL_CTX *ctx, const struct tls_settings *s, struct error *
     return !is_configured(s->crl_file) || crls_read(rules, s->crl_file, error);
 }
 
-bool tls_contexts_revoke(const struct tls_contexts *c, const SSL *ssl)
+bool tls_peer_is_revoked(const struct tls_contexts *c, const SSL *ssl)
 {
     const struct rules *rules = SSL_CTX_get_ex_data(c->dialled, rules_index);
     X509 *cert = SSL_get0_peer_certificate(ssl);

@@ -75,7 +75,7 @@ static void refresh_apply(struct tls *t)
     t->counters.reloads++;
     t->warned_days = INT64_MAX;
     LOG_INFOF("reloaded TLS files", log_text("for", t->settings.name));
-    tls_end_revoked(t);
+    tls_close_revoked(t);
 }
 
 void tls_refresh(struct tls *t)

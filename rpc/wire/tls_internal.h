@@ -32,7 +32,7 @@ void tls_contexts_free(struct tls_contexts *c);
 
 /* Returns whether these CRLs revoke any of the peer's certificates on an established connection. A
  * resumed session has no chain, so only the leaf certificate is checked. */
-bool tls_contexts_revoke(const struct tls_contexts *c, const SSL *ssl);
+bool tls_peer_is_revoked(const struct tls_contexts *c, const SSL *ssl);
 
 /* Writes the common name as UTF-8. Returns false, writing nothing, if the name is missing, is too
  * long or contains a NUL, since a truncated name could identify a different user. */
@@ -84,6 +84,6 @@ void tls_refresh_start(struct tls *t);
 void tls_free(struct tls *t);
 
 /* Closes the connections whose certificates are revoked by the current CRLs. */
-void tls_end_revoked(struct tls *t);
+void tls_close_revoked(struct tls *t);
 
 #endif

@@ -19,7 +19,7 @@ static void serve(struct api_call *call, const ProtobufCMessage *request)
         api_call_abort(call, ETCD_E_NO_AUDIT);
         return;
     }
-    if (!(call->method->traits & API_TAKES_SPACE) || api_has_space(call, request))
+    if (!(call->method->traits & API_USES_QUOTA) || api_has_space(call, request))
         call->method->handle(call, request);
 }
 
@@ -55,8 +55,8 @@ static void on_auth_known(struct read *read, enum etcd_error error)
     api_wait_end(d->call);
     api_call_on_cancel(d->call, NULL, NULL);
     if (error == ETCD_OK) {
-        sessions_see_keys(&api->sessions, api_auth(api)); /* api_turn_end comes too late */
-        if (grpc_call_identify_again(d->call->grpc))
+        sessions_track_keys(&api->sessions, api_auth(api)); /* api_turn_end comes too late */
+        if (grpc_call_reidentify(d->call->grpc))
             api_admit(d->call, d->request);
         else
             api_call_abort(d->call, ETCD_E_TOO_MANY_REQUESTS);
@@ -83,7 +83,7 @@ static void await_auth(struct api_call *call, const ProtobufCMessage *request)
     if (!d)
         return;
     api_call_on_cancel(call, await_on_cancel, d);
-    slow_wait_begin(call);
+    slow_raft_wait_begin(call);
     node_await_auth(call->api->options.node, &d->read);
 }
 
@@ -136,7 +136,7 @@ static void confirm_denial(struct api_call *call, const ProtobufCMessage *reques
 /* ---- the decision ---- */
 
 /* Whether the call is served from this member's state. */
-static bool concerns_keys(const struct api_method *method)
+static bool accesses_keys(const struct api_method *method)
 {
     return method->access == API_READS_KEYS || method->access == API_WRITES_KEYS;
 }
@@ -152,7 +152,7 @@ void api_admit(struct api_call *call, const ProtobufCMessage *request)
         refuse(call, error);
         return;
     }
-    if (concerns_keys(call->method) && node_has_corrupt_alarm(call->api->options.node)) {
+    if (accesses_keys(call->method) && node_has_corrupt_alarm(call->api->options.node)) {
         api_call_abort(call, ETCD_E_CORRUPT);
         return;
     }

@@ -31,7 +31,7 @@ static void streams_check_later(struct api *api)
 }
 
 /* Closes streams that have lost their login or leader, one slice per turn (I10). Closing a stream
- * also closes its inner streams (inner_call.h), which are often next in the list. */
+ * also closes its nested streams (nested_call.h), which are often next in the list. */
 static void streams_check(struct api *api)
 {
     struct io *io = api->options.io;
@@ -45,7 +45,7 @@ static void streams_check(struct api *api)
         bool is_known = node_auth_is_known(api->options.node);
         if (is_known && caller_is_refused(call))
             api_call_abort(call, node_auth_refusal(api->options.node));
-        else if (is_known && caller_is_logged_out(call))
+        else if (is_known && caller_login_revoked(call))
             api_call_abort(call, ETCD_E_PERMISSION_DENIED);
         else if (api->leader_misses >= LEADER_MISSES_MAX && requires_leader(call))
             api_call_abort(call, ETCD_E_NO_LEADER);
@@ -134,7 +134,7 @@ void api_set_limits(const struct api *api, struct budget *budget)
     const struct api_options *o = &api->options;
     /* Logins are the only anonymous calls that reach the node's queues, and call eviction bounds
      * them. A lower limit here would let a flood block all logins. */
-    uint32_t queue_max = node_waiting(o->node).max;
+    uint32_t queue_max = node_pending(o->node).max;
     struct budget_limit queue = { .max = queue_max, .anonymous_max = GRPC_ANONYMOUS_CALLS_MAX };
     budget_set_limit(budget, BUDGET_WRITES, queue);
     budget_set_limit(budget, BUDGET_READS, queue);
@@ -157,7 +157,7 @@ void api_set_limits(const struct api *api, struct budget *budget)
 static uint64_t capacity_left(const struct api *api, const struct budget *budget,
                               enum budget_resource queue)
 {
-    struct node_waiting waiting = node_waiting(api->options.node);
+    struct node_pending waiting = node_pending(api->options.node);
     uint64_t queued = queue == BUDGET_WRITES ? waiting.writes : waiting.reads;
     uint64_t limit = budget->pools[BUDGET_POOL_ANONYMOUS].used[queue] + waiting.max / 2;
     limit += queue == BUDGET_READS ? (uint64_t)api->probes_waiting : 0;
@@ -172,7 +172,7 @@ static void resume_input(struct api *api, struct grpc_server *grpc)
     uint64_t reads = capacity_left(api, grpc_server_budget(grpc), BUDGET_READS);
     uint64_t left = writes < reads ? writes : reads;
     if (left > 0)
-        grpc_server_resume(grpc, 1 + left / REQUESTS_EACH);
+        grpc_server_unthrottle(grpc, 1 + left / REQUESTS_EACH);
 }
 
 /* A connection is charged to a user name, not to a login, so assume that its login predates the
@@ -204,11 +204,11 @@ static void enforce_auth_changes(struct api *api, struct grpc_server *grpc)
 void api_turn_end(struct api *api, struct grpc_server *grpc)
 {
     if (node_auth_is_known(api->options.node))
-        sessions_see_keys(&api->sessions, api_auth(api));
+        sessions_track_keys(&api->sessions, api_auth(api));
     enforce_auth_changes(api, grpc);
     streams_check(api);
     resume_input(api, grpc);
-    long_reads_turn_end(api, grpc_server_drains(grpc));
+    long_reads_turn_end(api, grpc_server_drain_count(grpc));
     cold_on_turn(&api->cold, node_page_faults(api->options.node));
     short_reads_turn_end(&api->short_reads);
 }
@@ -217,18 +217,18 @@ bool api_wait_begin(struct api_call *call, enum budget_resource queue)
 {
     struct budget_account *account = api_call_account(call);
     api_queue_release(call);
-    slow_wait_begin(call);
+    slow_raft_wait_begin(call);
     call->queue = queue;
     call->is_queued = budget_take(account, queue, 1);
     if (capacity_left(call->api, account->budget, queue) == 0 && budget_is_heavy(account, queue))
-        api_call_hold(call);
+        api_call_throttle(call);
     return call->is_queued;
 }
 
 void api_wait_end(struct api_call *call)
 {
     api_queue_release(call);
-    slow_wait_end(call);
+    slow_raft_wait_end(call);
 }
 
 void api_queue_release(struct api_call *call)

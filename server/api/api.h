@@ -78,7 +78,7 @@ struct api {
     struct short_reads short_reads;
     struct cold cold;
     uint64_t cold_reads;
-    uint64_t drains;        /* as of the last turn */
+    uint64_t decongestions; /* times a congested connection recovered, as of the last turn */
     uint64_t packing_bytes; /* see large_response.h */
     uint64_t jobs_refused;  /* by read_waits_max */
     uint64_t views_refused; /* because all views were in use */

@@ -65,7 +65,7 @@ void api_audit_request(const struct api_call *call, const ProtobufCMessage *requ
     const struct api *api = call->api;
     char from[ADDR_TEXT_BYTES_MAX];
     if (api->options.audit_level < level_of(call->method) || (call->method->traits & API_ROUTINE) ||
-        grpc_call_is_inner(call->grpc))
+        grpc_call_is_nested(call->grpc))
         return;
     struct audit_call record = record_of(api, call->grpc, call, from);
     record.event = AUDIT_REQUEST;
@@ -176,9 +176,9 @@ static enum audit_limit limit_at_end(const struct api_call *call, enum grpc_stat
     bool records_write =
         call->audit.may_have_written && call->api->options.audit_level >= level_of(call->method);
     bool handler_denied =
-        (call->method->traits & API_CHECKS_ITSELF) && !records_write &&
+        (call->method->traits & API_HANDLER_AUTH) && !records_write &&
         (is_denied(call->method, status, call->audit.error) || caller_is_unknown_user(call));
-    /* A successful inner call proves the login, even if this lagging member could not verify it at
+    /* A successful nested call proves the login, even if this lagging member could not verify it at
      * first. */
     bool is_authorized = call->audit.is_authorized || call->audit.may_have_written;
     return is_authorized && !handler_denied ? AUDIT_UNLIMITED : limit_of(call);
@@ -207,8 +207,8 @@ void api_audit_end(struct api *api, const struct grpc_call *grpc, enum grpc_stat
         audit_release(api->options.audit, call->audit.reserved_bytes);
         budget_release(api_call_account(call), BUDGET_AUDIT_BYTES, call->audit.reserved_bytes);
     }
-    bool is_inner_read = grpc_call_is_inner(grpc) && level_of(method) > AUDIT_WRITES;
-    if (!was_denied && (api->options.audit_level < level_of(method) || is_inner_read))
+    bool is_nested_read = grpc_call_is_nested(grpc) && level_of(method) > AUDIT_WRITES;
+    if (!was_denied && (api->options.audit_level < level_of(method) || is_nested_read))
         return;
     struct audit_call record = record_of(api, grpc, call, from);
     record.event = api_method_is_stream(method) ? AUDIT_END : AUDIT_CALL;

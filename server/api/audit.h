@@ -1,8 +1,8 @@
 /* audit.h: decides which calls the audit log records, and what it records (server/audit/audit.h).
  *
  * Auditing is driven by the method table, so a new method needs no extra code. gRPC calls, JSON
- * gateway calls and rejected calls are all treated alike. An inner call (inner_call.h) gets its own
- * record if it writes or is denied permission.
+ * gateway calls and rejected calls are all treated alike. A nested call (nested_call.h) gets its
+ * own record if it writes or is denied permission.
  *
  * The client controls how long a lock waits or a response stays unread, so the record of a write
  * never waits for anything but the write's own outcome.

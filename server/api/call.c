@@ -110,7 +110,7 @@ static void refuse_anonymous(void *owner, struct grpc_call *grpc)
     if (!call)
         return;
     enum etcd_error error = caller_check(call, ACCESS_USER, NULL);
-    if (call->method->access == API_OPEN && !(call->method->traits & API_CHECKS_ITSELF))
+    if (call->method->access == API_OPEN && !(call->method->traits & API_HANDLER_AUTH))
         error = ETCD_E_REQUEST_TOO_LARGE;
     else if (error == ETCD_OK) /* the auth state has changed since the call began */
         error = ETCD_E_AUTH_UNKNOWN;
@@ -303,7 +303,7 @@ bool api_call_is_congested(const struct api_call *call)
     return grpc_call_is_congested(call->grpc);
 }
 
-void api_call_hold(struct api_call *call)
+void api_call_throttle(struct api_call *call)
 {
-    grpc_call_hold(call->grpc);
+    grpc_call_throttle(call->grpc);
 }

@@ -46,18 +46,18 @@ struct api_call {
     const ProtobufCMessage *checked_request; /* NULL with API_CLIENT_STREAMS */
     bool is_allowed;
 
-    bool is_queued; /* in the node, and charged as `queue` (api_wait_begin) */
+    bool is_queued; /* waits in the node, charged to the `queue` budget (api_wait_begin) */
     enum budget_resource queue;
 
-    /* For slow.h. */
+    /* For the slow request log (slow.h). */
     const ProtobufCMessage *request; /* NULL: a stream */
     size_t request_bytes;
     size_t response_bytes;
     uint64_t keys;          /* keys read for the response */
-    uint64_t wait_began_ms; /* 0: not waiting for other members */
+    uint64_t raft_began_ms; /* 0: not waiting for other members */
     uint64_t waited_ms;
-    uint64_t queue_began_ms; /* 0: not waiting for a thread */
-    uint64_t queued_ms;
+    uint64_t thread_began_ms; /* 0: not waiting for a thread */
+    uint64_t thread_ms;       /* total time spent waiting for a thread */
 
     /* For audit.h. */
     struct {
@@ -65,7 +65,7 @@ struct api_call {
         enum etcd_error error;   /* as passed to api_call_finish */
         bool is_authorized;      /* its handler ran for an authenticated caller */
         bool was_proposed;       /* set by handlers whose requests nest puts or deletes */
-        bool may_have_written;   /* one of its inner calls has succeeded */
+        bool may_have_written;   /* one of its nested calls has succeeded */
         bool is_recorded;        /* by api_audit_applied */
         uint64_t reserved_bytes; /* charged as BUDGET_AUDIT_BYTES */
     } audit;
@@ -141,7 +141,7 @@ bool api_call_is_blocked(const struct api_call *call);
 bool api_call_is_congested(const struct api_call *call);
 
 /* Stops reading from this client for a while. */
-void api_call_hold(struct api_call *call);
+void api_call_throttle(struct api_call *call);
 
 /* Equivalent to protobuf-c's packing, but faster for a long range or a nested transaction.
  * api_message_pack takes and returns the result of api_message_size. */

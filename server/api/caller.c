@@ -57,7 +57,7 @@ static const struct session *session_of(struct api *api, const struct auth_statu
 
 enum login_state {
     LOGIN_VALID,
-    LOGIN_ENDED,
+    LOGIN_REVOKED,
     LOGIN_FOREIGN, /* access_login_is_foreign */
     LOGIN_UNKNOWN, /* the store cannot be read */
 };
@@ -69,8 +69,8 @@ static enum login_state login_state_of(struct api *api, struct slice name,
 {
     if (users_find(keyspace_users(api->options.keyspace), NULL, name, ret_user) != KV_OK)
         return LOGIN_UNKNOWN;
-    if (!(*ret_user)->exists || access_login_has_ended(password_revision, *ret_user))
-        return LOGIN_ENDED;
+    if (!(*ret_user)->exists || access_login_revoked(password_revision, *ret_user))
+        return LOGIN_REVOKED;
     return access_login_is_foreign(password_revision, *ret_user, api_auth(api)) ? LOGIN_FOREIGN
                                                                                 : LOGIN_VALID;
 }
@@ -96,7 +96,7 @@ enum budget_tier caller_login_tier(struct api *api, struct slice name, uint64_t 
     case LOGIN_VALID:
     case LOGIN_FOREIGN: /* the login was accepted before a new range of revisions began */
         return user->is_root ? BUDGET_ROOT : BUDGET_USER;
-    case LOGIN_ENDED:
+    case LOGIN_REVOKED:
         return BUDGET_ANONYMOUS;
     case LOGIN_UNKNOWN:
         break;
@@ -151,7 +151,7 @@ static enum etcd_error identify(struct api_call *call, const struct auth_status 
 
 /* Saves the login in the call, for logging and for its log entry. The messages of a stream nearly
  * always come from the same user. */
-static bool login_keep(struct api_call *call, const struct access_identity *who)
+static bool login_save(struct api_call *call, const struct access_identity *who)
 {
     if (!slice_equal(call->user, who->user) && !arena_copy(call->arena, who->user, &call->user))
         return false;
@@ -185,7 +185,7 @@ static enum etcd_error authorise(struct api_call *call, enum access_need need,
     enum etcd_error error = identify(call, auth, &who);
     if (error != ETCD_OK)
         return error;
-    if (!login_keep(call, &who))
+    if (!login_save(call, &who))
         return ETCD_E_REQUEST_TOO_LARGE;
     enum kv_err err = access_check(users, NULL, &who, need, request, &error);
     return err == KV_OK ? error : error_of(call->api, err);
@@ -219,7 +219,7 @@ void caller_set_user(struct api_call *call)
     const struct auth_status *auth = users_auth(users_of(call));
     struct access_identity who;
     if (auth->is_enabled && !is_operator(call) && identify(call, auth, &who) == ETCD_OK)
-        IGNORE(!login_keep(call, &who), "the call then counts as anonymous");
+        IGNORE(!login_save(call, &who), "the call then counts as anonymous");
 }
 
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request)
@@ -228,10 +228,10 @@ enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessag
         [API_OPEN] = ACCESS_NONE,        [API_USER] = ACCESS_USER,   [API_READS_KEYS] = ACCESS_KEYS,
         [API_WRITES_KEYS] = ACCESS_KEYS, [API_ADMIN] = ACCESS_ADMIN,
     };
-    bool checks_itself = call->method->traits & API_CHECKS_ITSELF;
-    if (checks_itself && node_auth_is_known(call->api->options.node))
+    bool handler_checks = call->method->traits & API_HANDLER_AUTH;
+    if (handler_checks && node_auth_is_known(call->api->options.node))
         caller_set_user(call);
-    return caller_check(call, checks_itself ? ACCESS_NONE : needs[call->method->access], request);
+    return caller_check(call, handler_checks ? ACCESS_NONE : needs[call->method->access], request);
 }
 
 enum etcd_error caller_check_again(struct api_call *call)
@@ -259,7 +259,7 @@ void caller_attribute(const struct api_call *call, struct request *request)
 }
 
 /* Returns false if no view is available to read the user (KV_E_BUSY); the client can retry. */
-bool caller_still_reads(const struct api_call *call, const struct key_range *range, uint64_t *epoch)
+bool caller_may_read(const struct api_call *call, const struct key_range *range, uint64_t *epoch)
 {
     struct users *users = users_of(call);
     const struct auth_status *auth = users_auth(users);
@@ -269,7 +269,7 @@ bool caller_still_reads(const struct api_call *call, const struct key_range *ran
     if (*epoch == auth_epoch(auth) || is_operator(call) || !auth->is_enabled)
         return true;
     if (users_find(users, NULL, call->user, &user) != KV_OK ||
-        access_login_has_ended(call->password_revision, user) ||
+        access_login_revoked(call->password_revision, user) ||
         !(user->is_root || permissions_allow(user->permissions, PERMISSION_READ, range)))
         return false;
     *epoch = auth_epoch(auth);
@@ -296,21 +296,21 @@ bool caller_is_authenticated(const struct api_call *call)
            login_state_of(call->api, name, password_revision, &user) == LOGIN_VALID;
 }
 
-bool caller_is_logged_out(const struct api_call *call)
+bool caller_login_revoked(const struct api_call *call)
 {
     const struct user *user;
     return api_auth(call->api)->is_enabled && call->user.size > 0 &&
-           login_state_of(call->api, call->user, call->password_revision, &user) == LOGIN_ENDED;
+           login_state_of(call->api, call->user, call->password_revision, &user) == LOGIN_REVOKED;
 }
 
 /* ---- for jobs ---- */
 
-enum etcd_error caller_keys_take(struct api_call *call, struct caller_keys *ret_keys)
+enum etcd_error caller_perms_ref(struct api_call *call, struct caller_perms *ret_keys)
 {
     struct users *users = users_of(call);
     const struct user *user;
     *ret_keys =
-        (struct caller_keys){ .has_all = !users_auth(users)->is_enabled || is_operator(call) };
+        (struct caller_perms){ .has_all = !users_auth(users)->is_enabled || is_operator(call) };
     if (ret_keys->has_all)
         return ETCD_OK;
     enum kv_err err = users_find(users, NULL, call->user, &user);
@@ -321,8 +321,8 @@ enum etcd_error caller_keys_take(struct api_call *call, struct caller_keys *ret_
     return ETCD_OK;
 }
 
-void caller_keys_drop(struct caller_keys *keys)
+void caller_perms_unref(struct caller_perms *keys)
 {
     permissions_unref(keys->permissions);
-    *keys = (struct caller_keys){ 0 };
+    *keys = (struct caller_perms){ 0 };
 }

@@ -1,7 +1,7 @@
 /* caller.h: authenticates and authorises the caller.
  *
  * While authentication is enabled, each request is checked against its row in methods.c before its
- * handler runs. Handlers of API_CHECKS_ITSELF methods call caller_check instead. While the process
+ * handler runs. Handlers of API_HANDLER_AUTH methods call caller_check instead. While the process
  * is not serving clients, every check fails with node_auth_refusal, except for health checks and
  * calls on the control socket.
  *
@@ -11,7 +11,7 @@
  *   - on the leader, or in a standby's promotion, from caller_identity (node_authorise_admin);
  *   - after any other wait, by caller_check_again.
  *
- * Thread:   the event loop; struct caller_keys may be read on any thread.
+ * Thread:   the event loop; struct caller_perms may be read on any thread.
  * Errors:   returned to the client. */
 #ifndef SERVER_API_CALLER_H
 #define SERVER_API_CALLER_H
@@ -36,7 +36,7 @@ bool caller_is_refused(const struct api_call *call);
 /* Checks a request against its row in the method table. */
 enum etcd_error caller_check_method(struct api_call *call, const ProtobufCMessage *request);
 
-/* Sets call->user if the caller can be identified. For methods whose inner calls do the checks. */
+/* Sets call->user if the caller can be identified. For methods whose nested calls do the checks. */
 void caller_set_user(struct api_call *call);
 
 /* Validates the token, if any, on a call to an open method, so that clients find out there when it
@@ -63,8 +63,7 @@ void caller_attribute(const struct api_call *call, struct request *request);
 
 /* Whether a stream may still read the range. Nearly free if users and roles have not changed since
  * *epoch, which is updated. */
-bool caller_still_reads(const struct api_call *call, const struct key_range *range,
-                        uint64_t *epoch);
+bool caller_may_read(const struct api_call *call, const struct key_range *range, uint64_t *epoch);
 
 /* Whether the call's login is still valid: the user exists, and the password has not changed since
  * the token was issued. Returns true on the control socket and while authentication is disabled,
@@ -73,14 +72,14 @@ bool caller_is_authenticated(const struct api_call *call);
 
 /* Whether authentication is enabled and the last checked user has been deleted or given a new
  * password since logging in. Returns false if there is no user or the store cannot be read. */
-bool caller_is_logged_out(const struct api_call *call);
+bool caller_login_revoked(const struct api_call *call);
 
 /* The caller's key permissions, for use by a job. */
-struct caller_keys {
+struct caller_perms {
     bool has_all;
     struct permissions *permissions; /* may be NULL with has_all */
 };
-enum etcd_error caller_keys_take(struct api_call *call, struct caller_keys *ret_keys);
-void caller_keys_drop(struct caller_keys *keys); /* accepts a zeroed struct */
+enum etcd_error caller_perms_ref(struct api_call *call, struct caller_perms *ret_keys);
+void caller_perms_unref(struct caller_perms *keys); /* accepts a zeroed struct */
 
 #endif

@@ -69,7 +69,7 @@ static void job_run(struct io_job *io_job)
     bool is_cold = job->type->pool == IO_POOL_DISK;
     uint64_t waits = is_cold ? io->ops->page_faults(io) : 0;
     job->type->run(job);
-    job->has_waited = is_cold && io->ops->page_faults(io) != waits;
+    job->has_faulted = is_cold && io->ops->page_faults(io) != waits;
     if (!job->type->keeps_data)
         arena_done(&job->arena); /* off the loop, since freeing many pages is slow (I10) */
 }
@@ -91,7 +91,7 @@ static void job_done(struct io_job *io_job)
     if (job->type->pool == IO_POOL_READ)
         permit_release(job);
     if (job->type->pool == IO_POOL_DISK)
-        cold_on_reads(&api->cold, 1, job->has_waited);
+        cold_on_reads(&api->cold, 1, job->has_faulted);
     api->has_job_ended |= job->type->pool == IO_POOL_READ || job->has_oversize;
     if (!job->type->keeps_data) {
         kv_view_close(job->view);
@@ -126,7 +126,7 @@ void api_job_free(struct api_job *job)
         return;
     list_remove(&job->call_link);
     kv_view_close(job->view);
-    caller_keys_drop(&job->keys);
+    caller_perms_unref(&job->keys);
     arena_done(&job->arena);
     free(job->response);
     if (job->has_oversize)

@@ -41,7 +41,7 @@ struct api_job {
     void *owner;           /* the handler's state; valid while `call` is set */
     atomic_bool is_cancelled;
     struct arena arena; /* initialised by the handler, if needed */
-    struct caller_keys keys;
+    struct caller_perms keys;
 
     /* Set by api_job_open_view. */
     struct kv_view *view;
@@ -56,7 +56,7 @@ struct api_job {
     size_t response_bytes;
     bool needs_oversize; /* failed because another job held the oversize permit */
 
-    /* Internal, except for io.is_first. */
+    /* Internal, except for io.is_urgent. */
     struct io_job io;
     struct list link;              /* in api->jobs, while it runs */
     struct list call_link;         /* in call->jobs */
@@ -65,7 +65,7 @@ struct api_job {
     struct arena_meter meter;
     uint64_t allowance_bytes;
     bool has_oversize;
-    bool has_waited; /* had a major page fault; measured in IO_POOL_DISK */
+    bool has_faulted; /* had a major page fault; measured in IO_POOL_DISK */
 };
 
 /* Allocates a zeroed struct of `size` bytes that starts with the job. Returns NULL if out of

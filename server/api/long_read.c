@@ -52,7 +52,7 @@ void long_read_begin(struct long_read *read)
     api->read_wait_count++;
     list_init(&read->link);
     list_push_back(&api->read_waits, &read->link);
-    slow_queue_begin(read->call);
+    slow_thread_wait_begin(read->call);
 }
 
 void long_read_refuse(struct long_read *read)
@@ -68,7 +68,7 @@ void long_read_cancel(struct long_read *read)
         return;
     read->is_waiting = false;
     list_remove(&read->link);
-    slow_queue_end(call);
+    slow_thread_wait_end(call);
     budget_release(api_call_account(call), BUDGET_LONG_READ_WAITS, 1);
     call->api->read_wait_count--;
 }
@@ -103,7 +103,7 @@ void long_reads_end_revoked(struct api *api)
     list_move_all(&left, &api->read_waits);
     while ((link = list_pop_front(&left))) {
         list_push_back(&api->read_waits, link);
-        if (caller_is_logged_out(read_of(link)->call))
+        if (caller_login_revoked(read_of(link)->call))
             abort_if_revoked(read_of(link));
     }
 }
@@ -146,10 +146,10 @@ static void waits_advance(struct api *api)
     }
 }
 
-void long_reads_turn_end(struct api *api, uint64_t drains)
+void long_reads_turn_end(struct api *api, uint64_t decongestions)
 {
-    bool may_advance = drains != api->drains || api->has_job_ended;
-    api->drains = drains;
+    bool may_advance = decongestions != api->decongestions || api->has_job_ended;
+    api->decongestions = decongestions;
     api->has_job_ended = false;
     if (may_advance)
         waits_advance(api);

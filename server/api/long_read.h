@@ -45,7 +45,7 @@ enum etcd_error long_read_authorise(const struct long_read *read);
 /* Aborts running reads that are no longer authorised, and the waiting reads of deleted users. */
 void long_reads_end_revoked(struct api *api);
 
-/* Starts the waiting reads that can run now. `drains` is grpc_server_drains. */
-void long_reads_turn_end(struct api *api, uint64_t drains);
+/* Starts waiting reads if a job has ended or a connection is no longer congested. */
+void long_reads_turn_end(struct api *api, uint64_t decongestions);
 
 #endif

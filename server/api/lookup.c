@@ -65,7 +65,7 @@ static enum etcd_error job_fill(struct lookup_job *job, const struct lookup_call
         return ETCD_E_TOO_MANY_REQUESTS;
     job->query = query.data;
     job->build = l->build;
-    return caller_keys_take(l->call, &job->base.keys);
+    return caller_perms_ref(l->call, &job->base.keys);
 }
 
 static struct api_job *job_prepare(struct long_read *read)

@@ -19,14 +19,14 @@ enum api_access {
 };
 
 enum api_trait {
-    API_TAKES_SPACE = 1,    /* rejected while the space quota is exceeded */
+    API_USES_QUOTA = 1,     /* rejected while the space quota is exceeded */
     API_CLIENT_STREAMS = 2, /* the handler runs for each message that the client sends */
     API_SERVER_STREAMS = 4, /* any number of responses */
     /* API_USER, but of little interest to auditors: recorded only at audit level "all" */
     API_ROUTINE = 8,
-    /* The handler or its inner calls check permissions. Must not be combined with API_TAKES_SPACE,
+    /* The handler or its nested calls check permissions. Must not be combined with API_USES_QUOTA,
      * or an anonymous client could raise the NOSPACE alarm. */
-    API_CHECKS_ITSELF = 16,
+    API_HANDLER_AUTH = 16,
     API_HEALTH_CHECK = 32, /* served even before the auth state is known */
 };
 

@@ -3,29 +3,29 @@
 #include "base/log.h"
 #include "server/api/api.h"
 
-enum { KEY_SHOWN_BYTES = 128 };
+enum { KEY_PREFIX_BYTES = 128 };
 
-void slow_wait_begin(struct api_call *call)
+void slow_raft_wait_begin(struct api_call *call)
 {
-    call->wait_began_ms = io_now_ms(call->api->options.io);
+    call->raft_began_ms = io_now_ms(call->api->options.io);
 }
 
-void slow_wait_end(struct api_call *call)
+void slow_raft_wait_end(struct api_call *call)
 {
-    call->waited_ms += io_now_ms(call->api->options.io) - call->wait_began_ms;
-    call->wait_began_ms = 0;
+    call->waited_ms += io_now_ms(call->api->options.io) - call->raft_began_ms;
+    call->raft_began_ms = 0;
 }
 
-void slow_queue_begin(struct api_call *call)
+void slow_thread_wait_begin(struct api_call *call)
 {
-    call->queue_began_ms = io_now_ms(call->api->options.io);
+    call->thread_began_ms = io_now_ms(call->api->options.io);
 }
 
-void slow_queue_end(struct api_call *call)
+void slow_thread_wait_end(struct api_call *call)
 {
-    if (call->queue_began_ms != 0)
-        call->queued_ms += io_now_ms(call->api->options.io) - call->queue_began_ms;
-    call->queue_began_ms = 0;
+    if (call->thread_began_ms != 0)
+        call->thread_ms += io_now_ms(call->api->options.io) - call->thread_began_ms;
+    call->thread_began_ms = 0;
 }
 
 /* Returns a prefix of the request's key, or an empty slice if it has no key. */
@@ -37,7 +37,7 @@ static struct slice key_of(const ProtobufCMessage *request)
         return slice_of(NULL, 0);
     ProtobufCBinaryData key;
     memcpy(&key, (const uint8_t *)request + field->offset, sizeof key);
-    return slice_of(key.data, key.len < KEY_SHOWN_BYTES ? key.len : KEY_SHOWN_BYTES);
+    return slice_of(key.data, key.len < KEY_PREFIX_BYTES ? key.len : KEY_PREFIX_BYTES);
 }
 
 /* Returns an unused or expired slot, or else the slot of the fastest call. */
@@ -54,7 +54,7 @@ static struct slow_call *slot_to_replace(struct api *api, uint64_t now_ms)
     return least;
 }
 
-static void keep(struct api *api, const struct slow_call *call)
+static void slowest_add(struct api *api, const struct slow_call *call)
 {
     struct slow_call *slot = slot_to_replace(api, call->at_ms);
     bool is_free = !slot->method || call->at_ms - slot->at_ms > SLOW_CALL_KEPT_MS;
@@ -72,7 +72,7 @@ static void log_call(struct api *api, const struct api_call *call, const struct 
               log_bytes("key", key_of(call->request)), log_number("took_ms", slow->took_us / 1000),
               log_number("waited_for_members_ms", slow->waited_ms),
               log_number("own_disk_ms", node_slowest_write_us(api->options.node, began_us) / 1000),
-              log_number("waited_for_thread_ms", call->queued_ms), log_number("keys", call->keys),
+              log_number("waited_for_thread_ms", call->thread_ms), log_number("keys", call->keys),
               log_number("request_bytes", call->request_bytes),
               log_number("response_bytes", call->response_bytes),
               log_number("status", (uint64_t)slow->status));
@@ -98,14 +98,14 @@ void slow_report(struct api *api, const struct grpc_call *grpc, enum grpc_status
         .waited_ms = call->waited_ms,
         .status = status,
     };
-    if (call->wait_began_ms != 0)
-        slow.waited_ms += now_ms - call->wait_began_ms;
+    if (call->raft_began_ms != 0)
+        slow.waited_ms += now_ms - call->raft_began_ms;
     /* Waits are measured from the start of a turn, which can precede the start of the call. */
     uint64_t took_ms = took_us / 1000;
     if (slow.waited_ms > took_ms)
         slow.waited_ms = took_ms;
-    keep(api, &slow);
-    uint64_t waited_ms = slow.waited_ms + call->queued_ms;
+    slowest_add(api, &slow);
+    uint64_t waited_ms = slow.waited_ms + call->thread_ms;
     uint64_t work_ms = took_ms > waited_ms ? took_ms - waited_ms : 0;
     if (!is_over(took_ms, api->options.slow_request_ms) &&
         !is_over(work_ms, api->options.slow_work_ms))

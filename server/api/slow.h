@@ -31,11 +31,11 @@ void slow_report(struct api *api, const struct grpc_call *grpc, enum grpc_status
                  uint64_t took_us);
 
 /* Bracket the call's wait for other members. */
-void slow_wait_begin(struct api_call *call);
-void slow_wait_end(struct api_call *call);
+void slow_raft_wait_begin(struct api_call *call);
+void slow_raft_wait_end(struct api_call *call);
 
 /* Bracket its wait for a thread. */
-void slow_queue_begin(struct api_call *call);
-void slow_queue_end(struct api_call *call);
+void slow_thread_wait_begin(struct api_call *call);
+void slow_thread_wait_end(struct api_call *call);
 
 #endif

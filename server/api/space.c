@@ -6,7 +6,7 @@
 /* Space that a change takes in addition to its bytes (etcd: kvOverhead). */
 enum { OVERHEAD_BYTES = 256 };
 
-static bool takes_space(const ProtobufCMessage *request)
+static bool uses_quota(const ProtobufCMessage *request)
 {
     return request->descriptor != &etcdserverpb__txn_request__descriptor ||
            txn_has_put((const Etcdserverpb__TxnRequest *)request);
@@ -32,7 +32,7 @@ static void alarm_raise(struct api_call *call)
 bool api_has_space(struct api_call *call, const ProtobufCMessage *request)
 {
     struct node *node = call->api->options.node;
-    if (!takes_space(request))
+    if (!uses_quota(request))
         return true;
     if (machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_NOSPACE)) {
         api_call_finish(call, ETCD_E_NO_SPACE);

@@ -37,7 +37,7 @@ struct audit {
     struct io *io;
     struct audit_counters counters;
     struct list queued;    /* struct block */
-    size_t waiting_bytes;  /* in gathered and in writing */
+    size_t waiting_bytes;  /* in `queued` and `writing` */
     uint64_t lost;         /* since the last "lost" event */
     size_t reserved_bytes; /* for the records of admitted calls in flight */
     struct rate rates[AUDIT_LIMIT_COUNT];
@@ -79,9 +79,9 @@ static int write_begin(struct audit *a)
 }
 
 /* Each file and each process starts with a "begin" line that records the preceding hash. */
-static int begin_if_due(struct audit *a)
+static int write_begin_if_new(struct audit *a)
 {
-    if (audit_file_is_due(&a->file))
+    if (audit_file_must_rotate(&a->file))
         a->rotate_error = audit_file_rotate(&a->file);
     bool is_new = !a->file.is_socket && a->file.size == 0;
     return is_new || !a->has_begun ? write_begin(a) : 0;
@@ -109,7 +109,7 @@ static void run(struct io_job *job)
     a->written_lines = 0;
     a->written_bytes = 0;
     a->rotate_error = 0;
-    a->error = begin_if_due(a);
+    a->error = write_begin_if_new(a);
     while (a->error == 0 && !list_is_empty(&a->writing)) {
         struct block *b = LIST_ENTRY(a->writing.next, struct block, link);
         a->error = write_block(a, b);
@@ -227,7 +227,7 @@ static bool report_loss(struct audit *a, size_t waiting_max)
     return true;
 }
 
-static void add_or_lose(struct audit *a, const struct audit_line *line, size_t waiting_max)
+static void add_or_drop(struct audit *a, const struct audit_line *line, size_t waiting_max)
 {
     if (report_loss(a, waiting_max) && add(a, line, waiting_max))
         return;
@@ -245,7 +245,7 @@ static void report_suppressed(struct audit *a)
         if (rate->suppressed == 0)
             continue;
         audit_line_of_suppression(&line, a->io->ops->wall_ms(a->io), limit, rate->suppressed);
-        add_or_lose(a, &line, AUDIT_WAITING_BYTES);
+        add_or_drop(a, &line, AUDIT_WAITING_BYTES);
         rate->suppressed = 0;
     }
 }
@@ -257,7 +257,7 @@ static void on_report_timer(void *owner)
 }
 
 /* Checks the class's rate limit. A line that exceeds it is counted as suppressed. */
-static bool rate_passes(struct audit *a, struct rate *rate)
+static bool rate_allows(struct audit *a, struct rate *rate)
 {
     uint64_t now_ms = io_now_ms(a->io);
     uint64_t drained_bytes = (now_ms - rate->drained_ms) * AUDIT_RATE_BYTES_PER_MS;
@@ -275,7 +275,7 @@ static bool rate_passes(struct audit *a, struct rate *rate)
 
 /* ---- calls ---- */
 
-struct adding {
+struct appender {
     struct audit *audit;
     size_t waiting_max;
     size_t bytes;
@@ -283,22 +283,22 @@ struct adding {
 
 static void on_line(void *owner, const struct audit_line *line)
 {
-    struct adding *adding = owner;
-    add_or_lose(adding->audit, line, adding->waiting_max);
-    adding->bytes += line->text.size;
+    struct appender *appender = owner;
+    add_or_drop(appender->audit, line, appender->waiting_max);
+    appender->bytes += line->text.size;
 }
 
 bool audit_add(struct audit *a, const struct audit_call *call)
 {
     struct rate *rate = call->limit == AUDIT_UNLIMITED ? NULL : &a->rates[call->limit];
-    struct adding adding = { .audit = a, .waiting_max = AUDIT_WAITING_BYTES };
-    if (rate && !rate_passes(a, rate))
+    struct appender appender = { .audit = a, .waiting_max = AUDIT_WAITING_BYTES };
+    if (rate && !rate_allows(a, rate))
         return false;
     if (call->is_change)
-        adding.waiting_max = SIZE_MAX; /* audit_admits has bounded it */
-    audit_lines_of_call(call, on_line, &adding);
+        appender.waiting_max = SIZE_MAX; /* audit_admits has bounded it */
+    audit_lines_of_call(call, on_line, &appender);
     if (rate)
-        rate->used_bytes += adding.bytes;
+        rate->used_bytes += appender.bytes;
     return true;
 }
 

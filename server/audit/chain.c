@@ -13,7 +13,7 @@ static const char begin_key[] = "\"event\":\"begin\"";
 static const char after_key[] = "\"after\":\"";
 
 /* A line is parsed from both ends, since the strings in between cannot contain a bare quote. */
-struct parts {
+struct parsed_line {
     uint64_t number;
     struct slice hashed; /* everything before the hash */
     uint8_t hash[AUDIT_HASH_BYTES];
@@ -49,10 +49,10 @@ static bool number_parse(struct slice text, uint64_t *ret_number)
     return i > 0;
 }
 
-static bool line_parse(struct slice line, struct parts *ret_parts)
+static bool line_parse(struct slice line, struct parsed_line *ret_parts)
 {
     enum { KEY = sizeof number_key - 1, DIGITS = AUDIT_HASH_TEXT_BYTES - 1 };
-    struct parts p;
+    struct parsed_line p;
     if (line.size < KEY || memcmp(line.data, number_key, KEY) != 0 || !ends_with(line, line_end))
         return false;
     if (!number_parse(slice_of(line.data + KEY, line.size - KEY), &p.number))
@@ -94,7 +94,7 @@ void audit_chain_add(struct audit_chain *chain, struct slice event, struct buffe
 
 bool audit_chain_resume(struct audit_chain *chain, struct slice line)
 {
-    struct parts p;
+    struct parsed_line p;
     if (!line_parse(line, &p))
         return false;
     chain->next = p.number + 1;
@@ -104,7 +104,7 @@ bool audit_chain_resume(struct audit_chain *chain, struct slice line)
 
 bool audit_chain_is_begin(struct slice line, struct audit_chain *ret_after)
 {
-    struct parts p;
+    struct parsed_line p;
     if (!line_parse(line, &p) ||
         !memmem(p.hashed.data, p.hashed.size, begin_key, strlen(begin_key)))
         return false;
@@ -120,7 +120,7 @@ bool audit_chain_is_begin(struct slice line, struct audit_chain *ret_after)
 enum audit_verdict audit_chain_check(struct audit_chain *chain, struct slice line,
                                      uint64_t *ret_number)
 {
-    struct parts p;
+    struct parsed_line p;
     uint8_t hash[AUDIT_HASH_BYTES];
     if (!line_parse(line, &p))
         return AUDIT_LINE_UNREADABLE;

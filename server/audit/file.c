@@ -17,7 +17,7 @@ enum { LINE_BYTES_MAX = AUDIT_LINE_BYTES_MAX + AUDIT_CHAIN_BYTES_MAX };
 static const struct receiver {
     const char *output;
     const char *path;
-    const char *before; /* the protocol's prefix for each line */
+    const char *prefix; /* the protocol's prefix for each line */
 } receivers[] = {
     /* RFC 3164: facility authpriv, severity info. Syslog adds the time. */
     { "syslog", "/dev/log", "<86>holdfast-audit: " },
@@ -57,7 +57,7 @@ static int socket_write(struct audit_file *f, struct slice lines)
         const uint8_t *end = memchr(lines.data, '\n', lines.size);
         size_t size = (size_t)(end - lines.data) + 1;
         struct buffer datagram = buffer_fixed(storage, sizeof storage);
-        buffer_add_text(&datagram, to->before);
+        buffer_add_text(&datagram, to->prefix);
         buffer_add(&datagram, slice_of(lines.data, size));
         ASSERT(!datagram.has_overflowed);
         if (sendto(f->fd, datagram.data, datagram.size, MSG_NOSIGNAL,
@@ -116,7 +116,7 @@ int audit_file_open(struct audit_file *f, const struct audit_file_options *optio
     return audit_file_rotate(f);
 }
 
-bool audit_file_is_due(const struct audit_file *f)
+bool audit_file_must_rotate(const struct audit_file *f)
 {
     struct io *io = f->options.io;
     uint64_t now_us = io->ops->now_us(io);

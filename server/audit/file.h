@@ -41,7 +41,7 @@ int audit_file_open(struct audit_file *f, const struct audit_file_options *optio
                     struct audit_chain *ret_chain) MUST_USE;
 
 /* Returns whether the file is due for rotation. */
-bool audit_file_is_due(const struct audit_file *f);
+bool audit_file_must_rotate(const struct audit_file *f);
 
 /* Renames the file and creates a new one. After an error, the next write either goes to the old
  * file or creates the new one, and rotation is retried AUDIT_ROTATE_RETRY_MS later. */

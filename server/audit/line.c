@@ -10,8 +10,8 @@
 #include "rpc/http/json_write.h"
 
 /* The string and bytes fields that may be logged. Any other may hold a value, password or token. */
-static const char *const shown[] = { "key",  "range_end", "name",      "user",
-                                     "role", "peerURLs",  "peer_urls", "peer_url" };
+static const char *const allowlist[] = { "key",  "range_end", "name",      "user",
+                                         "role", "peerURLs",  "peer_urls", "peer_url" };
 
 enum {
     DEPTH_MAX = 16, /* of nested messages; deeper ones are omitted */
@@ -23,18 +23,18 @@ enum {
 /* A request that is being written into a line. */
 struct summary {
     struct buffer *out;
-    bool is_cut;  /* something was omitted */
-    bool is_full; /* nothing more is added, except closing brackets */
+    bool is_truncated; /* something was omitted */
+    bool is_full;      /* nothing more is added, except closing brackets */
 };
 
 /* Commits the JSON fragment that starts at `start`. If it extends into the reserved space, rolls it
  * back and returns false. */
-static bool keep(struct summary *s, size_t start)
+static bool commit(struct summary *s, size_t start)
 {
     if (buffer_space(s->out) >= RESERVED_BYTES)
         return true;
     buffer_truncate(s->out, start);
-    s->is_cut = true;
+    s->is_truncated = true;
     s->is_full = true;
     return false;
 }
@@ -64,9 +64,9 @@ static bool is_utf8(struct slice text)
 static struct slice shorten(struct slice text)
 {
     size_t size = text.size;
-    if (size > AUDIT_KEY_SHOWN_BYTES) {
-        size = AUDIT_KEY_SHOWN_BYTES;
-        while (size > AUDIT_KEY_SHOWN_BYTES - 4 && (text.data[size] & 0xc0) == 0x80)
+    if (size > AUDIT_KEY_PREFIX_BYTES) {
+        size = AUDIT_KEY_PREFIX_BYTES;
+        while (size > AUDIT_KEY_PREFIX_BYTES - 4 && (text.data[size] & 0xc0) == 0x80)
             size--;
     }
     return slice_of(text.data, size);
@@ -76,7 +76,7 @@ static struct slice shorten(struct slice text)
  * exceed the longest hexadecimal value. */
 static void put_bytes(struct buffer *out, const char *name, struct slice bytes)
 {
-    char storage[2 * AUDIT_KEY_SHOWN_BYTES + 2];
+    char storage[2 * AUDIT_KEY_PREFIX_BYTES + 2];
     struct buffer quoted = buffer_fixed(storage, sizeof storage);
     struct slice part = shorten(bytes);
     json_write_string(&quoted, part);
@@ -100,10 +100,10 @@ static void put_bytes(struct buffer *out, const char *name, struct slice bytes)
 
 /* ---- requests ---- */
 
-static bool is_shown(const char *name)
+static bool is_loggable(const char *name)
 {
-    for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
-        if (strcmp(shown[i], name) == 0)
+    for (size_t i = 0; i < sizeof allowlist / sizeof allowlist[0]; i++) {
+        if (strcmp(allowlist[i], name) == 0)
             return true;
     }
     return false;
@@ -161,7 +161,7 @@ static void put_number(struct buffer *out, const ProtobufCFieldDescriptor *field
 /* Returns the contents of a string or bytes field; empty if it is absent or must not be logged. */
 static struct slice text_at(const ProtobufCFieldDescriptor *field, const void *at)
 {
-    if (!is_shown(field->name))
+    if (!is_loggable(field->name))
         return slice_of(NULL, 0);
     if (field->type == PROTOBUF_C_TYPE_BYTES) {
         ProtobufCBinaryData bytes;
@@ -221,7 +221,7 @@ static bool put_open(struct summary *s, const char *name, uint8_t bracket)
     if (name)
         buffer_add_format(s->out, "\"%s\":", name);
     buffer_add_byte(s->out, bracket);
-    return keep(s, start);
+    return commit(s, start);
 }
 
 static void put_message(struct summary *s, const char *name, const ProtobufCMessage *message,
@@ -234,7 +234,7 @@ static void put_list(struct summary *s, const ProtobufCFieldDescriptor *field,
     bool is_message = field->type == PROTOBUF_C_TYPE_MESSAGE;
     size_t each =
         field->type == PROTOBUF_C_TYPE_BYTES ? sizeof(ProtobufCBinaryData) : sizeof(void *);
-    if ((!is_message && !is_shown(field->name)) || !put_open(s, field->name, '['))
+    if ((!is_message && !is_loggable(field->name)) || !put_open(s, field->name, '['))
         return;
     for (size_t i = 0; i < count && !s->is_full; i++) {
         if (is_message) {
@@ -242,7 +242,7 @@ static void put_list(struct summary *s, const ProtobufCFieldDescriptor *field,
         } else if (put_open(s, NULL, '{')) {
             size_t start = s->out->size;
             put_scalar(s->out, field, elements + i * each);
-            keep(s, start);
+            commit(s, start);
             buffer_add_byte(s->out, '}');
         }
     }
@@ -252,7 +252,7 @@ static void put_list(struct summary *s, const ProtobufCFieldDescriptor *field,
 static void put_message(struct summary *s, const char *name, const ProtobufCMessage *message,
                         unsigned depth)
 {
-    s->is_cut |= message && depth >= DEPTH_MAX;
+    s->is_truncated |= message && depth >= DEPTH_MAX;
     if (!message || depth >= DEPTH_MAX || !put_open(s, name, '{'))
         return;
     for (unsigned i = 0; i < message->descriptor->n_fields && !s->is_full; i++) {
@@ -268,7 +268,7 @@ static void put_message(struct summary *s, const char *name, const ProtobufCMess
             put_message(s, field->name, message_at(values), depth + 1);
         } else {
             put_scalar(s->out, field, values);
-            keep(s, start);
+            commit(s, start);
         }
     }
     buffer_add_byte(s->out, '}');
@@ -330,7 +330,7 @@ static void line_end(struct record *r, bool has_more)
         buffer_add_byte(out, ']');
     if (!r->is_continued) {
         put_message(&r->summary, "request", r->call->request, 0);
-        if (r->summary.is_cut)
+        if (r->summary.is_truncated)
             buffer_add_text(out, ",\"cut\":true");
     }
     put_outcome(out, r->call);
@@ -360,7 +360,7 @@ static bool put_write(struct record *r, const ProtobufCMessage *op)
             put_bytes(out, "range_end", slice_of(del->range_end.data, del->range_end.len));
     }
     buffer_add_byte(out, '}');
-    if (!keep(&r->summary, start))
+    if (!commit(&r->summary, start))
         return false;
     r->has_writes = true;
     return true;

@@ -1,8 +1,8 @@
 /* line.h: formats audit events as JSON lines, without the number and hash that chain.h adds.
  *
  * "request" summarizes a request. It has the numeric fields, and the string fields listed in
- * `shown` (line.c): keys, ranges and names. Values, passwords and tokens are never included, and a
- * new string field is omitted until it is added to that list. "cut":true marks a truncated summary.
+ * `allowlist` (line.c): keys, ranges and names. Values, passwords and tokens are never included,
+ * and a new string field is omitted until it is listed there. "cut":true marks a truncated summary.
  *
  * The client controls the size and depth of a transaction, so it could push a put out of the
  * summary. "writes" therefore lists every nested put and delete, ahead of the summary. If they do
@@ -21,7 +21,7 @@
 
 enum {
     AUDIT_LINE_BYTES_MAX = 4096,
-    AUDIT_KEY_SHOWN_BYTES = 512, /* longer keys: this prefix, the size and the SHA-256 */
+    AUDIT_KEY_PREFIX_BYTES = 512, /* longer keys: this prefix, the size and the SHA-256 */
 };
 
 enum audit_event {

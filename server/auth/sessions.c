@@ -93,7 +93,7 @@ static uint64_t arrival_age_ms(const struct sessions *s, const struct auth_token
     return age_ms > skew_ms ? age_ms - skew_ms : 0;
 }
 
-void sessions_see_keys(struct sessions *s, const struct auth_status *auth)
+void sessions_track_keys(struct sessions *s, const struct auth_status *auth)
 {
     if (s->has_seen_keys && auth->token_keys[0].id == s->keys[0].id)
         return;
@@ -227,7 +227,7 @@ static void evict_for(struct sessions *s, const struct session *added)
 static struct session *verify(struct sessions *s, const struct auth_status *auth, struct slice text)
 {
     if (!s->jwt)
-        sessions_see_keys(s, auth); /* the key may have been applied in this turn */
+        sessions_track_keys(s, auth); /* the key may have been applied in this turn */
     expired_forget(s);
     struct session *session = s->jwt ? verify_jwt(s, text) : verify_simple(s, auth, text);
     if (!session || !owner_join(s, session)) {

@@ -6,9 +6,9 @@
  *
  * A simple token that a member sees for the first time must have been issued within the TTL. The
  * token records how old its key was at login, and the member knows how old the key is now. A key
- * signs for one TTL and is accepted for at most two. Its age on arrival is the difference between
- * this member's wall clock and its creator's, less a skew allowance of SESSIONS_SKEW_MS_MAX or half
- * a TTL. After that, the key ages by the monotonic clock.
+ * signs for one TTL and is accepted for at most two. When a member first sees a key, it computes
+ * the key's age from its creation time, allowing for clock skew of up to SESSIONS_SKEW_MS_MAX or
+ * half a TTL, whichever is less. From then on, it tracks the age with the monotonic clock.
  *
  * Owner:    struct services.
  * Thread:   the event loop.
@@ -68,7 +68,7 @@ void sessions_init(struct sessions *s, struct io *io, const struct jwt *jwt, uin
 void sessions_done(struct sessions *s);
 
 /* Records newly applied token keys. Call it at the end of each turn. */
-void sessions_see_keys(struct sessions *s, const struct auth_status *auth);
+void sessions_track_keys(struct sessions *s, const struct auth_status *auth);
 
 /* Returns NULL if the token is invalid or expired. The session is valid until the next call. */
 const struct session *sessions_find(struct sessions *s, const struct auth_status *auth,

@@ -23,13 +23,13 @@ size_t token_sign(const struct token *token, const struct auth_token_key *key,
     static const char digits[] = "0123456789abcdef";
     uint8_t bytes[TOKEN_BYTES_MAX];
     uint8_t mac[EVP_MAX_MD_SIZE];
-    size_t size = TOKEN_HEAD_BYTES + token->user.size;
+    size_t size = TOKEN_HEADER_BYTES + token->user.size;
     ASSERT(token->user.size > 0 && token->user.size <= AUTH_NAME_BYTES_MAX);
     put_be64(bytes + AT_KEY, key->id);
     put_be64(bytes + AT_PASSWORD, token->password_revision);
     put_be32(bytes + AT_KEY_AGE, token->key_age_s);
     put_be32(bytes + AT_RANDOM, token->random);
-    memcpy(bytes + TOKEN_HEAD_BYTES, token->user.data, token->user.size);
+    memcpy(bytes + TOKEN_HEADER_BYTES, token->user.data, token->user.size);
     if (!mac_make(key, slice_of(bytes, size), mac))
         return 0;
     memcpy(bytes + size, mac, TOKEN_MAC_BYTES);
@@ -45,7 +45,7 @@ uint64_t token_key_id(struct slice text)
 {
     uint8_t id[sizeof(uint64_t)];
     bool has_id =
-        text.size > 2 * (size_t)TOKEN_HEAD_BYTES && number_parse_hex(text.data, sizeof id, id);
+        text.size > 2 * (size_t)TOKEN_HEADER_BYTES && number_parse_hex(text.data, sizeof id, id);
     return has_id ? get_be64(id) : 0;
 }
 
@@ -54,7 +54,7 @@ bool token_verify(struct slice text, const struct auth_token_key *keys, size_t k
 {
     size_t size = text.size / 2;
     uint8_t mac[EVP_MAX_MD_SIZE];
-    if (text.size % 2 != 0 || size <= TOKEN_HEAD_BYTES + TOKEN_MAC_BYTES ||
+    if (text.size % 2 != 0 || size <= TOKEN_HEADER_BYTES + TOKEN_MAC_BYTES ||
         size > TOKEN_BYTES_MAX || !number_parse_hex(text.data, text.size / 2, bytes))
         return false;
     struct slice signed_bytes = slice_of(bytes, size - TOKEN_MAC_BYTES);
@@ -63,7 +63,7 @@ bool token_verify(struct slice text, const struct auth_token_key *keys, size_t k
         .password_revision = get_be64(bytes + AT_PASSWORD),
         .key_age_s = get_be32(bytes + AT_KEY_AGE),
         .random = get_be32(bytes + AT_RANDOM),
-        .user = slice_of(bytes + TOKEN_HEAD_BYTES, signed_bytes.size - TOKEN_HEAD_BYTES),
+        .user = slice_of(bytes + TOKEN_HEADER_BYTES, signed_bytes.size - TOKEN_HEADER_BYTES),
     };
     for (size_t i = 0; i < key_count; i++) {
         if (keys[i].id != 0 && keys[i].id == ret_token->key_id)

@@ -13,9 +13,9 @@ struct verifier_tables {
     struct login_limit limit;
     struct fingerprint_cache correct;
     struct fingerprint_cache wrong;
-    struct fingerprint_cache abandoned;    /* cancelled while queued; correct or not */
-    struct fingerprint_cache origins;      /* of successful logins */
-    uint64_t new_sources_ms[USER_BUCKETS]; /* a leaky bucket per user, as its drain time */
+    struct fingerprint_cache abandoned;     /* cancelled while queued; correct or not */
+    struct fingerprint_cache known_sources; /* of successful logins */
+    uint64_t new_sources_ms[USER_BUCKETS];  /* a leaky bucket per user, as its drain time */
 };
 
 /* The known sources of one user, or all unknown sources. Like a source, a group exists only while
@@ -105,15 +105,15 @@ static void slot_run(struct io_job *job)
     slot->matches = password_matches(slot->password, slice_of_text(slot->hash));
 }
 
-static void origin_add(struct verifier *v, struct login_key user, struct fingerprint origin)
+static void known_source_add(struct verifier *v, struct login_key user, struct fingerprint origin)
 {
     uint64_t now_ms = io_now_ms(v->options.io);
     uint64_t *drained_ms = &v->tables->new_sources_ms[user.hash % USER_BUCKETS];
     bool is_full = *drained_ms >=
                    now_ms + (uint64_t)VERIFIER_NEW_SOURCES_BURST * VERIFIER_NEW_SOURCE_INTERVAL_MS;
-    if (is_full && !fingerprint_cache_has(&v->tables->origins, origin))
+    if (is_full && !fingerprint_cache_has(&v->tables->known_sources, origin))
         return;
-    if (fingerprint_cache_add(&v->tables->origins, origin))
+    if (fingerprint_cache_add(&v->tables->known_sources, origin))
         *drained_ms =
             (*drained_ms > now_ms ? *drained_ms : now_ms) + VERIFIER_NEW_SOURCE_INTERVAL_MS;
 }
@@ -122,7 +122,7 @@ static void slot_record(struct verifier *v, const struct verifier_slot *slot)
 {
     if (slot->matches) {
         fingerprint_cache_add(&v->tables->correct, slot->credential);
-        origin_add(v, slot->keys[LOGIN_SCOPE_USER], slot->origin);
+        known_source_add(v, slot->keys[LOGIN_SCOPE_USER], slot->origin);
     } else if (fingerprint_cache_add(&v->tables->wrong, slot->credential)) {
         v->guesses++;
         for (size_t i = 0; i < slot->key_count; i++)
@@ -170,7 +170,7 @@ static bool attempt_admit(struct verifier *v, struct verifier_attempt *a,
                           struct verifier_slot *slot)
 {
     if (fingerprint_cache_has(&v->tables->correct, a->credential)) {
-        origin_add(v, a->keys[LOGIN_SCOPE_USER], a->origin);
+        known_source_add(v, a->keys[LOGIN_SCOPE_USER], a->origin);
         attempt_finish(v, a, VERIFIER_CORRECT);
         return false;
     }
@@ -413,7 +413,7 @@ static void on_tick(void *owner)
 /* ---- attempts ---- */
 
 /* The stored hash is part of the credential and the origin: a new password invalidates both. */
-static bool attempt_identify(const struct verifier *v, struct verifier_attempt *a)
+static bool attempt_fingerprint(const struct verifier *v, struct verifier_attempt *a)
 {
     struct fingerprint user, source, pair, account;
     if (!fingerprint_make(v->user_secret, a->user, &user) ||
@@ -426,7 +426,7 @@ static bool attempt_identify(const struct verifier *v, struct verifier_attempt *
     a->keys[LOGIN_SCOPE_PAIR] = (struct login_key){ LOGIN_SCOPE_PAIR, pair.words[0] };
     a->keys[LOGIN_SCOPE_SOURCE] = (struct login_key){ LOGIN_SCOPE_SOURCE, source.words[0] };
     a->keys[LOGIN_SCOPE_USER] = (struct login_key){ LOGIN_SCOPE_USER, user.words[0] };
-    a->is_known = fingerprint_cache_has(&v->tables->origins, a->origin);
+    a->is_known = fingerprint_cache_has(&v->tables->known_sources, a->origin);
     return true;
 }
 
@@ -435,7 +435,7 @@ void verifier_submit(struct verifier *v, struct verifier_attempt *a)
     /* bcrypt ignores the rest, so variants of one long password must not count as different. */
     if (a->password.size > PASSWORD_BYTES_MAX)
         a->password.size = PASSWORD_BYTES_MAX;
-    if (!attempt_identify(v, a)) {
+    if (!attempt_fingerprint(v, a)) {
         a->done(a, VERIFIER_BUSY);
         return;
     }

@@ -61,7 +61,7 @@ struct verifier_attempt {
     /* Private. */
     struct login_key keys[LOGIN_SCOPE_COUNT];
     struct fingerprint credential; /* of user, hash and password */
-    struct fingerprint origin;     /* of user, hash and source */
+    struct fingerprint origin;     /* of user, hash and source; the key in known_sources */
     bool is_known;
     uint64_t expiry_ms;
     enum verifier_result result;

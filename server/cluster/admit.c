@@ -133,14 +133,14 @@ static void refuse(struct peer_join_response *response, const char *format, cons
  * that it read from a repository. */
 static bool may_confirm_member(const struct node *node)
 {
-    return node->is_serving && !node_is_read_only(node) && !node->is_forced;
+    return node->is_serving && !node_is_read_only(node) && !node->new_cluster_due;
 }
 
 static void handle_unknown_peer(struct node *node, const struct peer_join_query *query,
                                 struct peer_join_response *response)
 {
     uint64_t id = id_for(node, query);
-    if (query->kind == PEER_JOIN_KNOWN)
+    if (query->kind == PEER_JOIN_EXISTING)
         refuse(response,
                "no member of the cluster has the peer URL %.150s; add it first: holdfastctl member "
                "add %.60s --peer-urls=URL",
@@ -163,7 +163,7 @@ static void handle_promotion(struct node *node, const struct peer_join_query *qu
     const struct membership_member *member = member_of(&node->membership, query);
     if (may_confirm_member(node) && member && !member->has_incarnation)
         response->member_id = member->id;
-    bool is_initial_member = node->is_forced && node_promoted_group(node);
+    bool is_initial_member = node->new_cluster_due && node_promoted_group(node);
     if (!(node->options.start.kind == START_STANDBY || is_initial_member) ||
         !member_of(node->options.initial, query) ||
         query->first_term <= node->admit->promotion.first_term)

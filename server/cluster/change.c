@@ -114,8 +114,7 @@ static void choose_ids(struct node *node, struct member_change_request *request)
 static bool is_busy(const struct node *node)
 {
     return node->change->state != CHANGE_NONE || node->leave_joint_due ||
-           membership_is_joint(&node->membership) ||
-           membership_is_joint(node_config_in_force(node));
+           membership_is_joint(&node->membership) || membership_is_joint(node_config_current(node));
 }
 
 /* ---- requests ---- */
@@ -272,7 +271,7 @@ static bool change_advance(struct node *node)
         node_want_turn_in(node, RESPONSE_MARGIN_MS);
         return false;
     }
-    if (!node_propose_has_begun(node) ||
+    if (!node_propose_has_noop(node) ||
         machine_newest(node->machine)->applied.index != raft_last_pos(node->raft).index)
         return true;
     if (node->leave_joint_due)

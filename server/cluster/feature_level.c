@@ -133,7 +133,7 @@ static bool level_advance(struct node *node)
             upgrade_advance(node);
         return false;
     }
-    if (!node_propose_has_begun(node))
+    if (!node_propose_has_noop(node))
         return true;
     if (state->revision > 1 || state->feature_level >= common_level(node, true)) {
         l->checked_term = node->status.term;

@@ -38,7 +38,7 @@ static const char temp_name[] = "forced.new";
 
 struct node_force {
     struct node *node;
-    uint64_t raised_term; /* last term in which we proposed to raise the revisions */
+    uint64_t bumped_term; /* last term in which we proposed to raise the revisions */
     bool is_proposed;
     uint64_t config_index; /* of the membership before our proposal */
     struct io_job job;
@@ -49,9 +49,9 @@ struct node_force {
 
 /* Marks the data for recovery to discard. The request is cleared from the role file before this
  * node can acknowledge anything. */
-static enum exit_code unverified_data_mark(struct node *node, struct error *error)
+static enum exit_code mark_unverified_data(struct node *node, struct error *error)
 {
-    const struct repair_marker mark = { REPAIR_QUARANTINE, REPAIR_CAUSE_UNVERIFIED };
+    const struct repair_marker marker = { REPAIR_QUARANTINE, REPAIR_CAUSE_UNVERIFIED };
     struct role role = role_load_at(node->io, node->dir_fd);
     if (role.kind != ROLE_INITIAL_MEMBER)
         return node_error_set(error, EXIT_CODE_IO, "cannot read the file \"role\" in",
@@ -59,7 +59,7 @@ static enum exit_code unverified_data_mark(struct node *node, struct error *erro
     if (!role.discards)
         return EXIT_CODE_OK;
     role.discards = false;
-    enum repair_marker_err marked = repair_marker_save(node->io, node->dir_fd, &mark);
+    enum repair_marker_err marked = repair_marker_save(node->io, node->dir_fd, &marker);
     int err = marked == REPAIR_MARKER_OK ? role_save_at(node->io, node->dir_fd, &role) : 0;
     if (marked == REPAIR_MARKER_OK && err == 0)
         return EXIT_CODE_OK;
@@ -83,11 +83,11 @@ static enum exit_code force_begin(struct node *node, struct error *error)
     if (got < 0 && got != -ENOENT)
         return node_error_set(error, EXIT_CODE_IO, "cannot use the data directory",
                               node->options.data_dir, strerror((int)-got));
-    node->is_forced = got == -ENOENT;
-    if (!node->is_forced && node->options.start.kind != START_PROMOTED)
+    node->new_cluster_due = got == -ENOENT;
+    if (!node->new_cluster_due && node->options.start.kind != START_PROMOTED)
         LOG_WARNF("ignoring --force-new-cluster: it was already applied to this data directory. "
                   "Remove the flag, or delete the file \"forced\" to apply it again");
-    return node_promoted_group(node) ? unverified_data_mark(node, error) : EXIT_CODE_OK;
+    return node_promoted_group(node) ? mark_unverified_data(node, error) : EXIT_CODE_OK;
 }
 
 /* Probes a peer URL. We cannot prove that we own the URL in the request, so a member that uses TLS
@@ -107,8 +107,8 @@ static bool is_reachable(const struct node *node, const char *url)
 /* Refuses to start while another member is reachable. Blocks; called before the event loop runs. */
 static enum exit_code force_check(struct node *node, struct error *error)
 {
-    const struct membership *m = node_config_in_force(node);
-    bool must_probe = node->is_forced && node->options.start.kind != START_PROMOTED;
+    const struct membership *m = node_config_current(node);
+    bool must_probe = node->new_cluster_due && node->options.start.kind != START_PROMOTED;
     for (uint32_t i = 0; must_probe && i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
         for (uint32_t k = 0; member->id != node->identity.member_id && k < member->peer.count;
@@ -144,7 +144,7 @@ static bool conflicts(const struct node *node, struct raft_pos pos)
 static void force_on_refused(struct node *node, const struct raft_msg *msg)
 {
     const struct raft_msg_append *a = &msg->append;
-    if (!node->is_forced || !node_promoted_group(node) || msg->type != RAFT_MSG_APPEND ||
+    if (!node->new_cluster_due || !node_promoted_group(node) || msg->type != RAFT_MSG_APPEND ||
         !node_config_is_member(node, msg->from))
         return;
     bool has_diverged = conflicts(node, a->prev);
@@ -157,7 +157,7 @@ static void force_on_refused(struct node *node, const struct raft_msg *msg)
 bool node_force_withdraw(struct node *node)
 {
     const struct start_mode *start = &node->options.start;
-    if (!node->is_forced || start->kind != START_PROMOTED ||
+    if (!node->new_cluster_due || start->kind != START_PROMOTED ||
         raft_last_pos(node->raft).term >= start->promoted.first_term)
         return false;
     raft_set_may_vote(node->raft, false);
@@ -214,7 +214,7 @@ static bool initial_members_of(const struct node *node, struct membership *next)
         struct membership_member member = initial_members->members[i];
         member.has_incarnation = member.id == node->identity.member_id;
         memcpy(member.incarnation, node->identity.incarnation, sizeof member.incarnation);
-        node_join_fill(node, &member);
+        node_join_set_incarnation(node, &member);
         err = membership_put(next, &member);
     }
     next->begins_cluster = true;
@@ -223,7 +223,7 @@ static bool initial_members_of(const struct node *node, struct membership *next)
 
 static bool is_idle_leader(struct node *node)
 {
-    return node->status.role == RAFT_LEADER && node_propose_has_begun(node) &&
+    return node->status.role == RAFT_LEADER && node_propose_has_noop(node) &&
            machine_state(node->machine)->applied.index == raft_last_pos(node->raft).index;
 }
 
@@ -238,11 +238,11 @@ static void propose(struct node *node)
     if (f->is_proposed || !is_idle_leader(node))
         return;
     /* A proposal from an earlier term may have been lost. */
-    if (f->raised_term != node->status.term) {
+    if (f->bumped_term != node->status.term) {
         const struct start_mode *start = &node->options.start;
         uint64_t bump = start->kind == START_PROMOTED ? start->promoted.revision_bump : 0;
         if (node_propose_bump(node, bump))
-            f->raised_term = node->status.term;
+            f->bumped_term = node->status.term;
         return;
     }
     struct membership next;
@@ -269,7 +269,7 @@ static void save_run(struct io_job *job)
 static void save_done(struct io_job *job)
 {
     struct node_force *f = LIST_ENTRY(job, struct node_force, job);
-    gate_leave(&f->node->gate, GATE_JOB);
+    work_end(&f->node->work, WORK_JOB);
     if (f->err < 0)
         LOG_WARNF("cannot write the file \"forced\"; remove --force-new-cluster before restarting, "
                   "or the other members will be removed again",
@@ -287,7 +287,7 @@ static bool is_recorded(const struct node *node)
 static void force_on_turn(struct node *node)
 {
     struct node_force *f = node->force;
-    if (!node->is_forced) {
+    if (!node->new_cluster_due) {
         if (needs_auth_range(node) && is_idle_leader(node))
             IGNORE(!node_propose_bump(node, 0), "retried in the next turn");
         return;
@@ -296,7 +296,7 @@ static void force_on_turn(struct node *node)
         propose(node);
         return;
     }
-    node->is_forced = false;
+    node->new_cluster_due = false;
     f->is_proposed = false;
     node_config_refresh(node);
     if (node->membership.member_count == 1)
@@ -309,10 +309,10 @@ static void force_on_turn(struct node *node)
 }
 
 /* Holds client writes until the new cluster is recorded. */
-static bool force_holds(struct node *node)
+static bool force_blocks_writes(struct node *node)
 {
-    return (node->is_forced || needs_auth_range(node)) && node->status.role == RAFT_LEADER &&
-           node_propose_has_begun(node);
+    return (node->new_cluster_due || needs_auth_range(node)) && node->status.role == RAFT_LEADER &&
+           node_propose_has_noop(node);
 }
 
 static bool force_open(struct node *node)
@@ -338,4 +338,4 @@ const struct node_module node_force_module = {
     .done = force_done,
 };
 
-const struct node_module node_force_hold_module = { .before_proposals = force_holds };
+const struct node_module node_force_block_module = { .before_proposals = force_blocks_writes };

@@ -13,6 +13,6 @@ bool node_force_withdraw(struct node *node) MUST_USE;
 extern const struct node_module node_force_module;
 /* Holds back proposals until the new cluster is recorded. This is a separate module so that it can
  * be ordered separately. */
-extern const struct node_module node_force_hold_module;
+extern const struct node_module node_force_block_module;
 
 #endif

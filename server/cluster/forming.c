@@ -32,7 +32,7 @@ static void save_run(struct io_job *job)
 static void save_done(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct node_forming, job)->node;
-    gate_leave(&node->gate, GATE_JOB);
+    work_end(&node->work, WORK_JOB);
     if (node->forming->err != IDENTITY_OK) {
         node_fail(node,
                   node->forming->err == IDENTITY_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
@@ -57,7 +57,7 @@ static void save_begin(struct node *node, const struct bootstrap_effects *effect
     node_job_begin(node, &node->forming->job, save_run, save_done);
 }
 
-/* Records each member's incarnation in the membership. */
+/* Records each member's incarnation (the random ID of its data directory) in the membership. */
 static void record_incarnations(struct node *node)
 {
     const struct bootstrap_record *record = &node->forming->bootstrap.durable;
@@ -78,7 +78,7 @@ static void record_incarnations(struct node *node)
  * short, staggered intervals instead of waiting for an election timeout. */
 static void start_first_election(struct node *node)
 {
-    const struct membership *m = node_config_in_force(node);
+    const struct membership *m = node_config_current(node);
     uint32_t voters = 0;
     uint32_t connected = 0;
     uint32_t rank = 0;
@@ -136,7 +136,7 @@ static const char *forming_check_hello(struct node *node, const struct peer_hell
     const char *refusal =
         bootstrap_on_hello(&node->forming->bootstrap, hello->member_id, hello->incarnation,
                            hello->initial_cluster_hash, &is_final, &effects);
-    *ret_why = is_final ? PEER_REJECTION_DISK : PEER_REJECTION_TEMPORARY;
+    *ret_why = is_final ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;
     run_effects(node, &effects);
     return refusal;
 }
@@ -146,7 +146,8 @@ static void forming_on_refused(struct node *node, uint64_t member, enum peer_rej
     struct bootstrap_effects effects;
     if (why == PEER_REJECTION_REMOVED || why == PEER_REJECTION_FENCED)
         return; /* see removal.c */
-    bootstrap_on_refused(&node->forming->bootstrap, member, why == PEER_REJECTION_DISK, &effects);
+    bootstrap_on_refused(&node->forming->bootstrap, member, why == PEER_REJECTION_DATA_DIR,
+                         &effects);
     run_effects(node, &effects);
 }
 
@@ -160,7 +161,7 @@ static bool on_announce(void *owner, uint64_t member, struct slice bytes)
     return is_valid;
 }
 
-bool node_forming_is_over(const struct node *node)
+bool node_is_bootstrapped(const struct node *node)
 {
     return node->forming->bootstrap.durable.formed;
 }

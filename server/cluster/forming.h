@@ -5,7 +5,7 @@
 
 #include "server/node/replica/module.h"
 
-bool node_forming_is_over(const struct node *node);
+bool node_is_bootstrapped(const struct node *node);
 
 extern const struct node_module node_forming_module;
 

@@ -12,7 +12,7 @@
 
 enum { RECORD_BYTES_MAX = 4 << 10 };
 
-/* An incarnation that was seen in a Hello but is not recorded yet. */
+/* An incarnation (a data directory's random ID) that was seen in a Hello but not recorded yet. */
 struct seen {
     uint64_t member;
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
@@ -53,7 +53,7 @@ static void join_on_hello(struct node *node, const struct peer_hello *hello)
     memcpy(j->seen[i].incarnation, hello->incarnation, sizeof j->seen[i].incarnation);
 }
 
-void node_join_fill(const struct node *node, struct membership_member *member)
+void node_join_set_incarnation(const struct node *node, struct membership_member *member)
 {
     const struct node_join *j = node->join;
     for (uint32_t i = 0; i < j->seen_count && !member->has_incarnation; i++) {

@@ -6,7 +6,7 @@
 #include "server/node/replica/module.h"
 
 /* Fills in a member's incarnation from its Hello, unless it is already known. */
-void node_join_fill(const struct node *node, struct membership_member *member);
+void node_join_set_incarnation(const struct node *node, struct membership_member *member);
 
 extern const struct node_module node_join_module;
 

@@ -37,7 +37,7 @@ static bool is_healthy(const struct node *node, uint64_t id)
 }
 
 /* Returns the highest-ranking member that outranks us, or NULL. */
-static const struct membership_member *better(const struct node *node, bool must_be_healthy)
+static const struct membership_member *successor(const struct node *node, bool must_be_healthy)
 {
     const struct membership *m = &node->membership;
     const struct membership_member *own = membership_by_id(m, node->identity.member_id);
@@ -53,7 +53,7 @@ static const struct membership_member *better(const struct node *node, bool must
 
 static void schedule_check(struct node *node)
 {
-    if (node->status.role != RAFT_LEADER || node->is_draining || !better(node, false))
+    if (node->status.role != RAFT_LEADER || node->is_draining || !successor(node, false))
         return;
     if (!io_timer_set(node->io, &node->prefer->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
@@ -82,7 +82,7 @@ static void on_timer(void *owner)
     struct node_prefer *p = node->prefer;
     uint64_t now_ms = io_now_ms(node->io);
     const struct membership_member *best =
-        node->status.role == RAFT_LEADER && !node->is_draining ? better(node, true) : NULL;
+        node->status.role == RAFT_LEADER && !node->is_draining ? successor(node, true) : NULL;
     if (!best || best->id != p->chosen) {
         p->chosen = best ? best->id : 0;
         p->since_ms = now_ms;

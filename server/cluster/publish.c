@@ -17,7 +17,7 @@ struct node_publish {
     struct arena arena;
 };
 
-static bool attributes_are_known(const struct node *node)
+static bool attributes_are_current(const struct node *node)
 {
     const struct membership_member *own =
         membership_by_id(&node->membership, node->identity.member_id);
@@ -55,7 +55,7 @@ static void publish_on_turn(struct node *node)
         p->request.state != REQUEST_IDLE)
         return; /* if a request is in flight, we get here again when it completes */
     p->is_due = false;
-    if (attributes_are_known(node)) {
+    if (attributes_are_current(node)) {
         p->is_published = true;
         return;
     }

@@ -17,7 +17,7 @@ struct report {
 
 struct node_removal {
     struct report reports[NODE_LINKS_MAX]; /* the latest from each member */
-    uint64_t uncontested_ms;               /* since when we have had reports but no leader */
+    uint64_t leaderless_ms;                /* since when we have had reports but no leader */
     bool is_due;
     bool is_confirmed;
     struct timer timer; /* delays the stop until the last messages are sent */
@@ -66,7 +66,7 @@ static void report_add(struct node_removal *r, uint64_t member, uint64_t now_ms)
             slot = at;
     }
     if (is_first)
-        r->uncontested_ms = now_ms;
+        r->leaderless_ms = now_ms;
     *slot = (struct report){ member, now_ms + REPORT_TTL_MS };
 }
 
@@ -81,7 +81,7 @@ static bool has_reported(const struct node_removal *r, uint64_t member, uint64_t
 
 static bool voters_agree(const struct node *node, uint64_t now_ms)
 {
-    const struct membership *m = node_config_in_force(node);
+    const struct membership *m = node_config_current(node);
     uint32_t voters = 0;
     uint32_t others = 0;
     uint32_t reports = 0;
@@ -100,7 +100,7 @@ static bool voters_agree(const struct node *node, uint64_t now_ms)
 static void removal_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
 {
     struct node_removal *r = node->removal;
-    const struct membership *m = node_config_in_force(node);
+    const struct membership *m = node_config_current(node);
     uint64_t now_ms = io_now_ms(node->io);
     if (why != PEER_REJECTION_REMOVED && why != PEER_REJECTION_FENCED)
         return;
@@ -109,14 +109,14 @@ static void removal_on_refused(struct node *node, uint64_t member, enum peer_rej
         return;
     report_add(r, member, now_ms);
     if (node->status.leader != 0)
-        r->uncontested_ms = now_ms;
+        r->leaderless_ms = now_ms;
     uint64_t leaderless_max_ms =
         REMOVAL_LEADERLESS_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
     bool is_fenced = why == PEER_REJECTION_FENCED;
     bool is_expected =
         node_rpc_on_removed(node) || membership_is_removed(m, node->identity.member_id);
     bool is_confirmed = !is_fenced && (is_expected || voters_agree(node, now_ms));
-    if (is_confirmed || is_fenced || now_ms - r->uncontested_ms >= leaderless_max_ms)
+    if (is_confirmed || is_fenced || now_ms - r->leaderless_ms >= leaderless_max_ms)
         stop_after(node, node->options.heartbeat_ms, is_confirmed);
 }
 
@@ -125,7 +125,7 @@ static void removal_on_refused(struct node *node, uint64_t member, enum peer_rej
 static void removal_on_status(struct node *node, const struct raft_status *before)
 {
     if (before->leader != 0)
-        node->removal->uncontested_ms = io_now_ms(node->io);
+        node->removal->leaderless_ms = io_now_ms(node->io);
     peer_net_set_epoch(node->peers, epoch_of(node->status.term));
 }
 

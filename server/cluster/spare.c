@@ -9,7 +9,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/cluster/change.h"
-#include "server/members/survival.h"
+#include "server/members/quorum.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -67,7 +67,7 @@ void node_spare_offer(struct node *node, const struct membership_member *spare)
 
 /* ---- detecting failed members ---- */
 
-static bool is_heard(const struct node *node, uint64_t id)
+static bool is_active(const struct node *node, uint64_t id)
 {
     struct raft_member_progress progress;
     return id == node->identity.member_id ||
@@ -113,7 +113,7 @@ static const struct membership_member *to_replace(struct node *node, uint64_t no
     forget_removed(node);
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
         const struct membership_member *member = &node->membership.members[i];
-        bool is_lost = (member->roles & RAFT_VOTER) && !is_heard(node, member->id);
+        bool is_lost = (member->roles & RAFT_VOTER) && !is_active(node, member->id);
         uint64_t since_ms = lost_since(node->spare, member->id, is_lost, now_ms);
         is_adding |= member->auto_promote != AUTO_PROMOTE_NO;
         if (since_ms != UINT64_MAX && now_ms - since_ms >= node->options.replace_after_ms &&
@@ -128,17 +128,17 @@ static const struct membership_member *to_replace(struct node *node, uint64_t no
 static bool keeps_fault_tolerance(const struct node *node, const struct membership_member *lost,
                                   const struct membership_member *spare)
 {
-    struct survival_member before[RAFT_MEMBERS_MAX];
-    struct survival_member after[RAFT_MEMBERS_MAX];
+    struct quorum_member before[RAFT_MEMBERS_MAX];
+    struct quorum_member after[RAFT_MEMBERS_MAX];
     size_t count = node->membership.member_count;
     for (size_t i = 0; i < count; i++) {
         const struct membership_member *member = &node->membership.members[i];
-        before[i] = (struct survival_member){ member->zone, member->roles & RAFT_VOTER, true };
+        before[i] = (struct quorum_member){ member->zone, member->roles & RAFT_VOTER, true };
         after[i] = before[i];
         if (member == lost)
             after[i].zone = spare->zone;
     }
-    return survival_is_kept(before, count, after, count);
+    return quorum_is_as_safe(before, count, after, count);
 }
 
 /* Returns a spare in the same zone, or else one that preserves the cluster's fault tolerance. */

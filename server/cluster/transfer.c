@@ -37,7 +37,7 @@ static enum etcd_error refusal(const struct node *node, uint64_t to)
         return ETCD_E_STOPPED;
     if (node->status.role != RAFT_LEADER)
         return ETCD_E_NOT_LEADER;
-    const struct membership_member *member = membership_by_id(node_config_in_force(node), to);
+    const struct membership_member *member = membership_by_id(node_config_current(node), to);
     if (!member || !(member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)))
         return ETCD_E_BAD_TRANSFEREE;
     return node->transfers->count == TRANSFERS_MAX ? ETCD_E_TOO_MANY_REQUESTS : ETCD_OK;

@@ -83,7 +83,7 @@ static bool timer_renew(struct auto_compaction *c)
 static void on_timer(void *owner)
 {
     struct auto_compaction *c = owner;
-    int64_t revision = keyspace_history(c->keyspace)->revision;
+    int64_t revision = keyspace_gapless(c->keyspace)->revision;
     if (c->by_revision)
         compact(c, revision - (int64_t)c->retention);
     else

@@ -94,7 +94,7 @@ static enum exit_code read_addresses(struct daemon *d, struct error *error)
     enum exit_code code = listeners_resolve(&d->listeners, o, error);
     if (code != EXIT_CODE_OK)
         return code;
-    unsafe_find(o, d->listeners.client, d->listeners.peer, d->warnings);
+    unsafe_warnings(o, d->listeners.client, d->listeners.peer, d->warnings);
     for (const char **warning = d->warnings; *warning; warning++)
         LOG_WARNF(*warning);
     return code;
@@ -367,7 +367,7 @@ static bool open_archive(struct daemon *d)
         .node = d->node,
         .keys = d->options.flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .base_interval_ms = d->options.flags->backup_base_interval_ms,
-        .begins_timeline = node_status(d->node).is_forced && d->start.kind != START_PROMOTED,
+        .begins_timeline = node_status(d->node).new_cluster_due && d->start.kind != START_PROMOTED,
         .open = d->options.open_repository,
     };
     const struct options_urls *urls = &d->options.flags->backup_repositories;

@@ -120,11 +120,11 @@ static void read_store(struct data_dir_info *s)
 
 /* Returns false if the directory is encrypted and its keys cannot be read. */
 static bool read_keys(struct data_dir_info *s, struct io *io, int fd,
-                      const struct operator_keys *owner, uint32_t keys_id,
+                      const struct operator_keys *master, uint32_t keys_id,
                       struct cipher_keys *ret_keys)
 {
     bool is_outdated;
-    enum keyring_err err = keyring_load(io, fd, owner, ret_keys, &is_outdated);
+    enum keyring_err err = keyring_load(io, fd, master, ret_keys, &is_outdated);
     err = keyring_check(err, ret_keys, keys_id);
     if (err == KEYRING_OK || err == KEYRING_E_ABSENT)
         return true;
@@ -135,10 +135,10 @@ static bool read_keys(struct data_dir_info *s, struct io *io, int fd,
 }
 
 static void read_directory(struct data_dir_info *s, struct io *io, int fd,
-                           struct identity *identity, const struct operator_keys *owner)
+                           struct identity *identity, const struct operator_keys *master)
 {
     struct cipher_keys keys = { 0 };
-    struct repair_marker mark;
+    struct repair_marker marker;
     enum identity_err err = identity_load(io, fd, identity);
     if (err != IDENTITY_OK) {
         refuse(s, identity_strerror(err), "");
@@ -146,11 +146,11 @@ static void read_directory(struct data_dir_info *s, struct io *io, int fd,
     }
     s->cluster_id = identity->cluster_id;
     s->member_id = identity->member_id;
-    if (repair_marker_load(io, fd, &mark) != REPAIR_MARKER_OK || mark.state != REPAIR_NONE) {
+    if (repair_marker_load(io, fd, &marker) != REPAIR_MARKER_OK || marker.state != REPAIR_NONE) {
         refuse(s, "it is damaged and awaiting repair from other members", "");
         return;
     }
-    if (!read_keys(s, io, fd, owner, identity->keys_id, &keys))
+    if (!read_keys(s, io, fd, master, identity->keys_id, &keys))
         return;
     read_store(s);
     if (!error_is_set(&s->why))
@@ -158,7 +158,7 @@ static void read_directory(struct data_dir_info *s, struct io *io, int fd,
 }
 
 void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
-                      const struct operator_keys *owner)
+                      const struct operator_keys *master)
 {
     static struct identity identity; /* 64 KiB */
     *s = (struct data_dir_info){ .dir = dir };
@@ -172,7 +172,7 @@ void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
     }
     enum identity_err err = identity_lock(io, fd, &lock_fd);
     if (err == IDENTITY_OK) {
-        read_directory(s, io, fd, &identity, owner);
+        read_directory(s, io, fd, &identity, master);
         io->ops->file_close(io, lock_fd);
     } else {
         s->is_inaccessible = err == IDENTITY_E_LOCKED;

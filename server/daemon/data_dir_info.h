@@ -28,9 +28,9 @@ struct data_dir_info {
     struct arena arena;
 };
 
-/* `owner` holds the keys for encrypted directories, and may be empty. */
+/* `master` holds the keys for encrypted directories, and may be empty. */
 void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
-                      const struct operator_keys *owner);
+                      const struct operator_keys *master);
 void data_dir_info_done(struct data_dir_info *s);
 
 /* Returns the one with the most up-to-date log, as an election would decide. Returns NULL if

@@ -12,19 +12,19 @@
 enum {
     LOW_BYTES = 3 * RESERVE_BYTES,       /* a flush and some segments still fit */
     RECOVERED_BYTES = 4 * RESERVE_BYTES, /* no longer low; the reserve may be created */
-    /* Not available to the retained log. Even the smallest flushes owe RESERVE_BYTES. */
+    /* Not available to the retained log. Even the smallest flushes need RESERVE_BYTES. */
     KEPT_FREE_BYTES = RECOVERED_BYTES + RESERVE_BYTES,
     FILL_BYTES_PER_MS = 400 << 10, /* the fastest expected fill rate */
     CHECK_MS_MIN = 100,
     CHECK_MS_MAX = 60 * 1000,
 };
 
-static void reserve_change(struct io *io, const char *data_dir, bool is_kept)
+static void reserve_set(struct io *io, const char *data_dir, bool must_exist)
 {
     int fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
     if (fd < 0)
         return; /* on first start, the reserve is created later */
-    int err = is_kept ? reserve_ensure(io, fd) : reserve_release(io, fd);
+    int err = must_exist ? reserve_ensure(io, fd) : reserve_release(io, fd);
     if (err != 0)
         LOG_WARNF("cannot create or delete the file \"reserve\"", log_text("why", strerror(-err)));
     io->ops->file_close(io, fd);
@@ -38,7 +38,7 @@ void disk_space_prepare(struct io *io, const char *data_dir, int64_t (*measure)(
     LOG_WARNF(
         "the disk is full; deleting the file \"reserve\" in order to start; free up disk space",
         log_text("data-dir", data_dir), log_number("free-bytes", (uint64_t)available));
-    reserve_change(io, data_dir, false);
+    reserve_set(io, data_dir, false);
 }
 
 /* ---- measuring ---- */
@@ -49,9 +49,9 @@ static void measure_run(struct io_job *job)
     r->measured_bytes = r->measure(r->data_dir);
     r->old_bytes_found = r->measure_old ? r->measure_old(r->data_dir) : 0;
     if (r->measured_bytes >= RECOVERED_BYTES)
-        reserve_change(r->io, r->data_dir, true);
+        reserve_set(r->io, r->data_dir, true);
     else if (r->measured_bytes >= 0 && r->measured_bytes < RESERVE_BYTES / 2)
-        reserve_change(r->io, r->data_dir, false);
+        reserve_set(r->io, r->data_dir, false);
 }
 
 /* Raises or clears the alarm according to the last measurement. */
@@ -79,7 +79,7 @@ static void old_data_report(struct disk_space *r)
 
 static void schedule_check(struct disk_space *r)
 {
-    int64_t in_ms = (r->spare_bytes - LOW_BYTES) / FILL_BYTES_PER_MS;
+    int64_t in_ms = (r->usable_bytes - LOW_BYTES) / FILL_BYTES_PER_MS;
     if (r->measured_bytes < 0 || in_ms > CHECK_MS_MAX)
         in_ms = CHECK_MS_MAX;
     else if (in_ms < CHECK_MS_MIN)
@@ -95,8 +95,8 @@ static void measure_done(struct io_job *job)
     if (!r->node)
         return; /* stopped */
     r->free_bytes = r->measured_bytes;
-    r->spare_bytes = r->measured_bytes - (int64_t)node_reserved_bytes(r->node);
-    r->is_low = r->spare_bytes < (r->is_low ? RECOVERED_BYTES : LOW_BYTES);
+    r->usable_bytes = r->measured_bytes - (int64_t)node_reserved_bytes(r->node);
+    r->is_low = r->usable_bytes < (r->is_low ? RECOVERED_BYTES : LOW_BYTES);
     if (r->measured_bytes >= 0)
         node_flush_on_disk_space(r->node, r->measured_bytes > KEPT_FREE_BYTES
                                               ? (uint64_t)(r->measured_bytes - KEPT_FREE_BYTES)
@@ -106,7 +106,7 @@ static void measure_done(struct io_job *job)
     schedule_check(r);
 }
 
-static uint64_t claimed_bytes(const struct disk_space *r)
+static uint64_t allotted_bytes(const struct disk_space *r)
 {
     return node_used_bytes(r->node) + node_reserved_bytes(r->node);
 }
@@ -114,7 +114,7 @@ static uint64_t claimed_bytes(const struct disk_space *r)
 static void on_check(void *owner)
 {
     struct disk_space *r = owner;
-    r->claimed_bytes = claimed_bytes(r);
+    r->allotted_bytes = allotted_bytes(r);
     r->is_measuring = true;
     r->job = (struct io_job){ .run = measure_run, .done = measure_done };
     list_init(&r->job.link);
@@ -125,7 +125,7 @@ static void on_check(void *owner)
 static void measure_if_grown(struct disk_space *r)
 {
     if (!r->measure || r->is_measuring || r->is_low ||
-        claimed_bytes(r) <= r->claimed_bytes + (uint64_t)(r->spare_bytes - LOW_BYTES))
+        allotted_bytes(r) <= r->allotted_bytes + (uint64_t)(r->usable_bytes - LOW_BYTES))
         return;
     io_timer_cancel(r->io, &r->timer);
     on_check(r);

@@ -34,9 +34,9 @@ struct disk_space {
     int64_t free_bytes;                            /* last measurement, for the event loop */
     uint64_t (*measure_old)(const char *data_dir); /* see old_data.h; NULL: not measured */
     uint64_t old_bytes_found;
-    uint64_t old_bytes;     /* last measurement, for the event loop */
-    uint64_t claimed_bytes; /* used or reserved when the last measurement started */
-    int64_t spare_bytes;    /* free and not reserved, as of the last measurement */
+    uint64_t old_bytes;      /* last measurement, for the event loop */
+    uint64_t allotted_bytes; /* used or reserved when the last measurement started */
+    int64_t usable_bytes;    /* free and not reserved, as of the last measurement */
     bool is_low;
     bool has_aborted_views; /* since the disk became low */
     uint64_t flushes;       /* the node's flush count when views were last aborted */

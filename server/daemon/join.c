@@ -93,7 +93,7 @@ static enum exit_code read_flags(struct join *join, const struct options *flags,
         .zone = flags->zone,
         .kind = is_spare(flags)         ? PEER_JOIN_SPARE
                 : flags->join.count > 0 ? PEER_JOIN_ADD
-                                        : PEER_JOIN_KNOWN,
+                                        : PEER_JOIN_EXISTING,
     };
     for (; join->query.peer_url_count < self->peer.count; join->query.peer_url_count++)
         join->query.peer_urls[join->query.peer_url_count] =
@@ -120,7 +120,7 @@ static enum exit_code join_retry(struct join *join, const struct options *flags,
                                  bool (*backoff)(void *owner, uint32_t ms), void *owner,
                                  bool *ret_gave_up, struct error *error)
 {
-    bool waits = join->query.kind == PEER_JOIN_SPARE;
+    bool as_spare = join->query.kind == PEER_JOIN_SPARE;
     for (uint32_t round = 0;; round++) {
         const char *url = next_url(join, flags, round);
         struct peer_join_response response = { .member_id = 0 };
@@ -142,9 +142,9 @@ static enum exit_code join_retry(struct join *join, const struct options *flags,
             return EXIT_CODE_OK;
         }
         if (round % LOG_EVERY == 0)
-            LOG_INFOF(waits ? "waiting as a spare member" : "requesting to join the cluster",
+            LOG_INFOF(as_spare ? "waiting as a spare member" : "requesting to join the cluster",
                       log_text("url", url), log_text("answer", cause.message));
-        if (!backoff(owner, waits ? SPARE_MS : RETRY_MS)) {
+        if (!backoff(owner, as_spare ? SPARE_MS : RETRY_MS)) {
             *ret_gave_up = true;
             return EXIT_CODE_OK;
         }

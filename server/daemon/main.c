@@ -272,13 +272,13 @@ static void limit_connections(struct main *m)
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return;
     rlim_t wanted = m->sizes.connections_max + RESERVED_FILES +
-                    peer_unidentified_files(m->sizes.peer_unidentified_max);
+                    peer_unidentified_fds(m->sizes.peer_unidentified_max);
     limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
     if (setrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
         return;
     rlim_t reserve = limit.rlim_cur / 2 < RESERVED_FILES ? limit.rlim_cur / 2 : RESERVED_FILES;
     limit_unidentified(m, (limit.rlim_cur - reserve) / UNIDENTIFIED_SHARE);
-    reserve += peer_unidentified_files(m->sizes.peer_unidentified_max);
+    reserve += peer_unidentified_fds(m->sizes.peer_unidentified_max);
     m->sizes.connections_max = (uint32_t)(limit.rlim_cur - reserve);
     m->low_file_limit = limit.rlim_cur;
 }
@@ -334,7 +334,7 @@ static enum exit_code open_loop(struct main *m)
     struct loop_options options = {
         .engine = engine_of(m->options.io_engine),
         .op_count_max =
-            4 * (sizes->connections_max + peer_unidentified_files(sizes->peer_unidentified_max)) +
+            4 * (sizes->connections_max + peer_unidentified_fds(sizes->peer_unidentified_max)) +
             NODE_OPERATIONS,
         .timer_count_max = timers_needed(sizes),
         .recv_buffer_count = RECV_BUFFERS,
@@ -392,7 +392,7 @@ static int64_t disk_space(const char *path)
 }
 
 /* A core dump would contain the keys that this process reads. */
-static void forbid_dumps(const struct options *o)
+static void disable_core_dumps(const struct options *o)
 {
     const char *const keys[] = { o->encryption_key, o->backup_keys, o->client_tls.key_file,
                                  o->peer_tls.key_file };
@@ -439,15 +439,15 @@ static bool standby_bootstrap_wait(struct main *m, const struct initial_copy_opt
                                    struct error *error)
 {
     bool ok = false;
-    bool is_early = true;
-    struct history_pos made;
-    for (bool is_first = true; is_early && !m->is_stopping; is_first = false) {
+    bool can_retry = true;
+    struct history_pos copy_pos;
+    for (bool is_first = true; can_retry && !m->is_stopping; is_first = false) {
         bootstrap_signals_allow(true);
-        ok = initial_copy_standby(bootstrap, &made, &is_early, error);
+        ok = initial_copy_standby(bootstrap, &copy_pos, &can_retry, error);
         bootstrap_signals_allow(false);
-        if (is_early && is_first)
+        if (can_retry && is_first)
             LOG_WARNF("there is nothing to follow yet; waiting", log_text("why", error->message));
-        m->is_stopping = is_early && !backoff(m, BOOTSTRAP_RETRY_MS);
+        m->is_stopping = can_retry && !backoff(m, BOOTSTRAP_RETRY_MS);
     }
     return ok || m->is_stopping;
 }
@@ -492,14 +492,14 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
 {
     struct error error;
     uint64_t cluster_id;
-    struct history_pos own, made;
+    struct history_pos own, copy_pos;
     if (!standby_copy_find_origin(loop_io(m->loop), &m->options, &cluster_id, &own, &error)) {
         fail(error.message);
         return EXIT_CODE_DIVERGED;
     }
     do {
         bootstrap_signals_allow(true);
-        bool ok = standby_copy_build(&m->options, cluster_id, &own, &made, &error);
+        bool ok = standby_copy_build(&m->options, cluster_id, &own, &copy_pos, &error);
         bootstrap_signals_allow(false);
         if (ok) {
             restart_with_copy(&m->options, why);
@@ -525,7 +525,7 @@ static enum exit_code swap_copy(struct main *m)
 static enum exit_code open_daemon(struct main *m)
 {
     struct error error = { 0 };
-    forbid_dumps(&m->options);
+    disable_core_dumps(&m->options);
     enum exit_code code =
         join_cluster(&m->join, loop_io(m->loop), &m->options, backoff, m, &m->is_stopping, &error);
     if (code == EXIT_CODE_OK && !m->is_stopping)

@@ -10,9 +10,9 @@
 enum {
     CHECK_MS = 5000,
     IDLE_US = CHECK_MS * 1000 / 20, /* below this CPU time, the loop counts as idle */
-    KEPT_BYTES_MAX = 16 << 20,
+    UNUSED_BYTES_MAX = 16 << 20,
     BUSY_CHECKS = 4, /* a busy loop measures only at every fourth check */
-    BUSY_KEPT_BYTES_MAX = 32 << 20,
+    BUSY_UNUSED_BYTES_MAX = 32 << 20,
     ARENAS_MAX = 4,
     /* Larger blocks return to the system when freed. A response with 500 objects is smaller, so its
      * memory is reused: faulting in new pages costs more than filling them. */
@@ -35,7 +35,7 @@ static int64_t unused_bytes(void)
            (int64_t)(info.uordblks + info.hblkhd);
 }
 
-static uint64_t loop_us(void)
+static uint64_t loop_cpu_us(void)
 {
     struct rusage usage;
     if (getrusage(RUSAGE_THREAD, &usage) != 0)
@@ -57,13 +57,13 @@ static void trim_done(struct io_job *job)
     m->unused_after = unused_bytes();
 }
 
-bool memory_is_due(struct memory *m, bool is_idle, int64_t (*unused)(void))
+bool memory_trim_due(struct memory *m, bool is_idle, int64_t (*unused)(void))
 {
     if (!is_idle && ++m->busy_checks < BUSY_CHECKS)
         return false;
     m->busy_checks = 0;
     int64_t kept = unused() - m->unused_after;
-    bool is_excessive = kept > (is_idle ? KEPT_BYTES_MAX : BUSY_KEPT_BYTES_MAX);
+    bool is_excessive = kept > (is_idle ? UNUSED_BYTES_MAX : BUSY_UNUSED_BYTES_MAX);
     bool is_due = is_excessive && (is_idle || m->was_excessive);
     m->was_excessive = is_excessive && !is_due;
     return is_due;
@@ -72,13 +72,13 @@ bool memory_is_due(struct memory *m, bool is_idle, int64_t (*unused)(void))
 static void on_timer(void *owner)
 {
     struct memory *m = owner;
-    uint64_t now_us = loop_us();
-    bool is_idle = now_us - m->loop_us < IDLE_US;
-    if (!m->is_running && memory_is_due(m, is_idle, unused_bytes)) {
+    uint64_t now_us = loop_cpu_us();
+    bool is_idle = now_us - m->loop_cpu_us < IDLE_US;
+    if (!m->is_running && memory_trim_due(m, is_idle, unused_bytes)) {
         m->is_running = true;
         io_offload(m->io, &m->job);
     }
-    m->loop_us = now_us;
+    m->loop_cpu_us = now_us;
     IGNORE(!io_timer_set(m->io, &m->timer, io_now_ms(m->io) + CHECK_MS),
            "then memory is not trimmed");
 }
@@ -89,13 +89,13 @@ void memory_init(void)
      * grows with the largest block freed. */
     IGNORE(mallopt(M_ARENA_MAX, ARENAS_MAX) == 0 ||
                mallopt(M_MMAP_THRESHOLD, BLOCK_BYTES_LARGE) == 0 ||
-               mallopt(M_TRIM_THRESHOLD, KEPT_BYTES_MAX) == 0,
+               mallopt(M_TRIM_THRESHOLD, UNUSED_BYTES_MAX) == 0,
            "failure only costs memory");
 }
 
 void memory_begin(struct memory *m, struct io *io)
 {
-    *m = (struct memory){ .io = io, .loop_us = loop_us() };
+    *m = (struct memory){ .io = io, .loop_cpu_us = loop_cpu_us() };
     /* The job holds the allocator's locks, so its thread must have the loop's priority. */
     m->job = (struct io_job){ .run = trim_run, .done = trim_done, .pool = IO_POOL_DISK };
     list_init(&m->job.link);

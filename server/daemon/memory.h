@@ -17,7 +17,7 @@ struct memory {
     struct timer timer;
     struct io_job job;
     bool is_running;      /* the job */
-    uint64_t loop_us;     /* CPU time of the loop's thread at the last check */
+    uint64_t loop_cpu_us; /* CPU time of the loop's thread at the last check */
     int64_t unused_after; /* unused_bytes after the last trim */
     uint32_t busy_checks; /* since memory was last measured */
     bool was_excessive;   /* the last measurement exceeded the threshold */
@@ -30,6 +30,6 @@ void memory_begin(struct memory *m, struct io *io);
 void memory_end(struct memory *m);
 
 /* Decides at each check, every 5 s, whether to trim. `unused` measures unused memory in bytes. */
-bool memory_is_due(struct memory *m, bool is_idle, int64_t (*unused)(void));
+bool memory_trim_due(struct memory *m, bool is_idle, int64_t (*unused)(void));
 
 #endif

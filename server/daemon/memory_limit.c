@@ -11,7 +11,7 @@
 enum { PATH_BYTES_MAX = 4096 };
 
 /* Returns UINT64_MAX if the file does not exist or contains "max". */
-static uint64_t number_read(const char *root, const char *group, const char *name)
+static uint64_t limit_read(const char *root, const char *group, const char *name)
 {
     char path[PATH_BYTES_MAX];
     char text[32] = "";
@@ -36,15 +36,15 @@ static uint64_t group_limit(char *line, const char *root)
         return UINT64_MAX;
     *group++ = '\0';
     if (controllers[1] == '\0')
-        return min_u64(number_read(root, group, "memory.max"), number_read(root, "", "memory.max"));
+        return min_u64(limit_read(root, group, "memory.max"), limit_read(root, "", "memory.max"));
     if (!strstr(controllers, "memory"))
         return UINT64_MAX;
     char below[PATH_BYTES_MAX];
     int size = snprintf(below, sizeof below, "/memory%s", group);
     if (size < 0 || (size_t)size >= sizeof below)
         return UINT64_MAX;
-    return min_u64(number_read(root, below, "memory.limit_in_bytes"),
-                   number_read(root, "/memory", "memory.limit_in_bytes"));
+    return min_u64(limit_read(root, below, "memory.limit_in_bytes"),
+                   limit_read(root, "/memory", "memory.limit_in_bytes"));
 }
 
 uint64_t memory_limit(const char *groups, const char *root)

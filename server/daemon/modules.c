@@ -45,7 +45,7 @@ const struct node_module *const daemon_modules[] = {
     &node_config_module,
     &node_min_point_module,
     &node_auth_state_module,
-    &node_force_hold_module,
+    &node_force_block_module,
     &node_level_module,
     &node_change_module,
     &node_promote_module,

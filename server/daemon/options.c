@@ -17,7 +17,7 @@ static bool refuse(struct error *error, const char *origin, const struct flag *f
 
 /* ---- values ---- */
 
-static const char *keep(struct options *o, const char *text, size_t size)
+static const char *intern(struct options *o, const char *text, size_t size)
 {
     char *copy = arena_alloc(&o->texts, size + 1);
     if (copy) {
@@ -34,7 +34,7 @@ static bool set_urls(struct options *o, const struct flag *flag, const char *val
     for (struct slice list = slice_of_text(value), url; flag_list_next(&list, &url);) {
         if (urls.count == OPTIONS_URLS_MAX)
             return refuse(error, origin, flag, value, "has more than 16 URLs");
-        urls.texts[urls.count] = keep(o, (const char *)url.data, url.size);
+        urls.texts[urls.count] = intern(o, (const char *)url.data, url.size);
         if (!urls.texts[urls.count++])
             return refuse(error, origin, flag, value, "is too long");
     }
@@ -58,7 +58,7 @@ static bool set_repeated(struct options *o, const struct flag *flag, const char 
     if (value[0] != '\0' && all.count == flag->max)
         return refuse(error, origin, flag, value, "exceeds the maximum number of values");
     if (value[0] != '\0')
-        all.texts[all.count++] = keep(o, value, strlen(value));
+        all.texts[all.count++] = intern(o, value, strlen(value));
     memcpy((uint8_t *)o + flag->offset, &all, sizeof all);
     return all.count == 0 || all.texts[all.count - 1] ||
            refuse(error, origin, flag, value, "is too long");
@@ -75,7 +75,7 @@ static bool set_single(struct options *o, const struct flag *flag, const char *t
     };
     struct flag_value value;
     const char *why;
-    const char *kept = flag->type == FLAG_TEXT ? keep(o, text, strlen(text)) : text;
+    const char *kept = flag->type == FLAG_TEXT ? intern(o, text, strlen(text)) : text;
     if (!kept)
         return refuse(error, origin, flag, text, "is too long");
     enum flag_status status = flag_value_parse(flag, slice_of_text(kept), &value, &why);
@@ -91,7 +91,7 @@ static bool set_single(struct options *o, const struct flag *flag, const char *t
 
 static void warn(struct options *o, const char *text)
 {
-    const char *kept = keep(o, text, strlen(text));
+    const char *kept = intern(o, text, strlen(text));
     if (kept && o->warning_count < OPTIONS_WARNINGS_MAX)
         o->warnings[o->warning_count++] = kept;
 }
@@ -145,7 +145,7 @@ static bool set_environment(struct options *o, char *const *environment, struct 
         const char *variable = *environment + sizeof prefix - 1;
         const char *equals = strchr(variable, '=');
         const struct flag *flag =
-            flags_find_variable(&options_flags, slice_of(variable, strcspn(variable, "=")));
+            flags_find_env(&options_flags, slice_of(variable, strcspn(variable, "=")));
         /* Ignore unknown variables, such as those that Kubernetes sets for a service. */
         if (flag && equals && !options_set(o, flag, equals + 1, "the environment's ", error))
             return false;
@@ -307,15 +307,15 @@ static bool set_derived_defaults(struct options *o, struct error *error)
     char text[DERIVED_DEFAULT_BYTES];
     if (o->data_dir[0] == '\0') {
         int n = snprintf(text, sizeof text, "%s.etcd", o->name);
-        o->data_dir = (size_t)n < sizeof text ? keep(o, text, (size_t)n) : NULL;
+        o->data_dir = (size_t)n < sizeof text ? intern(o, text, (size_t)n) : NULL;
     }
     if (o->control_socket[0] == '\0' && o->data_dir) {
         int n = snprintf(text, sizeof text, "%s/control.sock", o->data_dir);
-        o->control_socket = (size_t)n < sizeof text ? keep(o, text, (size_t)n) : NULL;
+        o->control_socket = (size_t)n < sizeof text ? intern(o, text, (size_t)n) : NULL;
     }
     if (o->initial_cluster[0] == '\0') {
         int n = snprintf(text, sizeof text, "%s=%s", o->name, o->initial_advertise_peer_urls);
-        o->initial_cluster = (size_t)n < sizeof text ? keep(o, text, (size_t)n) : NULL;
+        o->initial_cluster = (size_t)n < sizeof text ? intern(o, text, (size_t)n) : NULL;
     }
     if (!o->data_dir || !o->control_socket || !o->initial_cluster)
         return error_set(error, "--name, --data-dir or --initial-advertise-peer-urls is too long");

@@ -10,7 +10,7 @@
 enum { NAME_BYTES_MAX = 100, VALUE_BYTES_MAX = 8192 };
 
 /* Determines whether a key refers to a client or a peer flag. */
-enum section { SECTION_NONE, SECTION_CLIENTS, SECTION_MEMBERS };
+enum section { SECTION_NONE, SECTION_CLIENTS, SECTION_PEERS };
 
 struct file {
     struct options *options;
@@ -107,7 +107,7 @@ static enum section section_of(const char *name)
 {
     if (strcmp(name, "client-transport-security") == 0)
         return SECTION_CLIENTS;
-    return strcmp(name, "peer-transport-security") == 0 ? SECTION_MEMBERS : SECTION_NONE;
+    return strcmp(name, "peer-transport-security") == 0 ? SECTION_PEERS : SECTION_NONE;
 }
 
 /* Finds the flag for a key in a section. */
@@ -115,7 +115,7 @@ static const struct flag *flag_in_section(enum section section, const char *name
 {
     char flag[NAME_BYTES_MAX + 16];
     bool is_allowed = strncmp(name, "allowed-", 8) == 0;
-    const char *prefix = section == SECTION_MEMBERS ? "peer-" : is_allowed ? "client-" : "";
+    const char *prefix = section == SECTION_PEERS ? "peer-" : is_allowed ? "client-" : "";
     int size = snprintf(flag, sizeof flag, "%s%s%s", section == SECTION_NONE ? "" : prefix,
                         section != SECTION_NONE && is_allowed ? "cert-" : "", name);
     return size > 0 && (size_t)size < sizeof flag

@@ -58,13 +58,13 @@ static bool retention_read(struct options *o, struct error *error)
     const char *why;
     errno = 0;
     unsigned long long number = strtoull(o->compaction_retention_text, &end, 10);
-    bool is_plain = errno == 0 && end != o->compaction_retention_text && *end == '\0';
+    bool is_valid = errno == 0 && end != o->compaction_retention_text && *end == '\0';
     uint64_t retention = number;
-    if (!o->compacts_by_revision && is_plain)
-        is_plain = !__builtin_mul_overflow(number, 3600000u, &retention);
+    if (!o->compacts_by_revision && is_valid)
+        is_valid = !__builtin_mul_overflow(number, 3600000u, &retention);
     else if (!o->compacts_by_revision)
-        is_plain = duration_parse(o->compaction_retention_text, &retention, &why);
-    if (!is_plain ||
+        is_valid = duration_parse(o->compaction_retention_text, &retention, &why);
+    if (!is_valid ||
         (o->compacts_by_revision ? retention > INT64_MAX : retention > RETENTION_MS_MAX))
         return error_set(error, "--auto-compaction-retention: \"%.100s\" is not %s",
                          o->compaction_retention_text,

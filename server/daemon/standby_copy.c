@@ -78,13 +78,13 @@ bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64
 }
 
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
-                        const struct history_pos *own, struct history_pos *ret_made,
+                        const struct history_pos *own, struct history_pos *ret_pos,
                         struct error *error)
 {
     struct paths p;
     struct backup_keys keys = { 0 };
     char cluster[17];
-    bool is_early;
+    bool can_retry;
     bool has_keys = flags->backup_keys[0] != '\0';
     if (!paths_make(&p, flags->data_dir, error))
         return false;
@@ -97,7 +97,7 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
                                                     .encryption_key = flags->encryption_key,
                                                     .replaces = *own };
     bool ok = backup_keys_load(&keys, flags, error) &&
-              initial_copy_standby(&bootstrap, ret_made, &is_early, error) &&
+              initial_copy_standby(&bootstrap, ret_pos, &can_retry, error) &&
               standby_data_attach(p.copy, has_keys, error);
     OPENSSL_cleanse(&keys, sizeof keys);
     return ok;
@@ -106,7 +106,7 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
 static void *build_run(void *owner)
 {
     struct standby_copy *c = owner;
-    c->is_ready = standby_copy_build(c->flags, c->cluster_id, &c->own, &c->made, &c->error);
+    c->is_ready = standby_copy_build(c->flags, c->cluster_id, &c->own, &c->copy_pos, &c->error);
     c->is_building = false;
     return NULL;
 }
@@ -133,7 +133,7 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
         if (!c->is_ready)
             build_fail(c, c->error.message, now_ms);
     }
-    if (c->is_ready && history_pos_is_later(&c->made, own)) /* `own` may have advanced */
+    if (c->is_ready && history_pos_is_later(&c->copy_pos, own)) /* `own` may have advanced */
         return true;
     if (now_ms < c->retry_ms)
         return false;

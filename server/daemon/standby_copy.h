@@ -31,7 +31,7 @@ struct standby_copy {
     /* Owned by the thread while is_building. */
     uint64_t cluster_id;
     struct history_pos own;
-    struct history_pos made;
+    struct history_pos copy_pos;
     bool is_ready;
     struct error error;
 };
@@ -47,7 +47,7 @@ bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64
 
 /* Runs step 1, blocking. The resulting copy is newer than `own`. */
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
-                        const struct history_pos *own, struct history_pos *ret_made,
+                        const struct history_pos *own, struct history_pos *ret_pos,
                         struct error *error) MUST_USE;
 
 /* Runs step 2. */

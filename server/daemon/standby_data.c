@@ -11,9 +11,9 @@
 
 struct paths {
     char parent[PATH_MAX];
-    char inside[PATH_MAX]; /* the minimum recovery point */
+    char inside[PATH_MAX]; /* the minimum recovery point: the position to reach before serving */
     char beside[PATH_MAX]; /* its location during a replacement */
-    char signed_mark[PATH_MAX];
+    char signed_file[PATH_MAX];
 };
 
 static bool paths_make(struct paths *p, const char *data_dir, struct error *error)
@@ -24,7 +24,7 @@ static bool paths_make(struct paths *p, const char *data_dir, struct error *erro
     if (snprintf(p->parent, PATH_MAX, "%s/..", data_dir) >= PATH_MAX ||
         snprintf(p->inside, PATH_MAX, "%s/" MIN_POINT_FILE, data_dir) >= PATH_MAX ||
         snprintf(p->beside, PATH_MAX, "%.*s." MIN_POINT_FILE, size, data_dir) >= PATH_MAX ||
-        snprintf(p->signed_mark, PATH_MAX, "%s/signed-sources", data_dir) >= PATH_MAX)
+        snprintf(p->signed_file, PATH_MAX, "%s/signed-sources", data_dir) >= PATH_MAX)
         return error_set(error, "the path of --data-dir is too long");
     return true;
 }
@@ -65,12 +65,12 @@ bool standby_data_attach(const char *data_dir, bool verifies_signatures, struct 
     struct paths p;
     if (!paths_make(&p, data_dir, error) || !move_if_present(p.beside, p.inside, data_dir, error))
         return false;
-    if (is_absent(p.signed_mark))
-        return !verifies_signatures || (open_and_sync(p.signed_mark, O_WRONLY | O_CREAT, error) &&
+    if (is_absent(p.signed_file))
+        return !verifies_signatures || (open_and_sync(p.signed_file, O_WRONLY | O_CREAT, error) &&
                                         open_and_sync(data_dir, O_RDONLY, error));
     return verifies_signatures ||
            error_set(error,
                      "this standby follows a signed backup, but has no key to verify it: pass "
                      "--backup-keys, or delete %.300s to accept unsigned data",
-                     p.signed_mark);
+                     p.signed_file);
 }

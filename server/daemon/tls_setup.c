@@ -15,7 +15,7 @@ struct side {
     const struct options_tls *flags;
     const struct options_urls *listen_urls;
     const char *fixtures_dir; /* in --data-dir, named as in etcd */
-    bool is_members;
+    bool is_peer;
 };
 
 static bool is_given(const char *text)
@@ -95,8 +95,8 @@ static struct tls_settings settings_of(const struct side *side, const struct opt
         .cipher_suites = o->cipher_suites,
         .version_min = o->tls_min_version,
         .version_max = o->tls_max_version,
-        .any_host = !side->is_members || o->peer_skip_san,
-        .http_alpn = !side->is_members,
+        .any_host = !side->is_peer || o->peer_skip_san,
+        .http_alpn = !side->is_peer,
     };
 }
 
@@ -125,7 +125,7 @@ static enum exit_code open_side(const struct side *side, struct io *io, const st
     }
     if (!url && io)
         LOG_WARNF("a certificate is set, but no listen URL uses TLS", log_text("for", side->name));
-    if (io && side->is_members && !is_given(flags->ca_file) && !flags->client_cert_auth)
+    if (io && side->is_peer && !is_given(flags->ca_file) && !flags->client_cert_auth)
         LOG_WARNF("peer certificates are not verified: set --peer-trusted-ca-file");
     struct error why = { 0 };
     if (tls_open(ret_tls, io, &settings, &why))
@@ -135,21 +135,21 @@ static enum exit_code open_side(const struct side *side, struct io *io, const st
 
 /* ---- both sides ---- */
 
-static struct side side_of_members(const struct options *o)
+static struct side peer_side(const struct options *o)
 {
     return (struct side){ .name = "members",
                           .prefix = "peer-",
                           .flags = &o->peer_tls,
                           .listen_urls = &o->listen_peer_urls,
                           .fixtures_dir = "peer",
-                          .is_members = true };
+                          .is_peer = true };
 }
 
 enum exit_code tls_setup_open_dialling(struct tls_setup *s, const struct options *o,
                                        struct error *error)
 {
-    const struct side members = side_of_members(o);
-    return open_side(&members, NULL, o, &s->member_self, &s->members, error);
+    const struct side members = peer_side(o);
+    return open_side(&members, NULL, o, &s->peer_auto, &s->members, error);
 }
 
 enum exit_code tls_setup_open(struct tls_setup *s, struct io *io, const struct options *o,
@@ -160,10 +160,10 @@ enum exit_code tls_setup_open(struct tls_setup *s, struct io *io, const struct o
                                   .flags = &o->client_tls,
                                   .listen_urls = &o->listen_client_urls,
                                   .fixtures_dir = "client" };
-    const struct side members = side_of_members(o);
-    enum exit_code code = open_side(&clients, io, o, &s->client_self, &s->clients, error);
+    const struct side members = peer_side(o);
+    enum exit_code code = open_side(&clients, io, o, &s->client_auto, &s->clients, error);
     if (code == EXIT_CODE_OK)
-        code = open_side(&members, io, o, &s->member_self, &s->members, error);
+        code = open_side(&members, io, o, &s->peer_auto, &s->members, error);
     if (code == EXIT_CODE_OK && !s->clients && url_with_tls(&o->listen_metrics_urls))
         code = refuse(error, &clients, "required for the https URL of --listen-metrics-urls");
     if (code == EXIT_CODE_OK && !s->clients && url_with_tls(&o->listen_http_urls))

@@ -13,8 +13,8 @@
 struct tls_setup {
     struct tls *clients; /* NULL: no certificate is set, and no URL uses TLS */
     struct tls *members;
-    struct tls_auto client_self; /* for --auto-tls */
-    struct tls_auto member_self; /* for --peer-auto-tls */
+    struct tls_auto client_auto; /* for --auto-tls */
+    struct tls_auto peer_auto;   /* for --peer-auto-tls */
 };
 
 enum exit_code tls_setup_open(struct tls_setup *s, struct io *io, const struct options *options,

@@ -18,7 +18,7 @@ static bool is_local(const struct io_addr *addr)
 /* How a set of listeners is exposed to other machines. */
 struct exposure {
     bool is_exposed;
-    bool is_plain; /* at least one of the addresses has no TLS */
+    bool is_plaintext; /* at least one of the addresses has no TLS */
 };
 
 static struct exposure exposure_of(const struct addr_listen *at, size_t count)
@@ -27,7 +27,7 @@ static struct exposure exposure_of(const struct addr_listen *at, size_t count)
     for (size_t i = 0; i < count; i++) {
         bool is_exposed = !is_local(&at[i].addr);
         exposure.is_exposed |= is_exposed;
-        exposure.is_plain |= is_exposed && !at[i].is_tls;
+        exposure.is_plaintext |= is_exposed && !at[i].is_tls;
     }
     return exposure;
 }
@@ -48,14 +48,14 @@ static bool trusts_system_cas(const struct options_tls *tls)
     return tls->client_cert_auth && tls->ca_file[0] == '\0';
 }
 
-void unsafe_find(const struct options *options, const struct addr_listen *clients,
-                 const struct addr_listen *members, const char *ret_texts[UNSAFE_COUNT_MAX + 1])
+void unsafe_warnings(const struct options *options, const struct addr_listen *clients,
+                     const struct addr_listen *members, const char *ret_texts[UNSAFE_COUNT_MAX + 1])
 {
     struct exposure client_side = exposure_of(clients, options->listen_client_urls.count);
     struct exposure peer_side = exposure_of(members, options->listen_peer_urls.count);
     bool reads_backup = options->standby_of[0] != '\0' || options->fork_of[0] != '\0';
     size_t count = 0;
-    if (client_side.is_plain)
+    if (client_side.is_plaintext)
         ret_texts[count++] = "clients on other machines connect without TLS: see --cert-file";
     if (options->client_tls.client_cert_auth &&
         has_plain_port(clients, options->listen_client_urls.count))
@@ -71,7 +71,7 @@ void unsafe_find(const struct options *options, const struct addr_listen *client
     if (trusts_system_cas(&options->peer_tls))
         ret_texts[count++] = "--peer-client-cert-auth uses the system's CAs, so any publicly "
                              "trusted certificate is accepted: set --peer-trusted-ca-file";
-    if (peer_side.is_plain)
+    if (peer_side.is_plaintext)
         ret_texts[count++] = "peers communicate without TLS: see --peer-cert-file";
     if (options->backup_repositories.count > 0 && options->backup_keys[0] == '\0')
         ret_texts[count++] =

@@ -11,7 +11,8 @@ enum { UNSAFE_COUNT_MAX = 6 };
 
 /* Fills ret_texts with a NULL-terminated list of constant warnings. `clients` and `members` are the
  * addresses of --listen-client-urls and --listen-peer-urls. */
-void unsafe_find(const struct options *options, const struct addr_listen *clients,
-                 const struct addr_listen *members, const char *ret_texts[UNSAFE_COUNT_MAX + 1]);
+void unsafe_warnings(const struct options *options, const struct addr_listen *clients,
+                     const struct addr_listen *members,
+                     const char *ret_texts[UNSAFE_COUNT_MAX + 1]);
 
 #endif

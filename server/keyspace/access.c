@@ -108,7 +108,7 @@ static enum etcd_error check_user(const struct user *user, enum access_need need
                                                                 : ETCD_E_PERMISSION_DENIED;
 }
 
-bool access_login_has_ended(uint64_t password_revision, const struct user *user)
+bool access_login_revoked(uint64_t password_revision, const struct user *user)
 {
     return password_revision != UINT64_MAX &&
            (!user->exists || password_revision < user->password_revision);
@@ -142,7 +142,7 @@ enum kv_err access_check(struct users *users, struct kv_view *view,
     }
     enum kv_err err = users_find(users, view, who->user, &user);
     if (err == KV_OK)
-        *ret_error = access_login_has_ended(who->password_revision, user) ||
+        *ret_error = access_login_revoked(who->password_revision, user) ||
                              access_login_is_foreign(who->password_revision, user, auth)
                          ? ETCD_E_INVALID_AUTH_TOKEN
                          : check_user(user, need, request);

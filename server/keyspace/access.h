@@ -40,11 +40,11 @@ static inline uint64_t access_password_revision(uint64_t password_epoch)
     return password_epoch == 0 ? UINT64_MAX : password_epoch - 1;
 }
 
-/* A login ends when its user is deleted or given a new password. */
-bool access_login_has_ended(uint64_t password_revision, const struct user *user);
+/* A login is revoked when its user is deleted or given a new password. */
+bool access_login_revoked(uint64_t password_revision, const struct user *user);
 
-/* Whether a token's revision may belong to another history: it is ahead of ours, or in another
- * history's range (auth.h). The revision of the user's current password is always accepted. A login
+/* Whether a token may come from before a restore or failover: its revision is ahead of ours, or in
+ * another range (auth.h). The revision of the user's current password is always accepted. A login
  * that has passed this check stays bound to its user, so open streams need not repeat it. */
 bool access_login_is_foreign(uint64_t password_revision, const struct user *user,
                              const struct auth_status *auth);

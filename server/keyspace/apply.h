@@ -42,9 +42,9 @@ struct keyspace_write {
     bool has_no_space;       /* a NOSPACE alarm is active */
     bool allows_background;  /* a large delete may become a background delete */
     /* Internal; the caller zeroes them. */
-    bool is_replayed;   /* the change is replayed from another cluster */
+    bool is_migrated;   /* the change is replayed from another cluster */
     bool is_background; /* background delete: changes go to the older memtable */
-    bool is_counted;    /* hash the number of changes instead of each change */
+    bool hashes_count;  /* hash the number of changes instead of each change */
     uint32_t sub;       /* key changes so far */
     int64_t revision;   /* of these changes: the previous revision plus 1 */
 };

@@ -148,7 +148,7 @@ enum keyspace_err keyspace_auth_range_end(struct keyspace_write *w)
 
 enum keyspace_err keyspace_auth_range_begin(struct keyspace_write *w, uint64_t random)
 {
-    uint64_t range = w->ks->auth.revision / AUTH_RANGE_SIZE + 1 + random % AUTH_RANGE_STEPS_MAX;
+    uint64_t range = w->ks->auth.revision / AUTH_RANGE_SIZE + 1 + random % AUTH_RANGE_SKIP_MAX;
     return revision_put(w, range * AUTH_RANGE_SIZE);
 }
 

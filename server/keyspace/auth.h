@@ -57,9 +57,9 @@ enum { AUTH_EPOCH_EXEMPT = 1 };
  * AUTH_RANGE_ENDED instead, and a leader that finds this bit picks a range before accepting any
  * write. A history that exhausts its range carries into the same bit.
  *
- * The step limit keeps revisions below 2^53, which JWT libraries read exactly, for 500
+ * The skip limit keeps revisions below 2^53, which JWT libraries read exactly, for 500
  * histories. */
-enum { AUTH_RANGE_ENDED = 1 << 20, AUTH_RANGE_SIZE = 1 << 21, AUTH_RANGE_STEPS_MAX = 1 << 23 };
+enum { AUTH_RANGE_ENDED = 1 << 20, AUTH_RANGE_SIZE = 1 << 21, AUTH_RANGE_SKIP_MAX = 1 << 23 };
 
 /* Owns decoded rows; zero-initialise it. It is separate from the caller's arena and has no cap, so
  * that a row that was written can always be read, whatever the request. The row size bounds it. */

@@ -24,8 +24,8 @@ static enum keyspace_err count_left(struct keyspace_write *w, const struct key_r
                                     uint64_t *ret_count, bool *ret_known)
 {
     struct kv_range range = range_of_keys(keys, w->revision);
-    range.start = w->ks->slice.resume;
-    struct kv_counting counting = { .on_loop = true, .steps_max = COUNT_STEPS_MAX };
+    range.start = w->ks->deletion.resume;
+    struct kv_counting counting = { .on_loop = true, .steps_left = COUNT_STEPS_MAX };
     return keyspace_err_of_kv(kv_view_count(w->ks->view, &range, &counting, ret_count, ret_known));
 }
 
@@ -40,7 +40,7 @@ enum keyspace_err background_delete_consider(struct keyspace_write *w,
     struct background_delete *d = &ks->background_delete;
     if (d->is_eligible || !w->allows_background)
         return KEYSPACE_MORE;
-    uint32_t slices = ++ks->slice.slices;
+    uint32_t slices = ++ks->deletion.slices;
     if (slices != 1 && slices % FOREGROUND_SLICES_MAX != 0)
         return KEYSPACE_MORE;
     struct key_range keys = key_range_of(r->key, r->range_end);
@@ -51,14 +51,14 @@ enum keyspace_err background_delete_consider(struct keyspace_write *w,
         return err;
     if (!is_known)
         return KEYSPACE_MORE;
-    ks->slice.is_exhausted = left == 0;
+    ks->deletion.is_exhausted = left == 0;
     if (left == 0 || (left < ks->slices.background_keys_min && slices < FOREGROUND_SLICES_MAX))
         return KEYSPACE_MORE;
     arena_reset(&d->kept);
     d->request = *r;
     if (!bytes_copy(&d->kept, &d->request.key) || !bytes_copy(&d->kept, &d->request.range_end))
         return KEYSPACE_E_NOMEM;
-    d->total = (uint64_t)ks->slice.deleted + left;
+    d->total = (uint64_t)ks->deletion.deleted + left;
     d->is_eligible = true;
     return KEYSPACE_MORE;
 }
@@ -72,7 +72,7 @@ bool keyspace_background_start(struct keyspace *ks, struct raft_pos pos)
 {
     struct background_delete *d = &ks->background_delete;
     ASSERT(!ks->view && d->is_eligible && !d->is_active);
-    if (!kv_split(ks->kv))
+    if (!kv_begin_older_memtable(ks->kv))
         return false;
     d->is_eligible = false;
     d->is_active = true;
@@ -83,13 +83,13 @@ bool keyspace_background_start(struct keyspace *ks, struct raft_pos pos)
      * deliberately not checked against the keys actually deleted: a counting bug shared by all
      * members would then crash all of them, again at every restart. */
     ks->next.hash = checksum_u64(ks->next.hash, d->total);
-    d->slice = ks->slice;
+    d->state = ks->deletion;
     /* Swap the arenas, so that the resume key stays valid while later entries use the other one. */
     struct arena resume = d->resume;
     d->resume = ks->resume;
     ks->resume = resume;
-    ks->is_replayed = false;
-    ks->slice = (struct keyspace_delete){ 0 };
+    ks->is_migrated = false;
+    ks->deletion = (struct keyspace_delete){ 0 };
     ks->access = (struct keyspace_access){ 0 };
     return true;
 }
@@ -104,19 +104,19 @@ enum keyspace_err keyspace_background_continue(struct keyspace *ks, struct comma
     struct keyspace_write w = {
         .ks = ks,
         .revision = d->before.revision + 1,
-        .sub = (uint32_t)d->slice.deleted,
+        .sub = (uint32_t)d->state.deleted,
         .pos = d->pos,
         .is_background = true,
-        .is_counted = true,
+        .hashes_count = true,
     };
     enum keyspace_err err =
-        keyspace_delete_range(&w, &d->request, ks->slices.delete_keys, &d->slice,
+        keyspace_delete_range(&w, &d->request, ks->slices.delete_keys, &d->state,
                               reply ? reply->arena : NULL, reply ? &reply->delete_range : NULL);
     arena_reset(&ks->scratch);
     if (err != KEYSPACE_OK)
         return err;
     if (reply)
-        keyspace_delete_reply(&d->slice, reply);
+        keyspace_delete_reply(&d->state, reply);
     kv_end_older_memtable(ks->kv);
     return KEYSPACE_OK;
 }

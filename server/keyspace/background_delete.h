@@ -28,20 +28,20 @@ struct keyspace_delete {
     int64_t deleted;
     Mvccpb__KeyValue **prev_kvs; /* in the reply's arena */
     size_t prev_capacity;
-    bool prev_is_lost; /* some are missing, so the response gets none */
-    bool is_deferred;  /* after the last slice: prev_kvs are deferred (deferred.h) */
+    bool prev_is_partial; /* some are missing, so the response gets none */
+    bool is_deferred;     /* after the last slice: prev_kvs are deferred (deferred.h) */
 };
 
 struct background_delete {
     bool is_eligible;             /* the current entry can move to the background */
     bool is_active;               /* until keyspace_background_end */
-    struct keyspace_state before; /* keyspace_history while it is active */
+    struct keyspace_state before; /* keyspace_gapless while it is active */
     struct raft_pos pos;          /* of its entry */
     uint64_t total;               /* number of keys that it deletes */
     Etcdserverpb__DeleteRangeRequest request;
-    struct keyspace_delete slice;
+    struct keyspace_delete state;
     struct arena kept;   /* for the request */
-    struct arena resume; /* for the slice */
+    struct arena resume; /* for state.resume */
 };
 
 struct keyspace_write;

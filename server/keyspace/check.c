@@ -52,7 +52,7 @@ enum etcd_error check_delete_range(const Etcdserverpb__DeleteRangeRequest *r)
 
 /* ---- transaction structure ---- */
 
-static enum etcd_error check_txn_shape(const Etcdserverpb__TxnRequest *r, size_t ops_max);
+static enum etcd_error check_txn_limits(const Etcdserverpb__TxnRequest *r, size_t ops_max);
 
 static enum etcd_error check_op(const Etcdserverpb__RequestOp *op, size_t ops_max)
 {
@@ -64,7 +64,7 @@ static enum etcd_error check_op(const Etcdserverpb__RequestOp *op, size_t ops_ma
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
         return check_delete_range(op->request_delete_range);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
-        return check_txn_shape(op->request_txn, ops_max);
+        return check_txn_limits(op->request_txn, ops_max);
     case ETCDSERVERPB__REQUEST_OP__REQUEST__NOT_SET:
     case _ETCDSERVERPB__REQUEST_OP__REQUEST__CASE_IS_INT_SIZE:
         break;
@@ -82,7 +82,7 @@ static enum etcd_error check_ops(Etcdserverpb__RequestOp **ops, size_t count, si
     return ETCD_OK;
 }
 
-static enum etcd_error check_txn_shape(const Etcdserverpb__TxnRequest *r, size_t ops_max)
+static enum etcd_error check_txn_limits(const Etcdserverpb__TxnRequest *r, size_t ops_max)
 {
     size_t ops = r->n_compare;
     if (ops < r->n_success)
@@ -241,7 +241,7 @@ static int edge_compare(const void *a, const void *b)
 
 /* Adds to the counters of the branch and all its ancestors. Adding UINT32_MAX subtracts one (sums
  * are modulo 2^32). */
-static void count_up(struct changes *c, uint32_t branch, uint32_t puts, uint32_t deletes)
+static void ancestors_add(struct changes *c, uint32_t branch, uint32_t puts, uint32_t deletes)
 {
     for (uint32_t at = branch; at != NODE_NONE; at = c->nodes[at].parent) {
         c->nodes[at].puts += puts;
@@ -268,7 +268,7 @@ static void puts_uncount(struct changes *c, uint32_t first, uint32_t end)
 {
     for (uint32_t i = first; i < end; i++) {
         if (c->edges[i].kind == EDGE_PUT)
-            count_up(c, c->edges[i].branch, UINT32_MAX, 0);
+            ancestors_add(c, c->edges[i].branch, UINT32_MAX, 0);
     }
 }
 
@@ -287,16 +287,16 @@ static bool changes_collide(struct changes *c)
         }
         switch (e->kind) {
         case EDGE_RANGE_BEGINS:
-            count_up(c, e->branch, 0, 1);
+            ancestors_add(c, e->branch, 0, 1);
             break;
         case EDGE_PUT:
             if (put_collides(c, e->branch))
                 return true;
-            count_up(c, e->branch, 1, 0);
+            ancestors_add(c, e->branch, 1, 0);
             break;
         case EDGE_RANGE_ENDS_BEFORE:
         case EDGE_RANGE_ENDS_AFTER:
-            count_up(c, e->branch, 0, UINT32_MAX);
+            ancestors_add(c, e->branch, 0, UINT32_MAX);
             break;
         }
     }
@@ -352,7 +352,7 @@ static bool scans_overlap_too_much(struct changes *c)
 enum etcd_error check_txn(const Etcdserverpb__TxnRequest *r, uint32_t txn_ops_max,
                           struct arena *arena)
 {
-    enum etcd_error error = check_txn_shape(r, txn_ops_max);
+    enum etcd_error error = check_txn_limits(r, txn_ops_max);
     if (error != ETCD_OK)
         return error;
     struct changes changes = { .arena = arena };

@@ -62,7 +62,7 @@ static Etcdserverpb__RangeResponse *read_at(struct completion *c,
     Etcdserverpb__RangeResponse *response;
     enum etcd_error error;
     c->context.revision = at.main;
-    c->context.first_changes = at.sub;
+    c->context.visible_changes = at.sub;
     c->outcome = range_execute(&c->context, r, &response, &error, &c->kv_err);
     return c->outcome == RANGE_DONE ? response : NULL;
 }

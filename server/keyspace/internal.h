@@ -38,7 +38,7 @@ struct keyspace {
     struct keyspace_state state; /* committed */
     struct keyspace_state next;  /* with the changes of the entry being applied */
     bool is_compacted_at_0;
-    bool is_replayed; /* keyspace_is_migrating */
+    bool is_migrated; /* keyspace_is_migrating */
     struct auth_status auth;
     struct users *users;
     struct lease_writers *lease_writers;
@@ -50,7 +50,7 @@ struct keyspace {
     struct arena scratch; /* of one slice */
     struct arena resume;  /* where the next slice continues */
     struct keyspace_access access;
-    struct keyspace_delete slice;
+    struct keyspace_delete deletion;
     struct keyspace_revoke revoke;
     struct keyspace_role_delete role_delete;
     struct txn_run *txn;      /* a transaction that continues in the next slice, or NULL */
@@ -77,16 +77,16 @@ enum keyspace_err keyspace_put(struct keyspace_write *w, const Etcdserverpb__Put
                                struct arena *arena, Etcdserverpb__PutResponse **ret_response)
     MUST_USE;
 
-/* Deletes up to keys_max keys. KEYSPACE_MORE: keys remain, and `slice` records where to
+/* Deletes up to keys_max keys. KEYSPACE_MORE: keys remain, and `state` records where to
  * continue. */
 enum keyspace_err keyspace_delete_range(struct keyspace_write *w,
                                         const Etcdserverpb__DeleteRangeRequest *r,
-                                        uint64_t keys_max, struct keyspace_delete *slice,
+                                        uint64_t keys_max, struct keyspace_delete *state,
                                         struct arena *arena,
                                         Etcdserverpb__DeleteRangeResponse **ret_response) MUST_USE;
 
 /* Completes the reply of a DeleteRange outside a transaction, after its last slice. */
-void keyspace_delete_reply(const struct keyspace_delete *slice, struct command_reply *reply);
+void keyspace_delete_reply(const struct keyspace_delete *state, struct command_reply *reply);
 
 /* Executes a transaction, or its next slice; reply may be NULL. */
 enum keyspace_err keyspace_txn(struct keyspace_write *w, const Etcdserverpb__TxnRequest *r,

@@ -97,7 +97,7 @@ const struct keyspace_state *keyspace_state(const struct keyspace *ks)
     return &ks->state;
 }
 
-const struct keyspace_state *keyspace_history(const struct keyspace *ks)
+const struct keyspace_state *keyspace_gapless(const struct keyspace *ks)
 {
     return ks->background_delete.is_active ? &ks->background_delete.before : &ks->state;
 }
@@ -131,10 +131,10 @@ const struct keyspace_counts *keyspace_counts(const struct keyspace *ks)
 
 bool keyspace_is_migrating(const struct keyspace *ks)
 {
-    return ks->is_replayed;
+    return ks->is_migrated;
 }
 
-/* ---- entries ---- */
+/* ---- entries; one "spills" if its changes are flushed before it is complete ---- */
 
 enum kv_err keyspace_batch_begin(struct keyspace *ks)
 {
@@ -163,7 +163,7 @@ void keyspace_write_end(struct keyspace_write *w, bool is_last)
     ks->access = (struct keyspace_access){ 0 };
     if (w->sub > 0) {
         ks->next.revision = w->revision;
-        ks->is_replayed = w->is_replayed;
+        ks->is_migrated = w->is_migrated;
     }
 }
 
@@ -186,7 +186,7 @@ const struct keyspace_state *keyspace_commit(struct keyspace *ks)
 
 bool keyspace_may_spill(const struct keyspace *ks)
 {
-    return ks->slice.is_running || ks->revoke.is_running || ks->role_delete.is_running;
+    return ks->deletion.is_running || ks->revoke.is_running || ks->role_delete.is_running;
 }
 
 void keyspace_commit_spilled(struct keyspace *ks)

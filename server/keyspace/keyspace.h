@@ -68,7 +68,7 @@ struct keyspace_state {
 
 /* Returns the compact revision as reported to clients: etcd starts at -1 (etcd: mvcc/kvstore.go,
  * compactMainRev). */
-static inline int64_t keyspace_compact_revision_shown(int64_t compact_revision)
+static inline int64_t keyspace_etcd_compact_revision(int64_t compact_revision)
 {
     return compact_revision > 0 ? compact_revision : -1;
 }
@@ -81,7 +81,7 @@ const struct keyspace_state *keyspace_state(const struct keyspace *ks);
 /* Returns the newest state up to which the history has no gaps, for in-order consumers: watches,
  * snapshots and compaction. It lags keyspace_state during a background delete
  * (background_delete.h). */
-const struct keyspace_state *keyspace_history(const struct keyspace *ks);
+const struct keyspace_state *keyspace_gapless(const struct keyspace *ks);
 
 /* ---- reads ---- */
 

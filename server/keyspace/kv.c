@@ -26,7 +26,7 @@ enum keyspace_err keyspace_write_record(struct keyspace_write *w, struct kv_reco
     if (err != KV_OK)
         return keyspace_err_of_kv(err);
     w->sub++;
-    if (!w->is_counted)
+    if (!w->hashes_count)
         w->ks->next.hash = checksum_u64(w->ks->next.hash, record->checksum);
     return KEYSPACE_OK;
 }
@@ -122,32 +122,32 @@ enum keyspace_err keyspace_put(struct keyspace_write *w, const Etcdserverpb__Put
 enum { PREV_BYTES_PER_STEP = 4096 }; /* when loading a value for the response */
 
 /* Appends the record to prev_kvs. Returns false if the reply's arena is full. */
-static bool keep_prev(struct keyspace_delete *slice, struct arena *arena,
+static bool keep_prev(struct keyspace_delete *state, struct arena *arena,
                       const struct kv_record *record)
 {
-    size_t count = (size_t)slice->deleted;
-    if (count == slice->prev_capacity) {
-        size_t capacity = slice->prev_capacity ? slice->prev_capacity * 2 : 8;
+    size_t count = (size_t)state->deleted;
+    if (count == state->prev_capacity) {
+        size_t capacity = state->prev_capacity ? state->prev_capacity * 2 : 8;
         Mvccpb__KeyValue **grown = arena_alloc(arena, capacity * sizeof(Mvccpb__KeyValue *));
         if (!grown)
             return false;
         if (count > 0)
-            memcpy(grown, slice->prev_kvs, count * sizeof(Mvccpb__KeyValue *));
-        slice->prev_kvs = grown;
-        slice->prev_capacity = capacity;
+            memcpy(grown, state->prev_kvs, count * sizeof(Mvccpb__KeyValue *));
+        state->prev_kvs = grown;
+        state->prev_capacity = capacity;
     }
-    slice->prev_kvs[count] = key_value_copy(arena, record);
-    return slice->prev_kvs[count] != NULL;
+    state->prev_kvs[count] = key_value_copy(arena, record);
+    return state->prev_kvs[count] != NULL;
 }
 
 /* `keep` is the arena for prev_kvs, or NULL if they were not requested. */
 static enum keyspace_err delete_one(struct keyspace_write *w, struct kv_cursor *cursor,
-                                    struct kv_record *found, struct keyspace_delete *slice,
+                                    struct kv_record *found, struct keyspace_delete *state,
                                     struct arena *keep)
 {
     if (keep && deferred_is_needed(keep, found->key.size + found->value_bytes))
-        slice->prev_is_lost = true;
-    if (keep && !slice->prev_is_lost) {
+        state->prev_is_partial = true;
+    if (keep && !state->prev_is_partial) {
         bool exists;
         struct arena *scratch = &w->ks->scratch;
         enum kv_err err = cursor ? kv_cursor_value(cursor, scratch, found)
@@ -155,19 +155,19 @@ static enum keyspace_err delete_one(struct keyspace_write *w, struct kv_cursor *
                                                found, &exists);
         if (err != KV_OK)
             return keyspace_err_of_kv(err);
-        slice->steps += found->value_bytes / PREV_BYTES_PER_STEP;
-        slice->prev_is_lost = !keep_prev(slice, keep, found);
+        state->steps += found->value_bytes / PREV_BYTES_PER_STEP;
+        state->prev_is_partial = !keep_prev(state, keep, found);
     }
     struct kv_record tombstone = { .key = found->key, .tombstone = true };
     enum keyspace_err err = keyspace_write_record(w, &tombstone);
     if (err != KEYSPACE_OK)
         return err;
-    slice->deleted++;
+    state->deleted++;
     return keyspace_lease_move(w, found->key, found->lease, 0);
 }
 
 static enum keyspace_err delete_point(struct keyspace_write *w, struct slice key,
-                                      struct keyspace_delete *slice, struct arena *keep)
+                                      struct keyspace_delete *state, struct arena *keep)
 {
     struct kv_record record;
     bool found;
@@ -175,22 +175,22 @@ static enum keyspace_err delete_point(struct keyspace_write *w, struct slice key
     if (err != KEYSPACE_OK || !found)
         return err;
     record.key = key;
-    return delete_one(w, NULL, &record, slice, keep);
+    return delete_one(w, NULL, &record, state, keep);
 }
 
 static enum keyspace_err delete_scan(struct keyspace_write *w, struct kv_cursor *cursor,
-                                     uint64_t keys_max, struct keyspace_delete *slice,
+                                     uint64_t keys_max, struct keyspace_delete *state,
                                      struct arena *keep)
 {
     /* Do not charge the seek on resuming, or a long key could use up every slice's steps. */
-    if (slice->is_running)
+    if (state->is_running)
         kv_cursor_take_steps(cursor);
-    for (uint64_t first = slice->steps;; slice->steps++) {
+    for (uint64_t first = state->steps;; state->steps++) {
         struct kv_record record;
         bool found;
-        bool is_slice_over = slice->steps - first >= keys_max;
+        bool is_slice_over = state->steps - first >= keys_max;
         enum kv_err err = kv_cursor_next(cursor, &record, &found);
-        slice->steps += kv_cursor_take_steps(cursor);
+        state->steps += kv_cursor_take_steps(cursor);
         if (err != KV_OK)
             return keyspace_err_of_kv(err);
         if (!found)
@@ -198,56 +198,56 @@ static enum keyspace_err delete_scan(struct keyspace_write *w, struct kv_cursor 
         if (is_slice_over)
             return keyspace_resume_at(w->is_background ? &w->ks->background_delete.resume
                                                        : &w->ks->resume,
-                                      record.key, &slice->resume);
+                                      record.key, &state->resume);
         if (record.tombstone)
             continue;
         /* The tombstone sorts before the cursor's position and is written before the cursor
          * advances, so the scan does not see it. */
-        enum keyspace_err deleted = delete_one(w, cursor, &record, slice, keep);
+        enum keyspace_err deleted = delete_one(w, cursor, &record, state, keep);
         if (deleted != KEYSPACE_OK)
             return deleted;
     }
 }
 
 static enum keyspace_err delete_keys(struct keyspace_write *w, const struct key_range *keys,
-                                     uint64_t keys_max, struct keyspace_delete *slice,
+                                     uint64_t keys_max, struct keyspace_delete *state,
                                      struct arena *keep)
 {
-    if (slice->is_exhausted)
+    if (state->is_exhausted)
         return KEYSPACE_OK;
     /* The revision includes this entry's own changes. */
     struct kv_range range = range_of_keys(keys, keyspace_write_revision(w));
-    if (slice->is_running)
-        range.start = slice->resume;
+    if (state->is_running)
+        range.start = state->resume;
     struct kv_cursor *cursor;
     enum kv_err err = kv_cursor_open(w->ks->view, &range, &w->ks->scratch, &cursor);
     if (err != KV_OK)
         return keyspace_err_of_kv(err);
-    enum keyspace_err result = delete_scan(w, cursor, keys_max, slice, keep);
+    enum keyspace_err result = delete_scan(w, cursor, keys_max, state, keep);
     kv_cursor_close(cursor);
     return result;
 }
 
 static Etcdserverpb__DeleteRangeResponse *delete_response(const struct keyspace_write *w,
                                                           struct arena *arena,
-                                                          const struct keyspace_delete *slice)
+                                                          const struct keyspace_delete *state)
 {
     Etcdserverpb__DeleteRangeResponse *response = arena_alloc(arena, sizeof *response);
     if (!response)
         return NULL;
     etcdserverpb__delete_range_response__init(response);
     response->header = range_header(arena, keyspace_write_revision(w));
-    response->deleted = slice->deleted;
-    if (slice->prev_kvs && !slice->prev_is_lost) {
-        response->prev_kvs = slice->prev_kvs;
-        response->n_prev_kvs = (size_t)slice->deleted;
+    response->deleted = state->deleted;
+    if (state->prev_kvs && !state->prev_is_partial) {
+        response->prev_kvs = state->prev_kvs;
+        response->n_prev_kvs = (size_t)state->deleted;
     }
     return response->header ? response : NULL;
 }
 
 enum keyspace_err keyspace_delete_range(struct keyspace_write *w,
                                         const Etcdserverpb__DeleteRangeRequest *r,
-                                        uint64_t keys_max, struct keyspace_delete *slice,
+                                        uint64_t keys_max, struct keyspace_delete *state,
                                         struct arena *arena,
                                         Etcdserverpb__DeleteRangeResponse **ret_response)
 {
@@ -255,27 +255,27 @@ enum keyspace_err keyspace_delete_range(struct keyspace_write *w,
     struct arena *keep = ret_response && r->prev_kv ? arena : NULL;
     enum keyspace_err err = KEYSPACE_OK;
     if (keys.is_point)
-        err = delete_point(w, keys.start, slice, keep);
+        err = delete_point(w, keys.start, state, keep);
     else if (!key_range_is_empty(&keys))
-        err = delete_keys(w, &keys, keys_max, slice, keep);
+        err = delete_keys(w, &keys, keys_max, state, keep);
     if (err == KEYSPACE_MORE) {
-        slice->is_running = true;
+        state->is_running = true;
         /* The waiting client may disconnect before the next slice, but no client can start waiting
          * between slices. */
-        slice->prev_is_lost |= !keep;
+        state->prev_is_partial |= !keep;
     }
     w->ks->counts.deletes += err == KEYSPACE_OK;
     if (err == KEYSPACE_OK && ret_response) {
-        *ret_response = delete_response(w, arena, slice);
-        slice->is_deferred = keep && slice->prev_is_lost && slice->deleted > 0;
+        *ret_response = delete_response(w, arena, state);
+        state->is_deferred = keep && state->prev_is_partial && state->deleted > 0;
     }
     return err;
 }
 
-void keyspace_delete_reply(const struct keyspace_delete *slice, struct command_reply *reply)
+void keyspace_delete_reply(const struct keyspace_delete *state, struct command_reply *reply)
 {
     reply->deferred = (struct deferred_ops){ .op_count = 1 };
-    if (slice->is_deferred &&
+    if (state->is_deferred &&
         !deferred_add(&reply->deferred, reply->arena, (struct deferred_op){ 0 }))
         reply->delete_range = NULL;
     reply->error = reply->delete_range ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
@@ -298,7 +298,7 @@ enum keyspace_err keyspace_apply_put(struct keyspace_write *w, const Holdfastpb_
     return err;
 }
 
-static void count_hash(struct keyspace *ks, int64_t deleted)
+static void hash_add_count(struct keyspace *ks, int64_t deleted)
 {
     if (deleted > 0)
         ks->next.hash = checksum_u64(ks->next.hash, (uint64_t)deleted);
@@ -311,19 +311,19 @@ enum keyspace_err keyspace_apply_delete_range(struct keyspace_write *w,
 {
     const Etcdserverpb__DeleteRangeRequest *r = command->delete_range;
     struct keyspace *ks = w->ks;
-    w->sub = (uint32_t)ks->slice.deleted;
-    w->is_counted = r->range_end.len > 0;
+    w->sub = (uint32_t)ks->deletion.deleted;
+    w->hashes_count = r->range_end.len > 0;
     enum keyspace_err err =
-        keyspace_delete_range(w, r, ks->slices.delete_keys, &ks->slice, reply ? reply->arena : NULL,
-                              reply ? &reply->delete_range : NULL);
+        keyspace_delete_range(w, r, ks->slices.delete_keys, &ks->deletion,
+                              reply ? reply->arena : NULL, reply ? &reply->delete_range : NULL);
     if (err == KEYSPACE_MORE)
-        return w->is_counted ? background_delete_consider(w, r) : err;
-    if (err == KEYSPACE_OK && w->is_counted)
-        count_hash(ks, ks->slice.deleted);
+        return w->hashes_count ? background_delete_consider(w, r) : err;
+    if (err == KEYSPACE_OK && w->hashes_count)
+        hash_add_count(ks, ks->deletion.deleted);
     if (reply)
-        keyspace_delete_reply(&ks->slice, reply);
+        keyspace_delete_reply(&ks->deletion, reply);
     ks->background_delete.is_eligible = false; /* it completed in the foreground */
-    ks->slice = (struct keyspace_delete){ 0 };
+    ks->deletion = (struct keyspace_delete){ 0 };
     return err;
 }
 
@@ -354,7 +354,7 @@ enum keyspace_err keyspace_apply_replay(struct keyspace_write *w,
                                         struct command_reply *reply)
 {
     const Holdfastpb__Replay *replay = command->replay;
-    w->is_replayed = true;
+    w->is_migrated = true;
     if (replay->revision == w->revision && replay->txn)
         return apply_txn(w, replay->txn, reply);
     if (reply)
@@ -383,7 +383,7 @@ static enum etcd_error compaction_check(const struct keyspace *ks, int64_t revis
 {
     if (revision == 0 && ks->is_compacted_at_0)
         return ETCD_E_COMPACTED;
-    if (revision <= keyspace_compact_revision_shown(ks->next.compact_revision))
+    if (revision <= keyspace_etcd_compact_revision(ks->next.compact_revision))
         return ETCD_E_COMPACTED;
     return revision > ks->next.revision ? ETCD_E_FUTURE_REVISION : ETCD_OK;
 }

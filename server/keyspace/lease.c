@@ -160,19 +160,19 @@ static enum keyspace_err attached_delete(struct keyspace_write *w, int64_t lease
     return err == KEYSPACE_OK ? key_detach(w, lease, key) : err;
 }
 
-/* KEYSPACE_MORE: continue at slice->resume. */
+/* KEYSPACE_MORE: continue at state->resume. */
 static enum keyspace_err attached_delete_all(struct keyspace_write *w, int64_t lease,
-                                             uint64_t *steps_left, struct keyspace_revoke *slice)
+                                             uint64_t *steps_left, struct keyspace_revoke *state)
 {
     struct keyspace_rows scan;
     struct keyspace_lease_key attached;
     bool found = true;
     enum keyspace_err err =
-        keyspace_lease_keys_open(&scan, w->ks->view, lease, slice->resume, steps_left);
+        keyspace_lease_keys_open(&scan, w->ks->view, lease, state->resume, steps_left);
     while (err == KEYSPACE_OK) {
         err = keyspace_lease_keys_next(&scan, &attached, &found);
         if (err == KEYSPACE_MORE)
-            err = keyspace_resume_at(&w->ks->resume, attached.position, &slice->resume);
+            err = keyspace_resume_at(&w->ks->resume, attached.position, &state->resume);
         if (err != KEYSPACE_OK || !found)
             break;
         if (!background_delete_covers(w->ks, attached.key))
@@ -193,20 +193,20 @@ static enum keyspace_err lease_find_seen(struct keyspace_write *w, int64_t id, u
 }
 
 static enum keyspace_err lease_remove(struct keyspace_write *w, const Holdfastpb__LeaseRevoke *r,
-                                      uint64_t *steps_left, struct keyspace_revoke *slice,
+                                      uint64_t *steps_left, struct keyspace_revoke *state,
                                       bool *ret_found)
 {
     struct keyspace *ks = w->ks;
-    int64_t id = r->ids[slice->lease];
+    int64_t id = r->ids[state->lease];
     struct keyspace_lease lease;
     uint8_t key[LEASE_KEY_BYTES];
     enum keyspace_err err = lease_find_seen(w, id, r->seen_index, &lease, ret_found);
     if (err != KEYSPACE_OK || !*ret_found)
         return err;
-    err = attached_delete_all(w, id, steps_left, slice);
+    err = attached_delete_all(w, id, steps_left, state);
     if (err != KEYSPACE_OK)
         return err;
-    slice->resume = slice_of(NULL, 0);
+    state->resume = slice_of(NULL, 0);
     ks->counts.leases_ended++;
     if (ks->lease_events.ended)
         ks->lease_events.ended(ks->lease_events.owner, id);
@@ -219,23 +219,23 @@ enum keyspace_err keyspace_apply_lease_revoke(struct keyspace_write *w,
                                               struct command_reply *reply)
 {
     const Holdfastpb__LeaseRevoke *r = command->lease_revoke;
-    struct keyspace_revoke *slice = &w->ks->revoke;
+    struct keyspace_revoke *state = &w->ks->revoke;
     uint64_t steps_left = KEYSPACE_REVOKE_SLICE_KEYS;
     if (r->expired_in_term != 0 && r->expired_in_term != w->pos.term)
         return KEYSPACE_OK;
-    w->sub = slice->deleted;
-    for (; slice->lease < r->n_ids; slice->lease++) {
+    w->sub = state->deleted;
+    for (; state->lease < r->n_ids; state->lease++) {
         bool found;
         enum keyspace_err err =
-            steps_left > 0 ? lease_remove(w, r, &steps_left, slice, &found) : KEYSPACE_MORE;
-        slice->deleted = w->sub;
-        slice->is_running = err == KEYSPACE_MORE;
+            steps_left > 0 ? lease_remove(w, r, &steps_left, state, &found) : KEYSPACE_MORE;
+        state->deleted = w->sub;
+        state->is_running = err == KEYSPACE_MORE;
         if (err != KEYSPACE_OK)
             return err;
         if (!found && reply)
             reply->error = ETCD_E_LEASE_NOT_FOUND;
     }
-    *slice = (struct keyspace_revoke){ 0 };
+    *state = (struct keyspace_revoke){ 0 };
     return KEYSPACE_OK;
 }
 

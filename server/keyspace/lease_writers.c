@@ -7,8 +7,8 @@ enum { SLOTS = 1 << 16 };
 struct writer {
     int64_t lease; /* 0: an empty slot */
     uint64_t epoch;
-    uint64_t sums[2]; /* two hashes of the user name, to rule out collisions */
-    uint64_t scan_id; /* of the latest scan for this entry */
+    uint64_t hashes[2]; /* two hashes of the user name, to rule out collisions */
+    uint64_t scan_id;   /* of the latest scan for this entry */
     bool is_verified;
 };
 
@@ -21,10 +21,10 @@ struct lease_writers {
 static struct writer writer_make(const struct lease_writers *w, int64_t lease, struct slice user,
                                  uint64_t epoch)
 {
-    return (
-        struct writer){ .lease = lease,
-                        .epoch = epoch,
-                        .sums = { hash_bytes(w->seeds[0], user), hash_bytes(w->seeds[1], user) } };
+    return (struct writer){ .lease = lease,
+                            .epoch = epoch,
+                            .hashes = { hash_bytes(w->seeds[0], user),
+                                        hash_bytes(w->seeds[1], user) } };
 }
 
 static size_t slot_of(const struct lease_writers *w, int64_t lease)
@@ -34,8 +34,8 @@ static size_t slot_of(const struct lease_writers *w, int64_t lease)
 
 static bool is_same(const struct writer *a, const struct writer *b)
 {
-    return a->lease == b->lease && a->epoch == b->epoch && a->sums[0] == b->sums[0] &&
-           a->sums[1] == b->sums[1];
+    return a->lease == b->lease && a->epoch == b->epoch && a->hashes[0] == b->hashes[0] &&
+           a->hashes[1] == b->hashes[1];
 }
 
 struct lease_writers *lease_writers_new(struct hash_seed first, struct hash_seed second)

@@ -2,8 +2,8 @@
  *
  * To renew a lease, revoke it or attach a key to it, a user must be allowed to write all of its
  * keys, since their lifetime depends on it (etcd 11689). Scanning the keys every time would be
- * slow, so the last user who passed the check is cached per lease. A hit always agrees with a full
- * scan, so the contents may differ between members.
+ * slow, so the last user who passed the check is cached per lease. A hit gives the same result as a
+ * full scan, so apply stays deterministic even though each member caches different entries.
  *
  * Owner:    the keyspace.
  * Thread:   the event loop.

@@ -168,7 +168,7 @@ static int compare_by(Etcdserverpb__RangeRequest__SortTarget target, const Mvccp
 
 struct sorting {
     Etcdserverpb__RangeRequest__SortTarget target;
-    bool descends;
+    bool is_descending;
 };
 
 static int compare_sorted(const void *a, const void *b, void *owner)
@@ -177,7 +177,7 @@ static int compare_sorted(const void *a, const void *b, void *owner)
     const Mvccpb__KeyValue *const *x = a;
     const Mvccpb__KeyValue *const *y = b;
     int order = compare_by(sorting->target, *x, *y);
-    return sorting->descends ? -order : order;
+    return sorting->is_descending ? -order : order;
 }
 
 /* A merge sort compares each value about log2(count) times, in full if the values are equal. */
@@ -203,7 +203,7 @@ static bool result_sort(struct range_context *c, struct scan_result *g)
     range_steps_use(c, steps);
     struct sorting sorting = {
         .target = g->request->sort_target,
-        .descends = g->request->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND,
+        .is_descending = g->request->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND,
     };
     if (g->count > 1)
         qsort_r(g->kvs, g->count, sizeof(Mvccpb__KeyValue *), compare_sorted, &sorting);
@@ -238,7 +238,7 @@ void range_steps_use(struct range_context *c, uint64_t steps)
         return;
     uint64_t covered = steps < c->steps_max ? steps : c->steps_max;
     c->steps_max -= covered;
-    c->steps_over += steps - covered;
+    c->steps_overrun += steps - covered;
 }
 
 static bool record_add(struct range_context *c, struct scan_result *g,
@@ -252,7 +252,7 @@ static enum range_outcome gather_point(struct range_context *c, struct scan_resu
                                        int64_t revision, enum kv_err *ret_kv_err)
 {
     if (!range_step_take(c))
-        return RANGE_TOO_LONG;
+        return RANGE_NO_STEPS;
     const Etcdserverpb__RangeRequest *r = g->request;
     struct kv_record record;
     bool found;
@@ -277,7 +277,7 @@ static enum range_outcome gather_point(struct range_context *c, struct scan_resu
     return record_add(c, g, &record) ? RANGE_DONE : RANGE_TOO_LARGE;
 }
 
-static enum range_outcome batch_take(struct range_context *c, struct scan_result *g,
+static enum range_outcome batch_load(struct range_context *c, struct scan_result *g,
                                      enum kv_err *ret_kv_err)
 {
     struct kv_batch *batch = g->batch;
@@ -305,7 +305,7 @@ static inline enum range_outcome gather_record(struct range_context *c, struct s
     enum kv_err err = kv_cursor_value_defer(cursor, c->arena, g->batch);
     if (err != KV_OK)
         return fail(err, ret_kv_err);
-    return g->batch->count == KV_BATCH_MAX ? batch_take(c, g, ret_kv_err) : RANGE_DONE;
+    return g->batch->count == KV_BATCH_MAX ? batch_load(c, g, ret_kv_err) : RANGE_DONE;
 }
 
 static enum range_outcome scan(struct range_context *c, struct scan_result *g,
@@ -319,14 +319,14 @@ static enum range_outcome scan(struct range_context *c, struct scan_result *g,
         if (err != KV_OK)
             return fail(err, ret_kv_err);
         if (!found)
-            return batch_take(c, g, ret_kv_err);
+            return batch_load(c, g, ret_kv_err);
         if (!range_step_take(c))
-            return RANGE_TOO_LONG;
+            return RANGE_NO_STEPS;
         if (record.tombstone)
             continue;
         g->has_more = g->count + g->batch->count >= g->wanted;
         if (g->has_more)
-            return batch_take(c, g, ret_kv_err);
+            return batch_load(c, g, ret_kv_err);
         g->total++;
         if (!request_matches(g->request, &record))
             continue;
@@ -346,15 +346,15 @@ static enum range_outcome count_range(struct range_context *c, struct scan_resul
         return RANGE_DONE;
     }
     uint64_t steps_max = c->steps_max == UINT64_MAX ? UINT64_MAX : COUNT_STEPS_MAX;
-    struct kv_counting counting = { .on_loop = c->on_loop, .steps_max = steps_max };
+    struct kv_counting counting = { .on_loop = c->on_loop, .steps_left = steps_max };
     uint64_t count;
     bool known;
     enum kv_err err = kv_view_count(c->view, range, &counting, &count, &known);
     if (err != KV_OK)
         return fail(err, ret_kv_err);
-    range_steps_use(c, (steps_max - counting.steps_max) / COUNT_STEPS_PER_STEP);
+    range_steps_use(c, (steps_max - counting.steps_left) / COUNT_STEPS_PER_STEP);
     g->total = (int64_t)count;
-    return known ? RANGE_DONE : RANGE_TOO_LONG;
+    return known ? RANGE_DONE : RANGE_NO_STEPS;
 }
 
 struct kv_range range_of_keys(const struct key_range *keys, int64_t revision)
@@ -373,7 +373,7 @@ static enum range_outcome gather_range(struct range_context *c, struct scan_resu
 {
     struct key_range keys = key_range_of(g->request->key, g->request->range_end);
     if (!range_step_take(c))
-        return RANGE_TOO_LONG;
+        return RANGE_NO_STEPS;
     if (key_range_is_empty(&keys))
         return RANGE_DONE;
     struct kv_range range = range_of_keys(&keys, revision);
@@ -394,7 +394,7 @@ static enum range_outcome gather_range(struct range_context *c, struct scan_resu
 /* ---- reads in the middle of a transaction ----
  *
  * A transaction changes each key at most once. A key is therefore read at the transaction's
- * revision if it was among the first `first_changes` changes, and otherwise at the previous
+ * revision if it was among the first `visible_changes` changes, and otherwise at the previous
  * revision. */
 
 static enum kv_err revision_of_key(struct range_context *c, struct slice key, int64_t *ret_revision)
@@ -402,7 +402,7 @@ static enum kv_err revision_of_key(struct range_context *c, struct slice key, in
     struct kv_record record = { 0 };
     bool found;
     enum kv_err err = kv_view_get(c->view, key, c->revision, false, c->arena, &record, &found);
-    bool is_changed = record.mod.main == c->revision && record.mod.sub < c->first_changes;
+    bool is_changed = record.mod.main == c->revision && record.mod.sub < c->visible_changes;
     *ret_revision = is_changed ? c->revision : c->revision - 1;
     return err;
 }
@@ -424,7 +424,7 @@ static enum range_outcome scan_mid_txn(struct range_context *c, struct scan_resu
         if (err != KV_OK)
             return fail(err, ret_kv_err);
         if (!found)
-            return batch_take(c, g, ret_kv_err);
+            return batch_load(c, g, ret_kv_err);
         if (visible != revision)
             continue;
         g->total++;
@@ -434,7 +434,7 @@ static enum range_outcome scan_mid_txn(struct range_context *c, struct scan_resu
         if (outcome != RANGE_DONE)
             return outcome;
     }
-    return RANGE_TOO_LONG;
+    return RANGE_NO_STEPS;
 }
 
 static enum range_outcome gather_mid_txn(struct range_context *c, struct scan_result *g,
@@ -522,7 +522,7 @@ enum range_outcome range_execute(struct range_context *context,
                                  Etcdserverpb__RangeResponse **ret_response,
                                  enum etcd_error *ret_error, enum kv_err *ret_kv_err)
 {
-    bool is_mid_txn = context->first_changes > 0 && request->revision <= 0;
+    bool is_mid_txn = context->visible_changes > 0 && request->revision <= 0;
     int64_t revision = is_mid_txn ? context->revision - 1 : request->revision;
     *ret_error = revision_check(context, &revision);
     if (*ret_error != ETCD_OK)
@@ -539,7 +539,7 @@ enum range_outcome range_execute(struct range_context *context,
     if (outcome != RANGE_DONE)
         return outcome;
     if (!request_is_in_scan_order(request) && !result_sort(context, &g))
-        return RANGE_TOO_LONG;
+        return RANGE_NO_STEPS;
     *ret_response = assemble(context, &g);
     return *ret_response ? RANGE_DONE : RANGE_TOO_LARGE;
 }

@@ -8,7 +8,7 @@
  * Thread:   the one that uses the view.
  * Bounds:   steps_max: each range and each visited key takes one step, and long keys take more
  *           (kv_cursor_take_steps). Counting the rest of a limited range may take as many again. On
- *           RANGE_TOO_LONG, retry in a job. The arena bounds the response (RANGE_TOO_LARGE). */
+ *           RANGE_NO_STEPS, retry in a job. The arena bounds the response (RANGE_TOO_LARGE). */
 #ifndef SERVER_KEYSPACE_RANGE_H
 #define SERVER_KEYSPACE_RANGE_H
 
@@ -21,7 +21,7 @@
 enum range_outcome {
     RANGE_DONE,
     RANGE_REFUSED,   /* see *ret_error */
-    RANGE_TOO_LONG,  /* steps_max is exhausted */
+    RANGE_NO_STEPS,  /* steps_max is exhausted */
     RANGE_TOO_LARGE, /* the arena is full */
     RANGE_FAILED,    /* the store cannot be read: see *ret_kv_err; the node stops */
 };
@@ -32,11 +32,11 @@ struct range_context {
     int64_t revision; /* of the newest visible change */
     int64_t compact_revision;
     uint64_t steps_max;              /* steps left; UINT64_MAX in a job */
-    uint64_t steps_over;             /* work done beyond steps_max: a key cannot be split */
+    uint64_t steps_overrun;          /* work done beyond steps_max: a key cannot be split */
     const atomic_bool *is_cancelled; /* optional; set when the job is cancelled */
-    bool on_loop;           /* runs on the event loop, where counting is faster (storage/kv/kv.h) */
-    uint32_t first_changes; /* only this many changes of `revision` are visible; 0: all */
-    const int64_t *precount; /* result of range_precount for the range, or NULL */
+    bool on_loop; /* runs on the event loop, where counting is faster (storage/kv/kv.h) */
+    uint32_t visible_changes; /* only this many changes of `revision` are visible; 0: all */
+    const int64_t *precount;  /* result of range_precount for the range, or NULL */
 };
 
 /* Counts the whole range of a paginated request before it goes to a job, which cannot use the

@@ -13,7 +13,7 @@ struct read_ahead {
     uint64_t value_bytes;
 };
 
-static bool takes_value(struct read_ahead *t)
+static bool value_fits(struct read_ahead *t)
 {
     arena_reset(&t->value);
     return t->value_bytes < READ_AHEAD_VALUE_BYTES_MAX;
@@ -29,7 +29,7 @@ static void read_ahead_key(struct read_ahead *t, ProtobufCBinaryData key, bool w
 {
     struct kv_record record;
     bool found;
-    want_value = want_value && takes_value(t);
+    want_value = want_value && value_fits(t);
     enum kv_err err =
         kv_view_get(t->view, slice_of_pb(key), INT64_MAX, want_value, &t->value, &record, &found);
     if (err == KV_OK && want_value)
@@ -59,7 +59,7 @@ static void read_ahead_keys(struct read_ahead *t, ProtobufCBinaryData key,
         struct kv_record record;
         found = kv_cursor_next(cursor, &record, &found) == KV_OK && found;
         steps_use(t, 1 + kv_cursor_take_steps(cursor));
-        if (found && want_values && !record.tombstone && takes_value(t) &&
+        if (found && want_values && !record.tombstone && value_fits(t) &&
             kv_cursor_value(cursor, &t->value, &record) == KV_OK)
             t->value_bytes += record.value_bytes;
     }

@@ -28,7 +28,7 @@ enum keyspace_err keyspace_row_write(struct keyspace_write *w, uint32_t table, s
     row.mod.main = (int64_t)w->pos.index;
     enum kv_err err =
         w->is_background ? kv_insert_row_older(w->ks->kv, &row) : kv_insert_row(w->ks->kv, &row);
-    if (!w->is_counted)
+    if (!w->hashes_count)
         *hash = checksum_u64(*hash, row.checksum);
     return keyspace_err_of_kv(err);
 }
@@ -71,7 +71,7 @@ enum keyspace_err keyspace_rows_open(struct keyspace_rows *scan, struct kv_view 
 void keyspace_rows_within(struct keyspace_rows *scan, struct slice prefix)
 {
     struct row_key row_key;
-    kv_rows_within(&scan->rows, row_key_make(&row_key, scan->table, prefix));
+    kv_rows_set_prefix(&scan->rows, row_key_make(&row_key, scan->table, prefix));
 }
 
 enum keyspace_err keyspace_rows_next(struct keyspace_rows *scan, struct slice *ret_key,

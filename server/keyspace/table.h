@@ -61,7 +61,7 @@ struct keyspace_rows {
 enum keyspace_err keyspace_rows_open(struct keyspace_rows *scan, struct kv_view *view,
                                      uint32_t table, struct slice start, uint64_t *steps_left)
     MUST_USE;
-/* Limits the scan to keys with this prefix (kv_rows_within). */
+/* Limits the scan to keys with this prefix (kv_rows_set_prefix). */
 void keyspace_rows_within(struct keyspace_rows *scan, struct slice prefix);
 enum keyspace_err keyspace_rows_next(struct keyspace_rows *scan, struct slice *ret_key,
                                      struct slice *ret_row, bool *ret_found) MUST_USE;

@@ -41,7 +41,7 @@ struct txn_run {
     uint64_t compared_bytes;
     uint64_t key_bytes;    /* in its compare and delete ranges */
     uint64_t copied_bytes; /* by its puts with ignore_value */
-    bool is_too_long;      /* range.steps_max is exhausted */
+    bool out_of_steps;     /* range.steps_max is exhausted */
     /* Progress, for the next slice. */
     size_t compare;         /* next compare of the first transaction not yet on the path */
     struct slice scan_from; /* the next key of the range being compared or counted */
@@ -71,8 +71,8 @@ static Etcdserverpb__RequestOp **branch_ops(const Etcdserverpb__TxnRequest *r, b
 /* Returns false if no steps are left or the read is cancelled. */
 static bool step_take(struct txn_run *run)
 {
-    run->is_too_long = !range_step_take(&run->range);
-    return !run->is_too_long;
+    run->out_of_steps = !range_step_take(&run->range);
+    return !run->out_of_steps;
 }
 
 /* Adds the size of a key or value to a sum. Returns false if the sum exceeds its cap. */
@@ -124,7 +124,7 @@ static enum kv_err scan_open(struct txn_run *run, const struct key_range *keys,
     return err;
 }
 
-/* Sets *ret_found to false at the end of the range or of the slice (is_too_long). The work is
+/* Sets *ret_found to false at the end of the range or of the slice (out_of_steps). The work is
  * charged after that decision, so every slice advances by at least one key, however long. */
 static enum kv_err scan_next(struct txn_run *run, struct kv_cursor *cursor,
                              struct kv_record *ret_record, bool *ret_found)
@@ -134,7 +134,7 @@ static enum kv_err scan_next(struct txn_run *run, struct kv_cursor *cursor,
         return err;
     *ret_found = *ret_found && step_take(run);
     range_steps_use(&run->range, kv_cursor_take_steps(cursor));
-    if (!run->is_too_long || !run->write)
+    if (!run->out_of_steps || !run->write)
         return KV_OK;
     struct arena *keep = &run->write->ks->resume;
     return keyspace_resume_at(keep, ret_record->key, &run->scan_from) == KEYSPACE_MORE ? KV_OK
@@ -167,7 +167,7 @@ static enum kv_err compare_scan(struct txn_run *run, const Etcdserverpb__Compare
         struct kv_record record;
         bool found;
         enum kv_err err = scan_next(run, cursor, &record, &found);
-        if (err != KV_OK || run->is_too_long)
+        if (err != KV_OK || run->out_of_steps)
             return err;
         if (!found) {
             *ret_holds = run->compare_found || compare_absent(c);
@@ -210,7 +210,7 @@ static enum kv_err compare_range(struct txn_run *run, const Etcdserverpb__Compar
     err = compare_scan(run, c, cursor, &values, ret_holds);
     arena_done(&values);
     kv_cursor_close(cursor);
-    if (!run->is_too_long)
+    if (!run->out_of_steps)
         run->compare_found = false;
     return err;
 }
@@ -248,7 +248,7 @@ static enum kv_err find_branch(struct txn_run *run, const Etcdserverpb__TxnReque
             return KV_OK;
         enum kv_err err =
             c->range_end.len == 0 ? compare_point(run, c, &taken) : compare_range(run, c, &taken);
-        if (err != KV_OK || run->is_too_long)
+        if (err != KV_OK || run->out_of_steps)
             return err;
     }
     run->compare = 0;
@@ -258,7 +258,7 @@ static enum kv_err find_branch(struct txn_run *run, const Etcdserverpb__TxnReque
 static enum kv_err find_path(struct txn_run *run, const Etcdserverpb__TxnRequest *r)
 {
     enum kv_err err = run->path_next < run->path.count ? KV_OK : find_branch(run, r);
-    if (err != KV_OK || run->is_too_long)
+    if (err != KV_OK || run->out_of_steps)
         return err;
     size_t count;
     Etcdserverpb__RequestOp **ops = branch_ops(r, path_step(run), &count);
@@ -266,7 +266,7 @@ static enum kv_err find_path(struct txn_run *run, const Etcdserverpb__TxnRequest
         if (ops[i]->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
             continue;
         err = find_path(run, ops[i]->request_txn);
-        if (err != KV_OK || run->is_too_long)
+        if (err != KV_OK || run->out_of_steps)
             return err;
     }
     return KV_OK;
@@ -280,7 +280,7 @@ static enum etcd_error check_range_revision(const struct txn_run *run, int64_t r
         return ETCD_OK;
     if (revision > run->range.revision)
         return ETCD_E_FUTURE_REVISION;
-    int64_t first = keyspace_compact_revision_shown(run->range.compact_revision);
+    int64_t first = keyspace_etcd_compact_revision(run->range.compact_revision);
     return revision < first ? ETCD_E_COMPACTED : ETCD_OK;
 }
 
@@ -302,7 +302,7 @@ static enum kv_err deletes_scan(struct txn_run *run, struct kv_cursor *cursor)
     return KV_OK;
 }
 
-/* Limits the size of a delete, which cannot spill inside a transaction (keyspace_may_spill). */
+/* Limits the size of a delete: a transaction's changes cannot be flushed until it is complete. */
 static enum keyspace_err check_delete(struct txn_run *run,
                                       const Etcdserverpb__DeleteRangeRequest *r)
 {
@@ -315,7 +315,7 @@ static enum keyspace_err check_delete(struct txn_run *run,
         return keyspace_err_of_kv(err);
     err = deletes_scan(run, cursor);
     kv_cursor_close(cursor);
-    return err == KV_OK && run->is_too_long ? KEYSPACE_MORE : keyspace_err_of_kv(err);
+    return err == KV_OK && run->out_of_steps ? KEYSPACE_MORE : keyspace_err_of_kv(err);
 }
 
 static enum keyspace_err check_put_op(struct txn_run *run, const Etcdserverpb__PutRequest *r)
@@ -381,7 +381,7 @@ static void reply_defer(struct txn_run *run, uint32_t changes)
         reply_drop(run);
 }
 
-static void keys_take(struct txn_run *run, uint64_t keys)
+static void keys_charge(struct txn_run *run, uint64_t keys)
 {
     run->keys_left -= keys < run->keys_left ? keys : run->keys_left;
 }
@@ -394,7 +394,7 @@ static enum keyspace_err read_range(struct txn_run *run, const Etcdserverpb__Ran
         range_execute(&run->range, r, &op->response_range, &error, &run->kv_err);
     if (outcome == RANGE_FAILED)
         return keyspace_err_of_kv(run->kv_err);
-    run->is_too_long = outcome == RANGE_TOO_LONG;
+    run->out_of_steps = outcome == RANGE_NO_STEPS;
     /* Step 2 accepted the range's revision, and a negative revision means the current one. */
     if (outcome != RANGE_DONE)
         reply_drop(run);
@@ -445,7 +445,7 @@ static enum keyspace_err run_range(struct txn_run *run, const Etcdserverpb__Rang
     if (!run->wants_reply)
         return KEYSPACE_OK;
     op->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
-    keys_take(run, 1);
+    keys_charge(run, 1);
     return run->write ? read_range_in_entry(run, r, op) : read_range(run, r, op);
 }
 
@@ -466,9 +466,9 @@ static enum keyspace_err run_put(struct txn_run *run, const Etcdserverpb__PutReq
     uint64_t before = counts->copied_bytes;
     enum keyspace_err err =
         keyspace_put(run->write, r, run->range.arena, replies ? &op->response_put : NULL);
-    keys_take(run, 1 + (counts->copied_bytes - before) / VALUE_BYTES_PER_KEY);
+    keys_charge(run, 1 + (counts->copied_bytes - before) / VALUE_BYTES_PER_KEY);
     if (replies && op->response_put && op->response_put->prev_kv)
-        keys_take(run, op->response_put->prev_kv->value.len / VALUE_BYTES_PER_KEY);
+        keys_charge(run, op->response_put->prev_kv->value.len / VALUE_BYTES_PER_KEY);
     if (replies && err == KEYSPACE_OK && !op->response_put)
         reply_drop(run);
     else if (is_deferred && err == KEYSPACE_OK)
@@ -488,7 +488,7 @@ static enum keyspace_err run_delete(struct txn_run *run, const Etcdserverpb__Del
                               replies ? &op->response_delete_range : NULL);
     if (err == KEYSPACE_MORE)
         return err;
-    keys_take(run, 1 + run->deletion.steps - before);
+    keys_charge(run, 1 + run->deletion.steps - before);
     if (replies && err == KEYSPACE_OK && !op->response_delete_range)
         reply_drop(run);
     else if (run->deletion.is_deferred)
@@ -585,7 +585,7 @@ static enum keyspace_err run_slice(struct txn_run *run, const Etcdserverpb__TxnR
     run->path_next = 0;
     if (!run->is_checked) {
         enum keyspace_err err = keyspace_err_of_kv(find_path(run, r));
-        if (err == KEYSPACE_OK && run->is_too_long)
+        if (err == KEYSPACE_OK && run->out_of_steps)
             return KEYSPACE_MORE;
         run->path_next = 0;
         run->op_next = 0;
@@ -636,7 +636,7 @@ enum keyspace_err keyspace_txn(struct keyspace_write *w, const Etcdserverpb__Txn
     uint64_t keys = w->payload.size / REQUEST_BYTES_PER_KEY;
     run->keys_left = keys > TXN_SLICE_KEYS ? keys : TXN_SLICE_KEYS;
     run->range.steps_max = run->keys_left;
-    run->is_too_long = false;
+    run->out_of_steps = false;
     enum keyspace_err err = run_slice(run, r, reply ? reply->arena : NULL);
     run->sub = w->sub;
     if (err == KEYSPACE_MORE)
@@ -662,8 +662,8 @@ static enum range_outcome read_txn(struct txn_run *run, const Etcdserverpb__TxnR
     *ret_kv_err = find_path(run, request);
     if (*ret_kv_err != KV_OK)
         return *ret_kv_err == KV_E_NOMEM ? RANGE_TOO_LARGE : RANGE_FAILED;
-    if (run->is_too_long)
-        return RANGE_TOO_LONG;
+    if (run->out_of_steps)
+        return RANGE_NO_STEPS;
     run->path_next = 0;
     enum keyspace_err err = check_ops(run, request);
     ASSERT(err == KEYSPACE_OK); /* checking a range reads nothing */
@@ -677,7 +677,7 @@ static enum range_outcome read_txn(struct txn_run *run, const Etcdserverpb__TxnR
     if (err != KEYSPACE_OK)
         return RANGE_FAILED;
     if (!run->wants_reply)
-        return run->is_too_long ? RANGE_TOO_LONG : RANGE_TOO_LARGE;
+        return run->out_of_steps ? RANGE_NO_STEPS : RANGE_TOO_LARGE;
     (*ret_response)->header->revision = run->range.revision;
     return RANGE_DONE;
 }
@@ -690,6 +690,6 @@ enum range_outcome keyspace_read_txn(struct range_context *context,
     struct txn_run run = { .range = *context, .keep = context->arena, .wants_reply = true };
     enum range_outcome outcome = read_txn(&run, request, ret_response, ret_error, ret_kv_err);
     context->steps_max = run.range.steps_max;
-    context->steps_over = run.range.steps_over;
+    context->steps_overrun = run.range.steps_overrun;
     return outcome;
 }

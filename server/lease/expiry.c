@@ -35,7 +35,7 @@ enum {
     BATCH_MAX = 250,
     EXPIRY_RETRY_MS = 10,
     STEPS_PER_TURN = 2000, /* leases checked per turn: well under a millisecond */
-    MIGRATION_PAUSE_MS = 60 * 60 * 1000,
+    MIGRATION_GRACE_MS = 60 * 60 * 1000,
     MS_PER_S = 1000,
 };
 
@@ -81,7 +81,7 @@ struct lease_load {
     struct hash_seed seed;
     uint64_t term;
     uint64_t now_ms;
-    uint64_t extra_ms;
+    uint64_t grace_ms;
     uint64_t checkpoint_interval_ms;
     struct lease_table *table; /* created by the job */
     enum keyspace_err err;
@@ -102,15 +102,15 @@ static uint64_t clock_now_ms(const struct node *node)
 }
 
 /* Only a lease that outlasts the checkpoint interval needs checkpoints. */
-static void entry_start(struct lease_entry *e, uint64_t now_ms, uint64_t lasts_ms,
+static void entry_start(struct lease_entry *e, uint64_t now_ms, uint64_t duration_ms,
                         uint64_t interval_ms)
 {
-    e->expires_ms = now_ms + lasts_ms;
-    e->checkpoint_ms = lasts_ms > interval_ms ? now_ms + interval_ms : UINT64_MAX;
+    e->expires_ms = now_ms + duration_ms;
+    e->checkpoint_ms = duration_ms > interval_ms ? now_ms + interval_ms : UINT64_MAX;
 }
 
 static bool table_insert(struct lease_table *t, const struct keyspace_lease *lease, uint64_t now_ms,
-                         uint64_t extra_ms, uint64_t interval_ms)
+                         uint64_t grace_ms, uint64_t interval_ms)
 {
     struct lease_entry *e = lease_table_find(t, lease->id);
     if (!e)
@@ -121,7 +121,7 @@ static bool table_insert(struct lease_table *t, const struct keyspace_lease *lea
     e->ttl_s = lease->ttl_s;
     e->owner = lease->owner;
     e->remaining_s = lease->remaining_s;
-    entry_start(e, now_ms, (uint64_t)lasts_s * MS_PER_S + extra_ms, interval_ms);
+    entry_start(e, now_ms, (uint64_t)lasts_s * MS_PER_S + grace_ms, interval_ms);
     lease_table_schedule(t, e);
     return true;
 }
@@ -142,7 +142,7 @@ static void release_run(struct io_job *job)
 static void release_done(struct io_job *job)
 {
     struct lease_release *release = LIST_ENTRY(job, struct lease_release, job);
-    gate_leave(&release->node->gate, GATE_JOB);
+    work_end(&release->node->work, WORK_JOB);
     free(release);
 }
 
@@ -253,7 +253,7 @@ static void load_run(struct io_job *job)
     while (found) {
         load->err = keyspace_leases_next(&scan, &lease, &found);
         found = found && load->err == KEYSPACE_OK;
-        if (found && !table_insert(load->table, &lease, load->now_ms, load->extra_ms,
+        if (found && !table_insert(load->table, &lease, load->now_ms, load->grace_ms,
                                    load->checkpoint_interval_ms))
             load->err = KEYSPACE_E_NOMEM;
     }
@@ -262,14 +262,14 @@ static void load_run(struct io_job *job)
 
 /* A checkpoint only changes during the load when a renewal clears it. That renewal is served from
  * the store and promised the full TTL. */
-static void change_replay(struct node *node, const struct lease_change *change, uint64_t extra_ms)
+static void change_replay(struct node *node, const struct lease_change *change, uint64_t grace_ms)
 {
     struct lease_table *t = node->lease_clock->table;
     change_apply(node, change);
     struct lease_entry *e = lease_table_find(t, change->lease.id);
     if (!e)
         return;
-    entry_start(e, clock_now_ms(node), (uint64_t)e->ttl_s * MS_PER_S + extra_ms,
+    entry_start(e, clock_now_ms(node), (uint64_t)e->ttl_s * MS_PER_S + grace_ms,
                 node->options.lease_checkpoint_ms);
     lease_table_schedule(t, e);
 }
@@ -282,7 +282,7 @@ static void load_install(struct node *node, struct lease_load *load)
     load->table = NULL;
     l->paused_ms = io_now_ms(node->io) - load->now_ms;
     for (size_t i = 0; i < l->change_count; i++)
-        change_replay(node, &l->changes[i], load->extra_ms);
+        change_replay(node, &l->changes[i], load->grace_ms);
     l->change_count = 0;
     LOG_INFOF("this leader now expires leases", log_number("leases", l->table->count),
               log_number("term", l->term));
@@ -297,7 +297,7 @@ static void load_done(struct io_job *job)
     struct node_lease_clock *l = node->lease_clock;
     struct kv *kv = kv_view_kv(load->view);
     kv_view_close(load->view);
-    gate_leave(&node->gate, GATE_JOB);
+    work_end(&node->work, WORK_JOB);
     bool is_wanted = l->is_loading && l->term == load->term && !node->has_failed;
     if (is_wanted && load->err == KEYSPACE_OK)
         load_install(node, load);
@@ -330,7 +330,7 @@ static void load_begin(struct node *node)
     load->seed = hash_seed_random(node->io);
     load->term = l->term;
     load->now_ms = io_now_ms(node->io);
-    load->extra_ms = node->options.election_timeout_ms;
+    load->grace_ms = node->options.election_timeout_ms;
     load->checkpoint_interval_ms = node->options.lease_checkpoint_ms;
     node_job_begin(node, &load->job, load_run, load_done);
     l->generation++;
@@ -465,14 +465,14 @@ static bool waits_for_migration(struct node *node)
 {
     uint64_t now_ms = io_now_ms(node->io);
     struct node_lease_clock *l = node->lease_clock;
-    int64_t revision = keyspace_history(node->keyspace)->revision;
+    int64_t revision = keyspace_gapless(node->keyspace)->revision;
     if (!keyspace_is_migrating(node->keyspace))
         return false;
     if (l->copied_revision != revision) {
         l->copied_revision = revision;
         l->copied_ms = now_ms;
     }
-    return now_ms - l->copied_ms < MIGRATION_PAUSE_MS;
+    return now_ms - l->copied_ms < MIGRATION_GRACE_MS;
 }
 
 static void expired_process(struct node *node, struct lease_entry *e)

@@ -1,13 +1,13 @@
 /* Requests to the lease clock: renewals and TTL queries (rpc.h).
  *
  * A request moves through these lists:
- * - gathered: it has just arrived, or must be retried.
- * - confirming: the leader is confirming its leadership, in one round for all gathered requests.
+ * - queued: it has just arrived, or must be retried.
+ * - confirming: the leader is confirming its leadership, in one round for all queued requests.
  *   While the clock is loading, the round ends with a job that looks up their leases in the store,
  *   so that renewals need not wait for the whole load.
- * - behind: the leader has not applied the request's read index yet. The round itself never waits
+ * - unapplied: the leader has not applied the request's read index. The round itself never waits
  *   for that, because its confirmation would be stale by then.
- * - held: on the leader, the request is waiting for the clock to start, for an expired lease to be
+ * - blocked: on the leader, the request waits for the clock to start, for an expired lease to be
  *   revoked, or for a checkpoint to be cleared. It then starts over, since this node may have lost
  *   leadership in the meantime.
  * - sent: this member has forwarded it to the leader.
@@ -25,7 +25,7 @@
 #include "server/node/replica/state.h"
 #include "server/node/replica/write_policy.h"
 
-enum { BEHIND_RETRY_MS = 100, REVOKE_BYTES_MAX = 1 << 20 };
+enum { APPLY_RETRY_MS = 100, REVOKE_BYTES_MAX = 1 << 20 };
 
 /* Requests by stage. All lists except by_age use lease_rpc.link. */
 struct node_lease_rpcs {
@@ -34,19 +34,19 @@ struct node_lease_rpcs {
     struct hash_seed seed;
     uint64_t next_context;
     size_t remote_count;
-    struct list gathered;
+    struct list queued;
     struct list confirming;
-    struct list behind;
-    uint64_t behind_index; /* retry `behind` once this is applied, */
-    uint64_t behind_ms;    /* or at this time */
-    struct list held;
+    struct list unapplied;
+    uint64_t retry_index; /* retry `unapplied` once this is applied, */
+    uint64_t retry_ms;    /* or at this time */
+    struct list blocked;
     struct list sent;
     struct list by_age;
     struct read read; /* confirms our leadership */
     bool is_reading;
     uint64_t round_start_ms;
     uint64_t leader;                    /* to which the `sent` requests went */
-    uint64_t generation;                /* of the clock, when `held` was last retried */
+    uint64_t generation;                /* of the clock, when `blocked` was last retried */
     enum lease_clock_state clock_state; /* as of the last turn */
     struct timer timer;
 };
@@ -118,10 +118,10 @@ static void timer_rearm(struct node *node)
     if (list_is_empty(&a->by_age))
         return;
     uint64_t deadline_ms = LIST_ENTRY(a->by_age.next, struct lease_rpc, age)->deadline_ms;
-    /* The turn in which the timer fires retries the requests in `behind`. */
-    if (!list_is_empty(&a->behind) && a->behind_ms > io_now_ms(node->io) &&
-        a->behind_ms < deadline_ms)
-        deadline_ms = a->behind_ms;
+    /* The turn in which the timer fires retries the requests in `unapplied`. */
+    if (!list_is_empty(&a->unapplied) && a->retry_ms > io_now_ms(node->io) &&
+        a->retry_ms < deadline_ms)
+        deadline_ms = a->retry_ms;
     if (!io_timer_set(node->io, &a->timer, deadline_ms))
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
@@ -147,7 +147,7 @@ static void rpc_serve(struct node *node, struct lease_rpc *rpc)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     if (node->status.role != RAFT_LEADER) {
-        stage_set(rpc, &a->gathered);
+        stage_set(rpc, &a->queued);
         return;
     }
     lease_pin(node, rpc);
@@ -158,7 +158,7 @@ static void rpc_serve(struct node *node, struct lease_rpc *rpc)
     if (has_checkpoint && !is_expired)
         node_lease_clear_checkpoint(node, e->id);
     if (!is_running || is_expired || has_checkpoint) {
-        stage_set(rpc, &a->held);
+        stage_set(rpc, &a->blocked);
         return;
     }
     if (e && rpc->renews)
@@ -171,20 +171,20 @@ static void rpc_serve(struct node *node, struct lease_rpc *rpc)
 
 /* Another leader may have been elected since the round confirmed us. A new leader extends every
  * lease by one election timeout, so a round is only valid for that long. */
-static bool round_is_late(const struct node *node)
+static bool round_is_stale(const struct node *node)
 {
     return io_now_ms(node->io) - node->lease_rpcs->round_start_ms >
            node->options.election_timeout_ms;
 }
 
-/* Retries the requests that the round neither completed nor held. */
+/* Retries the requests that the round neither completed nor blocked. */
 static void round_end(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     a->is_reading = false;
-    list_splice_back(&a->gathered, &a->confirming);
+    list_splice_back(&a->queued, &a->confirming);
     bool is_stopping = node->is_draining || node->is_closing || node->has_failed;
-    if (!is_stopping && !list_is_empty(&a->gathered))
+    if (!is_stopping && !list_is_empty(&a->queued))
         node_want_turn_in(node, 1);
 }
 
@@ -196,7 +196,7 @@ static void rpc_serve_from_store(struct node *node, struct lease_rpc *rpc,
     const struct keyspace_lease *lease = &item->lease;
     if (item->found && rpc->renews && lease->remaining_s > 0) {
         node_lease_clear_checkpoint(node, lease->id);
-        stage_set(rpc, &node->lease_rpcs->held);
+        stage_set(rpc, &node->lease_rpcs->blocked);
         return;
     }
     if (item->found)
@@ -221,8 +221,8 @@ static void lookup_done(struct io_job *job)
     struct lease_lookup *lookup = LIST_ENTRY(job, struct lease_lookup, job);
     struct node *node = lookup->node;
     kv_view_close(lookup->view);
-    gate_leave(&node->gate, GATE_JOB);
-    bool is_valid = lookup->err == KEYSPACE_OK && !node->has_failed && !round_is_late(node) &&
+    work_end(&node->work, WORK_JOB);
+    bool is_valid = lookup->err == KEYSPACE_OK && !node->has_failed && !round_is_stale(node) &&
                     lookup->term == node->status.term &&
                     node_lease_clock_state(node) == LEASE_CLOCK_LOADING;
     for (size_t i = 0; is_valid && i < lookup->count; i++) {
@@ -320,7 +320,7 @@ static bool renewable_find(struct node *node, uint64_t applied_index, struct map
     return true;
 }
 
-/* Moves the requests that cannot be served from the applied state to `behind`. */
+/* Moves the requests that cannot be served from the applied state to `unapplied`. */
 static void defer_unapplied(struct node *node, uint64_t read_index)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
@@ -336,11 +336,11 @@ static void defer_unapplied(struct node *node, uint64_t read_index)
         if (rpc->index <= applied_index ||
             (may_renew && is_retry && rpc->renews && map_get(&renewable, (uint64_t)rpc->id)))
             continue;
-        if (list_is_empty(&a->behind)) {
-            a->behind_index = read_index;
-            a->behind_ms = io_now_ms(node->io) + BEHIND_RETRY_MS;
+        if (list_is_empty(&a->unapplied)) {
+            a->retry_index = read_index;
+            a->retry_ms = io_now_ms(node->io) + APPLY_RETRY_MS;
         }
-        stage_set(rpc, &a->behind);
+        stage_set(rpc, &a->unapplied);
     }
     map_done(&renewable);
     timer_rearm(node);
@@ -350,7 +350,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
 {
     struct node_lease_rpcs *a = LIST_ENTRY(read, struct node_lease_rpcs, read);
     struct node *node = a->node;
-    bool is_confirmed = error == ETCD_OK && !round_is_late(node);
+    bool is_confirmed = error == ETCD_OK && !round_is_stale(node);
     if (is_confirmed)
         defer_unapplied(node, read->index);
     if (is_confirmed && node_lease_clock_state(node) == LEASE_CLOCK_LOADING) {
@@ -365,9 +365,9 @@ static void on_confirmed(struct read *read, enum etcd_error error)
 static void confirm_begin(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
-    if (a->is_reading || list_is_empty(&a->gathered))
+    if (a->is_reading || list_is_empty(&a->queued))
         return;
-    list_splice_back(&a->confirming, &a->gathered);
+    list_splice_back(&a->confirming, &a->queued);
     a->is_reading = true;
     a->round_start_ms = io_now_ms(node->io);
     a->read.done = on_confirmed;
@@ -378,11 +378,11 @@ static void confirm_begin(struct node *node)
 
 /* ---- forwarding ---- */
 
-static void send_gathered(struct node *node)
+static void send_queued(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
-    while (!list_is_empty(&a->gathered)) {
-        struct lease_rpc *rpc = LIST_ENTRY(a->gathered.next, struct lease_rpc, link);
+    while (!list_is_empty(&a->queued)) {
+        struct lease_rpc *rpc = LIST_ENTRY(a->queued.next, struct lease_rpc, link);
         struct peer_lease_rpc out = { rpc->context, rpc->id, rpc->renews };
         if (!peer_net_send_lease_rpc(node->peers, node->status.leader, &out))
             return; /* retried in the next turn with a link */
@@ -399,7 +399,7 @@ static void on_peer_response(void *owner, uint64_t member,
     if (!rpc)
         return;
     if (response->refused) {
-        stage_set(rpc, &node->lease_rpcs->gathered);
+        stage_set(rpc, &node->lease_rpcs->queued);
         node_want_turn_in(node, 1);
         return;
     }
@@ -468,7 +468,7 @@ void node_lease_rpc(struct node *node, struct lease_rpc *rpc)
     bool is_first = list_is_empty(&a->by_age);
     list_init(&rpc->link);
     list_init(&rpc->age);
-    list_push_back(&a->gathered, &rpc->link);
+    list_push_back(&a->queued, &rpc->link);
     list_push_back(&a->by_age, &rpc->age);
     lease_pin(node, rpc);
     if (is_first)
@@ -476,7 +476,7 @@ void node_lease_rpc(struct node *node, struct lease_rpc *rpc)
 }
 
 /* Pins the leases of renewals that arrived before the clock started. */
-static void clock_follow(struct node *node)
+static void pin_on_clock_start(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
     enum lease_clock_state before = a->clock_state;
@@ -492,23 +492,23 @@ static void rpcs_on_turn(struct node *node)
     struct node_lease_rpcs *a = node->lease_rpcs;
     uint64_t leader = node->status.leader;
     bool leads = node->status.role == RAFT_LEADER;
-    clock_follow(node);
+    pin_on_clock_start(node);
     if (a->generation != node_lease_clock_generation(node))
-        list_splice_back(&a->gathered, &a->held);
+        list_splice_back(&a->queued, &a->blocked);
     a->generation = node_lease_clock_generation(node);
     if (list_is_empty(&a->by_age) || node->is_closing)
         return;
-    if (machine_newest(node->machine)->applied.index >= a->behind_index ||
-        io_now_ms(node->io) >= a->behind_ms)
-        list_splice_back(&a->gathered, &a->behind);
+    if (machine_newest(node->machine)->applied.index >= a->retry_index ||
+        io_now_ms(node->io) >= a->retry_ms)
+        list_splice_back(&a->queued, &a->unapplied);
     bool is_up = !leads && leader != 0 && peer_net_is_up(node->peers, leader);
     if (leader != a->leader || !is_up)
-        list_splice_back(&a->gathered, &a->sent);
+        list_splice_back(&a->queued, &a->sent);
     a->leader = leader;
     if (leads)
         confirm_begin(node);
     else if (is_up)
-        send_gathered(node);
+        send_queued(node);
 }
 
 static bool rpcs_open(struct node *node)
@@ -523,10 +523,10 @@ static bool rpcs_open(struct node *node)
     map_init(&a->by_context, a->seed, (RAFT_MEMBERS_MAX + 1) * count_max);
     /* Start at random, so that a response meant for an earlier process cannot match a request. */
     a->next_context = node->io->ops->random(node->io) / 2 + 1;
-    list_init(&a->gathered);
+    list_init(&a->queued);
     list_init(&a->confirming);
-    list_init(&a->behind);
-    list_init(&a->held);
+    list_init(&a->unapplied);
+    list_init(&a->blocked);
     list_init(&a->sent);
     list_init(&a->by_age);
     timer_init(&a->timer, on_timer, node);

@@ -152,7 +152,7 @@ void lease_table_schedule(struct lease_table *t, struct lease_entry *e)
 }
 
 /* Moves the next slot's leases to the due list. */
-static void slot_pass(struct lease_table *t)
+static void slot_advance(struct lease_table *t)
 {
     struct list *slot = &t->slots[t->next_slot % LEASE_SLOTS];
     list_splice_back(&t->due, slot);
@@ -164,12 +164,12 @@ struct lease_entry *lease_table_due(struct lease_table *t, uint64_t now_ms, uint
     uint64_t now_slot = now_ms / LEASE_SLOT_MS; /* this slot has not elapsed yet */
     if (now_slot > t->next_slot + LEASE_SLOTS) {
         for (size_t i = 0; i < LEASE_SLOTS; i++) /* the process was suspended */
-            slot_pass(t);
+            slot_advance(t);
         t->next_slot = now_slot;
     }
     while (*steps > 0) {
         while (list_is_empty(&t->due) && t->next_slot < now_slot)
-            slot_pass(t);
+            slot_advance(t);
         struct list *first = list_pop_front(&t->due);
         if (!first)
             return NULL;

@@ -43,7 +43,7 @@ struct machine {
     /* The entry being applied. It is decoded once, however many slices it takes. */
     const Holdfastpb__Command *command;
     struct arena command_arena;
-    struct raft_pos resumes; /* its position if it continues in the next slice, else index 0 */
+    struct raft_pos partial; /* its position if it continues in the next slice, else index 0 */
     struct pending_entry pending;
 };
 

@@ -183,11 +183,11 @@ static bool pending_ends_spill(const struct pending_entry *p)
 
 bool machine_has_partial_entry(const struct machine *m)
 {
-    return m->resumes.index != 0 || pending_is_invisible(&m->pending);
+    return m->partial.index != 0 || pending_is_invisible(&m->pending);
 }
 
 /* While there is an older memtable, a flush writes only that, so an entry that overtakes a
- * background delete never spills. */
+ * background delete never spills (is never flushed while partly applied). */
 bool machine_may_spill(const struct machine *m)
 {
     if (kv_has_older_memtable(m->kv))
@@ -241,7 +241,7 @@ void machine_on_flush_begun(struct machine *m)
     struct pending_entry *p = &m->pending;
     switch (p->phase) {
     case PENDING_NONE:
-        if (m->resumes.index == 0)
+        if (m->partial.index == 0)
             break;
         p->phase = PENDING_SPILLED;
         p->is_background = false;
@@ -284,14 +284,14 @@ bool machine_start_background_delete(struct machine *m)
     /* Until the delete finishes, flushes publish this membership, whatever overtakes it. */
     arena_reset(&p->arena);
     if (!membership_encode(m->membership, &p->arena, &p->membership) ||
-        !keyspace_background_start(m->keyspace, m->resumes))
+        !keyspace_background_start(m->keyspace, m->partial))
         return false;
     p->phase = PENDING_RUNNING;
     p->is_background = true;
     p->before = m->state;
-    state_advance(&m->state, m->resumes, keyspace_commit(m->keyspace));
+    state_advance(&m->state, m->partial, keyspace_commit(m->keyspace));
     p->after = m->state;
-    m->resumes.index = 0;
+    m->partial.index = 0;
     return true;
 }
 
@@ -332,7 +332,7 @@ bool machine_changes_auth(struct slice payload)
 static const struct {
     enum access_need need;
     keyspace_apply_fn *apply;
-    bool is_change;                  /* changes keys, leases or users on behalf of a client */
+    bool is_write;                   /* changes keys, leases or users on behalf of a client */
     machine_apply_fn *apply_cluster; /* instead of `apply`, for cluster-wide state */
 } commands[] = {
     [HOLDFASTPB__COMMAND__COMMAND_PUT] = { ACCESS_KEYS, keyspace_apply_put, true },
@@ -386,11 +386,11 @@ uint32_t machine_command_level(struct slice payload)
 
 /* Whether the MOVED alarm rejects this command, because another cluster now owns the keys, leases
  * and users. Leases still expire here. */
-static bool is_moved(const struct machine *m, const Holdfastpb__Command *command)
+static bool rejects_as_moved(const struct machine *m, const Holdfastpb__Command *command)
 {
     bool is_expiry = command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE &&
                      command->lease_revoke->expired_in_term != 0;
-    return commands[command->command_case].is_change && !is_expiry &&
+    return commands[command->command_case].is_write && !is_expiry &&
            machine_alarm_is_on(&m->alarms, 0, MACHINE_ALARM_MOVED);
 }
 
@@ -407,7 +407,7 @@ static enum machine_err apply_command(struct machine_write *w, const Holdfastpb_
             reply->error = ETCD_E_NOT_CAPABLE;
         return MACHINE_OK;
     }
-    if (is_moved(w->m, command)) {
+    if (rejects_as_moved(w->m, command)) {
         if (reply)
             reply->error = ETCD_E_MOVED;
         return MACHINE_OK;
@@ -426,7 +426,7 @@ static enum machine_err apply_payload(struct machine_write *w, struct command_re
 {
     struct machine *m = w->m;
     /* An earlier slice has already decoded the command and found that it need not wait. */
-    if (m->resumes.index != 0)
+    if (m->partial.index != 0)
         return apply_command(w, m->command, reply);
     arena_reset(&m->command_arena);
     ProtobufCMessage *message;
@@ -483,10 +483,10 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
         err = machine_history_update(&w, header->wall_ms);
     keyspace_write_end(&w.entry, err == MACHINE_OK);
     if (err == MACHINE_MORE)
-        m->resumes = header->pos;
+        m->partial = header->pos;
     if (err != MACHINE_OK)
         return err;
-    m->resumes.index = 0;
+    m->partial.index = 0;
     arena_reset(&m->command_arena);
     if (p->phase == PENDING_SPILLED && !p->is_background) {
         p->phase = PENDING_COMPLETE;

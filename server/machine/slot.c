@@ -18,7 +18,7 @@ enum {
 };
 enum { FLAG_ENDED = 1, FLAG_FAILOVER = 2 };
 
-/* The key of the history ID's row is one NUL, which no slot's name contains. */
+/* The row of the history ID, which orders restores and promotions. No slot's name has a NUL. */
 static const uint8_t history_key[1] = { 0 };
 
 /* Returns slots->count if there is no slot with this name. */

@@ -153,7 +153,7 @@ static struct slice record_encode(struct bootstrap_record *r, uint8_t bytes[BOOT
     return slice_of(bytes, holdfastpb__bootstrap__pack(&pb, bytes));
 }
 
-struct slice bootstrap_of_one(uint64_t member,
+struct slice bootstrap_single(uint64_t member,
                               const uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES],
                               uint8_t bytes[BOOTSTRAP_BYTES_MAX])
 {
@@ -224,7 +224,7 @@ static void announce_prepare(struct bootstrap *f, struct bootstrap_effects *effe
 }
 
 /* Whether the newest known record is durable. */
-static bool is_settled(const struct bootstrap *f)
+static bool is_durable(const struct bootstrap *f)
 {
     return record_equal(&f->wanted, &f->durable);
 }
@@ -248,7 +248,7 @@ static void bootstrap_advance(struct bootstrap *f, struct bootstrap_effects *eff
     /* Our own S need not have been announced: saving it as formed is as good (steps 1 and 3). */
     if (!f->wanted.formed && all_announced(f))
         f->wanted.formed = true;
-    if (is_settled(f))
+    if (is_durable(f))
         return;
     f->save_in_flight = true;
     f->saving = f->wanted;
@@ -330,7 +330,7 @@ bool bootstrap_is_formed(const struct bootstrap *f)
     return f->durable.formed;
 }
 
-uint32_t bootstrap_saved_count(struct slice saved, uint64_t own_id)
+uint32_t bootstrap_voter_count(struct slice saved, uint64_t own_id)
 {
     struct bootstrap_record record;
     if (!record_decode(saved, &record) || !record.formed)
@@ -386,9 +386,9 @@ void bootstrap_on_link_up(struct bootstrap *f, uint64_t member,
                           struct bootstrap_effects *ret_effects)
 {
     *ret_effects = (struct bootstrap_effects){ 0 };
-    /* If not settled, a save is in flight or a member is missing. The announcement is sent once
+    /* If not durable, a save is in flight or a member is missing. The announcement is sent once
      * that is resolved. */
-    if (!is_settled(f) || record_find(&f->wanted, member) == RAFT_MEMBERS_MAX)
+    if (!is_durable(f) || record_find(&f->wanted, member) == RAFT_MEMBERS_MAX)
         return;
     ret_effects->announce_to = member;
     announce_prepare(f, ret_effects);
@@ -494,7 +494,7 @@ void bootstrap_on_saved(struct bootstrap *f, struct bootstrap_effects *ret_effec
     ASSERT(f->save_in_flight);
     f->save_in_flight = false;
     f->durable = f->saving;
-    if (is_settled(f)) {
+    if (is_durable(f)) {
         ret_effects->announce_all = true;
         announce_prepare(f, ret_effects);
         ret_effects->formed_now = f->durable.formed;

@@ -113,11 +113,11 @@ bool bootstrap_is_formed(const struct bootstrap *f);
 
 /* Counts this member and the other voters in a saved record, for a start that has only the identity
  * file. Returns 0 if the disk has not formed or the record is damaged. */
-uint32_t bootstrap_saved_count(struct slice saved, uint64_t own_id);
+uint32_t bootstrap_voter_count(struct slice saved, uint64_t own_id);
 
 /* Encodes the record of a disk that formed on its own: a standby (node/follow.h), which may later
  * be promoted. */
-struct slice bootstrap_of_one(uint64_t member,
+struct slice bootstrap_single(uint64_t member,
                               const uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES],
                               uint8_t bytes[BOOTSTRAP_BYTES_MAX]);
 

@@ -185,10 +185,10 @@ static void forget_removed(struct membership *m, uint64_t id)
 
 /* Makes the target the new half of a joint membership. Current voters keep their vote until the
  * joint membership is left. */
-static enum etcd_error make_joint(const struct membership *present, struct membership *target)
+static enum etcd_error make_joint(const struct membership *current, struct membership *target)
 {
-    for (uint32_t i = 0; i < present->member_count; i++) {
-        const struct membership_member *old = &present->members[i];
+    for (uint32_t i = 0; i < current->member_count; i++) {
+        const struct membership_member *old = &current->members[i];
         if (!(old->roles & RAFT_VOTER))
             continue;
         const struct membership_member *kept = membership_by_id(target, old->id);
@@ -202,7 +202,7 @@ static enum etcd_error make_joint(const struct membership *present, struct membe
     return ETCD_OK;
 }
 
-static enum etcd_error change_all(const struct membership *present,
+static enum etcd_error change_all(const struct membership *current,
                                   const struct member_change *changes, size_t change_count,
                                   uint32_t learners_max, struct membership *target)
 {
@@ -212,25 +212,25 @@ static enum etcd_error change_all(const struct membership *present,
     if (error != ETCD_OK)
         return error;
     uint32_t learners = learners_shown(target);
-    if (learners > learners_max && learners > learners_shown(present))
+    if (learners > learners_max && learners > learners_shown(current))
         return ETCD_E_TOO_MANY_LEARNERS;
     if (count_of(target, RAFT_VOTER) == 0)
         return ETCD_E_NOT_ENOUGH_STARTED;
-    if (voters_not_in(present, target) + voters_not_in(target, present) <= 1)
+    if (voters_not_in(current, target) + voters_not_in(target, current) <= 1)
         return ETCD_OK;
-    return make_joint(present, target);
+    return make_joint(current, target);
 }
 
-enum etcd_error membership_change(const struct membership *present,
+enum etcd_error membership_change(const struct membership *current,
                                   const struct member_change *changes, size_t change_count,
                                   uint32_t learners_max, struct membership *ret_next)
 {
-    ASSERT(!membership_is_joint(present));
+    ASSERT(!membership_is_joint(current));
     struct membership target;
     membership_init(&target);
-    enum etcd_error error = error_of(membership_copy(&target, present));
+    enum etcd_error error = error_of(membership_copy(&target, current));
     if (error == ETCD_OK)
-        error = change_all(present, changes, change_count, learners_max, &target);
+        error = change_all(current, changes, change_count, learners_max, &target);
     if (error != ETCD_OK) {
         membership_done(&target);
         return error;
@@ -266,7 +266,7 @@ enum membership_err membership_leave_joint(const struct membership *joint,
 
 /* ---- safety checks ---- */
 
-static uint32_t shown_beyond(const struct membership *a, const struct membership *b)
+static uint32_t shown_not_in(const struct membership *a, const struct membership *b)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < a->member_count; i++) {
@@ -276,7 +276,7 @@ static uint32_t shown_beyond(const struct membership *a, const struct membership
     return count;
 }
 
-static uint32_t shown_count(const struct membership *m)
+static uint32_t voters_shown(const struct membership *m)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < m->member_count; i++)
@@ -284,7 +284,7 @@ static uint32_t shown_count(const struct membership *m)
     return count;
 }
 
-enum etcd_error membership_change_is_safe(const struct membership *present,
+enum etcd_error membership_change_is_safe(const struct membership *current,
                                           const struct membership *next,
                                           bool (*is_active)(void *owner, uint64_t id), void *owner)
 {
@@ -299,12 +299,12 @@ enum etcd_error membership_change_is_safe(const struct membership *present,
         started += member->has_incarnation;
         active += member->has_incarnation && is_active(owner, member->id);
     }
-    uint32_t added = shown_beyond(next, present) + voters_not_in(next, present);
-    if (added + shown_beyond(present, next) + voters_not_in(present, next) == 0)
+    uint32_t added = shown_not_in(next, current) + voters_not_in(next, current);
+    if (added + shown_not_in(current, next) + voters_not_in(current, next) == 0)
         return ETCD_OK; /* the voters are unchanged */
     /* etcd allows a single-member cluster to add a second voter. Here that is safe, because the new
      * member votes only once it has caught up. */
-    if (shown_count(present) == 1 && voters == 2 && voters_not_in(next, present) == 0)
+    if (voters_shown(current) == 1 && voters == 2 && voters_not_in(next, current) == 0)
         return ETCD_OK;
     if (started < voters / 2 + 1)
         return ETCD_E_NOT_ENOUGH_STARTED;

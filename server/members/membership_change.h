@@ -37,9 +37,9 @@ struct member_change {
     bool is_in_maintenance;         /* for MEMBER_SET_MAINTENANCE */
 };
 
-/* Applies the changes in order to `present`, which must not be joint. *ret_next must be
+/* Applies the changes in order to `current`, which must not be joint. *ret_next must be
  * initialised, and is unchanged on error. */
-enum etcd_error membership_change(const struct membership *present,
+enum etcd_error membership_change(const struct membership *current,
                                   const struct member_change *changes, size_t change_count,
                                   uint32_t learners_max, struct membership *ret_next) MUST_USE;
 
@@ -52,7 +52,7 @@ enum membership_err membership_leave_joint(const struct membership *joint,
  * such majority makes the cluster permanently unavailable. Members that will be promoted
  * automatically count as voters, so that the results match etcd's. is_active is called for each
  * future voter. */
-enum etcd_error membership_change_is_safe(const struct membership *present,
+enum etcd_error membership_change_is_safe(const struct membership *current,
                                           const struct membership *next,
                                           bool (*is_active)(void *owner, uint64_t id), void *owner)
     MUST_USE;

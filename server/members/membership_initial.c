@@ -127,7 +127,7 @@ static enum membership_err draft_read(struct draft *d, const char *text, struct 
     return MEMBERSHIP_OK;
 }
 
-static bool url_is_elsewhere(const struct draft *d, uint32_t member_i, uint32_t url_i)
+static bool url_is_duplicate(const struct draft *d, uint32_t member_i, uint32_t url_i)
 {
     const char *url = d->members[member_i].peer.urls[url_i];
     for (uint32_t i = 0; i <= member_i; i++) {
@@ -145,7 +145,7 @@ static enum membership_err draft_check(const struct draft *d, const char *text, 
 {
     for (uint32_t i = 0; i < d->count; i++) {
         for (uint32_t k = 0; k < d->members[i].peer.count; k++) {
-            if (url_is_elsewhere(d, i, k))
+            if (url_is_duplicate(d, i, k))
                 return FAIL(error, MEMBERSHIP_E_TEXT, "initial cluster %s has duplicate url", text);
         }
     }

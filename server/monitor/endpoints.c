@@ -131,7 +131,7 @@ static bool redirect(struct http1 *h)
 /* ---- Host and Origin checks ---- */
 
 /* Returns whether the comma-separated list contains the word. */
-static bool list_names(const char *list, struct slice word)
+static bool list_contains(const char *list, struct slice word)
 {
     for (const char *at = list; *at != '\0';) {
         struct slice each = slice_of(at, strcspn(at, ","));
@@ -142,10 +142,10 @@ static bool list_names(const char *list, struct slice word)
     return false;
 }
 
-/* Like list_names, but an empty list or "*" matches everything. */
-static bool list_has(const char *list, struct slice word)
+/* Like list_contains, but an empty list or "*" matches everything. */
+static bool list_allows(const char *list, struct slice word)
 {
-    return list[0] == '\0' || list_names(list, slice_of_text("*")) || list_names(list, word);
+    return list[0] == '\0' || list_contains(list, slice_of_text("*")) || list_contains(list, word);
 }
 
 /* Returns the Host header without its port. */
@@ -163,7 +163,7 @@ static struct slice host_of(const struct http1 *h)
 static bool host_is_allowed(const struct monitor *p, struct http1 *h)
 {
     if (wire_is_encrypted(&h->conn->stream) || (h->conn->kind & CONN_CONTROL) ||
-        list_has(p->hosts, host_of(h)))
+        list_allows(p->hosts, host_of(h)))
         return true;
     http1_respond_text(h, 421, text_type, "X-Content-Type-Options: nosniff\r\n",
                        slice_of_text("the Host header is not allowed: use TLS, or add the name to "
@@ -202,7 +202,7 @@ static bool origin_is_allowed(const struct monitor *p, struct http1 *h)
     bool has_cert = p->api->options.client_cert_auth && wire_is_encrypted(&h->conn->stream);
     bool only_reads = (http1_method(h) == HTTP1_GET || http1_method(h) == HTTP1_HEAD) &&
                       !http1_wants_websocket(h);
-    if (!is_cross_origin(h) || list_names(p->origins, http1_header(h, "origin")) ||
+    if (!is_cross_origin(h) || list_contains(p->origins, http1_header(h, "origin")) ||
         (only_reads && !has_cert))
         return true;
     http1_respond_text(h, 403, text_type, "X-Content-Type-Options: nosniff\r\n",
@@ -223,7 +223,7 @@ static void on_request(struct http1 *h)
 {
     struct monitor *p = h->env->owner;
     bool is_client_port = !(h->conn->kind & CONN_MONITORING_ONLY);
-    h->is_bare = !list_has(p->origins, http1_header(h, "origin"));
+    h->omits_env_headers = !list_allows(p->origins, http1_header(h, "origin"));
     if ((is_client_port && !host_is_allowed(p, h)) || !origin_is_allowed(p, h))
         return;
     if (is_client_port && http1_method(h) == HTTP1_OPTIONS)

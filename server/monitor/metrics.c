@@ -111,7 +111,7 @@ static void read_values(const struct monitor *p, struct values *v)
     struct node *node = p->api->options.node;
     const struct machine_state *state = node_machine_state(node);
     const struct membership_member *self;
-    struct node_waiting waiting = node_waiting(node);
+    struct node_pending waiting = node_pending(node);
     *v = (struct values){
         .status = node_status(node),
         .node = node_counters(node),
@@ -127,7 +127,7 @@ static void read_values(const struct monitor *p, struct values *v)
         .jobs_refused = p->api->jobs_refused,
         .slow_calls = p->api->slow_calls,
         .read_waits = p->api->read_wait_count,
-        .views_open = kv_views_open(node_kv(node)),
+        .views_open = kv_reader_count(node_kv(node)),
         .views_refused = p->api->views_refused,
         .snapshots_refused = p->services->snapshots_refused,
         .lock_cleanups_refused = p->services->lock_cleanups_refused,
@@ -171,13 +171,13 @@ enum metric_type {
     GAUGE,
     SECONDS, /* a counter of microseconds */
     AGE,     /* a gauge of microseconds */
-    TIMES,
+    HISTOGRAM,
 };
 
 struct metric {
     const char *name;
     enum metric_type type;
-    size_t offset; /* in struct values: a uint64_t, or a struct histogram for TIMES */
+    size_t offset; /* in struct values: a uint64_t, or a struct histogram */
     const char *help;
 };
 
@@ -202,9 +202,9 @@ static const struct metric metrics[] = {
       "Number of successful /health checks." },
     { "etcd_server_health_failures", COUNTER, AT(health_failed),
       "Number of failed /health checks." },
-    { "etcd_disk_wal_fsync_duration_seconds", TIMES, AT(node.journal_times),
+    { "etcd_disk_wal_fsync_duration_seconds", HISTOGRAM, AT(node.journal_times),
       "Latency of journal writes, including fsync." },
-    { "etcd_disk_backend_commit_duration_seconds", TIMES, AT(node.commit_times),
+    { "etcd_disk_backend_commit_duration_seconds", HISTOGRAM, AT(node.commit_times),
       "Latency of store commits, excluding deliberate pauses." },
     { "etcd_disk_wal_write_bytes_total", GAUGE, AT(node.journal_written_bytes),
       "Bytes written to the journal." },
@@ -228,7 +228,7 @@ static const struct metric metrics[] = {
       "Bytes sent to peers." },
     { "etcd_network_peer_sent_failures_total", COUNTER, AT(peer_failures),
       "Number of peer connections that could not be established or timed out." },
-    { "etcd_network_peer_round_trip_time_seconds", TIMES, AT(node.peers.round_trips),
+    { "etcd_network_peer_round_trip_time_seconds", HISTOGRAM, AT(node.peers.round_trips),
       "Round-trip time of pings, across all peers." },
     { "process_cpu_seconds_total", SECONDS, AT(process.cpu_us),
       "Total user and system CPU time in seconds." },
@@ -241,9 +241,9 @@ static const struct metric metrics[] = {
     { "process_open_fds", GAUGE, AT(process.fds_open), "Number of open file descriptors." },
     { "process_max_fds", GAUGE, AT(process.fds_max), "Maximum number of open file descriptors." },
 
-    { "holdfast_apply_duration_seconds", TIMES, AT(node.apply_times),
+    { "holdfast_apply_duration_seconds", HISTOGRAM, AT(node.apply_times),
       "Time spent applying committed entries, per event loop turn." },
-    { "holdfast_flush_duration_seconds", TIMES, AT(node.flush_times),
+    { "holdfast_flush_duration_seconds", HISTOGRAM, AT(node.flush_times),
       "Duration of memtable flushes, which are paced and run in the background." },
     { "holdfast_background_deletes_total", COUNTER, AT(node.background_deletes),
       "Number of large range deletes that continued while later writes were applied." },
@@ -464,7 +464,7 @@ static const struct metric metrics[] = {
       "Times the log had to be trimmed before it was archived." },
 
     { "holdfast_loop_turns_total", COUNTER, AT(loop.turns), "Event loop iterations." },
-    { "holdfast_loop_turn_duration_seconds", TIMES, AT(loop.turn_times),
+    { "holdfast_loop_turn_duration_seconds", HISTOGRAM, AT(loop.turn_times),
       "Duration of an event loop iteration. A long one delays all requests." },
     { "holdfast_loop_completions_total", COUNTER, AT(loop.completions),
       "I/O operations completed." },
@@ -487,7 +487,7 @@ static uint64_t value_of(const struct values *v, const struct metric *m)
     return value;
 }
 
-static const struct histogram *times_of(const struct values *v, const struct metric *m)
+static const struct histogram *histogram_of(const struct values *v, const struct metric *m)
 {
     return (const void *)((const uint8_t *)v + m->offset);
 }
@@ -514,7 +514,7 @@ void metrics_write_help(FILE *out, const char *name, const char *type, const cha
     fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
-void metrics_write_times(FILE *out, const char *name, const char *labels, const struct histogram *h)
+void metrics_write_hist(FILE *out, const char *name, const char *labels, const struct histogram *h)
 {
     uint64_t count = 0;
     uint64_t bound_ns = HISTOGRAM_FIRST_NS;
@@ -540,10 +540,10 @@ static void write_metric(FILE *out, const struct metric *m, const struct values 
                                          [GAUGE] = "gauge",
                                          [SECONDS] = "counter",
                                          [AGE] = "gauge",
-                                         [TIMES] = "histogram" };
+                                         [HISTOGRAM] = "histogram" };
     metrics_write_help(out, m->name, types[m->type], m->help);
-    if (m->type == TIMES) {
-        metrics_write_times(out, m->name, "", times_of(v, m));
+    if (m->type == HISTOGRAM) {
+        metrics_write_hist(out, m->name, "", histogram_of(v, m));
         return;
     }
     fprintf(out, "%s ", m->name);
@@ -604,7 +604,7 @@ void metrics_write_json(const struct monitor *p, FILE *out)
     fprintf(out, "{\n\"metrics\": {");
     const char *comma = "";
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
-        if (metrics[i].type == TIMES)
+        if (metrics[i].type == HISTOGRAM)
             continue;
         fprintf(out, "%s\"%s\":", comma, metrics[i].name);
         write_value(out, &metrics[i], &v);
@@ -632,9 +632,9 @@ bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberSt
     read_values(p, v);
     for (size_t i = 0; i < ROWS; i++) {
         char *name = (char *)(uintptr_t)metrics[i].name; /* packing only reads it */
-        if (metrics[i].type == TIMES) {
+        if (metrics[i].type == HISTOGRAM) {
             Holdfastpb__Histogram *entry = &times[to->n_times];
-            metrics_fill_times(entry, times_of(v, &metrics[i]));
+            metrics_fill_hist(entry, histogram_of(v, &metrics[i]));
             entry->name = name;
             to->times[to->n_times++] = entry;
         } else {
@@ -648,7 +648,7 @@ bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberSt
     return true;
 }
 
-void metrics_fill_times(Holdfastpb__Histogram *to, const struct histogram *from)
+void metrics_fill_hist(Holdfastpb__Histogram *to, const struct histogram *from)
 {
     holdfastpb__histogram__init(to);
     to->counts = (uint64_t *)(uintptr_t)from->counts; /* packing only reads them */
@@ -668,10 +668,10 @@ void metrics_log(const struct monitor *p)
         return;
     read_values(p, &v);
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
-        uint64_t value = metrics[i].type == TIMES ? 0 : value_of(&v, &metrics[i]);
+        uint64_t value = metrics[i].type == HISTOGRAM ? 0 : value_of(&v, &metrics[i]);
         if (is_time(&metrics[i]))
             fields[count++] = log_seconds(metrics[i].name, value);
-        else if (metrics[i].type != TIMES)
+        else if (metrics[i].type != HISTOGRAM)
             fields[count++] = log_number(metrics[i].name, value);
         if (count < LINE_FIELDS && i + 1 < sizeof metrics / sizeof metrics[0])
             continue;

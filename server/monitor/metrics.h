@@ -22,8 +22,8 @@ void metrics_write_json(const struct monitor *p, FILE *out);
 
 /* Adds the same metrics to a response, allocating from the arena. Returns false if it is full. */
 bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberStatsResponse *to);
-void metrics_fill_times(Holdfastpb__Histogram *to,
-                        const struct histogram *from); /* borrows `from` */
+void metrics_fill_hist(Holdfastpb__Histogram *to,
+                       const struct histogram *from); /* borrows `from` */
 
 /* Logs the same metrics. */
 void metrics_log(const struct monitor *p);

@@ -40,7 +40,7 @@ static uint64_t count_above(const struct histogram *h, uint64_t bound_ns)
 static uint64_t keys_live(struct node *node)
 {
     struct kv_view *view;
-    struct kv_counting counting = { .on_loop = true, .steps_max = 1000 };
+    struct kv_counting counting = { .on_loop = true, .steps_left = 1000 };
     const struct kv_range all = { .end_is_open = true,
                                   .revision = node_machine_state(node)->revision };
     uint64_t count = 0;
@@ -58,7 +58,7 @@ static void write_checks(FILE *out, const struct probes *p)
                        "Result of the most recent health check (1 or 0).");
     for (enum probe_endpoint endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
         for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
-            const struct probe_tally *t = &p->tallies[endpoint][check];
+            const struct probe_counts *t = &p->counts[endpoint][check];
             if (t->passed + t->failed > 0)
                 fprintf(out, "etcd_server_healthcheck{name=\"%s\",type=\"%s\"} %d\n",
                         probe_check_name(check), probe_endpoint_name(endpoint), t->last_passed);
@@ -68,7 +68,7 @@ static void write_checks(FILE *out, const struct probes *p)
                        "Health checks, by result.");
     for (enum probe_endpoint endpoint = 0; endpoint < PROBE_HEALTH; endpoint++) {
         for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
-            const struct probe_tally *t = &p->tallies[endpoint][check];
+            const struct probe_counts *t = &p->counts[endpoint][check];
             const char *name = probe_check_name(check);
             const char *type = probe_endpoint_name(endpoint);
             if (t->passed > 0)

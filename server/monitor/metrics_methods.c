@@ -78,7 +78,7 @@ void metrics_write_methods(FILE *out, const struct grpc_method_counters *counter
                        "Latency of RPCs, from start to completion.");
     for (size_t i = 0; i < count; i++) {
         if (counters[i].started > 0)
-            metrics_write_times(out, "grpc_server_handling_seconds", labels_of(&methods[i]).text,
-                                &counters[i].times);
+            metrics_write_hist(out, "grpc_server_handling_seconds", labels_of(&methods[i]).text,
+                               &counters[i].times);
     }
 }

@@ -153,7 +153,7 @@ static void respond_checks(struct probe *p, enum etcd_error read_error)
     struct buffer text = buffer_text(storage, sizeof storage);
     bool passed = true;
     for (enum probe_check check = 0; check < PROBE_CHECK_COUNT; check++) {
-        struct probe_tally *tally = &p->probes->tallies[p->endpoint][check];
+        struct probe_counts *counts = &p->probes->counts[p->endpoint][check];
         if (!(p->checks >> check & 1))
             continue;
         const char *why = check_run(p, check, read_error);
@@ -161,8 +161,8 @@ static void respond_checks(struct probe *p, enum etcd_error read_error)
             buffer_add_format(&text, "[-]%s failed: %s\n", check_names[check], why);
         else
             buffer_add_format(&text, "[+]%s ok\n", check_names[check]);
-        *(why ? &tally->failed : &tally->passed) += 1;
-        tally->last_passed = !why;
+        *(why ? &counts->failed : &counts->passed) += 1;
+        counts->last_passed = !why;
         passed &= !why;
     }
     if (passed && !p->is_verbose)

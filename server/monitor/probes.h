@@ -24,7 +24,7 @@ enum probe_check {
 enum probe_endpoint { PROBE_LIVEZ, PROBE_READYZ, PROBE_HEALTH, PROBE_ENDPOINT_COUNT };
 
 /* The results of one check on one endpoint. */
-struct probe_tally {
+struct probe_counts {
     uint64_t passed;
     uint64_t failed;
     bool last_passed;
@@ -33,7 +33,7 @@ struct probe_tally {
 struct probes {
     struct api *api;                /* borrowed */
     const struct archives *archive; /* borrowed; NULL: none */
-    struct probe_tally tallies[PROBE_ENDPOINT_COUNT][PROBE_CHECK_COUNT];
+    struct probe_counts counts[PROBE_ENDPOINT_COUNT][PROBE_CHECK_COUNT];
     uint64_t health_passed;
     uint64_t health_failed;
 };

@@ -31,7 +31,7 @@ static bool fill_methods(const struct monitor *p, struct arena *a,
         if (counters[i].started == 0)
             continue;
         holdfastpb__method_stats__init(&methods[i]);
-        metrics_fill_times(&times[i], &counters[i].times);
+        metrics_fill_hist(&times[i], &counters[i].times);
         methods[i].path = (char *)(uintptr_t)p->gateway.methods[i].grpc_path;
         methods[i].started = counters[i].started;
         methods[i].failed = failures_of(&counters[i]);

@@ -45,7 +45,7 @@ struct node_auth_state {
 
 /* ---- the `caught-up` file ---- */
 
-static void content_make(const struct node *node, uint8_t content[FILE_BYTES])
+static void content_encode(const struct node *node, uint8_t content[FILE_BYTES])
 {
     memcpy(content, node->identity.incarnation, INCARNATION_BYTES);
     put_le64(content + INCARNATION_BYTES, node_is_read_only(node) ? 0 : node->identity.member_id);
@@ -73,10 +73,10 @@ static void save_done(struct io_job *job)
         LOG_WARNF("cannot write the file \"caught-up\": after a restart, this member will not "
                   "serve clients until it reaches a leader",
                   log_text("why", strerror(-a->save_err)));
-    gate_leave(&a->node->gate, GATE_JOB);
+    work_end(&a->node->work, WORK_JOB);
 }
 
-int node_auth_state_forget(struct node *node)
+int node_auth_state_reset(struct node *node)
 {
     return whole_file_replace(node->io, node->dir_fd, file_name, temp_name, slice_of_text(""));
 }
@@ -205,7 +205,7 @@ static enum auth_state initial_state(const struct node *node)
 void node_auth_state_begin(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
-    content_make(node, a->content);
+    content_encode(node, a->content);
     a->has_file = file_is_ours(node);
     state_enter(a, initial_state(node));
     a->last_change_index = last_change_index(node);
@@ -248,7 +248,7 @@ void node_await_auth(struct node *node, struct read *read)
 {
     if (node->has_failed || node->is_draining)
         read->done(read, ETCD_E_STOPPED);
-    else if (!reads_hold(&node->auth_state->deferred, read, 0))
+    else if (!reads_wait_for(&node->auth_state->deferred, read, 0))
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 

@@ -70,7 +70,7 @@ void node_auth_state_hold(struct node *node, bool is_held);
 uint64_t node_auth_epoch(const struct node *node);
 
 /* Durably invalidates the `caught-up` file. Call before recovery. Blocks; returns 0 or -errno. */
-int node_auth_state_forget(struct node *node);
+int node_auth_state_reset(struct node *node);
 
 /* Whether this data directory has ever caught up in its current role. */
 bool node_auth_state_has_ever_caught_up(const struct node *node);

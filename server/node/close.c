@@ -22,7 +22,7 @@ static void finish_close(struct node *node)
 static void on_part_closed(void *owner)
 {
     struct node *node = owner;
-    if (--node->closing_parts == 0)
+    if (--node->closing_count == 0)
         finish_close(node);
 }
 
@@ -44,12 +44,12 @@ static void on_peers_closed(void *owner)
 static bool is_idle(const struct node *node)
 {
     bool is_writing = node->journal && journal_is_writing(node->journal);
-    return !is_writing && gate_is_idle(&node->gate);
+    return !is_writing && work_is_idle(&node->work);
 }
 
 static bool has_readers(const struct node *node)
 {
-    return (node->kv && kv_views_open(node->kv) > 0) || node_snapshot_old_store_is_read(node);
+    return (node->kv && kv_reader_count(node->kv) > 0) || node_snapshot_old_store_is_read(node);
 }
 
 static void poll_in(struct node *node, uint64_t ms)
@@ -68,7 +68,7 @@ static void close_when_idle(void *owner)
     if (node->has_failed && node->journal)
         journal_stop(node->journal);
     if (!node->has_failed && is_idle(node))
-        node_flush_last(node);
+        node_flush_final(node);
     /* The store must stay open while a job may still be reading it:
      *   1. a long read runs as a job;
      *   2. its request times out, and the last connection closes;
@@ -90,7 +90,7 @@ static void close_parts(void *owner)
     node_modules_stop(node);
     /* Close the links first, so that the other members can elect a new leader while this node is
      * still flushing. */
-    node->closing_parts = 2;
+    node->closing_count = 2;
     if (node->peers)
         peer_net_close(node->peers, on_peers_closed, node);
     else

@@ -98,7 +98,7 @@ bool node_follow(struct node *node, const struct raft_entry *entries, uint32_t c
     return ok;
 }
 
-bool node_follow_known(struct node *node, struct raft_pos pos)
+bool node_follow_commit_to(struct node *node, struct raft_pos pos)
 {
     uint64_t before = raft_commit_index(node->raft);
     struct raft_msg msg = { .type = RAFT_MSG_APPEND,
@@ -114,7 +114,7 @@ bool node_follow_known(struct node *node, struct raft_pos pos)
 bool node_follow_commit_all(struct node *node)
 {
     struct raft_pos last = raft_last_pos(node->raft);
-    node_follow_known(node, last);
+    node_follow_commit_to(node, last);
     return node_machine_state(node)->applied.index == last.index;
 }
 

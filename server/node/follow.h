@@ -17,7 +17,7 @@ bool node_follow(struct node *node, const struct raft_entry *entries, uint32_t c
 
 /* Reports that the source also has the entry at `pos`. If that entry is in our log, commits
  * everything up to it. Returns whether the commit index advanced. */
-bool node_follow_known(struct node *node, struct raft_pos pos);
+bool node_follow_commit_to(struct node *node, struct raft_pos pos);
 
 /* Commits the rest of the log without a source, as the leader of a new cluster would. Returns true
  * once all of it is applied, and therefore durable; until then, call again in later turns. */

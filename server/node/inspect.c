@@ -8,18 +8,18 @@
 
 static enum node_snapshot_stage snapshot_stage(const struct node *node)
 {
-    if (gate_is_busy(&node->gate, GATE_INSTALL))
+    if (work_is_active(&node->work, WORK_INSTALL))
         return node_snapshot_is_switching(node) ? NODE_SNAPSHOT_SWITCHING : NODE_SNAPSHOT_RESETTING;
-    if (gate_is_busy(&node->gate, GATE_INSTALL_WAITS))
+    if (work_is_active(&node->work, WORK_INSTALL_WAITS))
         return NODE_SNAPSHOT_COMPLETE;
     return node_snapshot_receive_chunks(node) > 0 ? NODE_SNAPSHOT_RECEIVING : NODE_SNAPSHOT_NONE;
 }
 
-bool node_debug_state(const struct node *node, struct node_debug_state *ret_window)
+bool node_debug_state(const struct node *node, struct node_debug_state *ret_state)
 {
-    if (node->closing_parts > 0 || !node->raft)
+    if (node->closing_count > 0 || !node->raft)
         return false;
-    *ret_window = (struct node_debug_state){
+    *ret_state = (struct node_debug_state){
         .node = node,
         .cluster_id = node->identity.cluster_id,
         .member_id = node->identity.member_id,
@@ -36,13 +36,13 @@ bool node_debug_state(const struct node *node, struct node_debug_state *ret_wind
         .hash_count = NODE_HASHES,
         .snapshot_stage = snapshot_stage(node),
         .snapshot_chunks = node_snapshot_receive_chunks(node),
-        .is_flushing = gate_is_busy(&node->gate, GATE_FLUSH),
-        .is_writing = gate_is_busy(&node->gate, GATE_JOURNAL),
+        .is_flushing = work_is_active(&node->work, WORK_FLUSH),
+        .is_writing = work_is_active(&node->work, WORK_JOURNAL),
         .may_vote = node->may_vote,
         .is_serving = node->is_serving,
         .is_corrupt = node->is_corrupt,
         .needs_repair = node->repair.state != REPAIR_NONE,
-        .mark_is_changing = node_repair_is_saving(node),
+        .is_saving_marker = node_repair_is_saving(node),
         .has_failed = node->has_failed,
     };
     return true;

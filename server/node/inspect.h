@@ -3,7 +3,7 @@
  * Nothing here changes the node, and the product does not use it. Clients and operators get
  * node_status and node_counters (node.h) instead.
  *
- * Lifetime: a window is a point-in-time view, whose pointers are valid until the node's next event.
+ * Lifetime: a node_debug_state holds pointers that are valid only until the node's next event.
  * Thread:   the event loop. */
 #ifndef SERVER_NODE_INSPECT_H
 #define SERVER_NODE_INSPECT_H
@@ -45,11 +45,11 @@ struct node_debug_state {
     bool is_serving;
     bool is_corrupt;
     bool needs_repair;     /* marked for repair */
-    bool mark_is_changing; /* a job is writing or removing the marker */
+    bool is_saving_marker; /* a job is writing or removing the marker */
     bool has_failed;
 };
 
 /* Returns false while the node is opening or closing, when it is only partly initialised. */
-bool node_debug_state(const struct node *node, struct node_debug_state *ret_window);
+bool node_debug_state(const struct node *node, struct node_debug_state *ret_state);
 
 #endif

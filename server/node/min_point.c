@@ -1,5 +1,5 @@
-/* Persists a standby's minimum recovery point. Each restore, promotion or forced restart begins a
- * new "history" of the cluster (history_id.h), in a new range of Raft terms (epoch.h). */
+/* Persists the log position that a standby must reach before serving. Each restore, promotion or
+ * forced restart begins a new history (history_id.h) in a new epoch, or term range (epoch.h). */
 #include "server/node/min_point.h"
 
 #include <errno.h>
@@ -75,7 +75,7 @@ static void save_done(struct io_job *job)
         LOG_WARNF("cannot write the file \"" MIN_POINT_FILE "\"; retrying",
                   log_text("why", strerror(-m->save_err)));
     }
-    gate_leave(&m->node->gate, GATE_JOB);
+    work_end(&m->node->work, WORK_JOB);
 }
 
 struct history_pos node_history_applied(const struct node *node)
@@ -108,7 +108,7 @@ void node_min_point_begin(struct node *node)
 
 /* The log may have entered a later history since the last turn. Entries are received before they
  * are applied, so the point's position may already belong to that history. */
-static struct history_pos point_now(const struct node *node)
+static struct history_pos current_point(const struct node *node)
 {
     const struct history_pos point = node->min_point->point;
     struct history_pos now = node_history_applied(node);
@@ -128,7 +128,7 @@ bool node_min_point_is_reached(const struct node *node)
 {
     if (node->options.start.kind != START_STANDBY)
         return true;
-    const struct history_pos applied = node_history_applied(node), point = point_now(node);
+    const struct history_pos applied = node_history_applied(node), point = current_point(node);
     return !is_invalid(node->min_point) &&
            history_compare(&applied.id, &point.id) == HISTORY_SAME &&
            !history_pos_is_later(&point, &applied);
@@ -202,7 +202,7 @@ static void min_point_on_turn(struct node *node)
 {
     struct node_min_point *m = node->min_point;
     if (node->options.start.kind == START_STANDBY) {
-        const struct history_pos point = point_now(node), applied = node_history_applied(node);
+        const struct history_pos point = current_point(node), applied = node_history_applied(node);
         node_min_point_raise_to(node, &point);
         if (history_compare(&applied.id, &m->entered) != HISTORY_SAME) {
             m->entered = applied.id;

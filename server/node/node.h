@@ -134,12 +134,12 @@ enum etcd_error node_authorise_admin(struct node *node, const struct node_caller
 void node_submit(struct node *node, struct request *request);
 
 /* The number of pending writes and reads, and the limit for each. */
-struct node_waiting {
+struct node_pending {
     uint32_t writes;
     uint32_t reads;
     uint32_t max;
 };
-struct node_waiting node_waiting(const struct node *node);
+struct node_pending node_pending(const struct node *node);
 
 void node_cancel(struct node *node, struct request *request);
 
@@ -190,7 +190,7 @@ void node_export_end(struct node_export *x); /* no read may be in progress */
 const struct raft_entry *node_log_entry(const struct node *node, uint64_t index);
 
 /* Like node_log_entry, but also returns unapplied and uncommitted entries. */
-const struct raft_entry *node_log_tail(const struct node *node, uint64_t index);
+const struct raft_entry *node_log_any_entry(const struct node *node, uint64_t index);
 
 /* Progress of the applied log, excluding entries that only advance a replication slot: archiving
  * those promptly would produce more of them, forever. */
@@ -278,7 +278,7 @@ struct node_status {
     uint64_t quota_bytes; /* 0: none */
     bool is_corrupt;      /* a state hash differed from another member's (I5) */
     bool is_serving;
-    bool is_forced; /* --force-new-cluster is in progress */
+    bool new_cluster_due; /* --force-new-cluster or a promotion is in progress */
 };
 struct node_status node_status(const struct node *node);
 

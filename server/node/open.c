@@ -70,11 +70,11 @@ static const char *keyring_error_text(enum keyring_err err, bool is_wanted)
  * entirely encrypted or not at all. */
 static enum exit_code open_keys(struct node *node, bool is_blank, struct error *error)
 {
-    static const struct operator_keys no_owner;
+    static const struct operator_keys no_keys;
     const struct operator_keys *owner = node->options.encryption;
     bool is_outdated = false;
     enum keyring_err err =
-        keyring_load(node->io, node->dir_fd, owner ? owner : &no_owner, &node->keys, &is_outdated);
+        keyring_load(node->io, node->dir_fd, owner ? owner : &no_keys, &node->keys, &is_outdated);
     if (!is_blank)
         err = keyring_check(err, &node->keys, node->identity.keys_id);
     if (err == KEYRING_E_ABSENT && !owner)
@@ -141,13 +141,13 @@ static uint64_t wanted_id(const struct node *node)
  * catch-up under this ID, may belong to a different cluster from the one that it is entering. Both
  * are durably invalidated before the identity changes; a crash in between repeats this step.
  * Recovery then acts on the repair marker. */
-static enum exit_code forget_standby(struct node *node, struct error *error)
+static enum exit_code invalidate_standby(struct node *node, struct error *error)
 {
-    const struct repair_marker mark = { REPAIR_QUARANTINE, REPAIR_CAUSE_UNVERIFIED };
-    int err = node_auth_state_forget(node);
+    const struct repair_marker marker = { REPAIR_QUARANTINE, REPAIR_CAUSE_UNVERIFIED };
+    int err = node_auth_state_reset(node);
     enum repair_marker_err marked = REPAIR_MARKER_OK;
     if (err == 0 && node->options.start.kind == START_LATE_JOIN)
-        marked = repair_marker_save(node->io, node->dir_fd, &mark);
+        marked = repair_marker_save(node->io, node->dir_fd, &marker);
     if (err == 0 && marked == REPAIR_MARKER_OK)
         return EXIT_CODE_OK;
     bool is_full = marked == REPAIR_MARKER_E_NOSPACE || err == -ENOSPC;
@@ -164,14 +164,14 @@ static enum exit_code adopt_id(struct node *node, struct error *error)
     uint64_t id = wanted_id(node);
     if (id == 0 || id == is->member_id)
         return EXIT_CODE_OK;
-    enum exit_code code = node_is_read_only(node) ? EXIT_CODE_OK : forget_standby(node, error);
+    enum exit_code code = node_is_read_only(node) ? EXIT_CODE_OK : invalidate_standby(node, error);
     if (code != EXIT_CODE_OK)
         return code;
     is->member_id = id;
     is->joined = true;
     is->formed = node->options.start.kind != START_LATE_JOIN;
     is->bootstrap_bytes =
-        is->formed ? bootstrap_of_one(id, is->incarnation, is->bootstrap).size : 0;
+        is->formed ? bootstrap_single(id, is->incarnation, is->bootstrap).size : 0;
     return save_identity(node, error);
 }
 
@@ -223,7 +223,7 @@ static enum exit_code open_identity(struct node *node, struct error *error)
 }
 
 /* The store's directory has a fixed name within its parent (snapshot/switch.h). */
-static enum exit_code name_store_parent(struct node *node, struct error *error)
+static enum exit_code set_store_parent(struct node *node, struct error *error)
 {
     const char *path = node->options.store_path;
     const char *slash = strrchr(path, '/');
@@ -263,7 +263,7 @@ static struct node *node_new(const struct node_options *options)
 
 static enum exit_code node_start(struct node *node, struct error *error)
 {
-    enum exit_code code = name_store_parent(node, error);
+    enum exit_code code = set_store_parent(node, error);
     if (code == EXIT_CODE_OK)
         code = open_directory(node, error);
     if (code == EXIT_CODE_OK)

@@ -130,7 +130,7 @@ static struct peer_options peer_options_of(struct node *node)
         .handshake_timeout_ms = PEER_HANDSHAKE_TIMEOUT_MS,
     };
     memcpy(options.self.incarnation, node->identity.incarnation, INCARNATION_BYTES);
-    node_random_fill(node->io, options.self.process, sizeof options.self.process);
+    node_random_fill(node->io, options.self.run_id, sizeof options.self.run_id);
     node_modules_configure_peers(node, &options);
     return options;
 }
@@ -157,8 +157,8 @@ static enum exit_code listen_for_peers(struct node *node, struct error *error)
 static enum exit_code dial_members(struct node *node, struct error *error)
 {
     node_config_refresh(node);
-    const struct membership *m = node_config_in_force(node);
-    bool is_from_flags = m->config_index == 0 && !node->is_forced && !node_is_read_only(node);
+    const struct membership *m = node_config_current(node);
+    bool is_from_flags = m->config_index == 0 && !node->new_cluster_due && !node_is_read_only(node);
     for (uint32_t i = 0; i < m->member_count && is_from_flags; i++) {
         if (m->members[i].id != node->identity.member_id &&
             !node_config_is_linked(node, m->members[i].id))

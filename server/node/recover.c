@@ -82,18 +82,18 @@ static struct journal_options journal_options_of(const struct node *node)
  * (bootstrap_on_members) and is kept outside the store. */
 static bool is_sole_member(const struct node *node)
 {
-    const struct membership *initial_members = node->is_forced ? node_promoted_group(node) : NULL;
+    const struct membership *group = node->new_cluster_due ? node_promoted_group(node) : NULL;
     struct slice saved = slice_of(node->identity.bootstrap, node->identity.bootstrap_bytes);
-    if (initial_members)
-        return initial_members->member_count == 1;
-    uint32_t count = bootstrap_saved_count(saved, node->identity.member_id);
+    if (group)
+        return group->member_count == 1;
+    uint32_t count = bootstrap_voter_count(saved, node->identity.member_id);
     if (count == 0 && !node->identity.joined)
         count = node->options.initial->member_count;
     return count == 1;
 }
 
-static enum exit_code mark_unusable(const struct node *node, enum repair_marker_err err,
-                                    struct error *error)
+static enum exit_code marker_error(const struct node *node, enum repair_marker_err err,
+                                   struct error *error)
 {
     enum exit_code code = err == REPAIR_MARKER_E_VERSION   ? EXIT_CODE_VERSION
                           : err == REPAIR_MARKER_E_NOSPACE ? EXIT_CODE_NO_SPACE
@@ -103,20 +103,20 @@ static enum exit_code mark_unusable(const struct node *node, enum repair_marker_
 }
 
 /* Saves the repair marker, then quarantines the store. */
-static enum exit_code store_set_aside(struct node *node, enum repair_cause cause,
-                                      struct error *error)
+static enum exit_code quarantine_store(struct node *node, enum repair_cause cause,
+                                       struct error *error)
 {
     if (is_sole_member(node))
         return node_error_set(
             error, EXIT_CODE_CORRUPT, "cannot use the store in", node->options.data_dir,
             "it is damaged, and there is no other voter to repair it from; restore a backup, or "
             "delete the file \"repair\" to start with the damaged data");
-    struct repair_marker mark = { REPAIR_QUARANTINE, cause };
+    struct repair_marker marker = { REPAIR_QUARANTINE, cause };
     if (node->repair.state != REPAIR_QUARANTINE) {
-        enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &mark);
+        enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &marker);
         if (err != REPAIR_MARKER_OK)
-            return mark_unusable(node, err, error);
-        node->repair = mark;
+            return marker_error(node, err, error);
+        node->repair = marker;
     }
     enum store_err err = store_quarantine(node->store_parent);
     return err == STORE_OK ? EXIT_CODE_OK
@@ -128,7 +128,7 @@ static enum exit_code store_set_aside(struct node *node, enum repair_cause cause
 /* Reinstates data that was set aside. Such data exists without a marker only if an operator deleted
  * the marker, typically because a majority had set its data aside and no member was left to repair
  * from. */
-static enum exit_code reinstate_lost_data(struct node *node, struct error *error)
+static enum exit_code undo_quarantine(struct node *node, struct error *error)
 {
     bool has_store = false;
     bool has_journal = false;
@@ -151,13 +151,13 @@ static enum exit_code finish_interrupted(struct node *node, struct error *error)
 {
     enum repair_marker_err err = repair_marker_load(node->io, node->dir_fd, &node->repair);
     if (err != REPAIR_MARKER_OK)
-        return mark_unusable(node, err, error);
+        return marker_error(node, err, error);
     enum exit_code code =
-        node->repair.state == REPAIR_NONE ? reinstate_lost_data(node, error) : EXIT_CODE_OK;
+        node->repair.state == REPAIR_NONE ? undo_quarantine(node, error) : EXIT_CODE_OK;
     if (code != EXIT_CODE_OK)
         return code;
     if (node->repair.state == REPAIR_QUARANTINE)
-        return store_set_aside(node, node->repair.cause, error);
+        return quarantine_store(node, node->repair.cause, error);
     struct store_options store = node_store_options(node);
     struct journal_options journal = journal_options_of(node);
     enum store_switch_outcome outcome = STORE_SWITCH_NONE;
@@ -187,7 +187,7 @@ static void repair_log(const struct node *node)
 
 /* The journal has dropped the entries of the quarantined store, so the node now only has to
  * catch up. */
-static enum exit_code mark_advance(struct node *node, struct error *error)
+static enum exit_code marker_advance(struct node *node, struct error *error)
 {
     if (node->repair.state == REPAIR_NONE)
         return EXIT_CODE_OK;
@@ -197,7 +197,7 @@ static enum exit_code mark_advance(struct node *node, struct error *error)
         return EXIT_CODE_OK;
     node->repair.state = REPAIR_CATCH_UP;
     enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &node->repair);
-    return err == REPAIR_MARKER_OK ? EXIT_CODE_OK : mark_unusable(node, err, error);
+    return err == REPAIR_MARKER_OK ? EXIT_CODE_OK : marker_error(node, err, error);
 }
 
 /* ---- opening the components ---- */
@@ -210,7 +210,7 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
     enum store_err err = store_open(&node->store, &options, state, &cause);
     if (err == STORE_E_CORRUPT && node->repair.state != REPAIR_QUARANTINE) {
         LOG_WARNF("the store is damaged", log_text("path", path), log_text("why", cause.message));
-        enum exit_code code = store_set_aside(node, REPAIR_CAUSE_OPEN, error);
+        enum exit_code code = quarantine_store(node, REPAIR_CAUSE_OPEN, error);
         return code == EXIT_CODE_OK ? open_store(node, state, error) : code;
     }
     if (err != STORE_OK)
@@ -226,11 +226,11 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
 static enum journal_err salvage(struct node *node, struct journal_options *options,
                                 struct raft_pos flushed, struct journal_recovery *recovery)
 {
-    struct repair_marker mark = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
+    struct repair_marker marker = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
     LOG_WARNF("the journal is damaged", log_text("why", recovery->error.message));
-    if (repair_marker_save(node->io, node->dir_fd, &mark) != REPAIR_MARKER_OK)
+    if (repair_marker_save(node->io, node->dir_fd, &marker) != REPAIR_MARKER_OK)
         return JOURNAL_E_IO;
-    node->repair = mark;
+    node->repair = marker;
     options->salvage = true;
     journal_recovery_done(recovery);
     return journal_open(&node->journal, options, flushed, recovery);
@@ -328,7 +328,7 @@ enum exit_code node_recover(struct node *node, struct error *error)
     struct journal_recovery recovery = { 0 };
     code = open_journal(node, state.applied, &recovery, error);
     if (code == EXIT_CODE_OK)
-        code = mark_advance(node, error);
+        code = marker_advance(node, error);
     if (code == EXIT_CODE_OK)
         code = node_core_recover(node, &state, &recovery, node_repair_is_needed(node), error);
     node_persist_begin(node, recovery.hard);

@@ -15,9 +15,9 @@ void node_submit(struct node *node, struct request *request)
         request->done(request);
 }
 
-struct node_waiting node_waiting(const struct node *node)
+struct node_pending node_pending(const struct node *node)
 {
-    return (struct node_waiting){ .writes = (uint32_t)node->requests.by_id.count,
+    return (struct node_pending){ .writes = (uint32_t)node->requests.by_id.count,
                                   .reads = (uint32_t)node->reads.count,
                                   .max = node->options.requests_max };
 }
@@ -42,7 +42,7 @@ void node_read_after_delete(struct node *node, struct read *read)
 {
     if (node->has_failed || node->is_draining)
         read->done(read, ETCD_E_STOPPED);
-    else if (!reads_hold(&node->reads, read, machine_newest(node->machine)->applied.index))
+    else if (!reads_wait_for(&node->reads, read, machine_newest(node->machine)->applied.index))
         read->done(read, ETCD_E_TOO_MANY_REQUESTS);
 }
 
@@ -114,7 +114,7 @@ struct node_status node_status(const struct node *node)
         .quota_bytes = node->options.quota_bytes,
         .is_corrupt = node->is_corrupt,
         .is_serving = node->is_serving && node_auth_refusal(node) == ETCD_OK,
-        .is_forced = node->is_forced,
+        .new_cluster_due = node->new_cluster_due,
     };
 }
 

@@ -32,7 +32,7 @@ static void serve_when_ready(struct node *node)
 }
 
 /* As in etcd, a member reports that it is ready only once its name is in the member list. */
-static void announce_when_known(struct node *node)
+static void announce_when_ready(struct node *node)
 {
     if (!node->is_serving || node->is_announced || !node_modules_are_ready(node))
         return;
@@ -51,10 +51,10 @@ static void forget_lost_leader(struct node *node)
 void node_turn_end(struct node *node)
 {
     /* Some components are already gone while the node is closing. */
-    if (node->has_failed || node->closing_parts > 0)
+    if (node->has_failed || node->closing_count > 0)
         return;
     if (!node->is_closing) {
-        node_propose_gathered(node, node_modules_before_proposals(node));
+        node_propose_queued(node, node_modules_before_proposals(node));
         request_read_index(node);
     }
     node_apply_committed(node);
@@ -66,7 +66,7 @@ void node_turn_end(struct node *node)
         node_want_turn(node);
     serve_when_ready(node);
     node_modules_on_turn(node);
-    announce_when_known(node);
+    announce_when_ready(node);
     /* Send to the peers before writing to our own disk, because submitting the write takes time. */
     peer_net_flush(node->peers);
     if (!node->is_closing && !node_persist_write(node))
@@ -76,6 +76,6 @@ void node_turn_end(struct node *node)
         return;
     forget_lost_leader(node);
     node_read_ahead_on_turn(node);
-    if (kv_trim(node->kv, node_flush_is_idle(node) ? 0 : KV_SPARE_BYTES_MAX))
+    if (kv_trim(node->kv, node_flush_is_idle(node) ? 0 : KV_POOL_BYTES_MAX))
         node_want_turn(node); /* one chunk per turn (I10) */
 }

@@ -124,7 +124,7 @@ static void hash_begin(struct api_call *call, const ProtobufCMessage *request, c
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
-    job->base.io.is_first = grpc_call_is_control(call->grpc);
+    job->base.io.is_urgent = grpc_call_is_control(call->grpc);
     job->request = request;
     job->cost = s->api.options.bcrypt_cost;
     for (size_t i = 0; i < sizeof job->salt / sizeof job->salt[0]; i++)

@@ -100,16 +100,16 @@ void service_auth_role_get(struct api_call *call, const ProtobufCMessage *reques
 static bool names_read(struct lookup_job *job, enum keyspace_table table, char ***ret_names,
                        size_t *ret_count, enum keyspace_err *ret_err)
 {
-    struct keyspace_rows walk;
+    struct keyspace_rows rows;
     struct slice key;
     struct slice row;
     void *names = NULL;
     bool found = true;
     bool fits = true;
     *ret_count = 0;
-    *ret_err = keyspace_rows_open(&walk, job->base.view, table, slice_of(NULL, 0), NULL);
+    *ret_err = keyspace_rows_open(&rows, job->base.view, table, slice_of(NULL, 0), NULL);
     while (*ret_err == KEYSPACE_OK && fits) {
-        *ret_err = keyspace_rows_next(&walk, &key, &row, &found);
+        *ret_err = keyspace_rows_next(&rows, &key, &row, &found);
         if (*ret_err != KEYSPACE_OK || !found)
             break;
         char *name = arena_zalloc(&job->base.arena, key.size + 1);
@@ -119,7 +119,7 @@ static bool names_read(struct lookup_job *job, enum keyspace_table table, char *
         memcpy(name, key.data, key.size);
         ((char **)names)[(*ret_count)++] = name;
     }
-    keyspace_rows_close(&walk);
+    keyspace_rows_close(&rows);
     *ret_names = names;
     return fits && *ret_err == KEYSPACE_OK;
 }

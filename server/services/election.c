@@ -11,7 +11,7 @@ static const char no_leader_key[] = "\"leader\" field must be provided";
 
 static void reply(struct queue_waiter *p, const ProtobufCMessage *response)
 {
-    api_call_reply(p->inner.outer, response);
+    api_call_reply(p->nested.outer, response);
     queue_done(p);
 }
 
@@ -45,7 +45,7 @@ static bool on_proclaimed(void *owner, const ProtobufCMessage *result)
     struct queue_waiter *p = owner;
     const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)result;
     if (!r->succeeded) {
-        api_call_abort_unknown(p->inner.outer, "election: not leader");
+        api_call_abort_unknown(p->nested.outer, "election: not leader");
         return false;
     }
     V3electionpb__ProclaimResponse response = V3ELECTIONPB__PROCLAIM_RESPONSE__INIT;
@@ -67,7 +67,7 @@ void service_election_proclaim(struct api_call *call, const ProtobufCMessage *re
     struct queue_txn txn;
     queue_txn_init(&txn, r->leader->key, r->leader->rev);
     queue_txn_put(&txn, r->value, r->leader->lease);
-    inner_begin(&p->inner, "/etcdserverpb.KV/Txn", &txn.request.base, on_proclaimed);
+    nested_begin(&p->nested, "/etcdserverpb.KV/Txn", &txn.request.base, on_proclaimed);
 }
 
 static bool on_resigned(void *owner, const ProtobufCMessage *result)
@@ -91,7 +91,7 @@ void service_election_resign(struct api_call *call, const ProtobufCMessage *requ
     struct queue_txn txn;
     queue_txn_init(&txn, r->leader->key, r->leader->rev);
     queue_txn_delete(&txn);
-    inner_begin(&p->inner, "/etcdserverpb.KV/Txn", &txn.request.base, on_resigned);
+    nested_begin(&p->nested, "/etcdserverpb.KV/Txn", &txn.request.base, on_resigned);
 }
 
 /* ---- Leader ---- */
@@ -101,7 +101,7 @@ static bool on_leader(void *owner, const ProtobufCMessage *result)
     struct queue_waiter *p = owner;
     const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)result;
     if (r->n_kvs == 0) {
-        api_call_abort_unknown(p->inner.outer, "election: no leader");
+        api_call_abort_unknown(p->nested.outer, "election: no leader");
         return false;
     }
     V3electionpb__LeaderResponse response = V3ELECTIONPB__LEADER_RESPONSE__INIT;
@@ -130,7 +130,7 @@ static bool observe_send(struct queue_waiter *p, Etcdserverpb__ResponseHeader *h
     V3electionpb__LeaderResponse response = V3ELECTIONPB__LEADER_RESPONSE__INIT;
     response.header = header;
     response.kv = kv;
-    struct api_call *call = p->inner.outer;
+    struct api_call *call = p->nested.outer;
     if (api_call_waiting_bytes(call) <= OBSERVE_BYTES_MAX && api_call_send(call, &response.base))
         return true;
     api_call_abort(call, ETCD_E_TOO_MANY_REQUESTS);
@@ -147,7 +147,7 @@ static void watch(struct queue_waiter *p, ProtobufCBinaryData key, ProtobufCBina
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
     request.create_request = &create;
-    inner_begin(&p->inner, "/etcdserverpb.Watch/Watch", &request.base, fn);
+    nested_begin(&p->nested, "/etcdserverpb.Watch/Watch", &request.base, fn);
 }
 
 /* Handles events on the leader's key. If the key is deleted or a compaction cancels the watch,

@@ -50,7 +50,7 @@ static enum range_outcome hash_kv(struct range_context *c, const Etcdserverpb__H
         return RANGE_TOO_LARGE;
     etcdserverpb__hash_kvresponse__init(response);
     response->header = *ret_header = range_header(c->arena, c->revision);
-    response->compact_revision = keyspace_compact_revision_shown(c->compact_revision);
+    response->compact_revision = keyspace_etcd_compact_revision(c->compact_revision);
     response->hash_revision = revision;
     *ret_response = &response->base;
     /* Hash no history, so that a compaction does not change the result. */

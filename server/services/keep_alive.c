@@ -217,7 +217,7 @@ static void scan_begin(struct renewal *renewal)
 }
 
 /* Takes ownership of `keys` if it starts a job. */
-static void check_as_job(struct renewal *renewal, struct caller_keys *keys)
+static void check_as_job(struct renewal *renewal, struct caller_perms *keys)
 {
     struct api_call *call = renewal->stream->call;
     struct check_job *job = api_job_new(&check_type, call, renewal, sizeof *job);
@@ -232,14 +232,14 @@ static void check_as_job(struct renewal *renewal, struct caller_keys *keys)
     }
     scan_begin(renewal);
     job->base.keys = *keys;
-    *keys = (struct caller_keys){ 0 };
+    *keys = (struct caller_perms){ 0 };
     job->principal_id = api_call_account(call)->principal->identity.id;
     job->lease = renewal->rpc.id;
     services_of(call)->lease_checks_running++;
     api_job_start(&job->base);
 }
 
-static void check_on_loop(struct renewal *renewal, const struct caller_keys *keys)
+static void check_on_loop(struct renewal *renewal, const struct caller_perms *keys)
 {
     struct api *api = renewal->stream->call->api;
     struct keyspace_read read;
@@ -266,12 +266,12 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
 {
     struct api_call *call = renewal->stream->call;
     struct services *s = services_of(call);
-    struct caller_keys keys;
+    struct caller_perms keys;
     if (lease_writers_has(writers_of(renewal), renewal->rpc.id, call->user, call->auth_epoch)) {
         renewal_submit(renewal);
         return;
     }
-    enum etcd_error error = caller_keys_take(call, &keys);
+    enum etcd_error error = caller_perms_ref(call, &keys);
     if (error != ETCD_OK)
         api_call_abort(call, error);
     else if (keys.has_all)
@@ -282,7 +282,7 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
         check_wait(renewal);
     else
         check_on_loop(renewal, &keys);
-    caller_keys_drop(&keys);
+    caller_perms_unref(&keys);
 }
 
 /* Checking a huge lease takes seconds, so one user may hold only half of the jobs. */

@@ -27,7 +27,7 @@ struct write_call {
     struct arena reply;
     struct api_call *call;
     void (*on_applied)(struct write_call *w);
-    bool waits_for_disk; /* a physical compaction that has been applied */
+    bool is_physical; /* a physical compaction that has been applied */
     struct node_wait wait;
 };
 
@@ -214,7 +214,7 @@ static void on_compacted(struct node_wait *wait)
 
 static void compact_on_applied(struct write_call *w)
 {
-    if (w->waits_for_disk)
+    if (w->is_physical)
         node_wait_compacted(w->call->api->options.node, &w->wait);
     else
         compact_reply(w);
@@ -222,7 +222,7 @@ static void compact_on_applied(struct write_call *w)
 
 static void compact_physical_on_applied(struct write_call *w)
 {
-    w->waits_for_disk = true;
+    w->is_physical = true;
     w->wait.done = on_compacted;
     w->wait.revision = keyspace_state(w->call->keyspace)->compact_revision;
     compact_on_applied(w);

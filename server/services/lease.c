@@ -91,19 +91,19 @@ static enum keyspace_err keys_are_readable(struct lookup_job *job, int64_t lease
 
 static enum keyspace_err leases_list(struct lookup_job *job)
 {
-    struct keyspace_rows walk;
+    struct keyspace_rows rows;
     struct keyspace_lease lease;
     void *leases = NULL;
     size_t count = 0;
     bool found = true;
-    enum keyspace_err err = keyspace_leases_open(&walk, job->base.view);
+    enum keyspace_err err = keyspace_leases_open(&rows, job->base.view);
     while (err == KEYSPACE_OK && found && job->base.error == ETCD_OK) {
-        err = keyspace_leases_next(&walk, &lease, &found);
+        err = keyspace_leases_next(&rows, &lease, &found);
         if (err != KEYSPACE_OK || !found)
             break;
         Etcdserverpb__LeaseStatus *status = arena_alloc(&job->base.arena, sizeof *status);
         if (!status || !lookup_grow(job, &leases, sizeof status, count)) {
-            keyspace_rows_close(&walk);
+            keyspace_rows_close(&rows);
             return KEYSPACE_OK;
         }
         etcdserverpb__lease_status__init(status);
@@ -111,7 +111,7 @@ static enum keyspace_err leases_list(struct lookup_job *job)
         ((Etcdserverpb__LeaseStatus **)leases)[count++] = status;
         err = keys_are_readable(job, lease.id);
     }
-    keyspace_rows_close(&walk);
+    keyspace_rows_close(&rows);
     Etcdserverpb__LeaseLeasesResponse response = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
     response.header = &job->base.header;
     response.leases = leases;
@@ -130,7 +130,7 @@ void service_lease_leases(struct api_call *call, const ProtobufCMessage *request
 /* ---- TimeToLive ---- */
 
 /* Heap-allocated, since the call may end before the leader responds. */
-struct time_call {
+struct ttl_call {
     struct api_call *call;         /* NULL: it has ended */
     struct budget_detached charge; /* holds the charge after the call ends */
     bool wants_keys;
@@ -139,24 +139,24 @@ struct time_call {
 
 struct keys_query {
     int64_t lease;
-    struct lease_result clock;
+    struct lease_result ttl_result;
 };
 
-static void time_fill(Etcdserverpb__LeaseTimeToLiveResponse *response,
-                      Etcdserverpb__ResponseHeader *header, int64_t lease,
-                      const struct lease_result *clock)
+static void ttl_fill(Etcdserverpb__LeaseTimeToLiveResponse *response,
+                     Etcdserverpb__ResponseHeader *header, int64_t lease,
+                     const struct lease_result *ttl_result)
 {
     etcdserverpb__lease_time_to_live_response__init(response);
     response->header = header;
     response->id = lease;
-    response->ttl = clock->found ? clock->remaining_s : -1;
-    response->grantedttl = clock->ttl_s;
+    response->ttl = ttl_result->found ? ttl_result->remaining_s : -1;
+    response->grantedttl = ttl_result->ttl_s;
 }
 
 static enum keyspace_err keys_list(struct lookup_job *job)
 {
     const struct keys_query *q = job->query;
-    struct keyspace_rows walk;
+    struct keyspace_rows rows;
     struct keyspace_lease_key attached;
     void *keys = NULL;
     size_t count = 0;
@@ -164,21 +164,21 @@ static enum keyspace_err keys_list(struct lookup_job *job)
     enum keyspace_err err = keys_are_readable(job, q->lease);
     if (err != KEYSPACE_OK || job->base.error != ETCD_OK)
         return err;
-    err = keyspace_lease_keys_open(&walk, job->base.view, q->lease, slice_of(NULL, 0), NULL);
+    err = keyspace_lease_keys_open(&rows, job->base.view, q->lease, slice_of(NULL, 0), NULL);
     while (err == KEYSPACE_OK && found) {
-        err = keyspace_lease_keys_next(&walk, &attached, &found);
+        err = keyspace_lease_keys_next(&rows, &attached, &found);
         if (err != KEYSPACE_OK || !found)
             break;
         if (!arena_copy(&job->base.arena, attached.key, &attached.key) ||
             !lookup_grow(job, &keys, sizeof(ProtobufCBinaryData), count)) {
-            keyspace_rows_close(&walk);
+            keyspace_rows_close(&rows);
             return KEYSPACE_OK;
         }
         ((ProtobufCBinaryData *)keys)[count++] = pb_of_slice(attached.key);
     }
-    keyspace_rows_close(&walk);
+    keyspace_rows_close(&rows);
     Etcdserverpb__LeaseTimeToLiveResponse response;
-    time_fill(&response, &job->base.header, q->lease, &q->clock);
+    ttl_fill(&response, &job->base.header, q->lease, &q->ttl_result);
     response.keys = keys;
     response.n_keys = count;
     if (err == KEYSPACE_OK)
@@ -186,11 +186,11 @@ static enum keyspace_err keys_list(struct lookup_job *job)
     return err;
 }
 
-static void time_reply(const struct time_call *t, enum etcd_error error)
+static void ttl_reply(const struct ttl_call *t, enum etcd_error error)
 {
     const struct lease_rpc *rpc = &t->rpc;
     budget_release(api_call_account(t->call), BUDGET_LEASE_RPCS, 1);
-    slow_wait_end(t->call);
+    slow_raft_wait_end(t->call);
     if (error == ETCD_OK)
         error = caller_check_again(t->call);
     if (error != ETCD_OK) {
@@ -204,22 +204,22 @@ static void time_reply(const struct time_call *t, enum etcd_error error)
     }
     Etcdserverpb__LeaseTimeToLiveResponse response;
     Etcdserverpb__ResponseHeader header = api_header(t->call->api);
-    time_fill(&response, &header, rpc->id, &rpc->result);
+    ttl_fill(&response, &header, rpc->id, &rpc->result);
     api_call_reply(t->call, &response.base);
 }
 
 static void on_time_to_live(struct lease_rpc *rpc, enum etcd_error error)
 {
-    struct time_call *t = LIST_ENTRY(rpc, struct time_call, rpc);
+    struct ttl_call *t = LIST_ENTRY(rpc, struct ttl_call, rpc);
     if (t->call)
-        time_reply(t, error);
+        ttl_reply(t, error);
     budget_detached_release(&t->charge, 1);
     free(t);
 }
 
-static void time_on_cancel(void *owner, struct api_call *call)
+static void ttl_on_cancel(void *owner, struct api_call *call)
 {
-    struct time_call *t = owner;
+    struct ttl_call *t = owner;
     budget_detach(&t->charge, api_call_account(call), BUDGET_LEASE_RPCS, 1);
     t->call = NULL;
 }
@@ -228,7 +228,7 @@ void service_lease_time_to_live(struct api_call *call, const ProtobufCMessage *r
 {
     const Etcdserverpb__LeaseTimeToLiveRequest *r =
         (const Etcdserverpb__LeaseTimeToLiveRequest *)request;
-    struct time_call *t = calloc(1, sizeof *t);
+    struct ttl_call *t = calloc(1, sizeof *t);
     if (!t || !budget_take(api_call_account(call), BUDGET_LEASE_RPCS, 1)) {
         free(t);
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
@@ -238,7 +238,7 @@ void service_lease_time_to_live(struct api_call *call, const ProtobufCMessage *r
     t->wants_keys = r->keys;
     t->rpc.id = r->id;
     t->rpc.done = on_time_to_live;
-    api_call_on_cancel(call, time_on_cancel, t);
-    slow_wait_begin(call);
+    api_call_on_cancel(call, ttl_on_cancel, t);
+    slow_raft_wait_begin(call);
     node_lease_rpc(call->api->options.node, &t->rpc);
 }

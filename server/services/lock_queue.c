@@ -60,10 +60,10 @@ void queue_txn_delete(struct queue_txn *t)
 
 void queue_txn_else_read(struct queue_txn *t)
 {
-    etcdserverpb__range_request__init(&t->same);
-    t->same.key = t->compare.key;
+    etcdserverpb__range_request__init(&t->range);
+    t->range.key = t->compare.key;
     t->ops[1].request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
-    t->ops[1].request_range = &t->same;
+    t->ops[1].request_range = &t->range;
     t->request.failure = t->failure;
     t->request.n_failure = 1;
 }
@@ -86,7 +86,7 @@ void queue_read_first(struct queue_waiter *p,
 {
     Etcdserverpb__RangeRequest request =
         range_of_queue(p, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND);
-    inner_begin(&p->inner, RANGE, &request.base, fn);
+    nested_begin(&p->nested, RANGE, &request.base, fn);
 }
 
 /* ---- waiting: each waiter watches its predecessor, so a release wakes only one ---- */
@@ -115,7 +115,7 @@ static void watch_older(struct queue_waiter *p, const Etcdserverpb__RangeRespons
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     request.request_union_case = ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST;
     request.create_request = &create;
-    inner_begin(&p->inner, "/etcdserverpb.Watch/Watch", &request.base, on_watch);
+    nested_begin(&p->nested, "/etcdserverpb.Watch/Watch", &request.base, on_watch);
 }
 
 static bool on_older(void *owner, const ProtobufCMessage *response)
@@ -123,7 +123,7 @@ static bool on_older(void *owner, const ProtobufCMessage *response)
     struct queue_waiter *p = owner;
     const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)response;
     if (r->n_kvs == 0)
-        p->reached(p);
+        p->acquired(p);
     else
         watch_older(p, r);
     return false;
@@ -135,7 +135,7 @@ static void wait_for_older(struct queue_waiter *p)
     Etcdserverpb__RangeRequest request =
         range_of_queue(p, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND);
     request.max_create_revision = p->revision - 1;
-    inner_begin(&p->inner, RANGE, &request.base, on_older);
+    nested_begin(&p->nested, RANGE, &request.base, on_older);
 }
 
 /* ---- joining ---- */
@@ -145,7 +145,7 @@ static bool on_value_put(void *owner, const ProtobufCMessage *response)
     struct queue_waiter *p = owner;
     const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)response;
     if (!r->succeeded) {
-        api_call_abort_unknown(p->inner.outer, "election: not leader");
+        api_call_abort_unknown(p->nested.outer, "election: not leader");
         return false;
     }
     p->owned_revision = r->header->revision;
@@ -159,7 +159,7 @@ static void value_put(struct queue_waiter *p)
     struct queue_txn txn;
     queue_txn_init(&txn, pb_of_slice(p->key), p->revision);
     queue_txn_put(&txn, pb_of_slice(p->value), p->lease);
-    inner_begin(&p->inner, TXN, &txn.request.base, on_value_put);
+    nested_begin(&p->nested, TXN, &txn.request.base, on_value_put);
 }
 
 static bool on_first(void *owner, const ProtobufCMessage *response)
@@ -167,7 +167,7 @@ static bool on_first(void *owner, const ProtobufCMessage *response)
     struct queue_waiter *p = owner;
     const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)response;
     if (r->n_kvs > 0 && r->kvs[0]->create_revision == p->revision)
-        p->reached(p);
+        p->acquired(p);
     else
         wait_for_older(p);
     return false;
@@ -181,15 +181,15 @@ static void check_if_first(struct queue_waiter *p)
     Etcdserverpb__RangeRequest request =
         range_of_queue(p, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND);
     request.serializable = true;
-    inner_begin(&p->inner, RANGE, &request.base, on_first);
+    nested_begin(&p->nested, RANGE, &request.base, on_first);
 }
 
 static bool on_joined(void *owner, const ProtobufCMessage *response)
 {
     struct queue_waiter *p = owner;
     const Etcdserverpb__TxnResponse *r = (const Etcdserverpb__TxnResponse *)response;
-    if (p->inner.outer->user.size == 0)
-        caller_set_user(p->inner.outer); /* a lagging member may have missed the login */
+    if (p->nested.outer->user.size == 0)
+        caller_set_user(p->nested.outer); /* a lagging member may have missed the login */
     p->header = *r->header;
     p->revision = r->header->revision;
     p->owned_revision = r->header->revision;
@@ -219,7 +219,7 @@ static void join(struct queue_waiter *p)
     queue_txn_init(&txn, pb_of_slice(p->key), 0);
     queue_txn_put(&txn, pb_of_slice(p->value), p->lease);
     queue_txn_else_read(&txn);
-    inner_begin(&p->inner, TXN, &txn.request.base, on_joined);
+    nested_begin(&p->nested, TXN, &txn.request.base, on_joined);
 }
 
 static bool on_granted(void *owner, const ProtobufCMessage *response)
@@ -231,18 +231,18 @@ static bool on_granted(void *owner, const ProtobufCMessage *response)
 }
 
 void queue_join(struct queue_waiter *p, int64_t lease, ProtobufCBinaryData value,
-                void (*reached)(struct queue_waiter *waiter))
+                void (*acquired)(struct queue_waiter *waiter))
 {
     p->lease = lease;
     p->value = slice_of_pb(value);
-    p->reached = reached;
+    p->acquired = acquired;
     if (lease != 0) {
         join(p);
         return;
     }
     Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     request.ttl = LEASE_TTL_S;
-    inner_begin(&p->inner, "/etcdserverpb.Lease/LeaseGrant", &request.base, on_granted);
+    nested_begin(&p->nested, "/etcdserverpb.Lease/LeaseGrant", &request.base, on_granted);
 }
 
 /* ---- cleanup ---- */
@@ -289,7 +289,7 @@ static void on_cleaned_up(struct request *request)
 
 void queue_done(struct queue_waiter *p)
 {
-    inner_close(&p->inner);
+    nested_close(&p->nested);
 }
 
 /* The cleanup skips the permission check, so it must not delete anything written after the caller's
@@ -338,7 +338,7 @@ static void on_cancel(void *owner, struct api_call *call)
 {
     struct queue_waiter *p = owner;
     struct services *s = services_of(call);
-    inner_close(&p->inner);
+    nested_close(&p->nested);
     struct cleanup *d = p->owned_revision > 0 ? calloc(1, sizeof *d) : NULL;
     if (!d)
         return;
@@ -368,7 +368,7 @@ struct queue_waiter *queue_waiter_new(struct api_call *call, ProtobufCBinaryData
         return NULL;
     }
     *p = (struct queue_waiter){ .has_waited = false };
-    inner_init(&p->inner, call, p);
+    nested_init(&p->nested, call, p);
     uint8_t *end = p->storage;
     uint8_t *prefix = end + prefix_bytes;
     if (name.len > 0) {

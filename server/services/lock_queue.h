@@ -15,12 +15,12 @@
 #define SERVER_SERVICES_LOCK_QUEUE_H
 
 #include "rpc.pb-c.h"
-#include "server/services/inner_call.h"
+#include "server/services/nested_call.h"
 
 struct queue_waiter {
-    struct inner_call inner; /* must be first */
-    struct slice prefix;     /* the queue's name and a slash */
-    struct slice end;        /* end of the prefix's key range */
+    struct nested_call nested; /* must be first */
+    struct slice prefix;       /* the queue's name and a slash */
+    struct slice end;          /* end of the prefix's key range */
     struct slice key;
     struct slice value;
     int64_t lease;
@@ -30,7 +30,7 @@ struct queue_waiter {
      * the call's lease; 0: never. The cleanup may delete only this version of the key. */
     int64_t owned_revision;
     bool has_waited; /* for older keys; its own key may have expired since */
-    void (*reached)(struct queue_waiter *waiter);
+    void (*acquired)(struct queue_waiter *waiter);
     uint8_t storage[]; /* `end`, then `key`, which begins with `prefix` */
 };
 
@@ -39,9 +39,9 @@ struct queue_waiter {
 struct queue_waiter *queue_waiter_new(struct api_call *call, ProtobufCBinaryData name);
 
 /* Creates a key for this lease, or reuses its existing key. Lease 0 means a new one-minute lease.
- * `reached` runs once there is no older key. */
+ * `acquired` runs once there is no older key. */
 void queue_join(struct queue_waiter *waiter, int64_t lease, ProtobufCBinaryData value,
-                void (*reached)(struct queue_waiter *waiter));
+                void (*acquired)(struct queue_waiter *waiter));
 
 /* Reads the oldest key. */
 void queue_read_first(struct queue_waiter *waiter,
@@ -61,7 +61,7 @@ struct queue_txn {
     Etcdserverpb__RequestOp *failure[1];
     Etcdserverpb__PutRequest put;
     Etcdserverpb__DeleteRangeRequest delete_range;
-    Etcdserverpb__RangeRequest same;
+    Etcdserverpb__RangeRequest range;
 };
 void queue_txn_init(struct queue_txn *t, ProtobufCBinaryData key, int64_t revision);
 void queue_txn_put(struct queue_txn *t, ProtobufCBinaryData value, int64_t lease);

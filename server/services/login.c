@@ -34,7 +34,7 @@ struct login {
 /* A user whose logins are waiting for a signature. */
 struct signing_user {
     struct list link; /* in services->signature_waits */
-    uint64_t key;     /* in services->signees */
+    uint64_t key;     /* in services->signing_users */
     struct list logins;
 };
 
@@ -247,7 +247,7 @@ static void on_verified(struct verifier_attempt *attempt, enum verifier_result r
     struct login *l = LIST_ENTRY(attempt, struct login, attempt);
     struct services *s = services_of(l->call);
     l->is_verifying = false;
-    slow_queue_end(l->call);
+    slow_thread_wait_end(l->call);
     switch (result) {
     case VERIFIER_CORRECT:
         if (s->api.options.jwt)
@@ -313,7 +313,7 @@ static void login_begin(struct login *l)
         api_call_finish(l->call, error);
         return;
     }
-    slow_queue_begin(l->call);
+    slow_thread_wait_begin(l->call);
     l->is_verifying = true;
     verifier_submit(&s->api.verifier, &l->attempt);
 }

@@ -9,7 +9,7 @@
 #include "server/services/handlers.h"
 
 static char storage_version[] = SERVICE_STORAGE_VERSION;
-static char storage_version_before[] = SERVICE_STORAGE_VERSION_BEFORE;
+static char storage_version_prev[] = SERVICE_STORAGE_VERSION_PREV;
 
 enum { STATUS_ERRORS_MAX = 1 + MACHINE_ALARMS_MAX, ALARM_TEXT_BYTES = 64 };
 
@@ -63,7 +63,7 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
     response.islearner = is_learner(api->options.node, status.member_id);
     /* As in etcd, report the older version until the upgrade is finished. */
     response.storageversion =
-        node_level_allows_downgrade(api->options.node) ? storage_version_before : storage_version;
+        node_level_allows_downgrade(api->options.node) ? storage_version_prev : storage_version;
     api_call_reply(call, &response.base);
 }
 

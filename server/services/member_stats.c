@@ -52,15 +52,15 @@ static void reply_bytes(struct api_call *call, struct slice bytes)
 
 static void reply_other(const struct stats_query *q, enum etcd_error error, struct slice bytes)
 {
-    Holdfastpb__MemberStatsResponse silent = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
-    silent.id = q->member;
-    silent.is_unreachable = true;
+    Holdfastpb__MemberStatsResponse unreachable = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
+    unreachable.id = q->member;
+    unreachable.is_unreachable = true;
     if (error == ETCD_OK)
         error = caller_check_again(q->call);
     if (error == ETCD_OK)
         reply_bytes(q->call, bytes);
     else if (error == ETCD_E_UNHEALTHY || error == ETCD_E_TIMEOUT)
-        reply(q->call, &silent);
+        reply(q->call, &unreachable);
     else
         api_call_finish(q->call, error);
 }

@@ -271,9 +271,9 @@ static uint64_t chunk_try_on_loop(struct range_stream *s)
     c->context.on_loop = true;
     c->context.steps_max = LOOP_STEPS_MAX;
     c->outcome = chunk_build(c);
-    uint64_t steps = LOOP_STEPS_MAX - c->context.steps_max + c->context.steps_over +
+    uint64_t steps = LOOP_STEPS_MAX - c->context.steps_max + c->context.steps_overrun +
                      c->base.response_bytes / SHORT_READ_STEP_BYTES;
-    bool needs_job = c->outcome == RANGE_TOO_LONG;
+    bool needs_job = c->outcome == RANGE_NO_STEPS;
     if (!needs_job)
         chunk_done(&c->base);
     api_job_free(&c->base);

@@ -90,8 +90,8 @@ static uint64_t keys_of(enum read_kind kind, const ProtobufCMessage *response)
     return kind == READ_RANGE ? ((const Etcdserverpb__RangeResponse *)response)->n_kvs : 0;
 }
 
-static void header_identify(Etcdserverpb__ResponseHeader *header,
-                            const Etcdserverpb__ResponseHeader *identity)
+static void header_set_ids(Etcdserverpb__ResponseHeader *header,
+                           const Etcdserverpb__ResponseHeader *identity)
 {
     header->cluster_id = identity->cluster_id;
     header->member_id = identity->member_id;
@@ -159,7 +159,7 @@ static enum range_outcome job_execute(struct read_job *job)
                                                &job->base.error, &job->kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
-    header_identify(header, &job->base.header);
+    header_set_ids(header, &job->base.header);
     job->keys = keys_of(job->kind, response);
     uint64_t bytes_max = job->base.api->options.response_bytes_max;
     if (job->is_cold && bytes_max > LOOP_RESPONSE_BYTES_MAX)
@@ -204,7 +204,7 @@ static void job_done(struct api_job *base)
     if (!base->call)
         return;
     r->long_read.needs_oversize |= base->needs_oversize;
-    bool is_unfinished = job->outcome == RANGE_TOO_LONG || job->outcome == RANGE_TOO_LARGE;
+    bool is_unfinished = job->outcome == RANGE_NO_STEPS || job->outcome == RANGE_TOO_LARGE;
     if (is_unfinished && (job->is_cold || base->needs_oversize)) {
         read_long_again(r);
         return;
@@ -330,8 +330,8 @@ static uint64_t read_on_loop(struct read_call *r, const struct keyspace_read *at
     }
     size_t bytes = outcome == RANGE_DONE ? size : api->scratch.total_bytes;
     uint64_t steps =
-        LOOP_STEPS_MAX - context.steps_max + context.steps_over + bytes / SHORT_READ_STEP_BYTES;
-    if (outcome == RANGE_TOO_LONG || outcome == RANGE_TOO_LARGE || size > LOOP_RESPONSE_BYTES_MAX) {
+        LOOP_STEPS_MAX - context.steps_max + context.steps_overrun + bytes / SHORT_READ_STEP_BYTES;
+    if (outcome == RANGE_NO_STEPS || outcome == RANGE_TOO_LARGE || size > LOOP_RESPONSE_BYTES_MAX) {
         kv_view_close(view);
         long_read_begin(&r->long_read);
         return steps;
@@ -353,7 +353,7 @@ static uint64_t read_on_loop(struct read_call *r, const struct keyspace_read *at
 static uint64_t short_run(struct short_read *read)
 {
     struct read_call *r = LIST_ENTRY(read, struct read_call, short_read);
-    slow_queue_end(r->call);
+    slow_thread_wait_end(r->call);
     enum etcd_error refusal = caller_check_again(r->call);
     if (refusal != ETCD_OK) {
         api_call_finish(r->call, refusal);
@@ -390,7 +390,7 @@ static void read_short(struct read_call *r)
         .is_blocked = short_is_blocked,
     };
     if (!short_reads_add(&r->call->api->short_reads, &r->short_read))
-        slow_queue_begin(r->call);
+        slow_thread_wait_begin(r->call);
 }
 
 static void on_confirmed(struct read *read, enum etcd_error error)

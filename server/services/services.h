@@ -14,8 +14,8 @@
 #include "server/services/watch.h"
 
 /* The API and storage version reported to clients, which check it before using a feature. */
-#define SERVICE_STORAGE_VERSION        "3.7.0"
-#define SERVICE_STORAGE_VERSION_BEFORE "3.6.0" /* a cluster that can still be downgraded */
+#define SERVICE_STORAGE_VERSION      "3.7.0"
+#define SERVICE_STORAGE_VERSION_PREV "3.6.0" /* a cluster that can still be downgraded */
 
 enum {
     SERVICE_SNAPSHOTS_MAX = 4,

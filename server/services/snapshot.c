@@ -14,8 +14,8 @@
 enum {
     WAITING_BYTES_MAX = 1 << 20, /* queued for the client */
     RESUME_MS = 60000,
-    HEARTBEAT_MS = 1000,         /* between empty messages while no data is ready */
-    HOLD_MS = RESUME_MS + 60000, /* a stalled client is disconnected sooner (grpc_options) */
+    HEARTBEAT_MS = 1000,        /* between empty messages while no data is ready */
+    PIN_MS = RESUME_MS + 60000, /* a stalled client is disconnected sooner (grpc_options) */
 };
 
 struct snapshot_call {
@@ -216,7 +216,7 @@ static void snapshot_pump(struct snapshot_call *c)
     }
     if (now_ms < c->pace_ms && io_timer_set(io, &c->timer, c->pace_ms))
         return;
-    if (!snapshot_export_hold(c->source.file, now_ms + HOLD_MS)) {
+    if (!snapshot_export_renew(c->source.file, now_ms + PIN_MS)) {
         snapshot_end(c, SNAPSHOT_E_EXPIRED);
         return;
     }
@@ -240,7 +240,7 @@ static void on_ready(struct node_export *source)
     c->is_ready = true;
     LOG_INFOF("sending snapshot to client",
               log_number("revision",
-                         (uint64_t)keyspace_history(c->services->api.options.keyspace)->revision));
+                         (uint64_t)keyspace_gapless(c->services->api.options.keyspace)->revision));
     snapshot_pump(c);
 }
 
@@ -320,7 +320,7 @@ void service_snapshots_end(struct services *s)
 
 void services_abort_snapshots(struct services *s)
 {
-    int64_t compact_revision = keyspace_history(s->api.options.keyspace)->compact_revision;
+    int64_t compact_revision = keyspace_gapless(s->api.options.keyspace)->compact_revision;
     for (struct list *at = s->snapshots.next; at != &s->snapshots;) {
         struct snapshot_call *c = LIST_ENTRY(at, struct snapshot_call, link);
         at = at->next;

@@ -14,7 +14,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
     Holdfastpb__StandbyResponse response = HOLDFASTPB__STANDBY_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header = api_header(api);
     response.header = &header;
-    response.awaits_group = node_status(api->options.node).is_forced;
+    response.awaits_group = node_status(api->options.node).new_cluster_due;
     response.has_auth = api_auth(api)->is_enabled;
     if (api->options.standby) {
         const struct raft_pos fence = { .term = r->fence_term, .index = r->fence_index };

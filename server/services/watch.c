@@ -18,12 +18,12 @@
 enum {
     /* A client that has read a lot may have more queued than watches_options.waiting_bytes. */
     WAITING_BYTES_MAX = 512 << 10,
-    TAKEN_PER_WAITING = 8,
+    READ_TO_QUEUE_RATIO = 8,
     /* Limits the responses queued for a client that sends requests but does not read. */
     QUEUED_BYTES_MAX = 1 << 20,
     GRPC_OVERHEAD_BYTES = 512 << 10, /* etcd: grpcOverheadBytes, on top of --max-request-bytes */
     SLICE_US = 250,                  /* for removing watches, and again for notifying them */
-    STEPS_BETWEEN_CLOCKS = 32,
+    CLOCK_POLL_STEPS = 32,
     KEY_BYTES_PER_STEP = 1024,
     ID_PROBES_MAX = 4096,
     WATCH_ID_INVALID = -1,
@@ -39,10 +39,10 @@ struct watch {
     int64_t id;
     int64_t start_revision;
     uint64_t key_bytes;
-    bool is_lost; /* compacted; the ID stays in use until cancelled, as in etcd */
+    bool is_compacted; /* the ID stays in use until cancelled, as in etcd */
     bool fragments;
-    bool notifies;
-    bool was_quiet;        /* no event since the last notification was due */
+    bool wants_progress;
+    bool was_idle;         /* no event since the last notification was due */
     uint64_t auth_epoch;   /* at which it was checked */
     struct list forbidden; /* in the stream's list of that name */
     struct list inactive;  /* likewise */
@@ -53,7 +53,7 @@ struct watch_stream {
     struct hub_client client; /* must be first */
     struct watches *watches;
     struct api_call *call; /* NULL: the stream is closed */
-    struct list link;      /* in watches->due or watches->gone */
+    struct list link;      /* in watches->due or watches->closed */
     struct large_map by_id;
     struct list all; /* in order of creation; the order of by_id would reveal its hashes */
     int64_t id_next;
@@ -66,7 +66,7 @@ struct watch_stream {
     bool is_failed; /* a response did not fit; abort at the end of the turn */
     bool progress_pending;
     int64_t newest_revision; /* that a watch has been sent, or was created at */
-    struct list inactive;    /* watches that are lost, or may start after hub_revision */
+    struct list inactive;    /* watches that are compacted, or may start after hub_revision */
     struct list forbidden;   /* watches whose permission was revoked, to be cancelled */
     struct timer notify;
     struct list unvisited;   /* watches that this round of notifications has not reached yet */
@@ -83,7 +83,7 @@ static void header_fill(struct watch_stream *s, Etcdserverpb__ResponseHeader *he
 }
 
 /* Registers the stream for work at the end of the turn. */
-static void stream_is_due(struct watch_stream *s)
+static void stream_schedule(struct watch_stream *s)
 {
     if (list_is_empty(&s->link))
         list_push_back(&s->watches->due, &s->link);
@@ -92,7 +92,7 @@ static void stream_is_due(struct watch_stream *s)
 static void stream_fail(struct watch_stream *s)
 {
     s->is_failed = true;
-    stream_is_due(s);
+    stream_schedule(s);
 }
 
 static void respond(struct watch_stream *s, const Etcdserverpb__WatchResponse *without_header,
@@ -145,13 +145,13 @@ static size_t space_left(const struct watch_stream *s)
 {
     size_t waiting = api_call_waiting_bytes(s->call);
     /* `waiting` also counts framing and responses without events, so it can exceed sent_bytes. */
-    uint64_t taken = s->sent_bytes > waiting ? s->sent_bytes - waiting : 0;
-    uint64_t most = taken / TAKEN_PER_WAITING;
-    if (most < s->watches->waiting_bytes || api_call_is_congested(s->call))
-        most = s->watches->waiting_bytes;
-    if (most > WAITING_BYTES_MAX)
-        most = WAITING_BYTES_MAX;
-    return waiting < most ? (size_t)most - waiting : 0;
+    uint64_t read_bytes = s->sent_bytes > waiting ? s->sent_bytes - waiting : 0;
+    uint64_t limit = read_bytes / READ_TO_QUEUE_RATIO;
+    if (limit < s->watches->waiting_bytes || api_call_is_congested(s->call))
+        limit = s->watches->waiting_bytes;
+    if (limit > WAITING_BYTES_MAX)
+        limit = WAITING_BYTES_MAX;
+    return waiting < limit ? (size_t)limit - waiting : 0;
 }
 
 /* Returns how many events fit in the queue, counting only whole revisions. An empty queue accepts
@@ -206,10 +206,10 @@ static int64_t on_events(struct watcher *watcher, const struct hub_events *event
     /* A forbidden watch has missed events, so it gets no more even if the permission returns. */
     if (!s->call || s->is_failed || !list_is_empty(&w->forbidden))
         return events->revision + 1;
-    if (!caller_still_reads(s->call, hub_range_of(watcher), &w->auth_epoch)) {
+    if (!caller_may_read(s->call, hub_range_of(watcher), &w->auth_epoch)) {
         audit_revoked(w);
         list_push_back(&s->forbidden, &w->forbidden);
-        stream_is_due(s);
+        stream_schedule(s);
         return events->revision + 1;
     }
     size_t count = count_fitting(s, events);
@@ -220,7 +220,7 @@ static int64_t on_events(struct watcher *watcher, const struct hub_events *event
             stream_fail(s);
             return events->revision + 1;
         }
-        w->was_quiet = false;
+        w->was_idle = false;
     }
     if (is_all)
         return events->revision + 1;
@@ -231,7 +231,7 @@ static int64_t on_events(struct watcher *watcher, const struct hub_events *event
 static void on_dropped(struct watcher *watcher, int64_t compact_revision)
 {
     struct watch *w = (struct watch *)watcher;
-    w->is_lost = true;
+    w->is_compacted = true;
     if (list_is_empty(&w->inactive))
         list_push_back(&w->stream->inactive, &w->inactive);
     if (!w->stream->call)
@@ -260,7 +260,7 @@ static void progress_send(struct watch_stream *s, int64_t id)
  * events, a notification would move the client backwards. */
 static bool watch_is_current(const struct watch *w)
 {
-    return !w->is_lost && list_is_empty(&w->forbidden) && w->watcher.is_live &&
+    return !w->is_compacted && list_is_empty(&w->forbidden) && w->watcher.is_live &&
            w->watcher.next_revision <= hub_revision(w->stream->watches->hub) + 1;
 }
 
@@ -270,7 +270,7 @@ static bool has_inactive_watch(struct watch_stream *s, int64_t revision)
 {
     while (!list_is_empty(&s->inactive)) {
         struct watch *w = LIST_ENTRY(s->inactive.next, struct watch, inactive);
-        if (w->is_lost || w->start_revision > revision)
+        if (w->is_compacted || w->start_revision > revision)
             return true;
         list_remove(&w->inactive);
     }
@@ -278,7 +278,7 @@ static bool has_inactive_watch(struct watch_stream *s, int64_t revision)
 }
 
 /* Sends a progress notification for the whole stream once all events have been sent, unless a watch
- * is lost or starts in the future (etcd: progressIfSync). */
+ * is compacted or starts in the future (etcd: progressIfSync). */
 static void progress_flush(struct watch_stream *s)
 {
     if (!s->progress_pending || s->client.behind_count > 0)
@@ -313,12 +313,12 @@ static bool notify_advance(struct watches *watches, struct io *io)
     uint64_t end_us = io->ops->now_us(io) + SLICE_US;
     while (io->ops->now_us(io) < end_us && (node = list_pop_front(&watches->notifying))) {
         struct watch_stream *s = LIST_ENTRY(node, struct watch_stream, notify_link);
-        for (int i = 0; i < STEPS_BETWEEN_CLOCKS && (node = list_pop_front(&s->unvisited)); i++) {
+        for (int i = 0; i < CLOCK_POLL_STEPS && (node = list_pop_front(&s->unvisited)); i++) {
             struct watch *w = LIST_ENTRY(node, struct watch, link);
             list_push_back(&s->all, node);
-            if (w->notifies && w->was_quiet && watch_is_current(w))
+            if (w->wants_progress && w->was_idle && watch_is_current(w))
                 progress_send(s, w->id);
-            w->was_quiet = true;
+            w->was_idle = true;
         }
         if (!list_is_empty(&s->unvisited))
             list_push_back(&watches->notifying, &s->notify_link);
@@ -339,7 +339,7 @@ static bool notify_begin(struct watch_stream *s)
 
 /* ---- requests ---- */
 
-static void watches_refresh(struct watches *watches, const struct api *api)
+static void header_refresh(struct watches *watches, const struct api *api)
 {
     etcdserverpb__response_header__init(&watches->header);
     api_fill_header(api, &watches->header);
@@ -357,7 +357,7 @@ static void respond_created(struct watch_stream *s, int64_t id, const char *refu
 
 /* Formats a status as grpc-go does. Clients compare the whole text to decide whether to log in
  * again. */
-static void refusal_print(char text[REFUSAL_BYTES], enum etcd_error error)
+static void refusal_format(char text[REFUSAL_BYTES], enum etcd_error error)
 {
     snprintf(text, REFUSAL_BYTES, "rpc error: code = %s desc = %s",
              grpc_status_name(etcd_error_status(error)), etcd_error_text(error));
@@ -366,11 +366,11 @@ static void refusal_print(char text[REFUSAL_BYTES], enum etcd_error error)
 static void respond_forbidden(struct watch_stream *s, enum etcd_error error)
 {
     char text[REFUSAL_BYTES];
-    refusal_print(text, error);
+    refusal_format(text, error);
     respond_created(s, 0, text);
 }
 
-static uint32_t kind_of(const Etcdserverpb__WatchCreateRequest *r)
+static uint32_t flags_of(const Etcdserverpb__WatchCreateRequest *r)
 {
     uint32_t kind = r->prev_kv ? HUB_PREV_KV : 0;
     for (size_t i = 0; i < r->n_filters; i++) {
@@ -421,8 +421,8 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
     w->key_bytes = key_bytes;
     w->start_revision = r->start_revision;
     w->fragments = r->fragment;
-    w->notifies = r->progress_notify;
-    w->was_quiet = true;
+    w->wants_progress = r->progress_notify;
+    w->was_idle = true;
     w->auth_epoch = s->call->auth_epoch;
     list_init(&w->forbidden);
     list_init(&w->inactive);
@@ -431,7 +431,7 @@ static const char *watch_begin(struct watch_stream *s, const Etcdserverpb__Watch
         free(w);
         return etcd_error_text(ETCD_E_TOO_MANY_REQUESTS);
     }
-    if (hub_add(s->watches->hub, &w->watcher, &s->client, range, kind_of(r), r->start_revision)) {
+    if (hub_add(s->watches->hub, &w->watcher, &s->client, range, flags_of(r), r->start_revision)) {
         list_push_back(&s->all, &w->link);
         if (r->start_revision == 0)
             s->newest_revision = revision_now(s);
@@ -482,7 +482,7 @@ static void watch_free(struct watch_stream *s, struct watch *w)
         budget_detached_release(&s->detached_count, 1);
         budget_detached_release(&s->detached_key_bytes, w->key_bytes);
     }
-    if (!w->is_lost)
+    if (!w->is_compacted)
         hub_remove(s->watches->hub, &w->watcher);
     free(w);
 }
@@ -516,7 +516,7 @@ static void watch_free_in(struct removal_slice *slice, struct watch_stream *s, s
 {
     slice->steps += 1 + w->key_bytes / KEY_BYTES_PER_STEP;
     watch_free(s, w);
-    if (slice->steps < STEPS_BETWEEN_CLOCKS)
+    if (slice->steps < CLOCK_POLL_STEPS)
         return;
     slice->steps = 0;
     slice->is_over = slice->io->ops->now_us(slice->io) >= slice->end_us;
@@ -529,7 +529,7 @@ static bool forbidden_cancel(struct watch_stream *s, struct removal_slice *slice
     struct list *node;
     while (!slice->is_over && (node = list_pop_front(&s->forbidden))) {
         struct watch *w = LIST_ENTRY(node, struct watch, forbidden);
-        refusal_print(text, ETCD_E_PERMISSION_DENIED);
+        refusal_format(text, ETCD_E_PERMISSION_DENIED);
         Etcdserverpb__WatchResponse response = ETCDSERVERPB__WATCH_RESPONSE__INIT;
         response.watch_id = w->id;
         response.canceled = true;
@@ -617,7 +617,7 @@ void service_watch_watch(struct api_call *call, const ProtobufCMessage *request)
         api_call_finish(call, ETCD_E_TOO_MANY_REQUESTS);
         return;
     }
-    watches_refresh(s->watches, call->api);
+    header_refresh(s->watches, call->api);
     switch (r->request_union_case) {
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_CREATE_REQUEST:
         on_create(s, r->create_request);
@@ -627,7 +627,7 @@ void service_watch_watch(struct api_call *call, const ProtobufCMessage *request)
         break;
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION_PROGRESS_REQUEST:
         s->progress_pending = true;
-        stream_is_due(s);
+        stream_schedule(s);
         break;
     case ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION__NOT_SET:
     case _ETCDSERVERPB__WATCH_REQUEST__REQUEST_UNION__CASE_IS_INT_SIZE:
@@ -667,7 +667,7 @@ void watches_close(struct watches *watches)
 
 void watches_turn_end(struct watches *watches, const struct api *api)
 {
-    watches_refresh(watches, api);
+    header_refresh(watches, api);
     if (watches->copy.batch.call && watch_copy_advance(&watches->copy))
         hub_unpause(watches->hub);
     hub_turn_end(watches->hub);

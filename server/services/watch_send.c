@@ -26,7 +26,7 @@ static void fragment_at(const struct watch_response *b, size_t first, struct fra
     f->head.header = (Etcdserverpb__ResponseHeader *)&b->header;
     f->head.watch_id = b->watch_id;
     f->head.fragment = f->end < b->count;
-    f->bytes += watch_head_size(&f->head);
+    f->bytes += watch_preamble_size(&f->head);
 }
 
 static uint8_t *event_put(uint8_t *to, const struct hub_event *event)
@@ -60,7 +60,7 @@ size_t watch_send(const struct watch_response *batch, struct watch_copy *copy)
     uint8_t *to = api_call_reserve(batch->call, f.bytes);
     if (!to)
         return 0;
-    to += watch_head_pack(&f.head, to);
+    to += watch_preamble_pack(&f.head, to);
     for (size_t i = 0; i < f.end; i++)
         to = event_put(to, batch->events[i]);
     return f.bytes;
@@ -78,7 +78,7 @@ bool watch_copy_advance(struct watch_copy *copy)
             copy->fragment_end = f.end;
             grpc_prefix_put(to, (uint32_t)f.bytes);
             to += GRPC_PREFIX_BYTES;
-            to += watch_head_pack(&f.head, to);
+            to += watch_preamble_pack(&f.head, to);
         }
         to = event_put(to, batch->events[copy->next++]);
     }

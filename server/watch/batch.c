@@ -130,8 +130,8 @@ static bool event_add(struct watch_batch *b, struct hub_range *range)
     if (range->event_count == 0) {
         range->next = b->found;
         b->found = range;
-        if (b->options.on_found)
-            b->options.on_found(range);
+        if (b->options.on_first_event)
+            b->options.on_first_event(range);
     }
     range->events[range->event_count++] = event;
     return true;

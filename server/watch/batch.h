@@ -42,9 +42,9 @@ struct watch_batch_options {
     /* Pairs of a change and a range that contains its key, even if the range filters it out. Each
      * takes up to 32 bytes. A batch that matches only one range has no such limit. */
     uint64_t matches_max;
-    size_t bytes_max;                          /* of events */
-    size_t memory_max;                         /* of events and the data stored with them */
-    void (*on_found)(struct hub_range *range); /* optional; on a range's first event */
+    size_t bytes_max;                                /* of events */
+    size_t memory_max;                               /* of events and the data stored with them */
+    void (*on_first_event)(struct hub_range *range); /* optional; on a range's first event */
 };
 
 enum watch_batch_result {

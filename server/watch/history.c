@@ -45,7 +45,7 @@ struct hub_pass {
 
 /* ---- selecting watchers ---- */
 
-static struct hub_pass_range *range_chosen(struct hub_pass *pass, struct hub_group *group)
+static struct hub_pass_range *pass_range_get(struct hub_pass *pass, struct hub_group *group)
 {
     if (group->chosen)
         return group->chosen;
@@ -73,7 +73,7 @@ static bool fits(const struct hub_pass *pass, const struct watcher *w)
 
 static bool try_add(struct hub_pass *pass, struct watcher *w)
 {
-    struct hub_pass_range *r = fits(pass, w) ? range_chosen(pass, w->group) : NULL;
+    struct hub_pass_range *r = fits(pass, w) ? pass_range_get(pass, w->group) : NULL;
     if (!r)
         return false;
     if (pass->watcher_count++ == 0)
@@ -98,10 +98,10 @@ static bool has_capacity(const struct hub_pass *pass)
 /* Selects watchers from the front of the queue, where they have waited longest. Those that do not
  * fit move to the back. has_capacity bounds the work for selected watchers, and the time slice
  * bounds it for cancelled ones. */
-static void choose(struct hub_pass *pass, struct list *queue, struct hub_slice *slice)
+static void watchers_select(struct hub_pass *pass, struct list *queue, struct hub_slice *slice)
 {
     struct hub *hub = pass->hub;
-    int64_t compact_revision = keyspace_history(hub->options.keyspace)->compact_revision;
+    int64_t compact_revision = keyspace_gapless(hub->options.keyspace)->compact_revision;
     for (int i = 0; i < PASS_EXAMINED_MAX && has_capacity(pass); i++) {
         struct list *node = list_pop_front(queue);
         if (!node)
@@ -110,10 +110,10 @@ static void choose(struct hub_pass *pass, struct list *queue, struct hub_slice *
         if (w->next_revision < compact_revision) {
             uint64_t steps = hub_group_steps(w->group);
             cancel_watcher(hub, w, compact_revision);
-            if (hub_slice_spend(slice, steps))
+            if (hub_slice_charge(slice, steps))
                 break;
-        } else if (w->next_revision > hub_live_to(hub)) {
-            hub_place(hub, w);
+        } else if (w->next_revision > hub_live_upto(hub)) {
+            hub_enqueue(hub, w);
         } else if (!try_add(pass, w)) {
             list_push_back(queue, &w->link);
         }
@@ -144,7 +144,7 @@ static void deliver_one(struct hub_pass *pass, struct hub_pass_range *r, struct 
         cancel_watcher(hub, w, 0);
     else if (pass->result != WATCH_BATCH_DONE ||
              hub_deliver(hub, w, &r->range, pass->batch.revision))
-        hub_place(hub, w);
+        hub_enqueue(hub, w);
     else
         list_push_back(&w->client->parked, &w->link);
 }
@@ -157,7 +157,7 @@ static bool pass_deliver(struct hub_pass *pass, struct hub_slice *slice)
         while ((node = list_pop_front(&pass->unserved->watchers))) {
             deliver_one(pass, pass->unserved, LIST_ENTRY(node, struct watcher, link));
             uint64_t steps = hub_delivery_steps(&pass->batch, pass->unserved->group);
-            if (hub_slice_spend(slice, steps) || pass->hub->is_paused)
+            if (hub_slice_charge(slice, steps) || pass->hub->is_paused)
                 return false;
         }
     }
@@ -247,7 +247,7 @@ static void pass_begin(struct hub *hub, struct list *queue, struct hub_slice *sl
     struct hub_pass *pass = pass_new(hub);
     if (!pass)
         return;
-    choose(pass, queue, slice);
+    watchers_select(pass, queue, slice);
     struct keyspace_read read;
     if (pass->watcher_count == 0 ||
         keyspace_read_begin(hub->options.keyspace, NULL, &read) != KEYSPACE_READ_OK) {
@@ -256,8 +256,8 @@ static void pass_begin(struct hub *hub, struct list *queue, struct hub_slice *sl
     }
     pass->view = read.view;
     hub->counters.history_reads++;
-    watch_batch_begin(&pass->batch, &pass->index, pass->view, pass->first, hub_live_to(hub),
-                      keyspace_history(hub->options.keyspace)->compact_revision);
+    watch_batch_begin(&pass->batch, &pass->index, pass->view, pass->first, hub_live_upto(hub),
+                      keyspace_gapless(hub->options.keyspace)->compact_revision);
     pass->result = kv_changes_need_store(&pass->batch.changes)
                        ? WATCH_BATCH_MORE
                        : watch_batch_fill(&pass->batch, PASS_STEPS_INLINE);
@@ -269,12 +269,12 @@ static void pass_begin(struct hub *hub, struct list *queue, struct hub_slice *sl
 }
 
 /* Returns false if the time slice ran out. */
-static bool resumed_place(struct hub *hub, struct hub_slice *slice)
+static bool resumed_enqueue(struct hub *hub, struct hub_slice *slice)
 {
     struct list *node;
     while ((node = list_pop_front(&hub->resumed))) {
-        hub_place(hub, LIST_ENTRY(node, struct watcher, link));
-        if (hub_slice_spend(slice, 1))
+        hub_enqueue(hub, LIST_ENTRY(node, struct watcher, link));
+        if (hub_slice_charge(slice, 1))
             return false;
     }
     return true;
@@ -289,7 +289,7 @@ static bool may_begin(const struct hub *hub, const struct list *queue)
 void hub_history_advance(struct hub *hub)
 {
     struct hub_slice slice = hub_slice_begin(hub);
-    bool is_placed = resumed_place(hub, &slice);
+    bool is_placed = resumed_enqueue(hub, &slice);
     struct list *queues[] = { &hub->near, &hub->far };
     size_t first = hub->counters.history_reads % 2; /* alternate, to share the last free pass */
     for (size_t i = first; i < first + 2; i++) {

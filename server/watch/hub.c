@@ -9,7 +9,7 @@ enum {
     POINT_BUCKETS = 1 << 18,  /* unused buckets take no physical memory */
     LIVE_RECORDS_MAX = 16384, /* per batch, rounded up to a whole revision */
     LIVE_BYTES_MAX = 4 << 20,
-    STEPS_BETWEEN_CLOCKS = 128,
+    CLOCK_POLL_STEPS = 128,
     STEPS_PER_DELIVERY = 8, /* excluding the per-byte cost */
     NEAR_REVISIONS = 256,
 };
@@ -24,7 +24,7 @@ int64_t hub_revision(const struct hub *hub)
     return hub->revision;
 }
 
-int64_t hub_live_to(const struct hub *hub)
+int64_t hub_live_upto(const struct hub *hub)
 {
     return hub->live.phase != HUB_LIVE_IDLE ? hub->live.batch.changes.last : hub->revision;
 }
@@ -61,10 +61,10 @@ struct hub_slice hub_slice_begin(const struct hub *hub)
     return (struct hub_slice){ .io = io, .end_us = io->ops->now_us(io) + HUB_SLICE_US };
 }
 
-bool hub_slice_spend(struct hub_slice *slice, uint64_t steps)
+bool hub_slice_charge(struct hub_slice *slice, uint64_t steps)
 {
     slice->steps += steps;
-    if (slice->steps < STEPS_BETWEEN_CLOCKS)
+    if (slice->steps < CLOCK_POLL_STEPS)
         return false;
     slice->steps = 0;
     return slice->io->ops->now_us(slice->io) >= slice->end_us;
@@ -153,9 +153,9 @@ static void live_leave(struct hub *hub, struct watcher *w)
         list_remove(&group->link);
 }
 
-void hub_place(struct hub *hub, struct watcher *w)
+void hub_enqueue(struct hub *hub, struct watcher *w)
 {
-    int64_t missing = hub_live_to(hub) + 1 - w->next_revision;
+    int64_t missing = hub_live_upto(hub) + 1 - w->next_revision;
     if (missing <= 0) {
         live_enter(hub, w);
         return;
@@ -193,7 +193,7 @@ const struct key_range *hub_range_of(const struct watcher *watcher)
 /* ---- newly applied changes ---- */
 
 /* Keeps the group alive until its events are delivered. */
-static void on_found(struct hub_range *range)
+static void on_first_event(struct hub_range *range)
 {
     group_of(range)->refs++;
 }
@@ -219,11 +219,11 @@ static bool live_group_end(struct hub *hub, struct hub_slice *slice)
     uint64_t steps = hub_group_steps(hub->live.group);
     group_served(hub, hub->live.group);
     hub->live.group = NULL;
-    return hub_slice_spend(slice, steps);
+    return hub_slice_charge(slice, steps);
 }
 
 /* The events are copies, so only the search needs the view. */
-static void live_find_end(struct hub_live *live, enum hub_live_phase next)
+static void live_match_end(struct hub_live *live, enum hub_live_phase next)
 {
     kv_view_close(live->view);
     live->view = NULL;
@@ -250,7 +250,7 @@ static void live_fall_back(struct hub *hub, struct hub_slice *slice)
             return;
     }
     while (!list_is_empty(&hub->live_groups)) {
-        if (hub_slice_spend(slice, 1))
+        if (hub_slice_charge(slice, 1))
             return;
         struct hub_group *group = LIST_ENTRY(hub->live_groups.next, struct hub_group, link);
         struct watcher *w = LIST_ENTRY(group->live.next, struct watcher, link);
@@ -269,7 +269,7 @@ static void live_fall_back(struct hub *hub, struct hub_slice *slice)
 static bool live_begin(struct hub *hub)
 {
     struct hub_live *live = &hub->live;
-    const struct keyspace_state *state = keyspace_history(hub->options.keyspace);
+    const struct keyspace_state *state = keyspace_gapless(hub->options.keyspace);
     if (state->revision <= hub->revision)
         return false;
     if (hub->live_count == 0) {
@@ -284,23 +284,23 @@ static bool live_begin(struct hub *hub)
     live->view = read.view;
     watch_batch_begin(&live->batch, &hub->index, live->view, hub->revision + 1, state->revision,
                       state->compact_revision);
-    live->phase = HUB_LIVE_FINDING;
+    live->phase = HUB_LIVE_MATCHING;
     if (kv_changes_need_store(&live->batch.changes))
-        live_find_end(live, HUB_LIVE_FALLING_BACK);
+        live_match_end(live, HUB_LIVE_FALLING_BACK);
     return true;
 }
 
-static void live_find(struct hub *hub, struct hub_slice *slice)
+static void live_match(struct hub *hub, struct hub_slice *slice)
 {
     struct hub_live *live = &hub->live;
     enum watch_batch_result result;
-    while ((result = watch_batch_fill(&live->batch, STEPS_BETWEEN_CLOCKS)) == WATCH_BATCH_MORE) {
-        if (hub_slice_spend(slice, STEPS_BETWEEN_CLOCKS))
+    while ((result = watch_batch_fill(&live->batch, CLOCK_POLL_STEPS)) == WATCH_BATCH_MORE) {
+        if (hub_slice_charge(slice, CLOCK_POLL_STEPS))
             return;
     }
     if (result == WATCH_BATCH_FAILED)
         node_fail_store(hub->options.node, kv_view_kv(live->view), live->batch.kv_err);
-    live_find_end(live, result == WATCH_BATCH_DONE ? HUB_LIVE_DELIVERING : HUB_LIVE_FALLING_BACK);
+    live_match_end(live, result == WATCH_BATCH_DONE ? HUB_LIVE_DELIVERING : HUB_LIVE_FALLING_BACK);
 }
 
 /* Returns true once all watchers in the group have received their events. */
@@ -315,7 +315,7 @@ static bool group_deliver(struct hub *hub, struct hub_group *group, struct hub_s
             live_leave(hub, w);
             list_push_back(&w->client->parked, &w->link);
         }
-        if (hub_slice_spend(slice, hub_delivery_steps(batch, group)) || hub->is_paused)
+        if (hub_slice_charge(slice, hub_delivery_steps(batch, group)) || hub->is_paused)
             return false;
     }
     return true;
@@ -336,14 +336,14 @@ static void live_advance(struct hub *hub)
     if (live->phase == HUB_LIVE_IDLE && !live_begin(hub))
         return;
     struct hub_slice slice = hub_slice_begin(hub);
-    if (live->phase == HUB_LIVE_FINDING)
-        live_find(hub, &slice);
+    if (live->phase == HUB_LIVE_MATCHING)
+        live_match(hub, &slice);
     if (live->phase == HUB_LIVE_DELIVERING)
         live_deliver(hub, &slice);
     if (live->phase == HUB_LIVE_FALLING_BACK)
         live_fall_back(hub, &slice);
     if (live->phase != HUB_LIVE_IDLE ||
-        hub->revision < keyspace_history(hub->options.keyspace)->revision)
+        hub->revision < keyspace_gapless(hub->options.keyspace)->revision)
         hub_want_turn(hub);
 }
 
@@ -368,14 +368,14 @@ struct hub *hub_open(const struct hub_options *options)
         return NULL;
     }
     hub->options = *options;
-    hub->revision = keyspace_history(options->keyspace)->revision;
+    hub->revision = keyspace_gapless(options->keyspace)->revision;
     range_index_init(&hub->index, buckets, POINT_BUCKETS, hash_seed_random(options->io));
     watch_batch_init(&hub->live.batch,
                      &(struct watch_batch_options){ .records_max = LIVE_RECORDS_MAX,
                                                     .matches_max = HUB_MATCHES_MAX,
                                                     .bytes_max = LIVE_BYTES_MAX,
                                                     .memory_max = options->memory_max,
-                                                    .on_found = on_found });
+                                                    .on_first_event = on_first_event });
     list_init(&hub->live_groups);
     list_init(&hub->near);
     list_init(&hub->far);
@@ -421,7 +421,7 @@ bool hub_add(struct hub *hub, struct watcher *w, struct hub_client *client,
     };
     client->behind_count++;
     hub->counters.watchers++;
-    hub_place(hub, w);
+    hub_enqueue(hub, w);
     return true;
 }
 
@@ -435,8 +435,8 @@ void hub_remove(struct hub *hub, struct watcher *w)
     hub->counters.watchers--;
     hub_group_unref(hub, w->group);
     /* At shutdown, nothing else would close the view. */
-    if (hub->live_count == 0 && hub->live.phase == HUB_LIVE_FINDING)
-        live_find_end(&hub->live, HUB_LIVE_FALLING_BACK);
+    if (hub->live_count == 0 && hub->live.phase == HUB_LIVE_MATCHING)
+        live_match_end(&hub->live, HUB_LIVE_FALLING_BACK);
 }
 
 void hub_resume(struct hub *hub, struct hub_client *client)

@@ -21,7 +21,7 @@ struct hub_slice {
 struct hub_slice hub_slice_begin(const struct hub *hub);
 
 /* Counts steps that were just taken (see watch_batch_fill). Returns true if the slice ran out. */
-bool hub_slice_spend(struct hub_slice *slice, uint64_t steps);
+bool hub_slice_charge(struct hub_slice *slice, uint64_t steps);
 
 /* Returns the cost in steps of hashing, comparing or freeing the group's keys. */
 uint64_t hub_group_steps(const struct hub_group *group);
@@ -45,7 +45,7 @@ struct hub_group {
 
 enum hub_live_phase {
     HUB_LIVE_IDLE,
-    HUB_LIVE_FINDING,
+    HUB_LIVE_MATCHING,
     HUB_LIVE_DELIVERING,
     HUB_LIVE_FALLING_BACK, /* events are dropped, and live watchers move to history */
 };
@@ -71,7 +71,7 @@ struct hub {
      * `far`. */
     struct list near;
     struct list far;
-    struct list resumed; /* previously parked watchers, not yet placed */
+    struct list resumed; /* previously parked watchers, not yet enqueued */
     struct list ready;   /* passes whose events await delivery */
     uint32_t pass_count;
     uint32_t pass_watchers_max; /* shrinks while revisions do not fit in a pass */
@@ -80,7 +80,7 @@ struct hub {
 
 /* Returns the revision up to which live watchers have received, or are about to receive, all
  * events. */
-int64_t hub_live_to(const struct hub *hub);
+int64_t hub_live_upto(const struct hub *hub);
 
 void hub_group_unref(struct hub *hub, struct hub_group *group);
 
@@ -90,7 +90,7 @@ bool hub_deliver(struct hub *hub, struct watcher *watcher, const struct hub_rang
                  int64_t revision);
 
 /* Puts an unlinked watcher on the live list if it is caught up, or else in a history queue. */
-void hub_place(struct hub *hub, struct watcher *watcher);
+void hub_enqueue(struct hub *hub, struct watcher *watcher);
 
 /* history.c: reads history for some of the lagging watchers. */
 void hub_history_advance(struct hub *hub);

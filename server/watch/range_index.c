@@ -93,13 +93,13 @@ static int order(const struct range_node *a, const struct range_node *b)
     return by != 0 || a->range.is_open ? by : slice_compare(a->range.end, b->range.end);
 }
 
-static void farthest_update(struct range_node *node)
+static void max_end_update(struct range_node *node)
 {
     const struct range_node *sides[] = { node->left, node->right };
-    node->farthest = node;
+    node->max_end = node;
     for (size_t i = 0; i < 2; i++) {
-        if (sides[i] && end_compare(&sides[i]->farthest->range, &node->farthest->range) > 0)
-            node->farthest = sides[i]->farthest;
+        if (sides[i] && end_compare(&sides[i]->max_end->range, &node->max_end->range) > 0)
+            node->max_end = sides[i]->max_end;
     }
 }
 
@@ -119,7 +119,7 @@ static void split(struct range_node *tree, const struct range_node *pivot,
         split(tree->right, pivot, &tree->right, ret_after);
         *ret_before = tree;
     }
-    farthest_update(tree);
+    max_end_update(tree);
 }
 
 /* Merges two trees; all nodes of `before` must precede all nodes of `after`. */
@@ -132,7 +132,7 @@ static struct range_node *merge(struct range_node *before, struct range_node *af
         before->right = merge(before->right, after);
     else
         after->left = merge(before, after->left);
-    farthest_update(top);
+    max_end_update(top);
     return top;
 }
 
@@ -140,14 +140,14 @@ static struct range_node *tree_add(struct range_node *tree, struct range_node *n
 {
     if (!tree || node->hash > tree->hash) {
         split(tree, node, &node->left, &node->right);
-        farthest_update(node);
+        max_end_update(node);
         return node;
     }
     if (order(node, tree) < 0)
         tree->left = tree_add(tree->left, node);
     else
         tree->right = tree_add(tree->right, node);
-    farthest_update(tree);
+    max_end_update(tree);
     return tree;
 }
 
@@ -160,12 +160,12 @@ static struct range_node *tree_remove(struct range_node *tree, const struct rang
         tree->left = tree_remove(tree->left, node);
     else
         tree->right = tree_remove(tree->right, node);
-    farthest_update(tree);
+    max_end_update(tree);
     return tree;
 }
 
 /* Returns false only if the range ends at or before the key. */
-static bool may_reach(const struct range_node *node, struct slice key)
+static bool may_end_after(const struct range_node *node, struct slice key)
 {
     int by = node->range.is_open ? -1 : prefix_compare(key, node->range.end);
     return by < 0 || (by == 0 && key.size >= RANGE_INDEX_PREFIX_BYTES);
@@ -186,13 +186,13 @@ struct search {
 static const struct range_node *tree_match(const struct search *s, struct range_node *node,
                                            const struct range_node *after)
 {
-    for (; node && may_reach(node->farthest, s->key); node = node->right) {
+    for (; node && may_end_after(node->max_end, s->key); node = node->right) {
         if (after && order(after, node) >= 0)
             continue;
         const struct range_node *stop = tree_match(s, node->left, after);
         if (stop || prefix_compare(s->key, node->range.start) < 0)
             return stop;
-        if (may_reach(node, s->key) && !s->fn(s->owner, node, candidate_has(node, s->key)))
+        if (may_end_after(node, s->key) && !s->fn(s->owner, node, candidate_has(node, s->key)))
             return node;
         after = NULL;
     }

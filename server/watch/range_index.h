@@ -3,7 +3,7 @@
  *
  * Single keys are in a hash table that grows one bucket at a time (linear hashing, Litwin 1980), so
  * that no insertion is slow. Ranges are in an interval tree, balanced as a treap: it is sorted by
- * start key, and each node records the farthest end in its subtree.
+ * start key, and each node records the maximum end in its subtree.
  *
  * The tree orders ranges by the first RANGE_INDEX_PREFIX_BYTES of their bounds and then by a hash,
  * so the cost of adding or removing a range does not depend on the length of other ranges' keys.
@@ -26,7 +26,7 @@ struct range_node {
     uint64_t tiebreak;       /* orders ranges whose bounds have the same prefixes */
     struct range_node *left; /* for a single key: the next node in its bucket */
     struct range_node *right;
-    const struct range_node *farthest; /* the node in this subtree whose range ends last */
+    const struct range_node *max_end; /* the node in this subtree whose range ends last */
 };
 
 struct range_index {

@@ -32,11 +32,11 @@ struct context {
  * flush uses a different key. */
 struct cache {
     struct context blocks; /* for `derive`; keyed with the data key itself */
-    struct context numbers;
+    struct context u64;
     struct context decrypting[KEYS_CACHED]; /* indexed by the salt */
 };
 
-static once_flag is_prepared = ONCE_FLAG_INIT;
+static once_flag init_once = ONCE_FLAG_INIT;
 static tss_t cache_key;
 
 /* ---- keys ---- */
@@ -56,14 +56,14 @@ static void cache_free(void *value)
 {
     struct cache *cache = value;
     EVP_CIPHER_CTX_free(cache->blocks.evp);
-    EVP_CIPHER_CTX_free(cache->numbers.evp);
+    EVP_CIPHER_CTX_free(cache->u64.evp);
     for (size_t i = 0; i < KEYS_CACHED; i++)
         EVP_CIPHER_CTX_free(cache->decrypting[i].evp);
     OPENSSL_cleanse(cache, sizeof *cache);
     free(cache);
 }
 
-static void prepare(void)
+static void cache_key_init(void)
 {
     ASSERT(tss_create(&cache_key, cache_free) == thrd_success);
 }
@@ -118,7 +118,7 @@ static void derive(const struct cipher *c, const uint8_t *key, const uint8_t *sa
 struct cipher *cipher_new(struct io *io, const struct cipher_keys *keys)
 {
     ASSERT(keys->count > 0 && keys->count <= CIPHER_KEYS_MAX);
-    call_once(&is_prepared, prepare);
+    call_once(&init_once, cache_key_init);
     struct cipher *c = calloc(1, sizeof *c);
     if (!c)
         return NULL;
@@ -131,7 +131,7 @@ struct cipher *cipher_new(struct io *io, const struct cipher_keys *keys)
         cipher_free(c);
         return NULL;
     }
-    cipher_renew(c);
+    cipher_new_nonce(c);
     return c;
 }
 
@@ -149,7 +149,7 @@ void cipher_free(struct cipher *c)
 
 /* ---- encryption ---- */
 
-void cipher_renew(struct cipher *c)
+void cipher_new_nonce(struct cipher *c)
 {
     uint8_t key[CIPHER_KEY_BYTES];
     for (size_t i = 0; i < RANDOM_BYTES; i += sizeof(uint64_t))
@@ -242,10 +242,10 @@ bool cipher_decrypt(const struct cipher *c, struct slice ciphertext, struct slic
 /* ---- 64-bit values ---- */
 
 /* Uses the first data key, which survives rotation, so encrypted values stay stable. */
-static EVP_CIPHER_CTX *context_for_numbers(const struct cipher *c)
+static EVP_CIPHER_CTX *context_for_u64(const struct cipher *c)
 {
     static const uint8_t salt[SALT_BYTES] = "numbers";
-    struct context *context = &cache_get()->numbers;
+    struct context *context = &cache_get()->u64;
     uint8_t derived[CIPHER_KEY_BYTES];
     if (context_has(context, c->keys.keys[0], salt))
         return context->evp;
@@ -255,7 +255,7 @@ static EVP_CIPHER_CTX *context_for_numbers(const struct cipher *c)
     return context->evp;
 }
 
-static uint32_t mix(EVP_CIPHER_CTX *context, uint32_t round, uint32_t half, uint64_t tweak)
+static uint32_t feistel(EVP_CIPHER_CTX *context, uint32_t round, uint32_t half, uint64_t tweak)
 {
     uint8_t block[BLOCK_BYTES];
     int size;
@@ -271,11 +271,11 @@ enum { ROUNDS = 4 };
 
 uint64_t cipher_encrypt_u64(const struct cipher *c, uint64_t number, uint64_t tweak)
 {
-    EVP_CIPHER_CTX *context = context_for_numbers(c);
+    EVP_CIPHER_CTX *context = context_for_u64(c);
     uint32_t left = (uint32_t)(number >> 32);
     uint32_t right = (uint32_t)number;
     for (uint32_t round = 0; round < ROUNDS; round++) {
-        uint32_t next = left ^ mix(context, round, right, tweak);
+        uint32_t next = left ^ feistel(context, round, right, tweak);
         left = right;
         right = next;
     }
@@ -284,11 +284,11 @@ uint64_t cipher_encrypt_u64(const struct cipher *c, uint64_t number, uint64_t tw
 
 uint64_t cipher_decrypt_u64(const struct cipher *c, uint64_t encrypted, uint64_t tweak)
 {
-    EVP_CIPHER_CTX *context = context_for_numbers(c);
+    EVP_CIPHER_CTX *context = context_for_u64(c);
     uint32_t left = (uint32_t)(encrypted >> 32);
     uint32_t right = (uint32_t)encrypted;
     for (uint32_t round = ROUNDS; round-- > 0;) {
-        uint32_t before = right ^ mix(context, round, left, tweak);
+        uint32_t before = right ^ feistel(context, round, left, tweak);
         right = left;
         left = before;
     }

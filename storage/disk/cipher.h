@@ -45,7 +45,7 @@ void cipher_free(struct cipher *c); /* accepts NULL */
 
 /* Draws a new random nonce prefix. Call this before each write that may be repeated with different
  * contents. */
-void cipher_renew(struct cipher *c);
+void cipher_new_nonce(struct cipher *c);
 
 /* Encrypts in place the `size` bytes at ciphertext + CIPHER_HEADER_BYTES, and fills in the header
  * before them and the tag after them. */

@@ -10,7 +10,7 @@
 #include "storage/disk/whole_file.h"
 
 enum {
-    AT_SUM = 0,
+    AT_CHECKSUM = 0,
     AT_MAGIC = 8,
     AT_FORMAT = 16,
     AT_BOOTSTRAP_BYTES = 20,
@@ -26,8 +26,8 @@ enum {
 enum { IDENTITY_FORMAT = 2, MAGIC_BYTES = 8 };
 
 static const char magic[MAGIC_BYTES + 1] = "HFIDENT";
-static const char name_of_file[] = "identity";
-static const char name_of_next[] = "identity.new";
+static const char file_name[] = "identity";
+static const char temp_name[] = "identity.new";
 
 uint64_t identity_replica_id(const uint8_t incarnation[INCARNATION_BYTES])
 {
@@ -92,7 +92,7 @@ enum identity_err identity_lock(struct io *io, int dir_fd, int *ret_lock_fd)
 static enum identity_err decode(struct slice in, struct identity *ret_identity)
 {
     if (in.size < AT_BOOTSTRAP || memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
-        get_le64(in.data + AT_SUM) != checksum_of(in.data, in.size))
+        get_le64(in.data + AT_CHECKSUM) != checksum_of(in.data, in.size))
         return IDENTITY_E_CORRUPT;
     /* The checksum is valid, so an unknown format comes from another version. */
     if (get_le32(in.data + AT_FORMAT) != IDENTITY_FORMAT)
@@ -120,7 +120,7 @@ enum identity_err identity_load(struct io *io, int dir_fd, struct identity *ret_
     uint8_t *bytes = malloc(BYTES_MAX);
     if (!bytes)
         return IDENTITY_E_IO;
-    int64_t got = whole_file_load(io, dir_fd, name_of_file, bytes, BYTES_MAX);
+    int64_t got = whole_file_load(io, dir_fd, file_name, bytes, BYTES_MAX);
     enum identity_err err = got == -ENOENT ? IDENTITY_E_ABSENT : IDENTITY_E_IO;
     if (got >= 0)
         err = decode(slice_of(bytes, (size_t)got), ret_identity);
@@ -144,7 +144,7 @@ static size_t encode(uint8_t *to, const struct identity *identity)
     to[AT_JOINED] = identity->joined;
     put_le32(to + AT_KEYS_ID, identity->keys_id);
     memcpy(to + AT_BOOTSTRAP, identity->bootstrap, identity->bootstrap_bytes);
-    put_le64(to + AT_SUM, checksum_of(to, size));
+    put_le64(to + AT_CHECKSUM, checksum_of(to, size));
     return size;
 }
 
@@ -155,7 +155,7 @@ enum identity_err identity_save(struct io *io, int dir_fd, const struct identity
     if (!bytes)
         return IDENTITY_E_IO;
     size_t size = encode(bytes, identity);
-    int err = whole_file_replace(io, dir_fd, name_of_file, name_of_next, slice_of(bytes, size));
+    int err = whole_file_replace(io, dir_fd, file_name, temp_name, slice_of(bytes, size));
     free(bytes);
     return err == 0 ? IDENTITY_OK : err_of(err);
 }

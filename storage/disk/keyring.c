@@ -10,7 +10,7 @@
 #include "storage/disk/whole_file.h"
 
 enum {
-    AT_SUM = 0,
+    AT_CHECKSUM = 0,
     AT_MAGIC = 8,
     AT_FORMAT = 16,
     AT_COUNT = 20,
@@ -22,7 +22,7 @@ enum { KEYRING_FORMAT = 1, MAGIC_BYTES = 8 };
 
 static const char magic[MAGIC_BYTES] = "HFKEYS";
 static const char name[] = "keys";
-static const char name_next[] = "keys.next";
+static const char temp_name[] = "keys.next";
 
 DEFINE_STRERROR(keyring_strerror, enum keyring_err, KEYRING_ERRORS)
 
@@ -57,8 +57,8 @@ static enum keyring_err save(struct io *io, int dir_fd, const struct operator_ke
     memcpy(file + AT_CIPHERTEXT + CIPHER_HEADER_BYTES, keys->keys, keys_bytes);
     cipher_encrypt(cipher, file + AT_CIPHERTEXT, keys_bytes, aad_of(file));
     cipher_free(cipher);
-    put_le64(file + AT_SUM, checksum(slice_of(file + AT_MAGIC, size - AT_MAGIC), 0));
-    int err = whole_file_replace(io, dir_fd, name, name_next, slice_of(file, size));
+    put_le64(file + AT_CHECKSUM, checksum(slice_of(file + AT_MAGIC, size - AT_MAGIC), 0));
+    int err = whole_file_replace(io, dir_fd, name, temp_name, slice_of(file, size));
     if (err == 0)
         return KEYRING_OK;
     return err == -ENOSPC || err == -EDQUOT ? KEYRING_E_NOSPACE : KEYRING_E_IO;
@@ -76,7 +76,7 @@ static enum keyring_err decode(struct io *io, struct slice file, const struct op
                                struct cipher_keys *ret_keys, uint32_t *ret_used)
 {
     if (file.size < AT_CIPHERTEXT || memcmp(file.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
-        get_le64(file.data + AT_SUM) !=
+        get_le64(file.data + AT_CHECKSUM) !=
             checksum(slice_of(file.data + AT_MAGIC, file.size - AT_MAGIC), 0))
         return KEYRING_E_CORRUPT;
     if (get_le32(file.data + AT_FORMAT) != KEYRING_FORMAT)

@@ -32,7 +32,7 @@ static bool key_parse(const char *digits, uint8_t *ret_key)
 }
 
 /* Returns NULL, or an error message. */
-static const char *lines_read(FILE *in, struct operator_keys *owner)
+static const char *lines_read(FILE *in, struct operator_keys *keks)
 {
     char line[LINE_BYTES_MAX];
     const char *why = NULL;
@@ -40,16 +40,16 @@ static const char *lines_read(FILE *in, struct operator_keys *owner)
         size_t size = strcspn(line, "\r\n");
         if (size == 0)
             continue;
-        if (owner->count == CIPHER_KEYS_MAX)
+        if (keks->count == CIPHER_KEYS_MAX)
             why = "too many keys";
-        else if (size != DIGITS || !key_parse(line, owner->keys[owner->count++]))
+        else if (size != DIGITS || !key_parse(line, keks->keys[keks->count++]))
             why = "a key must be a line of 64 hexadecimal digits; generate one with: openssl rand "
                   "-hex 32";
     }
     OPENSSL_cleanse(line, sizeof line);
     if (!why && ferror(in))
         why = "cannot be read";
-    return !why && owner->count == 0 ? "no key found" : why;
+    return !why && keks->count == 0 ? "no key found" : why;
 }
 
 static void warn_if_exposed(const char *path, FILE *in)
@@ -61,38 +61,38 @@ static void warn_if_exposed(const char *path, FILE *in)
 }
 
 static bool path_read(const char *source, const char *path, bool check_mode,
-                      struct operator_keys *owner, struct error *error)
+                      struct operator_keys *keks, struct error *error)
 {
     FILE *in = fopen(path, "re");
     if (!in)
         return refuse(error, source, strerror(errno));
     if (check_mode)
         warn_if_exposed(path, in);
-    const char *why = lines_read(in, owner);
+    const char *why = lines_read(in, keks);
     fclose(in);
     return !why || refuse(error, source, why);
 }
 
-static bool file_read(const char *source, const char *path, struct operator_keys *owner,
+static bool file_read(const char *source, const char *path, struct operator_keys *keks,
                       struct error *error)
 {
-    return path_read(source, path, true, owner, error);
+    return path_read(source, path, true, keks, error);
 }
 
-static bool command_read(const char *source, const char *command, struct operator_keys *owner,
+static bool command_read(const char *source, const char *command, struct operator_keys *keks,
                          struct error *error)
 {
     FILE *in = popen(command, "re");
     if (!in)
         return refuse(error, source, strerror(errno));
-    const char *why = lines_read(in, owner);
+    const char *why = lines_read(in, keks);
     int status = pclose(in);
     if (status != 0)
         why = "the command failed";
     return !why || refuse(error, source, why);
 }
 
-static bool credential_read(const char *source, const char *name, struct operator_keys *owner,
+static bool credential_read(const char *source, const char *name, struct operator_keys *keks,
                             struct error *error)
 {
     char path[PATH_MAX];
@@ -104,12 +104,12 @@ static bool credential_read(const char *source, const char *name, struct operato
     if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
         return refuse(error, source, strerror(ENAMETOOLONG));
     /* systemd grants access through an ACL, which makes the file look group-readable. */
-    return path_read(source, path, false, owner, error);
+    return path_read(source, path, false, keks, error);
 }
 
 static const struct {
     const char *prefix;
-    bool (*read)(const char *source, const char *rest, struct operator_keys *owner,
+    bool (*read)(const char *source, const char *rest, struct operator_keys *keks,
                  struct error *error);
 } sources[] = {
     { "file:", file_read },
@@ -117,13 +117,13 @@ static const struct {
     { "credential:", credential_read },
 };
 
-bool operator_keys_read(const char *source, struct operator_keys *ret_owner, struct error *error)
+bool operator_keys_read(const char *source, struct operator_keys *ret_keks, struct error *error)
 {
-    *ret_owner = (struct operator_keys){ 0 };
+    *ret_keks = (struct operator_keys){ 0 };
     for (size_t i = 0; i < sizeof sources / sizeof sources[0]; i++) {
         size_t size = strlen(sources[i].prefix);
         if (strncmp(source, sources[i].prefix, size) == 0)
-            return sources[i].read(source, source + size, ret_owner, error);
+            return sources[i].read(source, source + size, ret_keks, error);
     }
     /* Do not echo the source: it may be the key itself. */
     return refuse(error, "", "expected file:PATH, command:COMMAND or credential:NAME");

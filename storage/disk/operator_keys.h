@@ -15,7 +15,7 @@
 #include "storage/disk/keyring.h"
 
 /* Returns false and sets `error` on failure. The message never contains a key. */
-bool operator_keys_read(const char *source, struct operator_keys *ret_owner, struct error *error)
+bool operator_keys_read(const char *source, struct operator_keys *ret_keks, struct error *error)
     MUST_USE;
 
 #endif

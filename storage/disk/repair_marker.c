@@ -7,7 +7,7 @@
 #include "storage/disk/whole_file.h"
 
 enum {
-    AT_SUM = 0,
+    AT_CHECKSUM = 0,
     AT_MAGIC = 8,
     AT_FORMAT = 16,
     AT_STATE = 20,
@@ -44,43 +44,43 @@ static uint64_t checksum_of(const uint8_t *bytes)
     return checksum(slice_of(bytes + AT_MAGIC, REPAIR_MARKER_BYTES - AT_MAGIC), 0);
 }
 
-void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *mark)
+void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *marker)
 {
-    ASSERT(mark->state != REPAIR_NONE);
+    ASSERT(marker->state != REPAIR_NONE);
     memcpy(to + AT_MAGIC, magic, MAGIC_BYTES);
     put_le32(to + AT_FORMAT, REPAIR_MARKER_FORMAT);
-    put_le32(to + AT_STATE, mark->state);
-    put_le32(to + AT_CAUSE, mark->cause);
+    put_le32(to + AT_STATE, marker->state);
+    put_le32(to + AT_CAUSE, marker->cause);
     put_le32(to + AT_ZERO, 0);
-    put_le64(to + AT_SUM, checksum_of(to));
+    put_le64(to + AT_CHECKSUM, checksum_of(to));
 }
 
 /* An unknown cause, written by a newer version, is accepted and treated as damage. */
-static enum repair_marker_err decode(struct slice in, struct repair_marker *ret_mark)
+static enum repair_marker_err decode(struct slice in, struct repair_marker *ret)
 {
-    *ret_mark = (struct repair_marker){ REPAIR_QUARANTINE, REPAIR_CAUSE_UNKNOWN };
+    *ret = (struct repair_marker){ REPAIR_QUARANTINE, REPAIR_CAUSE_UNKNOWN };
     if (in.size != REPAIR_MARKER_BYTES || memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
-        get_le64(in.data + AT_SUM) != checksum_of(in.data))
+        get_le64(in.data + AT_CHECKSUM) != checksum_of(in.data))
         return REPAIR_MARKER_OK;
     uint32_t state = get_le32(in.data + AT_STATE);
     uint32_t cause = get_le32(in.data + AT_CAUSE);
     if (get_le32(in.data + AT_FORMAT) != REPAIR_MARKER_FORMAT || state == REPAIR_NONE ||
         state > REPAIR_CATCH_UP)
         return REPAIR_MARKER_E_VERSION;
-    ret_mark->state = (enum repair_state)state;
+    ret->state = (enum repair_state)state;
     if (cause <= REPAIR_CAUSE_UNVERIFIED)
-        ret_mark->cause = (enum repair_cause)cause;
+        ret->cause = (enum repair_cause)cause;
     return REPAIR_MARKER_OK;
 }
 
-enum repair_marker_err repair_marker_load(struct io *io, int dir_fd, struct repair_marker *ret_mark)
+enum repair_marker_err repair_marker_load(struct io *io, int dir_fd, struct repair_marker *ret)
 {
-    *ret_mark = (struct repair_marker){ .state = REPAIR_NONE };
+    *ret = (struct repair_marker){ .state = REPAIR_NONE };
     uint8_t bytes[REPAIR_MARKER_BYTES + 1]; /* one extra byte, to reject an oversized file */
     int64_t got = whole_file_load(io, dir_fd, REPAIR_MARKER_NAME, bytes, sizeof bytes);
     if (got == -ENOENT)
         return REPAIR_MARKER_OK;
-    return got < 0 ? REPAIR_MARKER_E_IO : decode(slice_of(bytes, (size_t)got), ret_mark);
+    return got < 0 ? REPAIR_MARKER_E_IO : decode(slice_of(bytes, (size_t)got), ret);
 }
 
 enum repair_marker_err repair_marker_save(struct io *io, int dir_fd, const struct repair_marker *m)

@@ -71,11 +71,11 @@ struct repair_marker {
 };
 
 /* Encodes the file's contents. state must not be REPAIR_NONE. */
-void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *mark);
+void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *marker);
 
 /* Loads the marker, syncing it before it is relied on (I6). The state is REPAIR_NONE if the file
  * does not exist. */
-enum repair_marker_err repair_marker_load(struct io *io, int dir_fd, struct repair_marker *ret_mark)
+enum repair_marker_err repair_marker_load(struct io *io, int dir_fd, struct repair_marker *ret)
     MUST_USE;
 
 /* The marker is durable when this returns REPAIR_MARKER_OK. state must not be REPAIR_NONE. */

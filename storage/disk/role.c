@@ -9,8 +9,8 @@
 
 enum { NUMBER_BYTES_MAX = 17, TEXT_BYTES_MAX = 128 + NUMBER_BYTES_MAX * PROMOTION_HASHES_MAX };
 
-static const char name_of_file[] = "role";
-static const char name_of_next[] = "role.new";
+static const char file_name[] = "role";
+static const char temp_name[] = "role.new";
 
 static void initial_member_parse(const char *text, struct role *role)
 {
@@ -45,7 +45,7 @@ struct role role_load_at(struct io *io, int dir_fd)
 {
     struct role role = { .kind = ROLE_MEMBER };
     char text[TEXT_BYTES_MAX + 1] = "";
-    int64_t got = whole_file_load(io, dir_fd, name_of_file, text, TEXT_BYTES_MAX);
+    int64_t got = whole_file_load(io, dir_fd, file_name, text, TEXT_BYTES_MAX);
     text[got > 0 ? got : 0] = '\0';
     if (strcmp(text, "follows\n") == 0)
         role.kind = ROLE_STANDBY;
@@ -82,7 +82,7 @@ int role_save_at(struct io *io, int dir_fd, const struct role *role)
         snprintf(text, sizeof text, "joins %" PRIx64 "\n", role->member_id);
         break;
     }
-    return whole_file_replace(io, dir_fd, name_of_file, name_of_next, slice_of_text(text));
+    return whole_file_replace(io, dir_fd, file_name, temp_name, slice_of_text(text));
 }
 
 int role_save(struct io *io, const char *data_dir, const struct role *role)

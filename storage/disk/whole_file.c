@@ -15,12 +15,12 @@ int64_t whole_file_load(struct io *io, int dir_fd, const char *name, void *to, s
     return err != 0 ? err : got;
 }
 
-static int next_write(struct io *io, int dir_fd, const char *next, struct slice bytes)
+static int temp_write(struct io *io, int dir_fd, const char *temp, struct slice bytes)
 {
-    int err = io->ops->file_remove(io, dir_fd, next);
+    int err = io->ops->file_remove(io, dir_fd, temp);
     if (err != 0 && err != -ENOENT)
         return err;
-    int fd = io->ops->file_open(io, dir_fd, next, IO_OPEN_CREATE);
+    int fd = io->ops->file_open(io, dir_fd, temp, IO_OPEN_CREATE);
     if (fd < 0)
         return fd;
     err = io->ops->file_write_now(io, fd, bytes, 0);
@@ -30,11 +30,11 @@ static int next_write(struct io *io, int dir_fd, const char *next, struct slice 
     return err;
 }
 
-int whole_file_replace(struct io *io, int dir_fd, const char *name, const char *next,
+int whole_file_replace(struct io *io, int dir_fd, const char *name, const char *temp,
                        struct slice bytes)
 {
-    int err = next_write(io, dir_fd, next, bytes);
+    int err = temp_write(io, dir_fd, temp, bytes);
     if (err == 0)
-        err = io->ops->file_rename(io, dir_fd, next, name);
+        err = io->ops->file_rename(io, dir_fd, temp, name);
     return err == 0 ? io->ops->dir_sync(io, dir_fd) : err;
 }

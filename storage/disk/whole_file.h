@@ -14,9 +14,9 @@
  * first, because a rename that is only in the cache must not be relied on (I6). */
 int64_t whole_file_load(struct io *io, int dir_fd, const char *name, void *to, size_t size);
 
-/* Returns 0 once the replacement is durable. `next` names the temporary file; a leftover from an
+/* Returns 0 once the replacement is durable. `temp` names the temporary file; a leftover from an
  * interrupted replacement is removed first. */
-int whole_file_replace(struct io *io, int dir_fd, const char *name, const char *next,
+int whole_file_replace(struct io *io, int dir_fd, const char *name, const char *temp,
                        struct slice bytes);
 
 #endif

@@ -21,7 +21,7 @@ static enum journal_err outcome(int err)
 }
 
 /* Converts the result of an open call into whether the file exists. Other errors are returned. */
-static int found(struct io *io, int fd, bool *ret_exists)
+static int open_result(struct io *io, int fd, bool *ret_exists)
 {
     *ret_exists = fd >= 0;
     if (fd >= 0)
@@ -31,7 +31,7 @@ static int found(struct io *io, int fd, bool *ret_exists)
 
 static int dir_find(struct io *io, int parent_fd, const char *name, bool *ret_exists)
 {
-    return found(io, io->ops->dir_open(io, parent_fd, name, 0), ret_exists);
+    return open_result(io, io->ops->dir_open(io, parent_fd, name, 0), ret_exists);
 }
 
 static int file_remove(struct io *io, int dir_fd, const char *name)
@@ -150,7 +150,7 @@ static int quarantine_find(struct io *io, int parent_fd, bool *ret_is_complete)
     if (dir_fd < 0)
         return dir_fd == -ENOENT ? 0 : dir_fd;
     const char *name = journal_slots_name(JOURNAL_PAGE_HARD);
-    int err = found(io, io->ops->file_open(io, dir_fd, name, 0), ret_is_complete);
+    int err = open_result(io, io->ops->file_open(io, dir_fd, name, 0), ret_is_complete);
     io->ops->file_close(io, dir_fd);
     return err;
 }

@@ -156,7 +156,7 @@ uint64_t journal_batch_finalize(uint8_t *to, const struct journal_owner *owner,
     uint64_t size = journal_batch_bytes(header->payload_bytes);
     batch_header_put(to, header);
     if (header->is_encrypted) {
-        cipher_renew(owner->cipher);
+        cipher_new_nonce(owner->cipher);
         cipher_encrypt(owner->cipher, to + JOURNAL_BATCH_HEADER_BYTES,
                        header->payload_bytes - CIPHER_BYTES, batch_aad(to));
     }

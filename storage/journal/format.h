@@ -66,9 +66,9 @@ struct journal_owner journal_owner_of(uint64_t cluster_id, const uint8_t *incarn
 enum journal_page_kind { JOURNAL_PAGE_SEGMENT, JOURNAL_PAGE_HARD, JOURNAL_PAGE_WATERMARK };
 
 struct journal_page {
-    uint64_t number;
-    uint64_t a;
-    uint64_t b;
+    uint64_t number; /* generation or sequence number */
+    uint64_t a;      /* segment size, term or durable write number */
+    uint64_t b;      /* vote */
 };
 
 enum journal_verdict {

@@ -125,11 +125,11 @@ struct journal {
     uint8_t *buffer; /* aligned, segment_bytes: a page for the header, then the batch */
     struct journal_pending_write write;
     struct journal_op op;
-    struct journal_slots slots;
-    struct journal_slots marks;
-    struct timer mark_timer;
-    uint64_t marked_number;
-    uint64_t unmarked_bytes;
+    struct journal_slots slots; /* the term and vote */
+    struct journal_slots watermark;
+    struct timer watermark_timer;
+    uint64_t watermark_number;
+    uint64_t watermark_lag_bytes;
 
     uint64_t written_bytes;
     uint64_t write_count;

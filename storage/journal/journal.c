@@ -230,15 +230,15 @@ static void segments_free(struct journal *j, struct list *segments)
 static void journal_free(struct journal *j)
 {
     struct io *io = j->io;
-    io_timer_cancel(io, &j->mark_timer);
+    io_timer_cancel(io, &j->watermark_timer);
     segments_free(j, &j->live);
     segments_free(j, &j->free);
-    int fds[] = { j->slots.fd, j->marks.fd, j->dir_fd };
+    int fds[] = { j->slots.fd, j->watermark.fd, j->dir_fd };
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++)
         if (fds[i] >= 0)
             io->ops->file_close(io, fds[i]);
     free(j->slots.page);
-    free(j->marks.page);
+    free(j->watermark.page);
     free(j->buffer);
     cipher_free(j->owner.cipher);
     free(j);
@@ -267,14 +267,14 @@ static struct journal *journal_new(const struct journal_options *options)
     j->segment_count_max = options->segment_count_max;
     list_init(&j->live);
     list_init(&j->free);
-    timer_init(&j->mark_timer, journal_watermark_timer_fn, j);
+    timer_init(&j->watermark_timer, journal_watermark_timer_fn, j);
     journal_op_init(&j->op, j, write_op_done);
     bool ok = journal_slots_init(&j->slots, j, JOURNAL_PAGE_HARD, write_op_done);
     if (options->keys) {
         j->owner.cipher = cipher_new(j->io, options->keys);
         ok = ok && j->owner.cipher;
     }
-    if (!journal_slots_init(&j->marks, j, JOURNAL_PAGE_WATERMARK, journal_close_check) || !ok) {
+    if (!journal_slots_init(&j->watermark, j, JOURNAL_PAGE_WATERMARK, journal_close_check) || !ok) {
         journal_free(j);
         return NULL;
     }
@@ -330,11 +330,11 @@ enum journal_err journal_find_reset(const struct journal_options *options, bool 
 
 void journal_close_check(struct journal *j)
 {
-    if (!j->closing || j->prealloc.running || j->marks.op.busy)
+    if (!j->closing || j->prealloc.running || j->watermark.op.busy)
         return;
     /* The watermark lets the next startup distinguish later damage from a torn tail. */
     journal_watermark_finish(j);
-    if (j->marks.op.busy)
+    if (j->watermark.op.busy)
         return;
     void (*fn)(void *owner) = j->close_fn;
     void *owner = j->close_owner;

@@ -58,7 +58,7 @@ static enum journal_err hard_recover(struct journal *j, struct journal_scan *sca
 
 /* ---- torn or corrupt ---- */
 
-static enum journal_err missing(struct journal_scan *scan, uint64_t number)
+static enum journal_err report_missing(struct journal_scan *scan, uint64_t number)
 {
     const struct journal_found_batch *next =
         scan->chain_count > 0 ? &scan->chain[scan->chain_count - 1] : NULL;
@@ -86,11 +86,11 @@ static enum journal_err chain_check(struct journal_scan *scan)
     uint64_t newest = scan->chain_count > 0 ? scan->chain[0].header.number : 0;
     uint64_t oldest = scan->chain_count > 0 ? scan->chain[scan->chain_count - 1].header.number : 0;
     if (!scan->chain_is_complete)
-        return missing(scan, oldest - 1);
+        return report_missing(scan, oldest - 1);
     if (scan->known_durable > newest)
-        return missing(scan, scan->known_durable);
+        return report_missing(scan, scan->known_durable);
     if (scan->damaged && scan->damaged_number >= oldest && scan->damaged_number > 0)
-        return missing(scan, scan->damaged_number);
+        return report_missing(scan, scan->damaged_number);
     return JOURNAL_OK;
 }
 
@@ -243,7 +243,7 @@ static enum journal_err repair(struct journal *j, const struct journal_slots_fou
     if (err == JOURNAL_OK)
         err = journal_slots_repair(&j->slots, rewrite ? &hard : NULL);
     if (err == JOURNAL_OK)
-        err = journal_slots_repair(&j->marks, NULL);
+        err = journal_slots_repair(&j->watermark, NULL);
     if (err == JOURNAL_OK)
         err = segments_sync(j, &j->live);
     if (err == JOURNAL_OK)
@@ -272,19 +272,19 @@ static enum journal_err inspect(struct journal *j, struct journal_scan *scan,
                                 struct raft_pos flushed, struct journal_slots_found *ret_slots,
                                 struct journal_recovery *recovery)
 {
-    struct journal_slots_found marks;
+    struct journal_slots_found found;
     enum journal_err err = journal_scan_segments(j, scan);
     if (err == JOURNAL_OK)
         err = journal_slots_load(&j->slots, ret_slots);
     if (err == JOURNAL_OK)
-        err = journal_slots_load(&j->marks, &marks);
+        err = journal_slots_load(&j->watermark, &found);
     if (err == JOURNAL_OK)
         err = journal_scan_chain(j, scan, flushed.index);
     if (err != JOURNAL_OK)
         return err;
     for (size_t i = 0; i < 2; i++)
-        if (marks.verdicts[i] == JOURNAL_VERDICT_OK && marks.pages[i].a > scan->known_durable)
-            scan->known_durable = marks.pages[i].a;
+        if (found.verdicts[i] == JOURNAL_VERDICT_OK && found.pages[i].a > scan->known_durable)
+            scan->known_durable = found.pages[i].a;
     err = existence_check(j, scan);
     if (err == JOURNAL_OK)
         err = chain_check(scan);
@@ -350,6 +350,6 @@ enum journal_err journal_recover(struct journal *j, struct raft_pos flushed,
     }
     recovery->hard = j->hard;
     j->flushed_index = flushed.index;
-    j->marked_number = 0;
+    j->watermark_number = 0;
     return JOURNAL_OK;
 }

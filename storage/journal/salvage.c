@@ -23,7 +23,7 @@ static void files_close(struct journal *j)
     while (!list_is_empty(&j->free))
         journal_segment_forget(j, LIST_ENTRY(j->free.next, struct journal_segment, link));
     ASSERT(list_is_empty(&j->live)); /* a damaged journal has no live segments */
-    struct journal_slots *files[] = { &j->slots, &j->marks };
+    struct journal_slots *files[] = { &j->slots, &j->watermark };
     for (size_t i = 0; i < 2; i++) {
         if (files[i]->fd >= 0)
             j->io->ops->file_close(j->io, files[i]->fd);
@@ -43,17 +43,17 @@ static void scan_state_reset(struct journal *j)
 static enum journal_err read_all(struct salvage *s)
 {
     struct journal *j = s->j;
-    struct journal_slots_found marks;
+    struct journal_slots_found found;
     enum journal_err err = journal_scan_segments(j, &s->scan);
     if (err == JOURNAL_OK)
         err = journal_slots_load(&j->slots, &s->slots);
     if (err == JOURNAL_OK)
-        err = journal_slots_load(&j->marks, &marks);
+        err = journal_slots_load(&j->watermark, &found);
     if (err == JOURNAL_OK)
         err = journal_scan_all(j, &s->scan);
     for (size_t i = 0; i < 2 && err == JOURNAL_OK; i++)
-        if (marks.verdicts[i] == JOURNAL_VERDICT_OK && marks.pages[i].a > s->scan.known_durable)
-            s->scan.known_durable = marks.pages[i].a;
+        if (found.verdicts[i] == JOURNAL_VERDICT_OK && found.pages[i].a > s->scan.known_durable)
+            s->scan.known_durable = found.pages[i].a;
     return err;
 }
 
@@ -101,7 +101,7 @@ static int number_order(const void *a, const void *b)
 
 /* Selects the newest batch that can continue the store's log, and its contiguous successors. Orders
  * them newest first, as in the recovery chain. */
-static void run_choose(struct journal_scan *scan, uint64_t flushed_index)
+static void chain_select(struct journal_scan *scan, uint64_t flushed_index)
 {
     struct journal_found_batch *all = scan->chain;
     size_t count = scan->chain_count;
@@ -150,7 +150,7 @@ static void entries_fit(const struct journal *j, struct journal_recovery *recove
 static enum journal_err entries_keep(struct salvage *s)
 {
     struct journal *j = s->j;
-    run_choose(&s->scan, s->flushed.index);
+    chain_select(&s->scan, s->flushed.index);
     enum journal_err err = journal_replay(j, &s->scan, s->flushed, s->recovery);
     if (err == JOURNAL_E_CORRUPT) {
         entries_drop(s->recovery, 0);
@@ -249,7 +249,7 @@ static enum journal_err rebuild(struct salvage *s)
     if (err == JOURNAL_OK)
         err = journal_slots_repair(&j->slots, &hard);
     if (err == JOURNAL_OK)
-        err = journal_slots_repair(&j->marks, NULL);
+        err = journal_slots_repair(&j->watermark, NULL);
     if (err == JOURNAL_OK)
         err = segment_add(j);
     if (err == JOURNAL_OK)

@@ -10,7 +10,7 @@ static int segment_open(struct journal *j, uint32_t id)
 {
     char name[JOURNAL_SEGMENT_NAME_BYTES];
     journal_segment_name(name, id);
-    enum io_open_flags flags = IO_OPEN_EXCL | (j->direct ? IO_OPEN_DIRECT : 0);
+    enum io_open_flags flags = IO_OPEN_LOCK | (j->direct ? IO_OPEN_DIRECT : 0);
     return j->io->ops->file_open(j->io, j->dir_fd, name, flags);
 }
 
@@ -200,21 +200,21 @@ static enum journal_err prefix_is_zero(struct journal *j, const struct journal_s
 static enum journal_err headerless_segment_walk(struct journal *j, struct journal_scan *scan,
                                                 const struct journal_found_segment *found)
 {
-    size_t mark = scan->chain_count;
-    bool spare = false;
+    size_t from = scan->chain_count;
+    bool is_unused = false;
     enum journal_err err = JOURNAL_OK;
     if (found->verdict == JOURNAL_VERDICT_BLANK)
-        err = prefix_is_zero(j, found->segment, &spare);
-    if (err != JOURNAL_OK || spare)
+        err = prefix_is_zero(j, found->segment, &is_unused);
+    if (err != JOURNAL_OK || is_unused)
         return err;
     err = segment_walk(j, scan, found->segment);
     if (err == JOURNAL_OK && found->verdict == JOURNAL_VERDICT_BAD) {
         scan->damaged = found->segment;
-        for (size_t i = mark; i < scan->chain_count; i++)
+        for (size_t i = from; i < scan->chain_count; i++)
             if (scan->chain[i].header.number > scan->damaged_number)
                 scan->damaged_number = scan->chain[i].header.number;
     }
-    scan->chain_count = mark;
+    scan->chain_count = from;
     return err;
 }
 

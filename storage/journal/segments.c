@@ -92,7 +92,7 @@ int journal_segment_create(const struct journal_new_segment *n)
     int err = io->ops->file_remove(io, n->dir_fd, journal_segment_name_unfinished);
     if (err != 0 && err != -ENOENT)
         return err;
-    enum io_open_flags flags = IO_OPEN_CREATE | IO_OPEN_EXCL | (n->direct ? IO_OPEN_DIRECT : 0);
+    enum io_open_flags flags = IO_OPEN_CREATE | IO_OPEN_LOCK | (n->direct ? IO_OPEN_DIRECT : 0);
     int fd = io->ops->file_open(io, n->dir_fd, journal_segment_name_unfinished, flags);
     if (fd < 0)
         return fd;

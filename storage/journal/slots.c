@@ -112,7 +112,7 @@ enum journal_err journal_slots_load(struct journal_slots *s, struct journal_slot
     struct journal *j = s->op.j;
     *ret_found = (struct journal_slots_found){ .verdicts = { JOURNAL_VERDICT_BLANK,
                                                              JOURNAL_VERDICT_BLANK } };
-    enum io_open_flags flags = IO_OPEN_EXCL | (j->direct ? IO_OPEN_DIRECT : 0);
+    enum io_open_flags flags = IO_OPEN_LOCK | (j->direct ? IO_OPEN_DIRECT : 0);
     int fd = j->io->ops->file_open(j->io, j->dir_fd, journal_slots_name(s->kind), flags);
     if (fd == -ENOENT)
         return JOURNAL_OK;
@@ -156,7 +156,7 @@ enum journal_err journal_slots_repair(struct journal_slots *s, const struct jour
     struct journal *j = s->op.j;
     struct io *io = j->io;
     if (s->fd < 0) {
-        enum io_open_flags flags = IO_OPEN_CREATE | IO_OPEN_EXCL | (j->direct ? IO_OPEN_DIRECT : 0);
+        enum io_open_flags flags = IO_OPEN_CREATE | IO_OPEN_LOCK | (j->direct ? IO_OPEN_DIRECT : 0);
         s->fd = io->ops->file_open(io, j->dir_fd, journal_slots_name(s->kind), flags);
         if (s->fd < 0)
             return journal_err_of(s->fd);
@@ -177,12 +177,12 @@ enum journal_err journal_slots_repair(struct journal_slots *s, const struct jour
 
 static void watermark_write(struct journal *j, enum io_write_flags flags)
 {
-    if (j->failed || j->marks.op.busy || j->marked_number == j->number)
+    if (j->failed || j->watermark.op.busy || j->watermark_number == j->number)
         return;
-    io_timer_cancel(j->io, &j->mark_timer);
-    j->marked_number = j->number;
-    j->unmarked_bytes = 0;
-    IGNORE(journal_slots_write(&j->marks, &(struct journal_page){ .a = j->number }, flags),
+    io_timer_cancel(j->io, &j->watermark_timer);
+    j->watermark_number = j->number;
+    j->watermark_lag_bytes = 0;
+    IGNORE(journal_slots_write(&j->watermark, &(struct journal_page){ .a = j->number }, flags),
            "the next write reports the failure");
 }
 
@@ -193,11 +193,11 @@ void journal_watermark_timer_fn(void *owner)
 
 void journal_watermark_schedule(struct journal *j, uint64_t written_bytes)
 {
-    j->unmarked_bytes += written_bytes;
-    if (j->unmarked_bytes >= JOURNAL_WATERMARK_BYTES)
+    j->watermark_lag_bytes += written_bytes;
+    if (j->watermark_lag_bytes >= JOURNAL_WATERMARK_BYTES)
         watermark_write(j, 0);
-    else if (j->mark_timer.heap_i == 0)
-        IGNORE(io_timer_set(j->io, &j->mark_timer, io_now_ms(j->io) + JOURNAL_WATERMARK_MS),
+    else if (j->watermark_timer.heap_i == 0)
+        IGNORE(io_timer_set(j->io, &j->watermark_timer, io_now_ms(j->io) + JOURNAL_WATERMARK_MS),
                "the watermark is best effort; the next write retries");
 }
 

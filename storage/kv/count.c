@@ -1,6 +1,6 @@
 /* Counts the live keys in a range: the store's block counts, plus the memtables' net change.
  *
- * The counts in a view's LMDB transaction are exact at its published revision. A memtable is
+ * The store's counts are exact at its published (last fully flushed) revision. A memtable is
  * published entirely or not at all, because a flush publishes the revision at which it was frozen.
  * So a memtable contributes to the count only if its first record is newer than the published
  * revision. One that was flushed between the two steps of opening the view is already in the
@@ -23,16 +23,16 @@ struct counting {
     struct key_interval keys;
     int64_t revision;
     bool on_loop;
-    uint64_t steps_max;
+    uint64_t steps_left;
     int64_t count;
-    bool is_known; /* false: the step budget ran out */
+    bool in_budget; /* false: the step budget ran out */
 };
 
-static bool steps_take(struct counting *c, uint64_t steps)
+static bool steps_spend(struct counting *c, uint64_t steps)
 {
-    c->is_known = c->is_known && c->steps_max >= steps;
-    c->steps_max -= c->is_known ? steps : c->steps_max;
-    return c->is_known;
+    c->in_budget = c->in_budget && c->steps_left >= steps;
+    c->steps_left -= c->in_budget ? steps : c->steps_left;
+    return c->in_budget;
 }
 
 /* ---- published changes ---- */
@@ -40,11 +40,11 @@ static bool steps_take(struct counting *c, uint64_t steps)
 static enum store_err cursors_renew(struct kv_view *view)
 {
     enum store_err err;
-    if (view->rows)
-        err = key_tree_cursor_renew(view->rows, view->txn, view->published, false);
+    if (view->keys)
+        err = key_tree_cursor_renew(view->keys, view->txn, view->published, false);
     else
         err = key_tree_cursor_open(view->txn, view->kv->trees.key, view->published, false,
-                                   &view->rows);
+                                   &view->keys);
     if (err != STORE_OK)
         return err;
     int code = view->counts ? mdb_cursor_renew(view->txn, view->counts)
@@ -58,14 +58,14 @@ static enum store_err count_published(struct counting *c)
     enum store_err err = cursors_renew(c->view);
     struct count_tree_reader reader = {
         .rows = c->view->counts,
-        .keys = c->view->rows,
-        .steps_max = c->steps_max,
+        .keys = c->view->keys,
+        .steps_left = c->steps_left,
     };
     if (err == STORE_OK)
-        err = count_tree_count(&reader, &c->keys, &count, &c->is_known);
+        err = count_tree_count(&reader, &c->keys, &count, &c->in_budget);
     if (err == STORE_OK && count > INT64_MAX)
         err = STORE_E_CORRUPT;
-    c->steps_max = reader.steps_max;
+    c->steps_left = reader.steps_left;
     c->count = (int64_t)count;
     return err;
 }
@@ -73,34 +73,34 @@ static enum store_err count_published(struct counting *c)
 /* ---- unpublished changes ---- */
 
 /* Charges for the i-th node of a walk. */
-static bool node_steps_take(struct counting *c, const struct memtable_node *node, uint64_t i)
+static bool node_steps_spend(struct counting *c, const struct memtable_node *node, uint64_t i)
 {
-    return steps_take(c, (i % NODES_PER_STEP == 0) +
-                             memtable_key(node).size / COMPARED_BYTES_PER_STEP);
+    return steps_spend(c, (i % NODES_PER_STEP == 0) +
+                              memtable_key(node).size / COMPARED_BYTES_PER_STEP);
 }
 
 /* Subtracts a memtable's changes from the count, in insertion order, starting at `node`. */
-static void changes_undo(struct counting *c, const struct memtable *m,
-                         const struct memtable_node *node)
+static void changes_subtract(struct counting *c, const struct memtable *m,
+                             const struct memtable_node *node)
 {
     for (uint64_t i = 1; node; i++, node = memtable_next_inserted(m, node)) {
-        if (!node_steps_take(c, node, i))
+        if (!node_steps_spend(c, node, i))
             return;
-        int change = memtable_change(node);
-        if (change != 0 && key_interval_has(&c->keys, memtable_key(node)))
-            c->count -= change;
+        int delta = memtable_delta(node);
+        if (delta != 0 && key_interval_has(&c->keys, memtable_key(node)))
+            c->count -= delta;
     }
 }
 
 /* Adds a memtable's changes up to the revision. The loop may be inserting concurrently. */
-static void changes_walk(struct counting *c, const struct memtable *m)
+static void changes_add(struct counting *c, const struct memtable *m)
 {
     const struct memtable_node *node = memtable_seek(m, c->keys.start, INT64_MAX);
-    for (uint64_t i = 1; node && key_interval_reaches(&c->keys, memtable_key(node)); i++) {
-        if (!node_steps_take(c, node, i))
+    for (uint64_t i = 1; node && key_interval_ends_after(&c->keys, memtable_key(node)); i++) {
+        if (!node_steps_spend(c, node, i))
             return;
         if (memtable_revision(node) <= c->revision)
-            c->count += memtable_change(node);
+            c->count += memtable_delta(node);
         node = memtable_next(node);
     }
 }
@@ -112,12 +112,12 @@ static void count_memtable(struct counting *c, const struct memtable *m)
         memtable_revision(first) > c->revision)
         return;
     if (!c->on_loop) {
-        changes_walk(c, m);
+        changes_add(c, m);
         return;
     }
-    c->count += memtable_live_change(m, &c->keys);
+    c->count += memtable_live_delta(m, &c->keys);
     if (memtable_newest(m) > c->revision)
-        changes_undo(c, m, memtable_seek_inserted(m, c->revision));
+        changes_subtract(c, m, memtable_seek_inserted(m, c->revision));
 }
 
 /* ---- changes published after the revision ---- */
@@ -125,7 +125,7 @@ static void count_memtable(struct counting *c, const struct memtable *m)
 /* Subtracts the store's changes above the revision, one at a time. *ret_done is false if there are
  * too many. Compaction has kept them all, because the read is at or above the compacted
  * revision. */
-static enum store_err published_undo(struct counting *c, bool *ret_done)
+static enum store_err published_subtract(struct counting *c, bool *ret_done)
 {
     uint64_t changes_left = (uint64_t)c->count / KEYS_PER_CHANGE + CHANGES_ALWAYS_MAX;
     struct kv_revision at = { .main = c->revision + 1 };
@@ -133,7 +133,7 @@ static enum store_err published_undo(struct counting *c, bool *ret_done)
     arena_init(&arena, 2 * REV_TREE_RECORD_BYTES_MAX);
     enum store_err err = STORE_OK;
     *ret_done = false;
-    while (changes_left-- > 0 && err == STORE_OK && steps_take(c, KEYS_PER_CHANGE)) {
+    while (changes_left-- > 0 && err == STORE_OK && steps_spend(c, KEYS_PER_CHANGE)) {
         struct kv_record record;
         bool found;
         arena_reset(&arena);
@@ -144,11 +144,11 @@ static enum store_err published_undo(struct counting *c, bool *ret_done)
             *ret_done = true;
             break;
         }
-        if (!steps_take(c, (record.key.size + record.value_bytes) / BYTES_PER_STEP))
+        if (!steps_spend(c, (record.key.size + record.value_bytes) / BYTES_PER_STEP))
             break;
-        int change = record.tombstone ? -1 : record.version == 1;
-        if (change != 0 && key_interval_has(&c->keys, record.key))
-            c->count -= change;
+        int delta = record.tombstone ? -1 : record.version == 1;
+        if (delta != 0 && key_interval_has(&c->keys, record.key))
+            c->count -= delta;
         at = (struct kv_revision){ .main = record.mod.main, .sub = record.mod.sub + 1 };
     }
     arena_done(&arena);
@@ -165,11 +165,11 @@ static enum kv_err keys_walk(struct counting *c)
     enum kv_err err = kv_merge_open(&merge, c->view, &c->keys, c->revision, false);
     if (err != KV_OK)
         return err;
-    while (err == KV_OK && found && steps_take(c, 1)) {
+    while (err == KV_OK && found && steps_spend(c, 1)) {
         err = kv_merge_next(&merge, &record, &has_value, &found);
-        if (!steps_take(c, kv_merge_take_segments(&merge) * COUNT_TREE_LAYER_STEPS))
+        if (!steps_spend(c, kv_merge_take_segments(&merge) * COUNT_TREE_LAYER_STEPS))
             break;
-        if (err != KV_OK || !found || !key_interval_reaches(&c->keys, record.key))
+        if (err != KV_OK || !found || !key_interval_ends_after(&c->keys, record.key))
             break;
         c->count += !record.tombstone;
     }
@@ -180,16 +180,16 @@ static enum kv_err keys_walk(struct counting *c)
 static enum kv_err count_run(struct counting *c)
 {
     enum store_err err = count_published(c);
-    if (err != STORE_OK || !c->is_known)
+    if (err != STORE_OK || !c->in_budget)
         return kv_err_of_store(err);
     if (c->revision >= c->view->published) {
-        for (size_t i = 0; i < c->view->memtable_count && c->is_known; i++)
+        for (size_t i = 0; i < c->view->memtable_count && c->in_budget; i++)
             count_memtable(c, c->view->memtables[i]);
         return KV_OK;
     }
     bool done;
-    err = published_undo(c, &done);
-    if (err != STORE_OK || done || !c->is_known)
+    err = published_subtract(c, &done);
+    if (err != STORE_OK || done || !c->in_budget)
         return kv_err_of_store(err);
     return keys_walk(c);
 }
@@ -197,21 +197,21 @@ static enum kv_err count_run(struct counting *c)
 enum kv_err kv_view_count(struct kv_view *view, const struct kv_range *range,
                           struct kv_counting *counting, uint64_t *ret_count, bool *ret_known)
 {
-    ASSERT(!view->is_walking);
+    ASSERT(!view->is_scanning);
     ASSERT(range->revision >= 0);
     struct counting c = {
         .view = view,
         .keys = { .start = range->start, .end = range->end, .end_is_open = range->end_is_open },
         .revision = range->revision,
         .on_loop = counting->on_loop,
-        .steps_max = counting->steps_max,
-        .is_known = true
+        .steps_left = counting->steps_left,
+        .in_budget = true
     };
     enum kv_err err = key_interval_is_empty(&c.keys) ? KV_OK : count_run(&c);
-    if (err == KV_OK && c.is_known && c.count < 0)
+    if (err == KV_OK && c.in_budget && c.count < 0)
         err = KV_E_CORRUPT; /* the memtables delete more keys than the store has */
-    counting->steps_max = c.steps_max;
+    counting->steps_left = c.steps_left;
     *ret_count = (uint64_t)c.count;
-    *ret_known = c.is_known;
+    *ret_known = c.in_budget;
     return err;
 }

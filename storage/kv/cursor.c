@@ -44,7 +44,7 @@ enum kv_err kv_cursor_next(struct kv_cursor *cursor, struct kv_record *ret_recor
             return err;
         c->segments += kv_merge_take_segments(&c->merge);
         bool took_a_step = keys == KV_DELETED_STRIDE || c->segments >= SEGMENTS_PER_STEP;
-        if (!found || !key_interval_reaches(&c->merge.keys, c->last.key))
+        if (!found || !key_interval_ends_after(&c->merge.keys, c->last.key))
             c->at_end = true;
         else if (!c->last.tombstone || (c->shows_deleted && took_a_step))
             break;

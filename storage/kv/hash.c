@@ -7,7 +7,7 @@
 #include "storage/kv/internal.h"
 #include "storage/tree/rev.h"
 
-enum { HASHED_SUM = 0, HASHED_MAIN = 8, HASHED_SUB = 16, HASHED_BYTES = 20 };
+enum { HASHED_CHECKSUM = 0, HASHED_MAIN = 8, HASHED_SUB = 16, HASHED_BYTES = 20 };
 
 struct hash {
     uint64_t value;
@@ -30,7 +30,7 @@ static bool hash_key_set(struct hash *h, struct slice key)
 
 /* At or below the compacted revision, only a key's newest record counts, unless it is a tombstone.
  * The others may be compacted on one replica and still exist on another. */
-static bool hash_wants(struct hash *h, const struct kv_record *record)
+static bool hash_includes(struct hash *h, const struct kv_record *record)
 {
     if (record->mod.main > h->compact_revision)
         return true;
@@ -43,7 +43,7 @@ static bool hash_wants(struct hash *h, const struct kv_record *record)
 static void hash_add(struct hash *h, const struct kv_record *record)
 {
     uint8_t bytes[HASHED_BYTES];
-    put_le64(bytes + HASHED_SUM, record->checksum);
+    put_le64(bytes + HASHED_CHECKSUM, record->checksum);
     put_le64(bytes + HASHED_MAIN, (uint64_t)record->mod.main);
     put_le32(bytes + HASHED_SUB, record->mod.sub);
     h->value = checksum(slice_of(bytes, sizeof bytes), h->value);
@@ -63,7 +63,7 @@ static enum kv_err hash_walk(struct hash *h, struct kv_merge *merge,
             if (!hash_key_set(h, record.key))
                 return KV_E_NOMEM;
         }
-        if (hash_wants(h, &record))
+        if (hash_includes(h, &record))
             hash_add(h, &record);
     }
     return KV_OK;

@@ -42,12 +42,12 @@ struct kv_view {
     MDB_txn *txn;                 /* lives as long as the pool; reset while idle */
     int64_t published;            /* tree records above this revision are invisible (I3) */
     int64_t published_index;      /* likewise for system table rows, as a log index */
-    struct key_tree_cursor *rows; /* reused by the next scan; NULL before the first */
+    struct key_tree_cursor *keys; /* reused by the next scan; NULL before the first */
     MDB_cursor *counts;           /* reused cursor on the count tree */
     MDB_cursor *values;           /* reused cursor on the rev tree; stays at the last value */
-    bool values_are_current;      /* `values` is bound to the current transaction */
+    bool values_are_bound;        /* `values` is bound to the current transaction */
     uint64_t verified_end;        /* see end_verify in rows.c; kept while the view is idle */
-    bool is_walking;
+    bool is_scanning;
     struct arena decrypted; /* decrypted system table rows, until the view is closed */
 };
 

@@ -60,7 +60,7 @@ enum kv_err kv_open(struct kv **ret_kv, struct store *store, uint32_t views_max)
     kv->trees = store_handles(store);
     kv->views_max = views_max;
     list_init(&kv->idle_views);
-    chunk_pool_init(&kv->pool, KV_SPARE_BYTES_MAX);
+    chunk_pool_init(&kv->pool, KV_POOL_BYTES_MAX);
     kv->active = memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool);
     kv->views = calloc(views_max, sizeof *kv->views);
     if (!kv->active || !kv->views)
@@ -79,7 +79,7 @@ static void views_close(struct kv *kv)
 {
     for (uint32_t i = 0; i < kv->views_max; i++) {
         struct kv_view *view = &kv->views[i];
-        key_tree_cursor_close(view->rows);
+        key_tree_cursor_close(view->keys);
         if (view->counts)
             mdb_cursor_close(view->counts);
         if (view->values)
@@ -148,7 +148,7 @@ size_t kv_active_bytes(const struct kv *kv)
     return memtable_bytes(kv->active);
 }
 
-size_t kv_next_bytes(const struct kv *kv)
+size_t kv_next_freeze_bytes(const struct kv *kv)
 {
     return memtable_bytes(kv->older ? kv->older : kv->active);
 }
@@ -186,7 +186,7 @@ bool kv_freeze(struct kv *kv)
     return true;
 }
 
-bool kv_split(struct kv *kv)
+bool kv_begin_older_memtable(struct kv *kv)
 {
     ASSERT(!kv->older);
     struct memtable *next = memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool);
@@ -223,7 +223,7 @@ void kv_flushed(struct kv *kv)
         kv->frozen[i] = kv->frozen[i + 1];
 }
 
-size_t kv_spare_bytes(const struct kv *kv)
+size_t kv_pool_bytes(const struct kv *kv)
 {
     return kv->pool.bytes;
 }

@@ -2,7 +2,7 @@
  *
  * Writes go to the active memtable. Freezing it queues it for a flush and starts a new one; at most
  * KV_FROZEN_MAX can be queued. A long-running change can continue in an older memtable while newer
- * changes go to the active one (kv_split). Reads go through a view, which pins the memtables before
+ * changes go to the active one. Reads go through a view, which pins the memtables before
  * opening its LMDB read transaction, so that a concurrent flush can duplicate a record but never
  * hide one.
  *
@@ -22,7 +22,7 @@
 enum {
     KV_FROZEN_MAX = 2,
     KV_MEMTABLES_MAX = 2 + KV_FROZEN_MAX, /* active, older and frozen */
-    KV_SPARE_BYTES_MAX = 32 << 20         /* memory of dropped memtables kept for reuse */
+    KV_POOL_BYTES_MAX = 32 << 20          /* memory of dropped memtables kept for reuse */
 };
 
 #define KV_ERRORS(X)                            \
@@ -57,9 +57,9 @@ enum { KV_PREFETCH_MAX = 16 };
 void kv_prefetch(const struct kv *kv, const struct slice *keys, size_t count);
 
 size_t kv_active_bytes(const struct kv *kv);
-size_t kv_next_bytes(const struct kv *kv);      /* of the memtable to be frozen next */
-size_t kv_memtable_bytes(const struct kv *kv);  /* all memtables */
-size_t kv_unflushed_bytes(const struct kv *kv); /* the part occupied by records */
+size_t kv_next_freeze_bytes(const struct kv *kv); /* of the memtable to be frozen next */
+size_t kv_memtable_bytes(const struct kv *kv);    /* all memtables */
+size_t kv_unflushed_bytes(const struct kv *kv);   /* the part occupied by records */
 
 /* Freezes the older memtable if there is one, or else the active one. Returns false if
  * KV_FROZEN_MAX are already queued, or if out of memory. */
@@ -71,7 +71,7 @@ bool kv_freeze(struct kv *kv) MUST_USE;
  * freezes the remainder and the older memtable disappears. There must not be an older memtable yet.
  * Views that are already open do not see the new active memtable. Returns false, changing nothing,
  * if out of memory. */
-bool kv_split(struct kv *kv) MUST_USE;
+bool kv_begin_older_memtable(struct kv *kv) MUST_USE;
 enum kv_err kv_insert_older(struct kv *kv, struct kv_record *record) MUST_USE;
 enum kv_err kv_insert_row_older(struct kv *kv, struct kv_record *row) MUST_USE;
 void kv_end_older_memtable(struct kv *kv);
@@ -83,11 +83,11 @@ const struct memtable *kv_frozen(const struct kv *kv);
 /* Drops the oldest frozen memtable once it is in the store. */
 void kv_flushed(struct kv *kv);
 
-/* The pooled memory of dropped memtables. The excess over KV_SPARE_BYTES_MAX, or over the
+/* The pooled memory of dropped memtables. The excess over KV_POOL_BYTES_MAX, or over the
  * keep_bytes of the last kv_trim, is freed one chunk at a time so as not to stall the loop (I10).
  * That happens as memtables grow and on each call of kv_trim, which returns whether more remains.
  * Call it periodically when idle. */
-size_t kv_spare_bytes(const struct kv *kv);
+size_t kv_pool_bytes(const struct kv *kv);
 bool kv_trim(struct kv *kv, size_t keep_bytes);
 
 /* ---- views ---- */
@@ -101,7 +101,7 @@ struct kv *kv_view_kv(const struct kv_view *view);
 /* Returns the number of open views plus direct readers. A reader that runs longer than a view
  * should live accesses the store directly, between kv_retain and kv_release. That keeps the store
  * open without pinning any pages. */
-uint32_t kv_views_open(const struct kv *kv);
+uint32_t kv_reader_count(const struct kv *kv);
 void kv_retain(struct kv *kv);
 void kv_release(struct kv *kv);
 
@@ -214,7 +214,7 @@ enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slic
                          uint64_t *steps_left) MUST_USE;
 /* Limits the scan to keys with this prefix, which `start` must also have. Without it, the caller
  * would only see the end at the next live row, after any number of deleted ones. */
-void kv_rows_within(struct kv_rows *walk, struct slice prefix);
+void kv_rows_set_prefix(struct kv_rows *walk, struct slice prefix);
 /* The key is valid as long as the view, and the row until the next call on this scan. If *ret_found
  * is false and walk->is_paused is set, the steps ran out and *ret_key is where to resume. */
 enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct slice *ret_row,
@@ -228,13 +228,13 @@ struct kv_counting {
     /* On the event loop, each memtable is counted with two searches. Other threads scan the
      * memtables, visiting at most all unflushed records in the range. */
     bool on_loop;
-    uint64_t steps_max; /* steps left: about one per row of the store, more for long keys */
+    uint64_t steps_left; /* steps left: about one per row of the store, more for long keys */
 };
 
 /* Counts the live keys of [start, end) exactly, at a revision that is not compacted. Published keys
  * are counted by block (storage/tree/count.h), and the memtables' changes are added. For an older
  * revision, later changes are subtracted, or the keys are scanned if that is cheaper. *ret_known is
- * false if steps_max ran out. The view must have no open cursor. */
+ * false if steps_left ran out. The view must have no open cursor. */
 enum kv_err kv_view_count(struct kv_view *view, const struct kv_range *range,
                           struct kv_counting *counting, uint64_t *ret_count, bool *ret_known)
     MUST_USE;

@@ -4,7 +4,7 @@
  * which sources are at it. They are not advanced until the next step, so the record's key stays
  * valid until then.
  *
- * When one version per key is wanted, a source whose records for a key are all too new offers a
+ * When one version per key is wanted, a source whose records for a key are all too new yields a
  * tombstone at revision 0. A step thus never skips more than one key, and callers can meter their
  * work. */
 #include "base/assert.h"
@@ -24,10 +24,10 @@ static bool is_too_new(const struct kv_merge *m, const struct memtable_node *nod
 
 /* Skips nodes newer than the revision. With one version per key, stays at `first` if its key has no
  * older node. The loop may be inserting into the active memtable while a job reads it. */
-static const struct memtable_node *node_settle(const struct kv_merge *m, size_t i,
-                                               const struct memtable_node *first)
+static const struct memtable_node *skip_newer(const struct kv_merge *m, size_t i,
+                                              const struct memtable_node *first)
 {
-    if (!first || !key_interval_reaches(&m->keys, memtable_key(first)))
+    if (!first || !key_interval_ends_after(&m->keys, memtable_key(first)))
         return NULL;
     const struct memtable_node *node = first;
     for (int steps = 1; node && is_too_new(m, node); steps++) {
@@ -48,10 +48,10 @@ static const struct memtable_node *node_after(const struct kv_merge *m, size_t i
     node = memtable_next(node);
     for (int steps = 1; !m->every_version && node && same_key(node, key); steps++) {
         if (steps == STEPS_BEFORE_SEEK)
-            return node_settle(m, i, memtable_seek(m->view->memtables[i], key, -1));
+            return skip_newer(m, i, memtable_seek(m->view->memtables[i], key, -1));
         node = memtable_next(node);
     }
-    return node_settle(m, i, node);
+    return skip_newer(m, i, node);
 }
 
 static bool memtables_are_exhausted(const struct kv_merge *m)
@@ -66,44 +66,44 @@ static bool memtables_are_exhausted(const struct kv_merge *m)
 enum kv_err kv_merge_open(struct kv_merge *m, struct kv_view *view, const struct key_interval *keys,
                           int64_t revision, bool every_version)
 {
-    ASSERT(!view->is_walking);
+    ASSERT(!view->is_scanning);
     ASSERT(revision >= 0);
     *m = (struct kv_merge){
         .view = view, .keys = *keys, .revision = revision, .every_version = every_version
     };
     int64_t newest = revision < view->published ? revision : view->published;
     enum store_err err;
-    if (view->rows)
-        err = key_tree_cursor_renew(view->rows, view->txn, newest, every_version);
+    if (view->keys)
+        err = key_tree_cursor_renew(view->keys, view->txn, newest, every_version);
     else
         err = key_tree_cursor_open(view->txn, view->kv->trees.key, newest, every_version,
-                                   &view->rows);
+                                   &view->keys);
     if (err != STORE_OK)
         return kv_err_of_store(err);
     if (!every_version)
-        key_tree_cursor_show_newer_keys(view->rows);
-    key_tree_cursor_end_at(view->rows, keys);
-    err = key_tree_cursor_seek(view->rows, keys->start, &m->row, &m->row_found);
+        key_tree_cursor_show_newer_keys(view->keys);
+    key_tree_cursor_end_at(view->keys, keys);
+    err = key_tree_cursor_seek(view->keys, keys->start, &m->row, &m->row_found);
     if (err != STORE_OK)
         return kv_err_of_store(err);
     for (size_t i = 0; i < view->memtable_count; i++)
-        m->nodes[i] = node_settle(m, i, memtable_seek(view->memtables[i], keys->start, revision));
+        m->nodes[i] = skip_newer(m, i, memtable_seek(view->memtables[i], keys->start, revision));
     m->tree_only = memtables_are_exhausted(m);
-    view->is_walking = true;
+    view->is_scanning = true;
     return KV_OK;
 }
 
 uint64_t kv_merge_take_segments(struct kv_merge *m)
 {
-    uint64_t segments = m->segments + key_tree_cursor_take_layers(m->view->rows);
+    uint64_t segments = m->segments + key_tree_cursor_take_layers(m->view->keys);
     m->segments = 0;
     return segments;
 }
 
 void kv_merge_close(struct kv_merge *m)
 {
-    ASSERT(m->view->is_walking);
-    m->view->is_walking = false;
+    ASSERT(m->view->is_scanning);
+    m->view->is_scanning = false;
 }
 
 static enum kv_err sources_advance(struct kv_merge *m)
@@ -116,20 +116,20 @@ static enum kv_err sources_advance(struct kv_merge *m)
     m->tree_only = memtables_are_exhausted(m);
     if (!(m->sources & (1U << count)))
         return KV_OK;
-    return kv_err_of_store(key_tree_cursor_next(m->view->rows, &m->row, &m->row_found));
+    return kv_err_of_store(key_tree_cursor_next(m->view->keys, &m->row, &m->row_found));
 }
 
 /* The smallest record among the sources. `sources` has a bit for each source positioned at it, or
  * at any record of its key if one version per key is wanted. */
-struct first {
+struct min {
     struct slice key;
     int64_t revision;
     size_t source;
     uint32_t sources; /* 0: all sources are exhausted */
 };
 
-static void first_offer(const struct kv_merge *m, struct first *f, size_t source, struct slice key,
-                        int64_t revision)
+static void min_update(const struct kv_merge *m, struct min *f, size_t source, struct slice key,
+                       int64_t revision)
 {
     int order = f->sources == 0 ? -1 : slice_compare(key, f->key);
     bool same = order == 0;
@@ -140,32 +140,32 @@ static void first_offer(const struct kv_merge *m, struct first *f, size_t source
     uint32_t bit = 1U << source;
     if (order < 0) {
         uint32_t others = same ? f->sources : 0;
-        *f = (struct first){ .key = key, .revision = revision, .source = source };
+        *f = (struct min){ .key = key, .revision = revision, .source = source };
         f->sources = others | bit;
     } else if (same) {
         f->sources |= bit;
     }
 }
 
-struct offer {
+struct head {
     struct slice key;
     int64_t revision;
     size_t source;
 };
 
-/* Keeps the offers sorted by key length, then by source. */
-static void offer_insert(struct offer *offers, size_t count, struct offer offer)
+/* Keeps the sources' next records sorted by key length, then by source. */
+static void head_insert(struct head *heads, size_t count, struct head head)
 {
-    for (; count > 0 && offers[count - 1].key.size > offer.key.size; count--)
-        offers[count] = offers[count - 1];
-    offers[count] = offer;
+    for (; count > 0 && heads[count - 1].key.size > head.key.size; count--)
+        heads[count] = heads[count - 1];
+    heads[count] = head;
 }
 
-/* Shorter keys are offered first, so that no comparison reads more bytes than the winning key has.
+/* Shorter keys are tried first, so that no comparison reads more bytes than the winning key has.
  * Otherwise two sources positioned at long keys would be compared in full at every step. */
-static struct first first_find(const struct kv_merge *m)
+static struct min min_find(const struct kv_merge *m)
 {
-    struct offer offers[KV_MEMTABLES_MAX + 1];
+    struct head heads[KV_MEMTABLES_MAX + 1];
     size_t count = 0;
     size_t tree = m->view->memtable_count;
     for (size_t i = 0; i < tree; i++) {
@@ -173,13 +173,13 @@ static struct first first_find(const struct kv_merge *m)
         if (!node)
             continue;
         int64_t revision = is_too_new(m, node) ? 0 : memtable_revision(node);
-        offer_insert(offers, count++, (struct offer){ memtable_key(node), revision, i });
+        head_insert(heads, count++, (struct head){ memtable_key(node), revision, i });
     }
     if (m->row_found)
-        offer_insert(offers, count++, (struct offer){ m->row.key, m->row.mod.main, tree });
-    struct first f = { .sources = 0 };
+        head_insert(heads, count++, (struct head){ m->row.key, m->row.mod.main, tree });
+    struct min f = { .sources = 0 };
     for (size_t i = 0; i < count; i++)
-        first_offer(m, &f, offers[i].source, offers[i].key, offers[i].revision);
+        min_update(m, &f, heads[i].source, heads[i].key, heads[i].revision);
     return f;
 }
 
@@ -190,7 +190,7 @@ static enum kv_err row_next(struct kv_merge *m, struct kv_record *ret_record, bo
 {
     uint32_t row = 1U << m->view->memtable_count;
     if (m->sources & row) {
-        enum store_err err = key_tree_cursor_next(m->view->rows, &m->row, &m->row_found);
+        enum store_err err = key_tree_cursor_next(m->view->keys, &m->row, &m->row_found);
         if (err != STORE_OK)
             return kv_err_of_store(err);
     }
@@ -212,7 +212,7 @@ enum kv_err kv_merge_next(struct kv_merge *m, struct kv_record *ret_record, bool
     enum kv_err err = sources_advance(m);
     if (err != KV_OK)
         return err;
-    struct first f = first_find(m);
+    struct min f = min_find(m);
     m->sources = f.sources;
     *ret_found = f.sources != 0;
     if (!*ret_found)

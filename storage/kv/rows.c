@@ -73,14 +73,14 @@ enum kv_err kv_rows_open(struct kv_rows *walk, struct kv_view *view, struct slic
     return kv_err_of_store(err);
 }
 
-void kv_rows_within(struct kv_rows *walk, struct slice prefix)
+void kv_rows_set_prefix(struct kv_rows *walk, struct slice prefix)
 {
     ASSERT(prefix.size > 0 && prefix.size <= KV_ROW_PREFIX_BYTES_MAX);
     memcpy(walk->prefix, prefix.data, prefix.size);
     walk->prefix_bytes = prefix.size;
 }
 
-static bool is_within(const struct kv_rows *walk, struct slice key)
+static bool has_prefix(const struct kv_rows *walk, struct slice key)
 {
     return key.size >= walk->prefix_bytes &&
            memcmp(key.data, walk->prefix, walk->prefix_bytes) == 0;
@@ -94,7 +94,7 @@ void kv_rows_close(struct kv_rows *walk)
     walk->cursor = NULL;
 }
 
-static void steps_use(struct kv_rows *walk, const struct kv_record *row)
+static void steps_charge(struct kv_rows *walk, const struct kv_record *row)
 {
     uint64_t steps = 1 + kv_key_steps(row->key.size + row->value.size);
     if (walk->steps_left)
@@ -163,7 +163,7 @@ static enum store_err end_verify(struct kv_rows *walk)
     uint64_t end = checksum(walk->row.key, (uint64_t)walk->row.mod.main);
     if (end == walk->view->verified_end)
         return STORE_OK;
-    steps_use(walk, &walk->row);
+    steps_charge(walk, &walk->row);
     enum store_err err = row_load(walk, &walk->row);
     if (err == STORE_OK)
         walk->view->verified_end = end;
@@ -177,12 +177,12 @@ enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct sli
     struct kv_record row = { 0 };
     bool is_loaded;
     *ret_found = false;
-    while (lowest_find(walk, &row, &is_loaded) && is_within(walk, row.key)) {
+    while (lowest_find(walk, &row, &is_loaded) && has_prefix(walk, row.key)) {
         *ret_key = row.key;
         walk->is_paused = walk->steps_left && *walk->steps_left == 0;
         if (walk->is_paused)
             return KV_OK;
-        steps_use(walk, &row);
+        steps_charge(walk, &row);
         enum store_err err = is_loaded ? STORE_OK : row_load(walk, &row);
         if (err == STORE_OK)
             err = sources_advance(walk, row.key);

@@ -6,7 +6,7 @@
 /* The memtables must be pinned before the LMDB transaction is renewed. Otherwise one could be
  * missed:
  *   1. The view renews its transaction, which does not contain the memtable yet.
- *   2. The flush job publishes the memtable, and kv_flushed drops it.
+ *   2. The flush job commits the memtable to the store, and kv_flushed drops it.
  *   3. The view pins the memtables, and the records are in neither place. */
 static void memtables_pin(struct kv_view *view)
 {
@@ -60,7 +60,7 @@ enum kv_err kv_view_open(struct kv *kv, struct kv_view **ret_view)
         return err;
     }
     list_remove(&view->link);
-    view->values_are_current = false;
+    view->values_are_bound = false;
     kv->open_count++;
     *ret_view = view;
     return KV_OK;
@@ -71,7 +71,7 @@ void kv_view_close(struct kv_view *view)
     if (!view)
         return;
     ASSERT(view->memtable_count > 0); /* the view is open */
-    ASSERT(!view->is_walking);
+    ASSERT(!view->is_scanning);
     struct kv *kv = view->kv;
     mdb_txn_reset(view->txn);
     arena_reset(&view->decrypted);
@@ -85,7 +85,7 @@ struct kv *kv_view_kv(const struct kv_view *view)
     return view->kv;
 }
 
-uint32_t kv_views_open(const struct kv *kv)
+uint32_t kv_reader_count(const struct kv *kv)
 {
     return kv->open_count;
 }
@@ -119,11 +119,11 @@ static bool find_in_memtables(const struct kv_view *view, struct slice key, int6
 
 enum kv_err kv_view_values_open(struct kv_view *view)
 {
-    if (view->values_are_current)
+    if (view->values_are_bound)
         return KV_OK;
     int code = view->values ? mdb_cursor_renew(view->txn, view->values)
                             : mdb_cursor_open(view->txn, view->kv->trees.rev, &view->values);
-    view->values_are_current = code == 0;
+    view->values_are_bound = code == 0;
     return kv_err_of_store(store_err_of_mdb(code));
 }
 

@@ -39,30 +39,30 @@ void chunk_pool_init(struct chunk_pool *pool, size_t spare_bytes_max)
 
 void chunk_pool_done(struct chunk_pool *pool)
 {
-    list_free(&pool->odd);
+    list_free(&pool->irregular);
     list_free(&pool->spare);
     pool->bytes = 0;
 }
 
-static bool pool_has_too_much(const struct chunk_pool *pool)
+static bool pool_is_over_limit(const struct chunk_pool *pool)
 {
-    return pool->odd || pool->bytes > pool->spare_bytes_max;
+    return pool->irregular || pool->bytes > pool->spare_bytes_max;
 }
 
 bool chunk_pool_trim(struct chunk_pool *pool)
 {
-    if (!pool_has_too_much(pool))
+    if (!pool_is_over_limit(pool))
         return false;
-    struct chunk *chunk = chunk_pop(pool->odd ? &pool->odd : &pool->spare);
+    struct chunk *chunk = chunk_pop(pool->irregular ? &pool->irregular : &pool->spare);
     ASSERT(chunk);
     pool->bytes -= chunk->size;
     free(chunk);
-    return pool_has_too_much(pool);
+    return pool_is_over_limit(pool);
 }
 
 static void pool_give(struct chunk_pool *pool, struct chunk *chunk)
 {
-    chunk_push(chunk->size == CHUNK_BYTES_MAX ? &pool->spare : &pool->odd, chunk);
+    chunk_push(chunk->size == CHUNK_BYTES_MAX ? &pool->spare : &pool->irregular, chunk);
     pool->bytes += chunk->size;
 }
 

@@ -19,9 +19,9 @@ enum { CHUNK_BYTES_MIN = 16 * 1024, CHUNK_BYTES_MAX = 1024 * 1024 };
 struct chunk;
 
 struct chunk_pool {
-    struct chunk *spare; /* chunks of CHUNK_BYTES_MAX, for reuse */
-    struct chunk *odd;   /* chunks of other sizes, to be freed */
-    size_t bytes;        /* bytes in both lists */
+    struct chunk *spare;     /* chunks of CHUNK_BYTES_MAX, for reuse */
+    struct chunk *irregular; /* chunks of other sizes, to be freed */
+    size_t bytes;            /* bytes in both lists */
     size_t spare_bytes_max;
 };
 

@@ -11,19 +11,19 @@ struct key_interval {
 };
 
 /* Returns whether `key` is before the end. */
-static inline bool key_interval_reaches(const struct key_interval *k, struct slice key)
+static inline bool key_interval_ends_after(const struct key_interval *k, struct slice key)
 {
     return k->end_is_open || slice_compare(key, k->end) < 0;
 }
 
 static inline bool key_interval_has(const struct key_interval *k, struct slice key)
 {
-    return slice_compare(key, k->start) >= 0 && key_interval_reaches(k, key);
+    return slice_compare(key, k->start) >= 0 && key_interval_ends_after(k, key);
 }
 
 static inline bool key_interval_is_empty(const struct key_interval *k)
 {
-    return !key_interval_reaches(k, k->start);
+    return !key_interval_ends_after(k, k->start);
 }
 
 #endif

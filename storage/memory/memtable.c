@@ -3,14 +3,14 @@
  * are never unlinked, so readers need no other synchronization.
  *
  * A node's memory layout is
- *   upper-level links | level 0 link | struct memtable_node | key | struct rest
+ *   upper-level links | level 0 link | struct memtable_node | key | struct node_data
  * so a comparison usually touches one cache line, which holds the link, the key prefix as an
  * integer, the revision and the key. Values are stored separately to keep the nodes dense.
  *
- * Each upper-level link carries a sum: the total change of the nodes from its own up to, but not
+ * Each upper-level link carries a sum: the live key delta of the nodes from its own up to, but not
  * including, its target (the spans of Pugh's "A Skip List Cookbook", 1990, §3.4, as in Redis sorted
  * sets). One search thus yields the prefix sum at any position. At level 0, the sum is the node's
- * own change. Only the writer reads sums until the memtable is frozen.
+ * own delta. Only the writer reads sums until the memtable is frozen.
  *
  * The point lookup that each put needs uses a hash index (storage/memory/memtable_index.h). */
 #include "storage/memory/memtable.h"
@@ -25,21 +25,21 @@
 #include "storage/memory/memtable_index.h"
 
 enum {
-    HEIGHT_MAX = 12,  /* a quarter of the nodes reach the next level: enough for 16 M nodes */
-    MARK_NODES = 128, /* nodes inserted per mark */
-    VERSION_STEPS = 8 /* older versions to step over before a search is cheaper */
+    HEIGHT_MAX = 12,    /* a quarter of the nodes reach the next level: enough for 16 M nodes */
+    SAMPLE_NODES = 128, /* nodes inserted per sample */
+    VERSION_STEPS = 8   /* older versions to step over before a search is cheaper */
 };
 
 struct memtable_node {
     uint64_t prefix; /* the key's first 8 bytes as an integer, zero-padded */
     int64_t main;
     uint32_t key_bytes;
-    int8_t change; /* live key delta: 1, 0 or -1 */
+    int8_t delta; /* live key delta: 1, 0 or -1 */
     uint8_t key[];
 };
 
 /* Fields that comparisons do not need. They follow the key, aligned. */
-struct rest {
+struct node_data {
     _Atomic(struct memtable_node *) next_inserted;
     const uint8_t *value;
     int64_t create_revision;
@@ -57,8 +57,8 @@ struct finger {
     int64_t sum; /* sum of all nodes before it */
 };
 
-/* A sparse index of every MARK_NODES-th node in insertion order. */
-struct marks {
+/* A sparse index of every SAMPLE_NODES-th node in insertion order. */
+struct samples {
     const struct memtable_node **nodes;
     size_t count;
     size_t capacity;
@@ -71,9 +71,9 @@ struct memtable {
     /* The following fields are private to the writer. The finger holds, at each level, the last
      * inserted node or its predecessor. */
     struct finger finger[HEIGHT_MAX];
-    struct marks marks;
-    int64_t sum;         /* sum of all changes */
-    size_t change_count; /* number of nonzero changes */
+    struct samples samples;
+    int64_t sum;        /* sum of all deltas */
+    size_t delta_count; /* number of nonzero deltas */
     struct prng prng;
     struct chunks nodes;
     struct chunks values;
@@ -113,7 +113,7 @@ static int64_t *sum_at(const struct memtable_node *node, int level)
 /* Returns the sum of the nodes from this one up to its successor at this level. */
 static int64_t span_sum(const struct memtable_node *node, int level)
 {
-    return level == 0 ? node->change : *sum_at(node, level);
+    return level == 0 ? node->delta : *sum_at(node, level);
 }
 
 static struct memtable_node *link_load(const struct memtable_node *node, int level)
@@ -121,10 +121,10 @@ static struct memtable_node *link_load(const struct memtable_node *node, int lev
     return atomic_load_explicit(link_at(node, level), memory_order_acquire);
 }
 
-static struct rest *node_rest(const struct memtable_node *node)
+static struct node_data *data_of(const struct memtable_node *node)
 {
     size_t offset = round_up(offsetof(struct memtable_node, key) + node->key_bytes);
-    return (struct rest *)(void *)((uint8_t *)node + offset);
+    return (struct node_data *)(void *)((uint8_t *)node + offset);
 }
 
 static uint64_t key_prefix(struct slice key)
@@ -155,12 +155,12 @@ static struct memtable_node *node_alloc(struct memtable *m, size_t key_bytes, in
 {
     size_t links_bytes = (2 * (size_t)height - 1) * sizeof(struct memtable_node *);
     size_t node_bytes = round_up(offsetof(struct memtable_node, key) + key_bytes);
-    uint8_t *p = chunks_alloc(&m->nodes, links_bytes + node_bytes + sizeof(struct rest));
+    uint8_t *p = chunks_alloc(&m->nodes, links_bytes + node_bytes + sizeof(struct node_data));
     if (!p)
         return NULL;
     struct memtable_node *node = (struct memtable_node *)(void *)(p + links_bytes);
     node->key_bytes = (uint32_t)key_bytes;
-    node->change = 0;
+    node->delta = 0;
     for (int level = 0; level < height; level++)
         atomic_init(link_at(node, level), NULL);
     for (int level = 1; level < height; level++)
@@ -169,7 +169,7 @@ static struct memtable_node *node_alloc(struct memtable *m, size_t key_bytes, in
 }
 
 /* A put with version 1 creates a key, and a tombstone always deletes a live one. */
-static int8_t change_of(const struct kv_record *record)
+static int8_t delta_of(const struct kv_record *record)
 {
     if (record->tombstone)
         return -1;
@@ -188,19 +188,19 @@ static struct memtable_node *node_new(struct memtable *m, const struct kv_record
         return NULL;
     node->prefix = prefix;
     node->main = record->mod.main;
-    node->change = change_of(record);
+    node->delta = delta_of(record);
     slice_copy(node->key, record->key);
     if (value)
         memcpy(value, record->value.data, record->value.size);
-    struct rest *rest = node_rest(node);
-    *rest = (struct rest){ .value = value,
-                           .create_revision = record->create_revision,
-                           .version = record->version,
-                           .lease = record->lease,
-                           .checksum = record->checksum,
-                           .value_bytes = (uint32_t)record->value.size,
-                           .sub = record->mod.sub,
-                           .tombstone = record->tombstone };
+    struct node_data *node_data = data_of(node);
+    *node_data = (struct node_data){ .value = value,
+                                     .create_revision = record->create_revision,
+                                     .version = record->version,
+                                     .lease = record->lease,
+                                     .checksum = record->checksum,
+                                     .value_bytes = (uint32_t)record->value.size,
+                                     .sub = record->mod.sub,
+                                     .tombstone = record->tombstone };
     return node;
 }
 
@@ -250,7 +250,7 @@ void memtable_unref(struct memtable *m)
     memtable_unref(atomic_load_explicit(&m->rows, memory_order_relaxed));
     chunks_done(&m->nodes);
     chunks_done(&m->values);
-    free(m->marks.nodes);
+    free(m->samples.nodes);
     free(m);
 }
 
@@ -258,7 +258,7 @@ size_t memtable_bytes(const struct memtable *m)
 {
     const struct memtable *rows = memtable_rows(m);
     return sizeof *m + m->nodes.total_bytes + m->values.total_bytes +
-           m->marks.capacity * sizeof(struct memtable_node *) + (rows ? memtable_bytes(rows) : 0);
+           m->samples.capacity * sizeof(struct memtable_node *) + (rows ? memtable_bytes(rows) : 0);
 }
 
 size_t memtable_filled_bytes(const struct memtable *m)
@@ -353,23 +353,23 @@ static void height_raise(struct memtable *m, int height)
 /* Splits the spans that the new node falls into at its own levels, and adds to the spans above. */
 static void sums_add(struct memtable *m, struct memtable_node *node, int height)
 {
-    int64_t before = m->finger[0].sum + m->finger[0].node->change;
+    int64_t before = m->finger[0].sum + m->finger[0].node->delta;
     for (int level = 1; level < height; level++) {
         const struct finger *f = &m->finger[level];
         int64_t *whole = sum_at(f->node, level);
         int64_t left = before - f->sum;
-        *sum_at(node, level) = *whole - left + node->change;
+        *sum_at(node, level) = *whole - left + node->delta;
         *whole = left;
     }
     for (int level = 0; level < height; level++)
         m->finger[level].sum = before;
-    if (node->change == 0)
+    if (node->delta == 0)
         return;
     int in_use = atomic_load_explicit(&m->height, memory_order_relaxed);
     for (int level = height; level < in_use; level++)
-        *sum_at(m->finger[level].node, level) += node->change;
-    m->sum += node->change;
-    m->change_count++;
+        *sum_at(m->finger[level].node, level) += node->delta;
+    m->sum += node->delta;
+    m->delta_count++;
 }
 
 static void link_in(struct memtable *m, struct memtable_node *node, int height)
@@ -381,7 +381,7 @@ static void link_in(struct memtable *m, struct memtable_node *node, int height)
         m->finger[level].node = node;
     }
     if (m->last_inserted)
-        atomic_store_explicit(&node_rest(m->last_inserted)->next_inserted, node,
+        atomic_store_explicit(&data_of(m->last_inserted)->next_inserted, node,
                               memory_order_release);
     else
         atomic_store_explicit(&m->first_inserted, node, memory_order_release);
@@ -398,8 +398,8 @@ bool memtable_insert(struct memtable *m, const struct kv_record *record)
     ASSERT(record->key.size <= UINT32_MAX);
     ASSERT(record->value.size <= UINT32_MAX);
     ASSERT(m->count == 0 || revision_is_after(record->mod, m->last_mod));
-    bool is_mark = m->count % MARK_NODES == 0;
-    if (is_mark && !ARRAY_RESERVE(m->marks.nodes, m->marks.capacity, m->marks.count + 1))
+    bool is_sample = m->count % SAMPLE_NODES == 0;
+    if (is_sample && !ARRAY_RESERVE(m->samples.nodes, m->samples.capacity, m->samples.count + 1))
         return false;
     struct target t = target_of(record->key, record->mod.main);
     int height = height_draw(&m->prng);
@@ -412,8 +412,8 @@ bool memtable_insert(struct memtable *m, const struct kv_record *record)
     sums_add(m, node, height);
     link_in(m, node, height);
     memtable_index_put(&m->index, node);
-    if (is_mark)
-        m->marks.nodes[m->marks.count++] = node;
+    if (is_sample)
+        m->samples.nodes[m->samples.count++] = node;
     m->last_mod = record->mod;
     m->count++;
     return true;
@@ -532,45 +532,45 @@ int64_t memtable_revision(const struct memtable_node *node)
     return node->main;
 }
 
-int memtable_change(const struct memtable_node *node)
+int memtable_delta(const struct memtable_node *node)
 {
-    return node->change;
+    return node->delta;
 }
 
 struct kv_record memtable_record(const struct memtable_node *node)
 {
-    const struct rest *rest = node_rest(node);
+    const struct node_data *node_data = data_of(node);
     return (struct kv_record){ .key = slice_of(node->key, node->key_bytes),
-                               .value = slice_of(rest->value, rest->value_bytes),
-                               .mod = { .main = node->main, .sub = rest->sub },
-                               .create_revision = rest->create_revision,
-                               .version = rest->version,
-                               .lease = rest->lease,
-                               .tombstone = rest->tombstone,
-                               .value_bytes = rest->value_bytes,
-                               .checksum = rest->checksum };
+                               .value = slice_of(node_data->value, node_data->value_bytes),
+                               .mod = { .main = node->main, .sub = node_data->sub },
+                               .create_revision = node_data->create_revision,
+                               .version = node_data->version,
+                               .lease = node_data->lease,
+                               .tombstone = node_data->tombstone,
+                               .value_bytes = node_data->value_bytes,
+                               .checksum = node_data->checksum };
 }
 
 const struct memtable_node *memtable_next_inserted(const struct memtable *m,
                                                    const struct memtable_node *node)
 {
-    return atomic_load_explicit(node ? &node_rest(node)->next_inserted : &m->first_inserted,
+    return atomic_load_explicit(node ? &data_of(node)->next_inserted : &m->first_inserted,
                                 memory_order_acquire);
 }
 
 const struct memtable_node *memtable_seek_inserted(const struct memtable *m, int64_t revision)
 {
-    /* Find the last mark that is not too new, or else the first mark. */
+    /* Find the last sample that is not too new, or else the first one. */
     size_t low = 0;
-    size_t high = m->marks.count;
+    size_t high = m->samples.count;
     while (high - low > 1) {
         size_t middle = low + (high - low) / 2;
-        if (m->marks.nodes[middle]->main <= revision)
+        if (m->samples.nodes[middle]->main <= revision)
             low = middle;
         else
             high = middle;
     }
-    const struct memtable_node *node = m->marks.count > 0 ? m->marks.nodes[low] : NULL;
+    const struct memtable_node *node = m->samples.count > 0 ? m->samples.nodes[low] : NULL;
     while (node && node->main <= revision)
         node = memtable_next_inserted(m, node);
     return node;
@@ -584,20 +584,20 @@ static int64_t sum_before(const struct memtable *m, struct slice key)
     struct target t = target_of(key, INT64_MAX);
     struct finger before[HEIGHT_MAX];
     fingers_find(m, &t, before);
-    return before[0].sum + before[0].node->change;
+    return before[0].sum + before[0].node->delta;
 }
 
-int64_t memtable_live_change(const struct memtable *m, const struct key_interval *keys)
+int64_t memtable_live_delta(const struct memtable *m, const struct key_interval *keys)
 {
-    if (m->change_count == 0)
+    if (m->delta_count == 0)
         return 0;
     int64_t end = keys->end_is_open ? m->sum : sum_before(m, keys->end);
     return end - (keys->start.size > 0 ? sum_before(m, keys->start) : 0);
 }
 
-size_t memtable_change_count(const struct memtable *m)
+size_t memtable_delta_count(const struct memtable *m)
 {
-    return m->change_count;
+    return m->delta_count;
 }
 
 int64_t memtable_newest(const struct memtable *m)

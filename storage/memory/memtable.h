@@ -36,7 +36,7 @@ bool memtable_insert(struct memtable *m, const struct kv_record *record) MUST_US
 
 /* Inserts a change to a table row (storage/tree/table.h). Rows go into a nested memtable that is
  * created on demand and freed with this one. mod.main is the log index of the change; the only
- * other fields used are key, value, tombstone and sum. If a row changes twice at one index, the
+ * other fields used are key, value, tombstone and checksum. If a row changes twice at an index, the
  * later change wins. Returns false if out of memory. */
 bool memtable_insert_row(struct memtable *m, struct kv_record *row) MUST_USE;
 const struct memtable *memtable_rows(const struct memtable *m); /* NULL: none changed */
@@ -67,7 +67,7 @@ const struct memtable_node *memtable_next(const struct memtable_node *node);
 /* Return single fields of the record without touching the others. */
 struct slice memtable_key(const struct memtable_node *node);
 int64_t memtable_revision(const struct memtable_node *node);
-int memtable_change(const struct memtable_node *node); /* live key delta: 1, 0 or -1 */
+int memtable_delta(const struct memtable_node *node); /* live key delta: 1, 0 or -1 */
 
 /* Returns the whole record. Key and value point into the memtable. */
 struct kv_record memtable_record(const struct memtable_node *node);
@@ -80,10 +80,10 @@ const struct memtable_node *memtable_next_inserted(const struct memtable *m,
 
 /* Returns the net change in the number of live keys in `keys`, which must not be empty. Costs two
  * searches. */
-int64_t memtable_live_change(const struct memtable *m, const struct key_interval *keys);
+int64_t memtable_live_delta(const struct memtable *m, const struct key_interval *keys);
 
 /* Returns the number of records that create or delete a key. */
-size_t memtable_change_count(const struct memtable *m);
+size_t memtable_delta_count(const struct memtable *m);
 
 int64_t memtable_newest(const struct memtable *m); /* the newest revision; 0: empty */
 

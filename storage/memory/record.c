@@ -8,33 +8,33 @@
  * requires a new row format. Key and value are hashed separately, so that a byte cannot move from
  * one to the other unnoticed. */
 enum {
-    SUM_KEY = 0,
-    SUM_VALUE = 8,
-    SUM_KEY_BYTES = 16,
-    SUM_VALUE_BYTES = 20,
-    SUM_MAIN = 24,
-    SUM_SUB = 32,
-    SUM_TOMBSTONE = 36,
-    SUM_CREATE = 40,
-    SUM_VERSION = 48,
-    SUM_LEASE = 56,
-    SUM_BYTES = 64
+    AT_KEY = 0,
+    AT_VALUE = 8,
+    AT_KEY_BYTES = 16,
+    AT_VALUE_BYTES = 20,
+    AT_MAIN = 24,
+    AT_SUB = 32,
+    AT_TOMBSTONE = 36,
+    AT_CREATE = 40,
+    AT_VERSION = 48,
+    AT_LEASE = 56,
+    LAYOUT_BYTES = 64
 };
 
 uint64_t kv_record_checksum(const struct kv_record *record)
 {
     ASSERT(record->key.size <= UINT32_MAX);
     ASSERT(record->value.size <= UINT32_MAX);
-    uint8_t bytes[SUM_BYTES];
-    put_le64(bytes + SUM_KEY, checksum(record->key, 0));
-    put_le64(bytes + SUM_VALUE, checksum(record->value, 0));
-    put_le32(bytes + SUM_KEY_BYTES, (uint32_t)record->key.size);
-    put_le32(bytes + SUM_VALUE_BYTES, (uint32_t)record->value.size);
-    put_le64(bytes + SUM_MAIN, (uint64_t)record->mod.main);
-    put_le32(bytes + SUM_SUB, record->mod.sub);
-    put_le32(bytes + SUM_TOMBSTONE, record->tombstone);
-    put_le64(bytes + SUM_CREATE, (uint64_t)record->create_revision);
-    put_le64(bytes + SUM_VERSION, (uint64_t)record->version);
-    put_le64(bytes + SUM_LEASE, (uint64_t)record->lease);
+    uint8_t bytes[LAYOUT_BYTES];
+    put_le64(bytes + AT_KEY, checksum(record->key, 0));
+    put_le64(bytes + AT_VALUE, checksum(record->value, 0));
+    put_le32(bytes + AT_KEY_BYTES, (uint32_t)record->key.size);
+    put_le32(bytes + AT_VALUE_BYTES, (uint32_t)record->value.size);
+    put_le64(bytes + AT_MAIN, (uint64_t)record->mod.main);
+    put_le32(bytes + AT_SUB, record->mod.sub);
+    put_le32(bytes + AT_TOMBSTONE, record->tombstone);
+    put_le64(bytes + AT_CREATE, (uint64_t)record->create_revision);
+    put_le64(bytes + AT_VERSION, (uint64_t)record->version);
+    put_le64(bytes + AT_LEASE, (uint64_t)record->lease);
     return checksum(slice_of(bytes, sizeof bytes), 0);
 }

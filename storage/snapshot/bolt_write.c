@@ -21,7 +21,7 @@ struct level {
 };
 
 struct bolt_writer {
-    bool measures;
+    bool is_sizing;
     uint64_t page_count; /* as passed to bolt_writer_new */
     uint64_t next_page;
     struct level levels[LEVELS_MAX]; /* level 0: leaves */
@@ -49,7 +49,7 @@ static size_t level_bytes(const struct level *level)
 
 /* Copies the elements into their page. On disk, an offset is relative to its element, so add the
  * size of this element and the ones after it. */
-static void elements_place(uint8_t *to, const struct level *level, bool is_leaf)
+static void elements_copy(uint8_t *to, const struct level *level, bool is_leaf)
 {
     size_t at_offset = is_leaf ? 4 : 0;
     memcpy(to, level->elements.data, level->elements.size);
@@ -68,7 +68,7 @@ static bool level_write(struct bolt_writer *w, struct level *level, uint64_t *re
     *ret_page = w->next_page;
     w->next_page += pages;
     level->pages++;
-    if (w->measures)
+    if (w->is_sizing)
         return true;
     uint8_t *page = buffer_extend(&w->out, (size_t)pages * BOLT_PAGE_BYTES);
     if (page == NULL)
@@ -77,7 +77,7 @@ static bool level_write(struct bolt_writer *w, struct level *level, uint64_t *re
     page_header(page, *ret_page, is_leaf ? BOLT_LEAF : BOLT_BRANCH, level->count, pages);
     uint8_t *at = page + BOLT_PAGE_HEADER_BYTES;
     if (level->count > 0) {
-        elements_place(at, level, is_leaf);
+        elements_copy(at, level, is_leaf);
         at += level->elements.size;
         memcpy(at, level->data.data, level->data.size);
         at += level->data.size;
@@ -122,7 +122,7 @@ static uint8_t *element_add(struct bolt_writer *w, uint32_t at, struct slice key
     if (level->count == 0 && !buffer_add(&level->first_key, key))
         return NULL;
     uint8_t *element = buffer_extend(&level->elements, BOLT_ELEMENT_BYTES);
-    if (element == NULL || (!w->measures && !buffer_add(&level->data, key)))
+    if (element == NULL || (!w->is_sizing && !buffer_add(&level->data, key)))
         return NULL;
     level->count++;
     return element;
@@ -145,7 +145,7 @@ static bool child_add(struct bolt_writer *w, uint32_t at, struct slice key, uint
 static bool leaf_add(struct bolt_writer *w, struct slice key, struct slice value, uint32_t flags)
 {
     uint8_t *element = element_add(w, 0, key, value.size);
-    if (element == NULL || (!w->measures && !buffer_add(&w->levels[0].data, value)))
+    if (element == NULL || (!w->is_sizing && !buffer_add(&w->levels[0].data, value)))
         return false;
     struct level *leaf = &w->levels[0];
     put_le32(element, flags);
@@ -193,7 +193,7 @@ struct bolt_writer *bolt_writer_new(uint64_t page_count)
     struct bolt_writer *w = calloc(1, sizeof *w);
     if (w == NULL)
         return NULL;
-    w->measures = page_count == 0;
+    w->is_sizing = page_count == 0;
     w->page_count = page_count;
     w->next_page = FIRST_PAGES;
     /* A level holds one page or one large row, and the caller keeps taking the output. */
@@ -202,7 +202,7 @@ struct bolt_writer *bolt_writer_new(uint64_t page_count)
         struct level *level = &w->levels[i];
         level->elements = level->data = level->first_key = buffer_growable(BUFFER_UNCAPPED);
     }
-    if (w->measures)
+    if (w->is_sizing)
         return w;
     uint8_t *first = buffer_extend(&w->out, (size_t)FIRST_PAGES * BOLT_PAGE_BYTES);
     if (first == NULL) {
@@ -258,7 +258,7 @@ bool bolt_writer_end(struct bolt_writer *w)
             return false;
     }
     uint64_t root;
-    return tree_end(w, &root) && (w->measures || w->next_page == w->page_count);
+    return tree_end(w, &root) && (w->is_sizing || w->next_page == w->page_count);
 }
 
 uint64_t bolt_writer_page_count(const struct bolt_writer *w)

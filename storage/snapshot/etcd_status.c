@@ -28,7 +28,7 @@ static enum bolt_err bucket_hash(struct etcd_file *file, const char *name, uint3
 /* Returns a change's effect on the number of live keys. Compacted history keeps only each key's
  * newest version, so there a put creates the key whatever its version, and a tombstone deletes
  * nothing. */
-static int keys_change(const struct etcd_file *file, const struct kv_record *record)
+static int key_count_delta(const struct etcd_file *file, const struct kv_record *record)
 {
     if (record->mod.main <= file->compacted_revision)
         return !record->tombstone;
@@ -45,7 +45,7 @@ static enum bolt_err keys_count(struct etcd_file *file, struct etcd_status *stat
         struct kv_record record;
         err = etcd_walk_next(&walk, &record, &found);
         if (err == BOLT_OK && found)
-            count += keys_change(file, &record);
+            count += key_count_delta(file, &record);
     }
     status->key_count = count > 0 ? (uint64_t)count : 0;
     status->revision = etcd_file_revision(file, &walk);
@@ -84,7 +84,7 @@ static bool kept_update(struct kept *kept, const struct etcd_file *file,
                         const struct kv_record *record)
 {
     uint64_t key = map_key_of(&kept->revisions, record->key);
-    kept->key_count += keys_change(file, record);
+    kept->key_count += key_count_delta(file, record);
     if (record->mod.main <= file->compact_revision && !record->tombstone)
         return map_put(&kept->revisions, key, value_of(record));
     map_remove(&kept->revisions, key);

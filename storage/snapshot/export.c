@@ -33,19 +33,19 @@ struct pass {
 struct snapshot_export {
     struct store *store;
     const struct etcd_table *tables;
-    struct store_hold hold;
+    struct store_pin pin;
     struct store_state state;
     struct snapshot_export_read *reading;
     uint64_t offset; /* file offset of the next chunk to return */
 
     /* Owned by the job while it runs. */
-    struct arena arena;   /* for one row */
-    struct buffer packed; /* the row's value in etcd's format */
+    struct arena arena;    /* for one row */
+    struct buffer encoded; /* the row's value in etcd's format */
     struct pass pass;
     uint64_t pages_bytes; /* 0: not measured yet */
     struct trailer_writer *trailer;
-    uint64_t waiting_offset; /* file offset of `waiting` */
-    struct slice waiting; /* generated but not yet returned; owned by the writer or the trailer */
+    uint64_t output_offset; /* file offset of `output` */
+    struct slice output;    /* generated but not yet returned; owned by the writer or the trailer */
 };
 
 /* ---- rows ---- */
@@ -56,19 +56,19 @@ static enum snapshot_err record_put(struct snapshot_export *e, const struct kv_r
     size_t key_bytes = etcd_row_key(record, key);
     size_t size = etcd_row_value_size(record);
     if (e->pages_bytes > 0) { /* the measuring pass does not read the value */
-        buffer_truncate(&e->packed, 0);
-        uint8_t *to = buffer_extend(&e->packed, size);
+        buffer_truncate(&e->encoded, 0);
+        uint8_t *to = buffer_extend(&e->encoded, size);
         if (to == NULL)
             return SNAPSHOT_E_NOMEM;
         etcd_row_value_pack(record, to);
     }
     bool ok =
-        bolt_writer_put(e->pass.writer, slice_of(key, key_bytes), slice_of(e->packed.data, size));
+        bolt_writer_put(e->pass.writer, slice_of(key, key_bytes), slice_of(e->encoded.data, size));
     return ok ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
 
 /* If the newest revision has no row, writes the marker row that etcdutl uses for this case. */
-static enum snapshot_err revision_mark(struct snapshot_export *e)
+static enum snapshot_err marker_row_put(struct snapshot_export *e)
 {
     if (e->pass.last_revision >= e->state.revision || e->state.revision <= 1)
         return SNAPSHOT_OK;
@@ -97,7 +97,7 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
             break;
         *ret_ended = !found || record.mod.main > e->state.revision;
         if (*ret_ended) {
-            err = revision_mark(e);
+            err = marker_row_put(e);
             break;
         }
         err = record_put(e, &record);
@@ -220,8 +220,8 @@ static enum snapshot_err pass_begin(struct snapshot_export *e)
 {
     bolt_writer_free(e->pass.writer);
     e->pass = (struct pass){ .writer = bolt_writer_new(e->pages_bytes / BOLT_PAGE_BYTES) };
-    e->waiting = slice_of(NULL, 0);
-    e->waiting_offset = 0;
+    e->output = slice_of(NULL, 0);
+    e->output_offset = 0;
     if (e->pages_bytes > 0) {
         trailer_writer_free(e->trailer);
         e->trailer = trailer_writer_new(e->pages_bytes);
@@ -229,8 +229,8 @@ static enum snapshot_err pass_begin(struct snapshot_export *e)
     bool ok = e->pass.writer != NULL && (e->pages_bytes == 0 || e->trailer != NULL) &&
               bolt_writer_bucket(e->pass.writer, buckets[0].name);
     if (ok && e->pages_bytes > 0) {
-        e->waiting = bolt_writer_output(e->pass.writer);
-        trailer_writer_add(e->trailer, e->waiting);
+        e->output = bolt_writer_output(e->pass.writer);
+        trailer_writer_add(e->trailer, e->output);
     }
     return ok ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
 }
@@ -261,34 +261,34 @@ static uint64_t file_bytes(const struct snapshot_export *e)
     return e->pages_bytes + trailer_bytes(e->pages_bytes);
 }
 
-/* Generates the next part of the file into `waiting`. */
+/* Generates the next part of the file into `output`. */
 static enum snapshot_err file_advance(struct snapshot_export *e)
 {
-    e->waiting_offset += e->waiting.size;
+    e->output_offset += e->output.size;
     bolt_writer_output_taken(e->pass.writer);
-    e->waiting = slice_of(NULL, 0);
+    e->output = slice_of(NULL, 0);
     if (e->pass.ended) {
-        e->waiting = trailer_writer_end(e->trailer);
+        e->output = trailer_writer_end(e->trailer);
         return SNAPSHOT_OK;
     }
     enum snapshot_err err = pass_advance(e);
-    e->waiting = bolt_writer_output(e->pass.writer);
+    e->output = bolt_writer_output(e->pass.writer);
     if (err == SNAPSHOT_OK)
-        trailer_writer_add(e->trailer, e->waiting);
+        trailer_writer_add(e->trailer, e->output);
     return err;
 }
 
 /* Returns true if the next chunk has been generated. */
 static bool has_next(const struct snapshot_export *e)
 {
-    return e->pages_bytes > 0 && e->offset >= e->waiting_offset &&
-           e->offset - e->waiting_offset < e->waiting.size;
+    return e->pages_bytes > 0 && e->offset >= e->output_offset &&
+           e->offset - e->output_offset < e->output.size;
 }
 
 static enum snapshot_err advance(struct snapshot_export *e)
 {
     if (e->pages_bytes > 0)
-        return e->offset < e->waiting_offset ? pass_begin(e) : file_advance(e);
+        return e->offset < e->output_offset ? pass_begin(e) : file_advance(e);
     enum snapshot_err err = e->pass.writer == NULL ? pass_begin(e) : pass_advance(e);
     if (err != SNAPSHOT_OK || !e->pass.ended)
         return err;
@@ -306,29 +306,29 @@ static void read_run(struct io_job *job)
     }
     if (read->err != SNAPSHOT_OK || !has_next(e))
         return;
-    size_t from = (size_t)(e->offset - e->waiting_offset);
-    size_t size = e->waiting.size - from;
+    size_t from = (size_t)(e->offset - e->output_offset);
+    size_t size = e->output.size - from;
     size = size < SNAPSHOT_EXPORT_CHUNK_BYTES ? size : SNAPSHOT_EXPORT_CHUNK_BYTES;
-    read->bytes = slice_of(e->waiting.data + from, size);
+    read->bytes = slice_of(e->output.data + from, size);
 }
 
 /* ---- event loop side ---- */
 
 enum snapshot_err snapshot_export_open(struct snapshot_export **ret_export, struct store *store,
-                                       const struct etcd_table *tables, uint64_t hold_until_ms)
+                                       const struct etcd_table *tables, uint64_t pin_until_ms)
 {
     struct snapshot_export *e = calloc(1, sizeof *e);
     if (e == NULL)
         return SNAPSHOT_E_NOMEM;
     e->store = store;
     e->tables = tables;
-    e->packed = buffer_growable(BUFFER_UNCAPPED); /* one record */
+    e->encoded = buffer_growable(BUFFER_UNCAPPED); /* one record */
     e->state = *store_published(store);
     e->state.membership = slice_of(NULL, 0); /* the store's copy changes with the next flush */
-    e->hold.until_ms = hold_until_ms;
-    e->hold.index = (int64_t)e->state.applied.index;
-    list_init(&e->hold.link);
-    if (!store_hold_begin(store, &e->hold)) {
+    e->pin.until_ms = pin_until_ms;
+    e->pin.index = (int64_t)e->state.applied.index;
+    list_init(&e->pin.link);
+    if (!store_pin_add(store, &e->pin)) {
         free(e);
         return SNAPSHOT_E_BUSY;
     }
@@ -342,18 +342,18 @@ void snapshot_export_close(struct snapshot_export *e)
     if (e == NULL)
         return;
     ASSERT(e->reading == NULL);
-    store_hold_end(e->store, &e->hold);
+    store_pin_remove(e->store, &e->pin);
     bolt_writer_free(e->pass.writer);
     trailer_writer_free(e->trailer);
     arena_done(&e->arena);
-    buffer_done(&e->packed);
+    buffer_done(&e->encoded);
     free(e);
 }
 
-bool snapshot_export_hold(struct snapshot_export *e, uint64_t until_ms)
+bool snapshot_export_renew(struct snapshot_export *e, uint64_t until_ms)
 {
-    e->hold.until_ms = until_ms;
-    return !e->hold.ended;
+    e->pin.until_ms = until_ms;
+    return !e->pin.expired;
 }
 
 void snapshot_export_seek(struct snapshot_export *e, uint64_t offset)
@@ -362,14 +362,14 @@ void snapshot_export_seek(struct snapshot_export *e, uint64_t offset)
     e->offset = offset;
 }
 
-/* If a flush has ended the hold, it may have removed rows that the job was reading, so an error
+/* If a flush released the pin, it may have removed rows that the job was reading, so an error
  * from the job does not mean damage. */
 static void read_done(struct io_job *job)
 {
     struct snapshot_export_read *read = LIST_ENTRY(job, struct snapshot_export_read, job);
     struct snapshot_export *e = read->from;
     e->reading = NULL;
-    if (e->hold.ended)
+    if (e->pin.expired)
         read->err = SNAPSHOT_E_EXPIRED;
     if (read->err == SNAPSHOT_OK && e->pages_bytes > 0) {
         e->offset += read->bytes.size;
@@ -390,7 +390,7 @@ void snapshot_export_read(struct snapshot_export *e, struct snapshot_export_read
     read->remaining_bytes = 0;
     /* Queued behind long reads (IO_POOL_READ), each chunk could wait for a minute. */
     read->job = (struct io_job){
-        .run = read_run, .done = read_done, .pool = IO_POOL_CHUNK, .is_first = true
+        .run = read_run, .done = read_done, .pool = IO_POOL_CHUNK, .is_urgent = true
     };
     list_init(&read->job.link);
     io_offload(e->store->io, &read->job);

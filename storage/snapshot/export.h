@@ -15,7 +15,7 @@
  * Owner:    the caller; the store outlives the export.
  * Lifetime: open .. close, with no read running.
  * Thread:   the event loop. Nothing blocks; reads run as jobs (struct io).
- * Bounds:   one read at a time; at most STORE_HOLDS_MAX exports and snapshots per store.
+ * Bounds:   one read at a time; at most STORE_PINS_MAX exports and snapshots per store.
  * Errors:   all but SNAPSHOT_E_SEQ are final for the export. SNAPSHOT_E_CORRUPT means that a local
  *           row is damaged and the node needs repair. */
 #ifndef STORAGE_SNAPSHOT_EXPORT_H
@@ -31,13 +31,13 @@ struct snapshot_export;
 
 /* `tables` must outlive the export. For SNAPSHOT_E_BUSY, see snapshot_source_open. */
 enum snapshot_err snapshot_export_open(struct snapshot_export **ret_export, struct store *store,
-                                       const struct etcd_table *tables, uint64_t hold_until_ms)
+                                       const struct etcd_table *tables, uint64_t pin_until_ms)
     MUST_USE;
 
 void snapshot_export_close(struct snapshot_export *e); /* accepts NULL */
 
-/* Changes the deadline. Returns false if the hold has already expired. */
-bool snapshot_export_hold(struct snapshot_export *e, uint64_t until_ms);
+/* Changes the deadline. Returns false if the pin has already expired. */
+bool snapshot_export_renew(struct snapshot_export *e, uint64_t until_ms);
 
 /* Sets the offset of the next read, forwards or backwards. No read may be running. If `offset` is
  * past the end of the file, the next read returns SNAPSHOT_E_SEQ. */

@@ -38,7 +38,7 @@
  *       48    8  checksum: kv_record_checksum, computed at apply and checked end to end
  *       56    -  key, value
  *
- * A table row has format 2 and the same layout, but all numbers except the sizes and the sum are 0.
+ * A table row has format 2 and the same layout, with all numbers 0 but the sizes and checksum.
  * The receiver treats it as changed at the snapshot's log index.
  *
  * Future formats must keep the offsets of the checksum, magic and format, and the range that the

@@ -50,7 +50,7 @@ static struct kv_record table_record(const struct memtable_node *node)
     return row;
 }
 
-static void row_count(struct snapshot_import *import, const struct kv_record *row)
+static void row_account(struct snapshot_import *import, const struct kv_record *row)
 {
     struct store_state *state = &import->meta.state;
     state->state_hash = checksum_u64(state->state_hash, row->checksum);
@@ -64,7 +64,7 @@ static enum bolt_err rows_scan(struct snapshot_import *import)
     struct etcd_walk walk;
     for (const struct memtable_node *at = import->table_row; at; at = memtable_next(at)) {
         struct kv_record row = table_record(at);
-        row_count(import, &row);
+        row_account(import, &row);
     }
     enum bolt_err err = etcd_walk_open(&walk, import->file);
     for (bool found = err == BOLT_OK; found;) {
@@ -73,7 +73,7 @@ static enum bolt_err rows_scan(struct snapshot_import *import)
         found = found && err == BOLT_OK;
         if (!found)
             break;
-        row_count(import, &record);
+        row_account(import, &record);
         progress_report(import, walk.read_bytes, false);
     }
     import->meta.state.revision = etcd_file_revision(import->file, &walk);

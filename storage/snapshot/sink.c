@@ -13,7 +13,7 @@ enum {
     META_ARENA_BYTES_MAX = 4 * SNAPSHOT_META_BYTES_MAX,
 };
 
-/* A member this far behind has nothing more urgent to do. */
+/* Not the low-priority background pool: the member cannot catch up until this is done. */
 static const enum io_pool sink_pool = IO_POOL_DISK;
 
 /* Records waiting to be written to the rev tree, already in its order. */
@@ -105,7 +105,7 @@ static enum store_err pending_write(struct pending *p, struct store_writer *w,
 
 static enum store_err memtable_write(struct snapshot_sink *sink, struct store_writer *w)
 {
-    enum store_err err = store_counts_batch(w, sink->memtable);
+    enum store_err err = store_counts_load(w, sink->memtable);
     if (err == STORE_OK)
         err = store_keys_write(w, sink->memtable, INT64_MAX, NULL);
     if (err == STORE_OK)

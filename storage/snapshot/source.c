@@ -28,7 +28,7 @@ struct snapshot_source {
     struct store *store;
     uint64_t id;
     uint32_t row_bytes_max;
-    struct store_hold hold;
+    struct store_pin pin;
     struct store_state state;
     struct arena meta_arena;
     struct slice meta; /* for the first chunk */
@@ -46,8 +46,8 @@ struct snapshot_source {
     /* Owned by the job while it runs. */
     struct cursor from;
     struct cursor to;
-    struct arena arena;    /* for one row */
-    struct kv_record kept; /* arena row that continues in the next chunk; mod.main 0: none */
+    struct arena arena;       /* for one row */
+    struct kv_record partial; /* arena row that continues in the next chunk; mod.main 0: none */
 };
 
 /* ---- lifecycle ---- */
@@ -82,14 +82,14 @@ enum snapshot_err snapshot_source_open(struct snapshot_source **ret_source, stru
     source->store = store;
     source->id = options->id;
     source->row_bytes_max = options->row_bytes_max;
-    source->hold.until_ms = options->hold_until_ms;
-    list_init(&source->hold.link);
+    source->pin.until_ms = options->pin_until_ms;
+    list_init(&source->pin.link);
     arena_init(&source->arena, ARENA_BYTES_MAX);
     arena_init(&source->meta_arena, META_ARENA_BYTES_MAX);
     cursor_at(source, 0)->chain = snapshot_chain_start(options->id);
     enum snapshot_err err = meta_build(source) ? SNAPSHOT_OK : SNAPSHOT_E_NOMEM;
-    source->hold.index = (int64_t)source->state.applied.index;
-    if (err == SNAPSHOT_OK && !store_hold_begin(store, &source->hold))
+    source->pin.index = (int64_t)source->state.applied.index;
+    if (err == SNAPSHOT_OK && !store_pin_add(store, &source->pin))
         err = SNAPSHOT_E_BUSY;
     if (err != SNAPSHOT_OK) {
         arena_done(&source->meta_arena);
@@ -105,7 +105,7 @@ void snapshot_source_close(struct snapshot_source *source)
     if (source == NULL)
         return;
     ASSERT(source->reading == NULL);
-    store_hold_end(source->store, &source->hold);
+    store_pin_remove(source->store, &source->pin);
     arena_done(&source->arena);
     arena_done(&source->meta_arena);
     free(source);
@@ -116,10 +116,10 @@ struct raft_pos snapshot_source_pos(const struct snapshot_source *source)
     return source->state.applied;
 }
 
-bool snapshot_source_hold(struct snapshot_source *source, uint64_t until_ms)
+bool snapshot_source_renew(struct snapshot_source *source, uint64_t until_ms)
 {
-    source->hold.until_ms = until_ms;
-    return !source->hold.ended;
+    source->pin.until_ms = until_ms;
+    return !source->pin.expired;
 }
 
 struct snapshot_progress snapshot_source_progress(const struct snapshot_source *source)
@@ -187,13 +187,13 @@ static enum store_err record_find(struct snapshot_source *source, MDB_txn *txn,
                                   struct kv_record *ret_record, bool *ret_found)
 {
     const struct cursor *at = &source->to;
-    const struct kv_record *kept = &source->kept;
-    if (at->offset > 0 && kept->mod.main == at->mod.main && kept->mod.sub == at->mod.sub) {
-        *ret_record = *kept;
+    const struct kv_record *partial = &source->partial;
+    if (at->offset > 0 && partial->mod.main == at->mod.main && partial->mod.sub == at->mod.sub) {
+        *ret_record = *partial;
         *ret_found = true;
         return STORE_OK;
     }
-    source->kept = (struct kv_record){ 0 };
+    source->partial = (struct kv_record){ 0 };
     arena_reset(&source->arena);
     enum store_err err = rev_tree_next(txn, source->store->trees.rev, at->mod, &source->arena,
                                        ret_record, ret_found);
@@ -234,7 +234,7 @@ static bool cursor_move(struct snapshot_source *source, const struct kv_record *
     if (at->offset < SNAPSHOT_ROW_HEADER_BYTES + record->key.size + record->value.size) {
         /* Only a record that spans several tree rows is copied into the arena. */
         if (at->tables_ended && record->key.size + record->value.size > REV_TREE_CHUNK_BYTES)
-            source->kept = *record;
+            source->partial = *record;
         return false;
     }
     at->mod.sub += at->tables_ended;
@@ -309,26 +309,26 @@ static void read_run(struct io_job *job)
 
 /* ---- event loop side ---- */
 
-/* The hold covers unacknowledged chunks, which may be read again, and any chunk that a job is
+/* The pin covers unacknowledged chunks, which may be read again, and any chunk that a job is
  * reading, even if it is acknowledged in the meantime. */
-static void hold_advance(struct snapshot_source *source)
+static void pin_advance(struct snapshot_source *source)
 {
     const struct cursor *acked = cursor_at(source, source->acked);
     const struct cursor *from = source->reading != NULL ? &source->from : acked;
-    source->hold.revision = from->mod.main < acked->mod.main ? from->mod.main : acked->mod.main;
+    source->pin.revision = from->mod.main < acked->mod.main ? from->mod.main : acked->mod.main;
     if (from->tables_ended && acked->tables_ended)
-        source->hold.index = INT64_MAX;
+        source->pin.index = INT64_MAX;
 }
 
-/* If a flush has ended the hold, it may have removed rows that the job was reading, so an error
+/* If a flush released the pin, it may have removed rows that the job was reading, so an error
  * from the job does not mean damage. */
 static void read_done(struct io_job *job)
 {
     struct snapshot_read *read = LIST_ENTRY(job, struct snapshot_read, job);
     struct snapshot_source *source = read->source;
     source->reading = NULL;
-    hold_advance(source);
-    if (source->hold.ended)
+    pin_advance(source);
+    if (source->pin.expired)
         read->err = SNAPSHOT_E_EXPIRED;
     if (read->err != SNAPSHOT_OK) {
         block_unref(read->block);
@@ -342,7 +342,7 @@ static void read_done(struct io_job *job)
     read->done(read);
 }
 
-/* Reports an expired hold asynchronously, like any other error. */
+/* Reports an expired pin asynchronously, like any other error. */
 static void expired_run(struct io_job *job)
 {
     struct snapshot_read *read = LIST_ENTRY(job, struct snapshot_read, job);
@@ -368,7 +368,7 @@ void snapshot_source_read(struct snapshot_source *source, struct snapshot_read *
     read->chunk = slice_of(NULL, 0);
     read->last = false;
     /* A member is waiting for each chunk, and would time out behind long reads (IO_POOL_READ). */
-    read->job = (struct io_job){ .run = source->hold.ended ? expired_run : read_run,
+    read->job = (struct io_job){ .run = source->pin.expired ? expired_run : read_run,
                                  .done = read_done,
                                  .pool = IO_POOL_DISK };
     list_init(&read->job.link);
@@ -381,7 +381,7 @@ bool snapshot_source_ack(struct snapshot_source *source, uint64_t next_seq)
         return false;
     if (next_seq > source->acked) {
         source->acked = next_seq;
-        hold_advance(source);
+        pin_advance(source);
     }
     return true;
 }

@@ -5,16 +5,16 @@
  * stays open and no free pages are pinned. An unacknowledged chunk can be read again, with
  * identical bytes.
  *
- * This requires a hold: while the source is open, compaction (storage/store/compact.c) trails the
+ * This requires a pin: while the source is open, compaction (storage/store/compact.c) trails the
  * stream and touches no change at or after the first unacknowledged chunk. Otherwise a record could
- * be sent, and its tombstone compacted away before being sent. A hold has a deadline, which the
+ * be sent, and its tombstone compacted away before being sent. A pin has a deadline, which the
  * owner extends while the receiver makes progress. After the deadline, the next compacting flush
- * ends the hold, and all later reads return SNAPSHOT_E_EXPIRED.
+ * releases the pin, and all later reads return SNAPSHOT_E_EXPIRED.
  *
  * Owner:    the caller; the store outlives the source.
  * Lifetime: open .. close, with no read running.
  * Thread:   the event loop. Nothing blocks; reads run as jobs (struct io).
- * Bounds:   one read at a time, SNAPSHOT_WINDOW_MAX unacknowledged chunks, and STORE_HOLDS_MAX
+ * Bounds:   one read at a time, SNAPSHOT_WINDOW_MAX unacknowledged chunks, and STORE_PINS_MAX
  *           sources per store. Each read allocates one chunk, which the caller then owns.
  * Errors:   all are final for the source. SNAPSHOT_E_CORRUPT means that a local row is damaged and
  *           the node needs repair. */
@@ -32,11 +32,11 @@ struct snapshot_source;
 struct snapshot_source_options {
     uint64_t id;            /* in every chunk; chosen at random by the caller */
     uint32_t row_bytes_max; /* of a chunk: [SNAPSHOT_ROW_BYTES_MIN, SNAPSHOT_ROW_BYTES_MAX] */
-    uint64_t hold_until_ms; /* on the io's clock */
+    uint64_t pin_until_ms;  /* on the io's clock */
 };
 
 /* Opens a source without reading anything yet. The store must have published something
- * (applied.index > 0, asserted). Returns SNAPSHOT_E_NOMEM, or SNAPSHOT_E_BUSY if STORE_HOLDS_MAX
+ * (applied.index > 0, asserted). Returns SNAPSHOT_E_NOMEM, or SNAPSHOT_E_BUSY if STORE_PINS_MAX
  * sources are open or a flush is running, since its compaction could pass the published state. In
  * that case, retry from the flush's `done` callback or later. */
 enum snapshot_err snapshot_source_open(struct snapshot_source **ret_source, struct store *store,
@@ -45,8 +45,8 @@ enum snapshot_err snapshot_source_open(struct snapshot_source **ret_source, stru
 /* Returns the receiver's log position after installing the snapshot. */
 struct raft_pos snapshot_source_pos(const struct snapshot_source *source);
 
-/* Changes the deadline. Returns false if the hold has already expired. */
-bool snapshot_source_hold(struct snapshot_source *source, uint64_t until_ms);
+/* Changes the deadline. Returns false if the pin has already expired. */
+bool snapshot_source_renew(struct snapshot_source *source, uint64_t until_ms);
 
 struct snapshot_read {
     uint64_t seq; /* acknowledged <= seq <= highest read + 1, and not past the last chunk */

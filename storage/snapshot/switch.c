@@ -102,8 +102,8 @@ enum store_err store_switch(const char *data_dir)
 
 /* Checks whether store.new has published anything, and at which position. A store that cannot be
  * opened is incomplete. */
-static enum store_err new_inspect(const char *data_dir, const struct store_options *options,
-                                  bool *ret_complete, struct raft_pos *ret_pos)
+static enum store_err new_store_inspect(const char *data_dir, const struct store_options *options,
+                                        bool *ret_complete, struct raft_pos *ret_pos)
 {
     char path[STORE_PATH_BYTES_MAX];
     struct error error;
@@ -123,9 +123,9 @@ static enum store_err new_inspect(const char *data_dir, const struct store_optio
     return err;
 }
 
-static enum store_err new_resolve(const char *data_dir, const struct store_options *store,
-                                  const struct journal_options *journal,
-                                  enum store_switch_outcome *ret_outcome)
+static enum store_err new_store_resolve(const char *data_dir, const struct store_options *store,
+                                        const struct journal_options *journal,
+                                        enum store_switch_outcome *ret_outcome)
 {
     bool is_reset;
     struct raft_pos reset = { 0 };
@@ -137,7 +137,7 @@ static enum store_err new_resolve(const char *data_dir, const struct store_optio
     bool is_complete = false;
     struct raft_pos pos = { 0 };
     if (is_reset) {
-        enum store_err err = new_inspect(data_dir, store, &is_complete, &pos);
+        enum store_err err = new_store_inspect(data_dir, store, &is_complete, &pos);
         if (err != STORE_OK)
             return err;
     }
@@ -158,7 +158,7 @@ enum store_err store_switch_recover(const char *data_dir, const struct store_opt
     *ret_outcome = STORE_SWITCH_NONE;
     enum store_err err = dir_sync(data_dir);
     if (err == STORE_OK && dir_exists(data_dir, STORE_DIR_NEW))
-        err = new_resolve(data_dir, store, journal, ret_outcome);
+        err = new_store_resolve(data_dir, store, journal, ret_outcome);
     /* If there is no store, the previous one is better than none. */
     bool is_missing = !dir_exists(data_dir, STORE_DIR);
     if (err == STORE_OK && is_missing && dir_exists(data_dir, STORE_DIR_OLD))

@@ -22,7 +22,7 @@ static const uint8_t magic[MAGIC_BYTES] = "HFSEAL\0";
 
 /* ---- layout ---- */
 
-static uint64_t trailer_bytes(uint64_t pages_bytes)
+static uint64_t padded_bytes(uint64_t pages_bytes)
 {
     uint64_t blocks = (pages_bytes + TRAILER_BLOCK_BYTES - 1) / TRAILER_BLOCK_BYTES;
     uint64_t used = 8 * blocks + TRAILER_FOOTER_BYTES;
@@ -31,7 +31,7 @@ static uint64_t trailer_bytes(uint64_t pages_bytes)
 
 uint64_t trailer_bytes(uint64_t pages_bytes)
 {
-    return trailer_bytes(pages_bytes) + ETCD_SHA256_BYTES;
+    return padded_bytes(pages_bytes) + ETCD_SHA256_BYTES;
 }
 
 static uint64_t trailer_checksum(const uint8_t *trailer, size_t size)
@@ -152,7 +152,7 @@ static enum trailer_verdict trailer_load(struct check *c)
         get_le32(footer + AT_FORMAT) != TRAILER_FORMAT ||
         get_le32(footer + AT_BLOCK_BYTES) != TRAILER_BLOCK_BYTES || pages_bytes > c->hashed_bytes ||
         pages_bytes % TRAILER_PAGE_BYTES != 0 ||
-        trailer_bytes(pages_bytes) != c->hashed_bytes - pages_bytes)
+        padded_bytes(pages_bytes) != c->hashed_bytes - pages_bytes)
         return verdict;
     size_t size = (size_t)(c->hashed_bytes - pages_bytes);
     uint8_t *trailer = malloc(size);

@@ -30,21 +30,21 @@ struct store_visible {
 enum store_err store_visible_get(struct store *s, MDB_txn *txn, struct store_visible *ret_visible)
     MUST_USE;
 
-/* Holds back cleanup for an outgoing snapshot. Superseded versions are kept for key changes from
+/* Pins old versions for an outgoing snapshot. Superseded versions are kept for key changes from
  * `revision` on, and for table row changes above log index `index`. Embedded in its owner, and used
  * on the event loop. */
-struct store_hold {
+struct store_pin {
     struct list link;
     int64_t revision;  /* may increase */
     int64_t index;     /* may increase; INT64_MAX: all system table rows are sent */
     uint64_t until_ms; /* on the io's clock; may change */
-    bool ended;        /* the deadline passed, and a flush ended the hold */
+    bool expired;      /* the deadline passed, and a flush released the pin */
 };
 
-/* Returns false if there are already STORE_HOLDS_MAX holds, or while a flush is running, because it
- * would not see the new hold. */
-bool store_hold_begin(struct store *s, struct store_hold *hold) MUST_USE;
-void store_hold_end(struct store *s, struct store_hold *hold);
+/* Returns false if there are already STORE_PINS_MAX pins, or while a flush is running, because it
+ * would not see the new pin. */
+bool store_pin_add(struct store *s, struct store_pin *pin) MUST_USE;
+void store_pin_remove(struct store *s, struct store_pin *pin);
 
 /* Durably remove or rename an environment's directory in the data directory (snapshot/switch.c).
  * Removing one that does not exist succeeds. */

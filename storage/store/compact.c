@@ -8,7 +8,7 @@
  * many changes and then remove the superseded rows in tree order, writing each page about once.
  * Each flush resumes the sweep where the previous one stopped.
  *
- * A sweep lives only in memory. After a crash, or when a snapshot starts (hold.c), it restarts at
+ * A sweep lives only in memory. After a crash, or when a snapshot starts (pin.c), it restarts at
  * the published compacted revision. For that to work, rows must be removed in this order:
  *   1. Superseded versions are removed from the rev tree, oldest first. The changes themselves
  *      stay, so the next sweep finds them. Only reads below the compact revision could miss these
@@ -43,7 +43,7 @@ struct store_sweep {
     enum phase phase;
     size_t at;                      /* the phase's next item */
     struct kv_revision next;        /* the first change not yet collected */
-    int64_t ends_at;                /* all changes up to this revision are collected */
+    int64_t collected_to;           /* all changes up to this revision are collected */
     int64_t compact_revision;       /* as of the start; a later one needs a new sweep */
     struct change *changes;         /* by key, then newest first, after collection */
     struct kv_revision *superseded; /* sorted, once all are found */
@@ -76,7 +76,7 @@ static enum store_err sweep_begin(const struct store_writer *w, uint64_t rows_ma
     uint64_t rows = rows_max / PHASE_COUNT + 1;
     bool is_small = rows < SWEEP_CHANGES_MAX / FLUSHES_PER_SWEEP;
     sweep->count_max = is_small ? rows * FLUSHES_PER_SWEEP : SWEEP_CHANGES_MAX;
-    sweep->next.main = sweep->ends_at = w->publish.compacted_revision;
+    sweep->next.main = sweep->collected_to = w->publish.compacted_revision;
     sweep->compact_revision = w->publish.compact_revision;
     arena_init(&sweep->keys, SWEEP_KEY_BYTES_MAX + REV_TREE_RECORD_BYTES_MAX);
     arena_init(&sweep->record, ARENA_BYTES_MAX);
@@ -94,7 +94,7 @@ static int64_t compact_end(const struct store_writer *w)
 
 static bool is_past_end(const struct store_writer *w, const struct store_sweep *sweep)
 {
-    return sweep->next.main > compact_end(w) || sweep->ends_at > compact_end(w);
+    return sweep->next.main > compact_end(w) || sweep->collected_to > compact_end(w);
 }
 
 /* ---- phases: each call handles one item, and sets *ret_ended when none is left ---- */
@@ -119,8 +119,8 @@ static enum store_err collect(struct store_writer *w, struct store_sweep *sweep,
     bool is_last = !found || record.mod.main > compact_end(w);
     /* A revision counts as compacted only once all its keys are done. */
     int64_t complete = is_last ? compact_end(w) : record.mod.main - 1;
-    if (complete > sweep->ends_at)
-        sweep->ends_at = complete;
+    if (complete > sweep->collected_to)
+        sweep->collected_to = complete;
     bool is_full =
         sweep->change_count == sweep->count_max || sweep->keys.total_bytes > SWEEP_KEY_BYTES_MAX;
     *ret_ended = is_last || is_full;
@@ -176,7 +176,7 @@ static enum store_err find(struct store_writer *w, struct store_sweep *sweep, bo
 
 /* Estimates the bytes dirtied by each of `count` removals in tree order: a leaf and occasionally a
  * merged neighbor, shared with any other removals on that leaf. */
-static uint64_t removed_bytes(const struct store_writer *w, MDB_dbi tree, size_t count)
+static uint64_t removal_cost(const struct store_writer *w, MDB_dbi tree, size_t count)
 {
     uint64_t leaf_bytes = w->store->page_bytes + w->store->page_bytes / 4;
     MDB_stat stat;
@@ -195,7 +195,7 @@ static enum store_err remove_next(struct store_writer *w, struct store_sweep *sw
     enum store_err err = rev_tree_remove(w->txn, tree, sweep->superseded[sweep->at++]);
     if (err != STORE_OK)
         return err;
-    return store_writer_reserve(w, removed_bytes(w, tree, sweep->superseded_count));
+    return store_writer_reserve(w, removal_cost(w, tree, sweep->superseded_count));
 }
 
 struct pruning {
@@ -210,7 +210,7 @@ static enum store_err on_pruned(void *owner, const struct kv_record *record)
     if (record->mod.main < p->revision)
         return STORE_OK;
     MDB_dbi tree = p->writer->store->trees.rev;
-    p->dirty_bytes += removed_bytes(p->writer, tree, 1);
+    p->dirty_bytes += removal_cost(p->writer, tree, 1);
     return rev_tree_remove(p->writer->txn, tree, record->mod);
 }
 
@@ -225,13 +225,13 @@ static enum store_err prune(struct store_writer *w, struct store_sweep *sweep, b
     sweep->item_bytes = change->key.size;
     if (at > 0 && is_same_key(sweep, at - 1, at))
         return STORE_OK;
-    bool with_itself = change->tombstone && change->mod.main < sweep->compact_revision;
+    bool inclusive = change->tombstone && change->mod.main < sweep->compact_revision;
     MDB_dbi tree = w->store->trees.key;
     struct pruning p = { .writer = w,
                          .revision = change->mod.main,
-                         .dirty_bytes = removed_bytes(w, tree, sweep->change_count) };
+                         .dirty_bytes = removal_cost(w, tree, sweep->change_count) };
     enum store_err err =
-        key_tree_prune(w->txn, tree, change->key, change->mod.main, with_itself, on_pruned, &p);
+        key_tree_prune(w->txn, tree, change->key, change->mod.main, inclusive, on_pruned, &p);
     return err == STORE_OK ? store_writer_reserve(w, p.dirty_bytes) : err;
 }
 
@@ -241,8 +241,8 @@ static enum store_err prune(struct store_writer *w, struct store_sweep *sweep, b
  * even if it was requested during this one. */
 static void next_sweep(struct store_writer *w, struct store_sweep *sweep)
 {
-    w->publish.compacted_revision = sweep->ends_at;
-    if (sweep->ends_at == sweep->compact_revision) {
+    w->publish.compacted_revision = sweep->collected_to;
+    if (sweep->collected_to == sweep->compact_revision) {
         store_sweep_drop(w->store);
         return;
     }

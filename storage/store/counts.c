@@ -1,6 +1,6 @@
 /* Maintains the live key counts during flushes and snapshot installs.
  *
- * LMDB must always publish a revision together with the counts for exactly that revision:
+ * A revision must be published (made visible to readers) together with its exact counts:
  *   1. A flush takes several transactions. All but one commit with an unchanged meta row, so
  *      readers and recovery still see the previous revision and must see its counts. All changes to
  *      the count tree are therefore made in the one transaction that publishes.
@@ -30,102 +30,102 @@ static uint64_t txn_changes_max(const struct store *s)
     return s->dirty_bytes_max / 2 / (2 * s->page_bytes);
 }
 
-static enum store_err keys_before(struct store_writer *w, int64_t revision,
-                                  struct key_tree_cursor **ret_cursor)
+static enum store_err old_keys_open(struct store_writer *w, int64_t revision,
+                                    struct key_tree_cursor **ret_cursor)
 {
     return key_tree_cursor_open(w->txn, w->store->trees.key, revision, false, ret_cursor);
 }
 
-/* Counts a key that is created (change 1) or deleted (-1). Its tombstone needs a row in both the
+/* Counts a key that is created (delta 1) or deleted (-1). Its tombstone needs a row in both the
  * rev and key trees, in pages that may be half empty. */
-static enum store_err key_count(struct count_tree_writer *counts, struct store_state *state,
-                                struct slice key, int change)
+static enum store_err key_account(struct count_tree_writer *counts, struct store_state *state,
+                                  struct slice key, int delta)
 {
     enum { ROWS_BYTES = 96, SLACK_BYTES_MAX = 2560 };
     uint64_t slack = 2 * key.size < SLACK_BYTES_MAX ? 2 * key.size : SLACK_BYTES_MAX;
     uint64_t bytes = ROWS_BYTES + key.size + slack;
-    if (change > 0)
+    if (delta > 0)
         state->tombstone_bytes += bytes;
     else
         state->tombstone_bytes -= bytes < state->tombstone_bytes ? bytes : state->tombstone_bytes;
-    return count_tree_change(counts, key, change);
+    return count_tree_change(counts, key, delta);
 }
 
 /* ---- flushes ---- */
 
-enum store_err store_count_changes_begin(struct store_count_changes *c,
-                                         const struct memtable *memtable, int64_t from, int64_t to)
+enum store_err store_count_deltas_begin(struct store_count_deltas *c,
+                                        const struct memtable *memtable, int64_t from, int64_t to)
 {
-    *c = (struct store_count_changes){ .from = from,
-                                       .to = to,
-                                       .capacity = memtable_change_count(memtable) };
+    *c = (struct store_count_deltas){ .from = from,
+                                      .to = to,
+                                      .capacity = memtable_delta_count(memtable) };
     if (c->capacity > 0)
         c->items = malloc(c->capacity * sizeof *c->items);
     return c->capacity == 0 || c->items != NULL ? STORE_OK : STORE_E_NOMEM;
 }
 
-void store_count_changes_add(struct store_count_changes *c, const struct memtable_node *node)
+void store_count_deltas_add(struct store_count_deltas *c, const struct memtable_node *node)
 {
-    int change = memtable_change(node);
+    int delta = memtable_delta(node);
     int64_t revision = memtable_revision(node);
-    if (change == 0 || revision <= c->from || revision > c->to)
+    if (delta == 0 || revision <= c->from || revision > c->to)
         return;
-    struct store_count_change *last = c->count > 0 ? &c->items[c->count - 1] : NULL;
+    struct store_count_delta *last = c->count > 0 ? &c->items[c->count - 1] : NULL;
     if (last != NULL && slice_equal(memtable_key(last->node), memtable_key(node))) {
-        last->change += change;
+        last->delta += delta;
         return;
     }
     ASSERT(c->count < c->capacity);
-    c->items[c->count++] = (struct store_count_change){ .node = node, .change = change };
+    c->items[c->count++] = (struct store_count_delta){ .node = node, .delta = delta };
 }
 
-void store_count_changes_done(struct store_count_changes *c)
+void store_count_deltas_done(struct store_count_deltas *c)
 {
     free(c->items);
-    *c = (struct store_count_changes){ 0 };
+    *c = (struct store_count_deltas){ 0 };
 }
 
-static enum store_err changes_write(struct store_writer *w, struct count_tree_writer *counts,
-                                    const struct store_count_changes *changes)
+static enum store_err deltas_write(struct store_writer *w, struct count_tree_writer *counts,
+                                   const struct store_count_deltas *deltas)
 {
     enum { AHEAD = 8 }; /* prefetch distance; nodes are scattered in memory */
     enum store_err err = STORE_OK;
-    for (size_t i = 0; i < changes->count && err == STORE_OK; i++) {
-        const struct store_count_change *at = &changes->items[i];
-        if (changes->count - i > AHEAD)
+    for (size_t i = 0; i < deltas->count && err == STORE_OK; i++) {
+        const struct store_count_delta *at = &deltas->items[i];
+        if (deltas->count - i > AHEAD)
             __builtin_prefetch(at[AHEAD].node);
-        if (at->change > 1 || at->change < -1)
+        if (at->delta > 1 || at->delta < -1)
             return STORE_E_CORRUPT; /* the key's records contradict each other */
-        if (at->change != 0)
-            err = key_count(counts, &w->publish, memtable_key(at->node), at->change);
+        if (at->delta != 0)
+            err = key_account(counts, &w->publish, memtable_key(at->node), at->delta);
         store_pace_work(&w->store->pace, w->store->io, STORE_PACE_COUNT);
     }
     return err;
 }
 
-enum store_err store_counts_flush(struct store_writer *w, const struct store_count_changes *changes)
+enum store_err store_counts_flush(struct store_writer *w, const struct store_count_deltas *deltas)
 {
     MDB_dbi dbi = w->store->trees.count;
     uint64_t bytes;
-    if (changes->count == 0)
+    if (deltas->count == 0)
         return STORE_OK;
-    enum store_err err = count_tree_dirty_bytes(w->txn, dbi, changes->count, &bytes);
+    enum store_err err = count_tree_dirty_bytes(w->txn, dbi, deltas->count, &bytes);
     if (err == STORE_OK)
         err = store_writer_reserve(w, bytes);
     struct key_tree_cursor *before = NULL;
     struct count_tree_writer counts = { .rows = NULL };
     if (err == STORE_OK)
-        err = keys_before(w, changes->from, &before);
+        err = old_keys_open(w, deltas->from, &before);
     if (err == STORE_OK)
         err = count_tree_writer_begin(&counts, w->txn, dbi, w->store->count_seed, before);
     if (err == STORE_OK)
-        err = changes_write(w, &counts, changes);
+        err = deltas_write(w, &counts, deltas);
     enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
     key_tree_cursor_close(before);
     return err == STORE_OK ? ended : err;
 }
 
-/* ---- a revision written by partial flushes ---- */
+/* ---- a large delete, written by several flushes ---- */
 
 /* Deletes are numbered in key order, except that the order restarts for each lease. The count
  * writer needs ascending keys, so it is restarted there too. A delete can merge blocks but never
@@ -148,7 +148,7 @@ static enum store_err deletion_count(struct deletion *d, struct slice key)
             err = count_tree_writer_begin(&d->counts, d->w->txn, d->w->store->trees.count,
                                           d->w->store->count_seed, NULL);
     }
-    return err == STORE_OK ? key_count(&d->counts, &d->w->publish, key, -1) : err;
+    return err == STORE_OK ? key_account(&d->counts, &d->w->publish, key, -1) : err;
 }
 
 static enum store_err deletion_run(struct deletion *d, int64_t revision)
@@ -176,7 +176,7 @@ static enum store_err deletion_run(struct deletion *d, int64_t revision)
     }
 }
 
-enum store_err store_counts_delete(struct store_writer *w, int64_t revision)
+enum store_err store_counts_flush_deletes(struct store_writer *w, int64_t revision)
 {
     struct deletion d = { .w = w };
     enum store_err err = store_writer_reserve(w, w->store->dirty_bytes_max);
@@ -198,15 +198,15 @@ enum store_err store_counts_delete(struct store_writer *w, int64_t revision)
 
 /* Computes the key's liveness after the batch minus its liveness before. A snapshot lacks compacted
  * versions, so a record alone does not show what it changes. */
-static enum store_err key_change_read(const struct store_writer *w,
-                                      const struct memtable_node *node, int *ret_change)
+static enum store_err key_delta_read(const struct store_writer *w, const struct memtable_node *node,
+                                     int *ret_delta)
 {
     struct kv_record before;
     bool found;
     enum store_err err =
         key_tree_get(w->txn, w->store->trees.key, memtable_key(node), INT64_MAX, &before, &found);
     if (err == STORE_OK)
-        *ret_change = (int)!memtable_record(node).tombstone - (int)(found && !before.tombstone);
+        *ret_delta = (int)!memtable_record(node).tombstone - (int)(found && !before.tombstone);
     return err;
 }
 
@@ -220,18 +220,18 @@ static bool count_tree_is_small(const struct store_writer *w)
 }
 
 /* Writes as many changes as fit in one transaction, and advances *node past them. */
-static enum store_err txn_changes_write(struct store_writer *w, struct count_tree_writer *counts,
-                                        const struct memtable_node **node)
+static enum store_err txn_deltas_write(struct store_writer *w, struct count_tree_writer *counts,
+                                       const struct memtable_node **node)
 {
     uint64_t left = txn_changes_max(w->store);
     bool is_small = count_tree_is_small(w); /* if so, only new rows can exceed the budget */
     enum store_err err = STORE_OK;
     while (*node != NULL && left > 0 && err == STORE_OK) {
-        int change = 0;
+        int delta = 0;
         struct slice key = memtable_key(*node);
-        err = key_change_read(w, *node, &change);
-        if (err == STORE_OK && change != 0) {
-            err = key_count(counts, &w->publish, key, change);
+        err = key_delta_read(w, *node, &delta);
+        if (err == STORE_OK && delta != 0) {
+            err = key_account(counts, &w->publish, key, delta);
             left -= !is_small || count_tree_level_of(counts->seed, key) != COUNT_TREE_NONE;
         }
         do
@@ -241,7 +241,7 @@ static enum store_err txn_changes_write(struct store_writer *w, struct count_tre
     return err;
 }
 
-enum store_err store_counts_batch(struct store_writer *w, const struct memtable *memtable)
+enum store_err store_counts_load(struct store_writer *w, const struct memtable *memtable)
 {
     const struct memtable_node *node = memtable_seek(memtable, slice_of(NULL, 0), INT64_MAX);
     enum store_err err = STORE_OK;
@@ -250,12 +250,12 @@ enum store_err store_counts_batch(struct store_writer *w, const struct memtable 
         struct count_tree_writer counts = { .rows = NULL };
         err = store_writer_reserve(w, w->store->dirty_bytes_max / 2);
         if (err == STORE_OK)
-            err = keys_before(w, INT64_MAX, &before);
+            err = old_keys_open(w, INT64_MAX, &before);
         if (err == STORE_OK)
             err = count_tree_writer_begin(&counts, w->txn, w->store->trees.count,
                                           w->store->count_seed, before);
         if (err == STORE_OK)
-            err = txn_changes_write(w, &counts, &node);
+            err = txn_deltas_write(w, &counts, &node);
         enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
         key_tree_cursor_close(before);
         err = err == STORE_OK ? ended : err;

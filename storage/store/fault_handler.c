@@ -26,15 +26,15 @@ struct map {
 };
 
 static struct map maps[STORE_FAULT_HANDLER_MAPS_MAX];
-static _Thread_local int depth;
+static _Thread_local int section_depth;
 
 static struct store_fault_handler_options config;
-static uint8_t mark_bytes[REPAIR_MARKER_BYTES];
+static uint8_t marker[REPAIR_MARKER_BYTES];
 static const int signals[] = { SIGSEGV, SIGBUS, SIGABRT };
 enum { SIGNALS = sizeof signals / sizeof signals[0] };
-static struct sigaction before[SIGNALS];
+static struct sigaction saved[SIGNALS];
 static atomic_bool is_installed;
-static atomic_flag is_acting = ATOMIC_FLAG_INIT;
+static atomic_flag is_terminating = ATOMIC_FLAG_INIT;
 
 /* ---- maps ---- */
 
@@ -102,13 +102,13 @@ bool store_fault_handler_find_map(int fd, size_t size_min, const void **ret_addr
 
 void store_fault_handler_enter(void)
 {
-    depth++;
+    section_depth++;
 }
 
 void store_fault_handler_leave(void)
 {
-    ASSERT(depth > 0);
-    depth--;
+    ASSERT(section_depth > 0);
+    section_depth--;
 }
 
 /* ---- LMDB's code ---- */
@@ -168,8 +168,7 @@ static bool marker_write(void)
         openat(config.dir_fd, REPAIR_MARKER_TEMP, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return false;
-    bool ok =
-        write(fd, mark_bytes, sizeof mark_bytes) == (ssize_t)sizeof mark_bytes && fsync(fd) == 0;
+    bool ok = write(fd, marker, sizeof marker) == (ssize_t)sizeof marker && fsync(fd) == 0;
     close(fd);
     return ok &&
            renameat(config.dir_fd, REPAIR_MARKER_TEMP, config.dir_fd, REPAIR_MARKER_NAME) == 0 &&
@@ -185,9 +184,9 @@ static void signals_unblock(void)
     pthread_sigmask(SIG_UNBLOCK, &set, NULL);
 }
 
-static _Noreturn void act(bool is_damage)
+static _Noreturn void terminate(bool is_damage)
 {
-    while (atomic_flag_test_and_set(&is_acting))
+    while (atomic_flag_test_and_set(&is_terminating))
         pause(); /* another thread is terminating the process */
     enum store_fault fault = STORE_FAULT_DISK;
     if (is_damage)
@@ -197,11 +196,11 @@ static _Noreturn void act(bool is_damage)
     _exit(1); /* `on_fault` does not return */
 }
 
-/* The allocator aborts when it finds a corrupted heap, which happens in the section whose writes
- * corrupted it. A failed ASSERT, in contrast, is our own bug. */
+/* A damaged page can make LMDB overrun its heap buffers, and malloc then aborts. So an abort
+ * between store_fault_handler_enter and _leave counts as damage, unless it is our own ASSERT. */
 static bool abort_is_damage(const siginfo_t *info)
 {
-    return depth > 0 && info->si_code == SI_TKILL && info->si_pid == getpid() &&
+    return section_depth > 0 && info->si_code == SI_TKILL && info->si_pid == getpid() &&
            !assert_is_failing();
 }
 
@@ -228,19 +227,19 @@ static bool fault_is_damage(const siginfo_t *info, const ucontext_t *context)
         return false; /* sent by kill */
     /* For a non-canonical address, the kernel reports SI_KERNEL instead of the address. */
     bool is_non_null = address >= LOW_ADDRESSES || info->si_code == SI_KERNEL;
-    return map_of(address) != NULL || is_in_library(context) || (depth > 0 && is_non_null);
+    return map_of(address) != NULL || is_in_library(context) || (section_depth > 0 && is_non_null);
 }
 
 static void on_fault(int number, siginfo_t *info, void *context)
 {
     if (fault_is_io_error(number, info))
-        act(false);
+        terminate(false);
     if (number == SIGABRT ? abort_is_damage(info) : fault_is_damage(info, context))
-        act(true);
+        terminate(true);
     /* Restore the previous handler, which gets the signal when the instruction faults again. */
     for (size_t i = 0; i < SIGNALS; i++)
         if (signals[i] == number)
-            sigaction(number, &before[i], NULL);
+            sigaction(number, &saved[i], NULL);
     if (info->si_code <= 0)
         raise(number);
 }
@@ -248,7 +247,7 @@ static void on_fault(int number, siginfo_t *info, void *context)
 void store_fault_handler_on_assert(void)
 {
     if (atomic_load(&is_installed))
-        act(true);
+        terminate(true);
 }
 
 /* ---- lifecycle ---- */
@@ -259,11 +258,11 @@ bool store_fault_handler_install(const struct store_fault_handler_options *optio
     config = *options;
     library_locate();
     const struct repair_marker mark = { REPAIR_QUARANTINE, REPAIR_CAUSE_FAULT };
-    repair_marker_encode(mark_bytes, &mark);
+    repair_marker_encode(marker, &mark);
     struct sigaction action = { .sa_sigaction = on_fault, .sa_flags = SA_SIGINFO };
     sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < SIGNALS; i++)
-        if (sigaction(signals[i], &action, &before[i]) != 0)
+        if (sigaction(signals[i], &action, &saved[i]) != 0)
             return false; /* impossible for a valid signal */
     atomic_store(&is_installed, true);
     return true;
@@ -274,5 +273,5 @@ void store_fault_handler_uninstall(void)
     if (!atomic_exchange(&is_installed, false))
         return;
     for (size_t i = 0; i < SIGNALS; i++)
-        IGNORE(sigaction(signals[i], &before[i], NULL), "on failure, our handler stays installed");
+        IGNORE(sigaction(signals[i], &saved[i], NULL), "on failure, our handler stays installed");
 }

@@ -1,4 +1,4 @@
-/* The flush job: writes a frozen memtable and its log entries as rows, then publishes them. */
+/* Flush: writes a frozen memtable and its log entries, then publishes them (makes them visible). */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -18,7 +18,7 @@ static int64_t run_of(int64_t revision, int64_t published)
 
 /* Collects the changes of one key in one run, starting at `node`. Returns the node after them. */
 static const struct memtable_node *run_gather(const struct memtable_node *node, int64_t published,
-                                              struct store_count_changes *changes,
+                                              struct store_count_deltas *deltas,
                                               struct kv_record *ret_records, size_t *ret_count)
 {
     struct slice key = memtable_key(node);
@@ -26,8 +26,8 @@ static const struct memtable_node *run_gather(const struct memtable_node *node, 
     size_t count = 0;
     do {
         ret_records[count++] = memtable_record(node);
-        if (changes != NULL)
-            store_count_changes_add(changes, node);
+        if (deltas != NULL)
+            store_count_deltas_add(deltas, node);
         node = memtable_next(node);
     } while (node != NULL && run_of(memtable_revision(node), published) == run &&
              slice_equal(memtable_key(node), key));
@@ -36,13 +36,13 @@ static const struct memtable_node *run_gather(const struct memtable_node *node, 
 }
 
 enum store_err store_keys_write(struct store_writer *w, const struct memtable *memtable,
-                                int64_t revision, struct store_count_changes *changes)
+                                int64_t revision, struct store_count_deltas *deltas)
 {
     const struct memtable_node *node = memtable_seek(memtable, slice_of(NULL, 0), INT64_MAX);
     while (node != NULL) {
         struct kv_record records[KEY_TREE_RUN_MAX];
         size_t count;
-        node = run_gather(node, revision, changes, records, &count);
+        node = run_gather(node, revision, deltas, records, &count);
         enum store_err err = store_writer_put_keys(w, records, count);
         if (err != STORE_OK)
             return err;
@@ -54,10 +54,10 @@ enum store_err store_keys_write(struct store_writer *w, const struct memtable *m
 
 static uint64_t rev_dirty_bytes(const struct store *s, const struct kv_record *record)
 {
-    size_t run_bytes = REV_TREE_HEADER_BYTES_MAX + record->key.size + record->value.size +
-                       (s->cipher != NULL ? REV_TREE_ENCRYPTED_BYTES : 0);
-    return run_bytes / REV_TREE_CHUNK_BYTES * store_row_dirty_bytes(s, REV_TREE_CHUNK_BYTES) +
-           store_row_dirty_bytes(s, run_bytes % REV_TREE_CHUNK_BYTES);
+    size_t blob_bytes = REV_TREE_HEADER_BYTES_MAX + record->key.size + record->value.size +
+                        (s->cipher != NULL ? REV_TREE_ENCRYPTED_BYTES : 0);
+    return blob_bytes / REV_TREE_CHUNK_BYTES * store_row_dirty_bytes(s, REV_TREE_CHUNK_BYTES) +
+           store_row_dirty_bytes(s, blob_bytes % REV_TREE_CHUNK_BYTES);
 }
 
 enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record)
@@ -82,9 +82,9 @@ static enum store_err revs_write(struct store_writer *w, const struct memtable *
 
 /* `next` is about to be published. */
 static enum store_err memtable_write(struct store_writer *w, const struct memtable *memtable,
-                                     struct store_visible next, struct store_count_changes *changes)
+                                     struct store_visible next, struct store_count_deltas *deltas)
 {
-    enum store_err err = store_keys_write(w, memtable, next.revision, changes);
+    enum store_err err = store_keys_write(w, memtable, next.revision, deltas);
     if (err == STORE_OK)
         err = revs_write(w, memtable);
     return err == STORE_OK ? store_tables_write(w, memtable, next.index) : err;
@@ -92,22 +92,22 @@ static enum store_err memtable_write(struct store_writer *w, const struct memtab
 
 /* Writes all rows, and only then sets w->publish to the resulting state (I3). */
 static enum store_err rows_write(struct store_writer *w, const struct store_flush *flush,
-                                 struct store_count_changes *changes)
+                                 struct store_count_deltas *deltas)
 {
     const struct store_visible visible = { flush->state.revision,
                                            (int64_t)flush->state.applied.index };
     enum store_err err = STORE_OK;
     if (flush->memtable != NULL)
-        err = memtable_write(w, flush->memtable, visible, changes);
+        err = memtable_write(w, flush->memtable, visible, deltas);
     struct store_state next = w->publish; /* applied, log_start and terms follow the log */
     store_log_begin(flush->log_begin, &next);
     for (size_t i = 0; i < flush->entry_count && err == STORE_OK; i++)
         err = store_log_append(w, &flush->entries[i], &next);
     /* From here on nothing may be committed until w->publish matches the counts. */
-    bool ends_partial = flush->ends_spill && flush->state.revision > w->publish.revision;
+    bool ends_spill = flush->ends_spill && flush->state.revision > w->publish.revision;
     if (err == STORE_OK)
-        err = ends_partial ? store_counts_delete(w, flush->state.revision)
-                           : store_counts_flush(w, changes);
+        err = ends_spill ? store_counts_flush_deletes(w, flush->state.revision)
+                         : store_counts_flush(w, deltas);
     if (err != STORE_OK)
         return err;
     ASSERT(next.applied.index == flush->state.applied.index);
@@ -125,14 +125,14 @@ static enum store_err rows_write(struct store_writer *w, const struct store_flus
 
 static enum store_err write_all(struct store_writer *w, const struct store_flush *flush)
 {
-    struct store_count_changes changes = { 0 };
+    struct store_count_deltas deltas = { 0 };
     enum store_err err = STORE_OK;
     if (flush->memtable != NULL)
-        err = store_count_changes_begin(&changes, flush->memtable, w->publish.revision,
-                                        flush->state.revision);
+        err = store_count_deltas_begin(&deltas, flush->memtable, w->publish.revision,
+                                       flush->state.revision);
     if (err == STORE_OK)
-        err = rows_write(w, flush, &changes);
-    store_count_changes_done(&changes);
+        err = rows_write(w, flush, &deltas);
+    store_count_deltas_done(&deltas);
     return err;
 }
 
@@ -186,8 +186,7 @@ static uint64_t row_work(const struct memtable *memtable)
     if (memtable == NULL)
         return 0;
     return memtable_count(memtable) * (STORE_PACE_KEY + STORE_PACE_REV) +
-           memtable_change_count(memtable) * STORE_PACE_COUNT +
-           row_count(memtable) * STORE_PACE_KEY;
+           memtable_delta_count(memtable) * STORE_PACE_COUNT + row_count(memtable) * STORE_PACE_KEY;
 }
 
 static void flush_run(struct io_job *job)
@@ -258,9 +257,9 @@ static void flush_check(const struct store *s, const struct store_flush *flush)
     ASSERT(to->membership.size <= STORE_MEMBERSHIP_BYTES_MAX);
 }
 
-void store_flush_demand(struct store *s, uint32_t permille)
+void store_flush_pressure(struct store *s, uint32_t permille)
 {
-    atomic_store_explicit(&s->pace.demand, permille, memory_order_relaxed);
+    atomic_store_explicit(&s->pace.pressure, permille, memory_order_relaxed);
 }
 
 uint32_t store_flush_progress(const struct store *s)
@@ -274,7 +273,7 @@ void store_flush_begin(struct store *s, struct store_flush *flush)
     s->busy = true;
     atomic_store_explicit(&s->pace.done, 0, memory_order_relaxed);
     s->began_us = s->io->ops->now_us(s->io);
-    s->compact_limit = store_holds_limit(s);
+    s->compact_limit = store_pins_limit(s);
     s->table_limit = store_tables_limit(s);
     flush->store = s;
     flush->err = STORE_OK;
@@ -284,6 +283,6 @@ void store_flush_begin(struct store *s, struct store_flush *flush)
     flush->job.run = flush_run;
     flush->job.done = flush_done;
     flush->job.pool = flush->pool;
-    flush->job.is_first = flush->pool != IO_POOL_BACKGROUND;
+    flush->job.is_urgent = flush->pool != IO_POOL_BACKGROUND;
     io_offload(s->io, &flush->job);
 }

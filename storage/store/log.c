@@ -257,30 +257,31 @@ struct log_request {
 
 /* Determines how many entries fit, the length of each (in entries[i].bytes.size), and their total
  * length. */
-static enum store_err run_measure(struct log_cursor *c, const struct log_request *request,
-                                  struct raft_entry *entries, size_t *ret_count, size_t *ret_bytes)
+static enum store_err batch_measure(struct log_cursor *c, const struct log_request *request,
+                                    struct raft_entry *entries, size_t *ret_count,
+                                    size_t *ret_bytes)
 {
     size_t count = 0;
-    size_t run_bytes = 0;
+    size_t total = 0;
     log_cursor_seek(c, request->first_index);
     while (count < request->count_max && count <= request->last_index - request->first_index) {
         size_t bytes;
         enum store_err err = entry_walk(c, request->first_index + count, NULL, &bytes);
         if (err != STORE_OK)
             return err;
-        if (count > 0 && (run_bytes > request->bytes_max || bytes > request->bytes_max - run_bytes))
+        if (count > 0 && (total > request->bytes_max || bytes > request->bytes_max - total))
             break;
         entries[count++].bytes.size = bytes;
-        run_bytes += bytes;
+        total += bytes;
     }
     *ret_count = count;
-    *ret_bytes = run_bytes;
+    *ret_bytes = total;
     return STORE_OK;
 }
 
-static enum store_err run_copy(struct log_cursor *c, const struct cipher *cipher,
-                               uint64_t first_index, struct raft_entry *entries, size_t count,
-                               struct block *block)
+static enum store_err batch_copy(struct log_cursor *c, const struct cipher *cipher,
+                                 uint64_t first_index, struct raft_entry *entries, size_t count,
+                                 struct block *block)
 {
     size_t offset = 0;
     log_cursor_seek(c, first_index);
@@ -303,9 +304,9 @@ static enum store_err run_copy(struct log_cursor *c, const struct cipher *cipher
     return STORE_OK;
 }
 
-static enum store_err run_read(struct store *s, MDB_txn *txn, const struct log_request *request,
-                               struct raft_entry *ret_entries, size_t *ret_count,
-                               struct block **ret_block)
+static enum store_err batch_read(struct store *s, MDB_txn *txn, const struct log_request *request,
+                                 struct raft_entry *ret_entries, size_t *ret_count,
+                                 struct block **ret_block)
 {
     struct log_cursor c = { 0 };
     struct block *block = NULL;
@@ -313,13 +314,13 @@ static enum store_err run_read(struct store *s, MDB_txn *txn, const struct log_r
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     size_t bytes;
-    enum store_err err = run_measure(&c, request, ret_entries, ret_count, &bytes);
+    enum store_err err = batch_measure(&c, request, ret_entries, ret_count, &bytes);
     if (err == STORE_OK) {
         block = block_new(bytes);
         err = block == NULL ? STORE_E_NOMEM : STORE_OK;
     }
     if (err == STORE_OK)
-        err = run_copy(&c, s->cipher, request->first_index, ret_entries, *ret_count, block);
+        err = batch_copy(&c, s->cipher, request->first_index, ret_entries, *ret_count, block);
     mdb_cursor_close(c.cursor);
     if (err == STORE_OK)
         *ret_block = block;
@@ -357,7 +358,7 @@ enum store_err store_log_read(struct store *s, uint64_t first_index, uint32_t by
         err = STORE_E_GONE;
     if (err == STORE_OK) {
         const struct log_request request = { first_index, range.last, bytes_max, count_max };
-        err = run_read(s, txn, &request, ret_entries, ret_count, ret_block);
+        err = batch_read(s, txn, &request, ret_entries, ret_count, ret_block);
     }
     mdb_txn_abort(txn);
     return err;

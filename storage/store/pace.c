@@ -3,8 +3,8 @@
 enum {
     PAUSE_WORK = 200, /* work between pauses: tens of microseconds */
     PAUSE_US = 1000,
-    DONE = 1000,
-    DONE_BY = 800, /* permille of memory that may fill during a flush; the rest is headroom */
+    PERMILLE = 1000,
+    FILL_TARGET = 800, /* permille of memory that may fill during a flush; the rest is headroom */
 };
 
 void store_pace_begin(struct store_pace *p, uint64_t row_work)
@@ -12,15 +12,15 @@ void store_pace_begin(struct store_pace *p, uint64_t row_work)
     p->work = 0;
     p->pause_at = PAUSE_WORK;
     p->writes = 0;
-    p->total = row_work == 0 ? 0 : row_work + p->writes_before * STORE_PACE_WRITE;
+    p->total = row_work == 0 ? 0 : row_work + p->prev_writes * STORE_PACE_WRITE;
     if (row_work == 0)
-        atomic_store_explicit(&p->done, DONE, memory_order_relaxed);
+        atomic_store_explicit(&p->done, PERMILLE, memory_order_relaxed);
 }
 
 void store_pace_end(struct store_pace *p)
 {
     if (p->total > 0)
-        p->writes_before = p->writes;
+        p->prev_writes = p->writes;
     p->total = 0;
 }
 
@@ -40,9 +40,9 @@ void store_pace_work(struct store_pace *p, struct io *io, uint32_t work)
         return;
     p->pause_at = p->work + PAUSE_WORK;
     uint64_t done = work_done(p);
-    atomic_store_explicit(&p->done, (uint32_t)(done * DONE / p->total), memory_order_relaxed);
-    uint32_t demand = atomic_load_explicit(&p->demand, memory_order_relaxed);
-    if (done * DONE_BY <= p->total * demand)
+    atomic_store_explicit(&p->done, (uint32_t)(done * PERMILLE / p->total), memory_order_relaxed);
+    uint32_t pressure = atomic_load_explicit(&p->pressure, memory_order_relaxed);
+    if (done * FILL_TARGET <= p->total * pressure)
         return;
     uint64_t start_us = io->ops->now_us(io);
     io->ops->pause(io, PAUSE_US);

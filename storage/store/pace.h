@@ -10,7 +10,7 @@
  * about a quarter microsecond of CPU time. The number of disk writes is not known in advance,
  * and is assumed to be the same as in the previous flush.
  *
- * Thread: the loop sets `demand` and reads `done`; the job calls all functions. */
+ * Thread: the loop sets `pressure` and reads `done`; the job calls all functions. */
 #ifndef STORAGE_STORE_PACE_H
 #define STORAGE_STORE_PACE_H
 
@@ -29,14 +29,14 @@ enum {
 };
 
 struct store_pace {
-    _Atomic uint32_t demand; /* permille; no pauses from STORE_PACE_URGENT up */
-    _Atomic uint32_t done;   /* permille of the flush's work; 0 before it starts */
-    uint64_t work;           /* done so far */
-    uint64_t total;          /* expected total work; 0: never pause */
-    uint64_t pause_at;       /* pause when `work` reaches this */
-    uint64_t writes;         /* disk writes so far */
-    uint64_t writes_before;  /* the same for the previous flush */
-    uint64_t paused_us;      /* total for all flushes */
+    _Atomic uint32_t pressure; /* permille; no pauses from STORE_PACE_URGENT up */
+    _Atomic uint32_t done;     /* permille of the flush's work; 0 before it starts */
+    uint64_t work;             /* done so far */
+    uint64_t total;            /* expected total work; 0: never pause */
+    uint64_t pause_at;         /* pause when `work` reaches this */
+    uint64_t writes;           /* disk writes so far */
+    uint64_t prev_writes;      /* the same for the previous flush */
+    uint64_t paused_us;        /* total for all flushes */
 };
 
 /* row_work is all work except disk writes. If it is 0, the flush never pauses. */

@@ -147,7 +147,7 @@ static void holes_punch(struct store *s, const struct free_pages *pages, struct 
     flush->reclaim_pending = true;
 }
 
-static enum store_err in_txn(struct store_writer *w, struct store_flush *flush)
+static enum store_err free_pages_punch(struct store_writer *w, struct store_flush *flush)
 {
     struct store *s = w->store;
     MDB_envinfo info;
@@ -169,14 +169,14 @@ static enum store_err in_txn(struct store_writer *w, struct store_flush *flush)
 
 enum store_err store_reclaim(struct store_writer *w, struct store_flush *flush)
 {
-    enum store_err err = store_writer_next(w);
+    enum store_err err = store_writer_renew(w);
     if (err == STORE_OK)
         err = store_writer_commit(w);
     /* While this write transaction is open, LMDB cannot allocate free pages to another. */
     if (err == STORE_OK)
-        err = store_writer_next(w);
+        err = store_writer_renew(w);
     if (err == STORE_OK)
-        err = in_txn(w, flush);
+        err = free_pages_punch(w, flush);
     store_writer_abort(w);
     return err;
 }

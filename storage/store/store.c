@@ -88,8 +88,8 @@ static int map_register(struct store *s)
     return rc;
 }
 
-static int env_try(struct store *s, const struct store_options *options, const char *path,
-                   unsigned flags)
+static int env_open_once(struct store *s, const struct store_options *options, const char *path,
+                         unsigned flags)
 {
     int rc = mdb_env_create(&s->env);
     if (rc == MDB_SUCCESS)
@@ -114,11 +114,11 @@ static int env_open(struct store *s, const struct store_options *options, const 
                     unsigned flags)
 {
     struct shortage shortage = { 0 };
-    int rc = env_try(s, options, path, flags);
+    int rc = env_open_once(s, options, path, flags);
     while (shortage_wait(&shortage, rc)) {
         mdb_env_close(s->env);
         s->env = NULL;
-        rc = env_try(s, options, path, flags);
+        rc = env_open_once(s, options, path, flags);
     }
     return rc;
 }
@@ -324,7 +324,7 @@ enum store_err store_open(struct store **ret_s, const struct store_options *opti
     s->io = options->io;
     s->cluster_id = options->cluster_id;
     s->dirty_bytes_max = options->dirty_bytes_max;
-    list_init(&s->holds);
+    list_init(&s->pins);
     arena_init(&s->open_arena, 4 * STORE_META_BYTES_MAX);
     enum store_err err = STORE_OK;
     if (options->keys != NULL) {

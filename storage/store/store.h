@@ -7,7 +7,7 @@
  *   rev   (revision, sub, chunk) -> the whole record, long values in chunks; append-only
  *   key   (user key, revision descending) -> the record without its value
  *   count (level, boundary) -> number of live keys up to the next boundary (storage/tree/count.h)
- *   part  (row key, log index descending) -> a system table row (storage/tree/table.h)
+ *   part  (row key, log index descending) -> a system table row, e.g. a lease (tree/table.h)
  * The meta row defines what is published. Rows of rev and key above its revision, and rows of log
  * and part above its applied index, are left over from an interrupted flush. Readers do not see
  * them, and rewriting them is idempotent (I3). The counts always match the published revision.
@@ -33,7 +33,7 @@
 
 enum {
     STORE_TERM_STARTS_MAX = 256,
-    STORE_HOLDS_MAX = 8, /* outgoing snapshots (storage/snapshot/source.h) */
+    STORE_PINS_MAX = 8, /* outgoing snapshots (storage/snapshot/source.h) */
 };
 
 struct store;
@@ -96,7 +96,7 @@ struct store_flush {
     /* the store sets log_start, term_starts and compacted_revision itself, after trimming and
      * compaction */
     struct store_state state;
-    /* Changes above state.revision belong to a pending entry, and a partial flush writes them
+    /* Changes above state.revision are from a partly applied entry. A spill writes them
      * without publishing them. The flush that publishes them sets ends_spill. Their revision only
      * deletes keys, and some of its rows are already in the store. */
     bool ends_spill;
@@ -117,12 +117,12 @@ struct store_flush {
     struct io_job job;
 };
 
-/* Starts a flush; no other may be running. It is throttled according to store_flush_demand. */
+/* Starts a flush; no other may be running. It is throttled according to store_flush_pressure. */
 void store_flush_begin(struct store *s, struct store_flush *flush);
 
 /* Reports how full memory is, in permille. From 1000 up, flushes run at full speed. The value also
  * applies to later flushes. */
-void store_flush_demand(struct store *s, uint32_t permille);
+void store_flush_pressure(struct store *s, uint32_t permille);
 
 /* Returns the progress of the running flush, in permille. Event loop only. */
 uint32_t store_flush_progress(const struct store *s);

@@ -1,7 +1,7 @@
-/* Flushes table rows. The newest change of each row is written, and once it is published, the
- * versions that it superseded are removed. If the newest change belongs to a pending entry
- * (store.h), the newest published one is written too. Otherwise the row would be invisible until
- * the entry completes, even to that entry when it is replayed after a crash. */
+/* Flushes system table rows. Only the newest version of each row is written, and older ones are
+ * removed once it is published (visible to readers). If it comes from a partly applied entry, it
+ * stays unpublished, so the last version before that entry is written as well. Otherwise readers,
+ * and the entry itself if it is replayed after a crash, would miss that version. */
 #include "storage/tree/table.h"
 
 #include "storage/store/write.h"
@@ -18,8 +18,7 @@ static const struct memtable_node *next_row(const struct memtable_node *node)
     return node;
 }
 
-/* Returns the newest change of the node's row up to this log index, or NULL if the memtable has
- * none. */
+/* Returns the row's newest change in the memtable up to this log index, or NULL. */
 static const struct memtable_node *change_at(const struct memtable_node *node, int64_t index)
 {
     struct slice key = memtable_key(node);
@@ -56,8 +55,9 @@ enum store_err store_tables_write(struct store_writer *w, const struct memtable 
         return STORE_OK;
     const struct memtable_node *node = memtable_seek(rows, slice_of(NULL, 0), INT64_MAX);
     for (; node != NULL && err == STORE_OK; node = next_row(node)) {
+        /* Oldest first, because table_tree_put skips a tombstone if the row has no version yet. */
         const struct memtable_node *published = change_at(node, index);
-        if (published != NULL && published != node) /* first: the tree keeps no lone tombstone */
+        if (published != NULL && published != node)
             err = change_write(w, &writer, published);
         if (err == STORE_OK)
             err = change_write(w, &writer, node);

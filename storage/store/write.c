@@ -15,7 +15,7 @@ enum {
     DISK_FULL_BYTES = 64 << 20,
 };
 
-enum store_err store_writer_next(struct store_writer *w)
+enum store_err store_writer_renew(struct store_writer *w)
 {
     w->dirty_bytes = COMMIT_PAGES * w->store->page_bytes;
     w->keys.cursor = NULL;
@@ -28,8 +28,8 @@ enum store_err store_writer_begin(struct store_writer *w, struct store *s)
     w->txn = NULL;
     w->publish = s->published;
     if (s->cipher != NULL)
-        cipher_renew(s->cipher);
-    return store_writer_next(w);
+        cipher_new_nonce(s->cipher);
+    return store_writer_renew(w);
 }
 
 /* LMDB reports a short write as EIO (mdb_page_flush), usually because the disk is full. EINVAL
@@ -98,7 +98,7 @@ enum store_err store_writer_reserve(struct store_writer *w, uint64_t bytes)
     if (!is_empty && w->dirty_bytes + bytes > w->store->dirty_bytes_max) {
         enum store_err err = store_writer_commit(w);
         if (err == STORE_OK)
-            err = store_writer_next(w);
+            err = store_writer_renew(w);
         if (err != STORE_OK)
             return err;
     }

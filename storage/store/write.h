@@ -50,13 +50,13 @@ struct store {
     struct store_state published;
     struct store_usage usage;
     struct histogram commit_times;
-    struct list holds; /* list of store_hold */
-    uint32_t hold_count;
+    struct list pins; /* list of store_pin */
+    uint32_t pin_count;
     uint8_t *membership;     /* backs published.membership; NULL: it is in open_arena */
     struct arena open_arena; /* backs the state that store_open returned */
     /* Owned by the job while it runs. */
     enum store_err failed; /* an earlier job's error; prevents all further writes (I6) */
-    /* Limits set by the holds when the job started. Versions superseded by changes above them are
+    /* Limits set by the pins when the job started. Versions superseded by changes above them are
      * kept. */
     int64_t compact_limit;     /* a revision */
     int64_t table_limit;       /* a log index, for system table rows */
@@ -98,7 +98,7 @@ enum store_err store_writer_put_keys(struct store_writer *w, const struct kv_rec
 enum store_err store_writer_commit(struct store_writer *w) MUST_USE;
 
 /* Starts the next transaction after a commit. */
-enum store_err store_writer_next(struct store_writer *w) MUST_USE;
+enum store_err store_writer_renew(struct store_writer *w) MUST_USE;
 
 /* Aborts the open transaction, if there is one. */
 void store_writer_abort(struct store_writer *w);
@@ -110,26 +110,26 @@ struct store_usage store_usage_measure(struct store *s);
 /* ---- the flush ---- */
 
 /* A memtable's net effect on one key: 1 if created, -1 if deleted, 0 if its changes cancel out. */
-struct store_count_change {
+struct store_count_delta {
     const struct memtable_node *node; /* any node of the key */
-    int change;
+    int delta;
 };
 
 /* All such changes in a memtable, in key order. They are collected during a scan that is needed
  * anyway, because each node visited is a cache miss. */
-struct store_count_changes {
+struct store_count_deltas {
     int64_t from; /* only revisions in (from, to] count */
     int64_t to;
-    struct store_count_change *items;
+    struct store_count_delta *items;
     size_t count;
     size_t capacity;
 };
 
 /* Writes a memtable to the key tree in key order, so that neighbors share a page. Values are not
- * needed. `revision` is about to be published. If `changes` is not NULL, the count changes are
+ * needed. `revision` is about to be published. If `deltas` is not NULL, the count changes are
  * collected in it. */
 enum store_err store_keys_write(struct store_writer *w, const struct memtable *memtable,
-                                int64_t revision, struct store_count_changes *changes) MUST_USE;
+                                int64_t revision, struct store_count_deltas *deltas) MUST_USE;
 
 /* Writes a record to the rev tree. Cheapest in revision order. */
 enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record) MUST_USE;
@@ -140,34 +140,34 @@ enum store_err store_rev_write(struct store_writer *w, const struct kv_record *r
 enum store_err store_tables_write(struct store_writer *w, const struct memtable *memtable,
                                   int64_t index) MUST_USE;
 
-/* Removes the versions superseded by changes up to w->publish.applied, unless a hold needs them.
+/* Removes the versions superseded by changes up to w->publish.applied, unless a pin needs them.
  * Handles up to count_max changes. w->publish must be the state of the next commit. */
 enum store_err store_tables_clean(struct store_writer *w, uint64_t count_max) MUST_USE;
 
 /* ---- live key counts (tree/count.h) ---- */
 
-/* Returns STORE_E_NOMEM or STORE_OK. On success, call store_count_changes_done before the memtable
+/* Returns STORE_E_NOMEM or STORE_OK. On success, call store_count_deltas_done before the memtable
  * is freed. */
-enum store_err store_count_changes_begin(struct store_count_changes *c,
-                                         const struct memtable *memtable, int64_t from, int64_t to)
+enum store_err store_count_deltas_begin(struct store_count_deltas *c,
+                                        const struct memtable *memtable, int64_t from, int64_t to)
     MUST_USE;
 
 /* Adds the next record. Call it once per record, in memtable order. */
-void store_count_changes_add(struct store_count_changes *c, const struct memtable_node *node);
+void store_count_deltas_add(struct store_count_deltas *c, const struct memtable_node *node);
 
-void store_count_changes_done(struct store_count_changes *c);
+void store_count_deltas_done(struct store_count_deltas *c);
 
-/* Updates the counts from revision changes->from to changes->to in one transaction. That
- * transaction is still open on return, and must publish changes->to. */
-enum store_err store_counts_flush(struct store_writer *w, const struct store_count_changes *changes)
+/* Updates the counts from revision deltas->from to deltas->to in one transaction. That
+ * transaction is still open on return, and must publish deltas->to. */
+enum store_err store_counts_flush(struct store_writer *w, const struct store_count_deltas *deltas)
     MUST_USE;
 
 /* Likewise for a revision that only deletes keys, and whose rows are all in the rev tree. */
-enum store_err store_counts_delete(struct store_writer *w, int64_t revision) MUST_USE;
+enum store_err store_counts_flush_deletes(struct store_writer *w, int64_t revision) MUST_USE;
 
 /* Likewise for a batch of snapshot rows, which may lack earlier versions. Call it before the rows
  * are written. Takes several transactions. */
-enum store_err store_counts_batch(struct store_writer *w, const struct memtable *memtable) MUST_USE;
+enum store_err store_counts_load(struct store_writer *w, const struct memtable *memtable) MUST_USE;
 
 /* ---- the log ---- */
 
@@ -186,9 +186,9 @@ enum store_err store_log_trim(struct store_writer *w, uint64_t keep_index) MUST_
 
 struct store_sweep;
 
-/* Returns the highest revision that the holds allow to be compacted, or INT64_MAX if there are
- * none. Ends expired holds. */
-int64_t store_holds_limit(struct store *s);
+/* Returns the highest revision that the pins allow to be compacted, or INT64_MAX if there are
+ * none. Releases expired pins. */
+int64_t store_pins_limit(struct store *s);
 
 /* Returns the corresponding limit for system table rows, as a log index. */
 int64_t store_tables_limit(const struct store *s);

@@ -8,15 +8,15 @@ struct counting {
     const struct key_interval *keys;
     uint64_t count;
     struct count_row row;
-    bool is_known; /* false: the step budget ran out */
+    bool in_budget; /* false: the step budget ran out */
 };
 
-static bool steps_take(struct counting *c, uint64_t steps)
+static bool steps_spend(struct counting *c, uint64_t steps)
 {
-    uint64_t *left = &c->reader->steps_max;
-    c->is_known = *left >= steps;
-    *left -= c->is_known ? steps : *left;
-    return c->is_known;
+    uint64_t *left = &c->reader->steps_left;
+    c->in_budget = *left >= steps;
+    *left -= c->in_budget ? steps : *left;
+    return c->in_budget;
 }
 
 static enum store_err count_add(struct counting *c, uint64_t count)
@@ -35,9 +35,9 @@ static enum store_err keys_walk(struct counting *c, struct slice from,
     key_tree_cursor_end_at(c->reader->keys, to);
     enum store_err err = key_tree_cursor_seek(c->reader->keys, from, &record, &found);
     while (err == STORE_OK) {
-        bool counts = found && live < count_max && key_interval_reaches(to, record.key);
+        bool counts = found && live < count_max && key_interval_ends_after(to, record.key);
         uint64_t layers = key_tree_cursor_take_layers(c->reader->keys);
-        if (!steps_take(c, counts + layers * COUNT_TREE_LAYER_STEPS) || !counts)
+        if (!steps_spend(c, counts + layers * COUNT_TREE_LAYER_STEPS) || !counts)
             break;
         live += !record.tombstone;
         if (live < count_max)
@@ -62,22 +62,22 @@ static enum store_err level_change(struct counting *c, int level)
  * never moves up again, because the next block of the level above extends past the end. */
 static enum store_err blocks_walk(struct counting *c)
 {
-    bool rises = true;
+    bool may_ascend = true;
     for (;;) {
         enum store_err err;
-        if (rises && c->row.boundary_level > c->row.level) {
+        if (may_ascend && c->row.boundary_level > c->row.level) {
             err = level_change(c, c->row.boundary_level);
             if (err != STORE_OK)
                 return err;
         }
-        if (!steps_take(c, 1))
+        if (!steps_spend(c, 1))
             return STORE_OK;
         struct count_row next;
         bool has_next;
         err = count_row_next(c->reader->rows, &c->row, &next, &has_next);
         if (err != STORE_OK)
             return err;
-        bool ends = !has_next || !key_interval_reaches(c->keys, next.boundary);
+        bool ends = !has_next || !key_interval_ends_after(c->keys, next.boundary);
         bool is_whole =
             !ends || (has_next ? slice_equal(next.boundary, c->keys->end) : c->keys->end_is_open);
         if (is_whole) {
@@ -87,7 +87,7 @@ static enum store_err blocks_walk(struct counting *c)
             c->row = next;
             continue;
         }
-        rises = false;
+        may_ascend = false;
         if (c->row.level == 0)
             return keys_walk(c, c->row.boundary, c->keys, c->row.count);
         err = level_change(c, c->row.level - 1);
@@ -100,7 +100,7 @@ enum store_err count_tree_count(struct count_tree_reader *r, const struct key_in
                                 uint64_t *ret_count, bool *ret_known)
 {
     ASSERT(!key_interval_is_empty(keys));
-    struct counting c = { .reader = r, .keys = keys, .is_known = true };
+    struct counting c = { .reader = r, .keys = keys, .in_budget = true };
     struct slice prefix = keys->start;
     if (prefix.size > COUNT_TREE_BOUNDARY_BYTES_MAX)
         /* a boundary equal to this precedes the start */
@@ -111,7 +111,7 @@ enum store_err count_tree_count(struct count_tree_reader *r, const struct key_in
         err = count_row_next(r->rows, &c.row, &c.row, &found);
     if (err != STORE_OK)
         return err;
-    bool is_inside = found && key_interval_reaches(keys, c.row.boundary);
+    bool is_inside = found && key_interval_ends_after(keys, c.row.boundary);
     if (!is_inside || !slice_equal(c.row.boundary, keys->start)) {
         struct key_interval first = *keys;
         if (is_inside) {
@@ -120,9 +120,9 @@ enum store_err count_tree_count(struct count_tree_reader *r, const struct key_in
         }
         err = keys_walk(&c, keys->start, &first, UINT64_MAX);
     }
-    if (err == STORE_OK && c.is_known && is_inside)
+    if (err == STORE_OK && c.in_budget && is_inside)
         err = blocks_walk(&c);
     *ret_count = c.count;
-    *ret_known = c.is_known;
+    *ret_known = c.in_budget;
     return err;
 }

@@ -54,10 +54,10 @@ enum { COUNT_TREE_LAYER_STEPS = 4 }; /* to enter or leave a layer of a long key 
 struct count_tree_reader {
     MDB_cursor *rows;
     struct key_tree_cursor *keys; /* opened at the published revision, one version per key */
-    uint64_t steps_max;           /* steps left: each row or key costs one */
+    uint64_t steps_left;          /* steps left: each row or key costs one */
 };
 
-/* Counts the live keys of the interval, which must not be empty. *ret_known is false if steps_max
+/* Counts the live keys of the interval, which must not be empty. *ret_known is false if steps_left
  * ran out. */
 enum store_err count_tree_count(struct count_tree_reader *r, const struct key_interval *keys,
                                 uint64_t *ret_count, bool *ret_known) MUST_USE;
@@ -84,7 +84,7 @@ struct count_block {
 struct count_walk {
     struct count_boundary from; /* start of the block */
     uint64_t total;             /* previously live keys from there to the block's end */
-    uint64_t passed;            /* number of those already visited */
+    uint64_t visited;           /* number of those already visited */
     bool total_is_known;
     bool has_begun;
     struct kv_record record; /* the record at the cursor */
@@ -98,22 +98,21 @@ struct count_tree_writer {
     MDB_dbi dbi;
     struct hash_seed seed;
     MDB_cursor *rows;
-    struct key_tree_cursor *before; /* NULL: no key was live */
+    struct key_tree_cursor *old_keys; /* NULL: no key was live */
     bool has_loaded;
     struct count_walk walk;
     struct count_block blocks[COUNT_TREE_LEVELS];
 };
 
-/* `before` is a cursor on the key tree as it was before the changes, borrowed until the end. It may
+/* `old_keys` is a cursor on the key tree from before the changes, borrowed until the end. It may
  * be NULL if no key is live at or after any key that will be added. */
 enum store_err count_tree_writer_begin(struct count_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
-                                       struct hash_seed seed, struct key_tree_cursor *before)
+                                       struct hash_seed seed, struct key_tree_cursor *old_keys)
     MUST_USE;
 
-/* Records that a key is created (change 1) or deleted (-1). Keys must ascend. Returns
+/* Records that a key is created (delta 1) or deleted (-1). Keys must ascend. Returns
  * STORE_E_CORRUPT if the rows are inconsistent with the previous keys. */
-enum store_err count_tree_change(struct count_tree_writer *w, struct slice key, int change)
-    MUST_USE;
+enum store_err count_tree_change(struct count_tree_writer *w, struct slice key, int delta) MUST_USE;
 
 /* Writes the blocks still in memory, unless `discard` is set, and closes the writer whatever the
  * result. Safe to call on a zeroed writer. */

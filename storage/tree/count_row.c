@@ -40,7 +40,7 @@ void count_row_key_encode(int level, struct slice boundary, struct count_row_key
     ret_key->size = 1 + boundary.size;
 }
 
-static uint32_t row_check(struct slice row_key, const uint8_t *row)
+static uint32_t row_checksum(struct slice row_key, const uint8_t *row)
 {
     uint64_t seed = checksum(row_key, 0);
     return (uint32_t)checksum(slice_of(row, ROW_CHECK), seed);
@@ -54,7 +54,7 @@ void count_row_encode(const struct count_row *row, struct count_row_key *ret_key
     ret_row[ROW_BOUNDARY_LEVEL] = (uint8_t)row->boundary_level;
     put_le16(ret_row + ROW_ZERO, 0);
     put_le64(ret_row + ROW_COUNT, row->count);
-    put_le32(ret_row + ROW_CHECK, row_check(slice_of(ret_key->bytes, ret_key->size), ret_row));
+    put_le32(ret_row + ROW_CHECK, row_checksum(slice_of(ret_key->bytes, ret_key->size), ret_row));
 }
 
 /* Verifies the checksum first, so that an unknown format means a newer version rather than
@@ -63,7 +63,7 @@ enum store_err count_row_decode(struct slice row_key, struct slice row, struct c
 {
     if (row_key.size < 1 || row_key.size > COUNT_TREE_ROW_KEY_BYTES_MAX ||
         row.size != COUNT_TREE_ROW_BYTES ||
-        get_le32(row.data + ROW_CHECK) != row_check(row_key, row.data))
+        get_le32(row.data + ROW_CHECK) != row_checksum(row_key, row.data))
         return STORE_E_CORRUPT;
     if (row.data[ROW_FORMAT] != ROW_FORMAT_VERSION || get_le16(row.data + ROW_ZERO) != 0)
         return STORE_E_VERSION;

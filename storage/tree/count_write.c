@@ -21,13 +21,13 @@ static struct slice boundary_slice(const struct count_boundary *b)
 }
 
 enum store_err count_tree_writer_begin(struct count_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
-                                       struct hash_seed seed, struct key_tree_cursor *before)
+                                       struct hash_seed seed, struct key_tree_cursor *old_keys)
 {
     memset(w, 0, sizeof *w);
     w->txn = txn;
     w->dbi = dbi;
     w->seed = seed;
-    w->before = before;
+    w->old_keys = old_keys;
     return store_err_of_mdb(mdb_cursor_open(txn, dbi, &w->rows));
 }
 
@@ -75,7 +75,7 @@ static enum store_err block_load(struct count_tree_writer *w, int level, struct 
     return STORE_OK;
 }
 
-static bool block_reaches(const struct count_block *block, struct slice key)
+static bool block_covers(const struct count_block *block, struct slice key)
 {
     return block->is_open &&
            (!block->has_next || slice_compare(key, boundary_slice(&block->next)) < 0);
@@ -89,14 +89,14 @@ static void walk_reset(struct count_tree_writer *w)
     w->walk.from = block->start;
     w->walk.total = block->count;
     w->walk.total_is_known = w->has_loaded;
-    w->walk.passed = 0;
+    w->walk.visited = 0;
     w->walk.has_begun = false;
     w->has_loaded = true;
 }
 
-static enum store_err block_settle(struct count_tree_writer *w, int level, struct slice key)
+static enum store_err block_seek(struct count_tree_writer *w, int level, struct slice key)
 {
-    if (block_reaches(&w->blocks[level], key))
+    if (block_covers(&w->blocks[level], key))
         return STORE_OK;
     enum store_err err = block_write(w, level);
     if (err == STORE_OK)
@@ -106,10 +106,10 @@ static enum store_err block_settle(struct count_tree_writer *w, int level, struc
     return err;
 }
 
-static bool count_change(uint64_t *count, int change)
+static bool count_adjust(uint64_t *count, int delta)
 {
-    return change > 0 ? !__builtin_add_overflow(*count, 1, count)
-                      : !__builtin_sub_overflow(*count, 1, count);
+    return delta > 0 ? !__builtin_add_overflow(*count, 1, count)
+                     : !__builtin_sub_overflow(*count, 1, count);
 }
 
 /* ---- creating a boundary ---- */
@@ -121,13 +121,13 @@ static enum store_err walk_to(struct count_tree_writer *w, struct slice key, uin
     struct count_walk *walk = &w->walk;
     enum store_err err = STORE_OK;
     if (!walk->has_begun)
-        err = key_tree_cursor_seek(w->before, boundary_slice(&walk->from), &walk->record,
+        err = key_tree_cursor_seek(w->old_keys, boundary_slice(&walk->from), &walk->record,
                                    &walk->found);
     walk->has_begun = true;
-    while (err == STORE_OK && walk->found && walk->passed < count_max &&
+    while (err == STORE_OK && walk->found && walk->visited < count_max &&
            slice_compare(walk->record.key, key) < 0) {
-        walk->passed += !walk->record.tombstone;
-        err = key_tree_cursor_next(w->before, &walk->record, &walk->found);
+        walk->visited += !walk->record.tombstone;
+        err = key_tree_cursor_next(w->old_keys, &walk->record, &walk->found);
     }
     return err;
 }
@@ -138,11 +138,11 @@ static enum store_err walk_find_total(struct count_tree_writer *w)
     struct count_walk *walk = &w->walk;
     const struct count_block *block = &w->blocks[0];
     enum store_err err =
-        key_tree_cursor_seek(w->before, boundary_slice(&walk->from), &walk->record, &walk->found);
+        key_tree_cursor_seek(w->old_keys, boundary_slice(&walk->from), &walk->record, &walk->found);
     walk->total = 0;
-    while (err == STORE_OK && walk->found && block_reaches(block, walk->record.key)) {
+    while (err == STORE_OK && walk->found && block_covers(block, walk->record.key)) {
         walk->total += !walk->record.tombstone;
-        err = key_tree_cursor_next(w->before, &walk->record, &walk->found);
+        err = key_tree_cursor_next(w->old_keys, &walk->record, &walk->found);
     }
     walk->total_is_known = true;
     return err;
@@ -154,13 +154,13 @@ static enum store_err keys_after(struct count_tree_writer *w, struct slice key, 
     struct count_walk *walk = &w->walk;
     enum store_err err = STORE_OK;
     *ret_count = 0;
-    if (w->before == NULL)
+    if (w->old_keys == NULL)
         return STORE_OK;
     if (!walk->total_is_known)
         err = walk_find_total(w);
-    if (err == STORE_OK && walk->passed < walk->total)
+    if (err == STORE_OK && walk->visited < walk->total)
         err = walk_to(w, key, walk->total);
-    *ret_count = walk->total - walk->passed;
+    *ret_count = walk->total - walk->visited;
     return err;
 }
 
@@ -176,7 +176,7 @@ static enum store_err blocks_after(struct count_tree_writer *w, int level, uint6
     enum store_err err = STORE_OK;
     if (found)
         err = count_row_seek(w->rows, level - 1, boundary_slice(&first->next), &row, &found);
-    while (err == STORE_OK && found && block_reaches(block, row.boundary)) {
+    while (err == STORE_OK && found && block_covers(block, row.boundary)) {
         if (__builtin_add_overflow(count, row.count, &count))
             return STORE_E_CORRUPT;
         err = count_row_next(w->rows, &row, &row, &found);
@@ -214,7 +214,7 @@ static enum store_err block_merge(struct count_tree_writer *w, int level, struct
     if (!slice_equal(boundary_slice(&block->start), key))
         return STORE_E_CORRUPT;
     uint64_t count = block->count;
-    if (!count_change(&count, -1))
+    if (!count_adjust(&count, -1))
         return STORE_E_CORRUPT;
     struct count_row_key row_key;
     count_row_key_encode(level, key, &row_key);
@@ -231,21 +231,21 @@ static enum store_err block_merge(struct count_tree_writer *w, int level, struct
 
 /* ---- changes ---- */
 
-enum store_err count_tree_change(struct count_tree_writer *w, struct slice key, int change)
+enum store_err count_tree_change(struct count_tree_writer *w, struct slice key, int delta)
 {
-    ASSERT(change == 1 || change == -1);
+    ASSERT(delta == 1 || delta == -1);
     int boundary_level = count_tree_level_of(w->seed, key);
     for (int level = 0; level < COUNT_TREE_LEVELS; level++) {
         struct count_block *block = &w->blocks[level];
-        enum store_err err = block_settle(w, level, key);
+        enum store_err err = block_seek(w, level, key);
         if (err != STORE_OK)
             return err;
         if (level > boundary_level) {
             block->is_changed = true;
-            err = count_change(&block->count, change) ? STORE_OK : STORE_E_CORRUPT;
+            err = count_adjust(&block->count, delta) ? STORE_OK : STORE_E_CORRUPT;
         } else {
-            err = change > 0 ? block_split(w, level, key, boundary_level)
-                             : block_merge(w, level, key);
+            err =
+                delta > 0 ? block_split(w, level, key, boundary_level) : block_merge(w, level, key);
         }
         if (err != STORE_OK)
             return err;

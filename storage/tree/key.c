@@ -155,7 +155,7 @@ static bool is_last_written(const struct key_tree_writer *w, const MDB_val *row_
 }
 
 /* Returns whether the row has the same user key as `fields`, and a revision up to `newest`. */
-static bool is_within(const MDB_val *row_key, const struct key_tree_fields *fields, int64_t newest)
+static bool is_in_run(const MDB_val *row_key, const struct key_tree_fields *fields, int64_t newest)
 {
     struct key_tree_fields at;
     return key_tree_row_key_decode(key_tree_slice(row_key), &at) == STORE_OK &&
@@ -165,14 +165,14 @@ static bool is_within(const MDB_val *row_key, const struct key_tree_fields *fiel
 
 /* Steps back from the row just written, removing rows that overlap its run. An interrupted flush
  * may have left them. They sort before the new row, and would shadow it. */
-static enum store_err rows_before(const struct key_tree_writer *w,
-                                  const struct key_tree_fields *fields, int64_t newest,
-                                  bool *ret_is_adjacent)
+static enum store_err overlaps_remove(const struct key_tree_writer *w,
+                                      const struct key_tree_fields *fields, int64_t newest,
+                                      bool *ret_is_adjacent)
 {
     MDB_val row_key;
     MDB_val row;
     int code = mdb_cursor_get(w->cursor, &row_key, &row, MDB_PREV);
-    while (code == 0 && fields->revision < newest && is_within(&row_key, fields, newest)) {
+    while (code == 0 && fields->revision < newest && is_in_run(&row_key, fields, newest)) {
         code = mdb_cursor_del(w->cursor, 0); /* leaves the cursor at the next row */
         if (code == 0)
             code = mdb_cursor_get(w->cursor, &row_key, &row, MDB_PREV);
@@ -207,7 +207,7 @@ enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *r
     if (code != 0)
         return store_err_of_mdb(code);
     *ret_row_bytes = size;
-    err = rows_before(w, &fields, records[0].mod.main, ret_is_adjacent);
+    err = overlaps_remove(w, &fields, records[0].mod.main, ret_is_adjacent);
     memcpy(w->last, key.bytes, key.size);
     w->last_bytes = key.size;
     return err;

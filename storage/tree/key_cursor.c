@@ -36,7 +36,7 @@ struct key_tree_cursor {
     uint32_t run_at;
 };
 
-static uint64_t layer_now(const struct key_tree_cursor *c)
+static uint64_t current_layer(const struct key_tree_cursor *c)
 {
     return c->layers[c->depth];
 }
@@ -173,7 +173,7 @@ static enum store_err row_seek_record(struct key_tree_cursor *c, struct slice se
                                       int64_t revision)
 {
     struct key_tree_fields fields = {
-        .layer = layer_now(c), .segment = segment, .kind = KEY_TREE_RECORD, .revision = revision
+        .layer = current_layer(c), .segment = segment, .kind = KEY_TREE_RECORD, .revision = revision
     };
     struct key_tree_row_key key;
     key_tree_row_key_encode(&fields, &key);
@@ -183,7 +183,7 @@ static enum store_err row_seek_record(struct key_tree_cursor *c, struct slice se
 /* Moves past all records of a segment, to its layer row if it has one. */
 static enum store_err row_seek_past_records(struct key_tree_cursor *c, struct slice segment)
 {
-    struct key_tree_fields fields = { .layer = layer_now(c),
+    struct key_tree_fields fields = { .layer = current_layer(c),
                                       .segment = segment,
                                       .kind = KEY_TREE_LAYER };
     struct key_tree_row_key key;
@@ -193,7 +193,7 @@ static enum store_err row_seek_past_records(struct key_tree_cursor *c, struct sl
 
 static bool row_is_in_layer(const struct key_tree_cursor *c)
 {
-    return !c->at_end && c->fields.layer == layer_now(c);
+    return !c->at_end && c->fields.layer == current_layer(c);
 }
 
 /* ---- layers ---- */
@@ -231,7 +231,7 @@ static bool layer_is_beyond_end(const struct key_tree_cursor *c)
 static enum store_err layer_enter(struct key_tree_cursor *c)
 {
     uint64_t child;
-    enum store_err err = key_tree_child(c->row_key, c->row, layer_now(c), &child);
+    enum store_err err = key_tree_child(c->row_key, c->row, current_layer(c), &child);
     if (err != STORE_OK)
         return err;
     struct slice rest;
@@ -252,7 +252,7 @@ static enum store_err layer_leave(struct key_tree_cursor *c)
     if (c->end_depth > c->depth)
         c->end_depth = c->depth;
     c->layers_moved++;
-    struct key_tree_position p = { .layer = layer_now(c),
+    struct key_tree_position p = { .layer = current_layer(c),
                                    .rest = slice_of(c->key + c->depth * KEY_TREE_SEGMENT_BYTES,
                                                     KEY_TREE_SEGMENT_BYTES + 1) };
     struct key_tree_row_key key;
@@ -280,7 +280,7 @@ static bool row_is_record_of(const struct key_tree_cursor *c, struct slice segme
 }
 
 /* Returns the record at run_at, with its key. */
-static struct kv_record record_here(struct key_tree_cursor *c)
+static struct kv_record current_record(struct key_tree_cursor *c)
 {
     struct kv_record record = c->run.records[c->run_at];
     key_tree_checksum_decrypt(mdb_cursor_txn(c->rows), &record);
@@ -295,7 +295,7 @@ static enum store_err run_load(struct key_tree_cursor *c, struct kv_record *ret_
     if (err != STORE_OK)
         return err;
     c->run_at = key_tree_run_find(&c->run, c->revision);
-    *ret_record = record_here(c);
+    *ret_record = current_record(c);
     return STORE_OK;
 }
 
@@ -325,8 +325,8 @@ static enum store_err skip_older(struct key_tree_cursor *c)
 
 /* Advances from the row at the cursor to the first one that is visible to the scan. `entered` means
  * that the row must be the first of a layer that was just entered. */
-static enum store_err settle(struct key_tree_cursor *c, struct kv_record *ret_record,
-                             bool *ret_found)
+static enum store_err next_visible(struct key_tree_cursor *c, struct kv_record *ret_record,
+                                   bool *ret_found)
 {
     bool entered = false;
     for (;;) {
@@ -400,14 +400,14 @@ enum store_err key_tree_cursor_seek(struct key_tree_cursor *c, struct slice key,
         if (err != STORE_OK)
             return err;
         if (!found)
-            return settle(c, ret_record, ret_found);
-        p.layer = layer_now(c);
+            return next_visible(c, ret_record, ret_found);
+        p.layer = current_layer(c);
         p.rest.data += KEY_TREE_SEGMENT_BYTES;
         p.rest.size -= KEY_TREE_SEGMENT_BYTES;
     }
     /* Records above the revision are invisible even with every_version. */
     enum store_err err = row_seek_record(c, p.rest, c->revision);
-    return err == STORE_OK ? settle(c, ret_record, ret_found) : err;
+    return err == STORE_OK ? next_visible(c, ret_record, ret_found) : err;
 }
 
 enum store_err key_tree_cursor_next(struct key_tree_cursor *c, struct kv_record *ret_record,
@@ -415,7 +415,7 @@ enum store_err key_tree_cursor_next(struct key_tree_cursor *c, struct kv_record 
 {
     if (c->is_past_key) {
         c->is_past_key = false;
-        return settle(c, ret_record, ret_found);
+        return next_visible(c, ret_record, ret_found);
     }
     if (c->at_end) {
         *ret_found = false;
@@ -424,9 +424,9 @@ enum store_err key_tree_cursor_next(struct key_tree_cursor *c, struct kv_record 
     if (c->every_version && c->run_at + 1 < c->run.count) {
         c->run_at++;
         *ret_found = true;
-        *ret_record = record_here(c);
+        *ret_record = current_record(c);
         return STORE_OK;
     }
     enum store_err err = c->every_version ? row_next(c) : skip_older(c);
-    return err == STORE_OK ? settle(c, ret_record, ret_found) : err;
+    return err == STORE_OK ? next_visible(c, ret_record, ret_found) : err;
 }

@@ -113,7 +113,7 @@ static inline uint32_t key_tree_run_find(const struct key_tree_run *run, int64_t
 
 /* ---- row checksums ---- */
 
-uint32_t key_tree_row_check(struct slice row_key, const uint8_t *row, size_t size);
+uint32_t key_row_checksum(struct slice row_key, const uint8_t *row, size_t size);
 enum store_err key_tree_row_verify(struct slice row_key, struct slice row) MUST_USE;
 
 void key_tree_layer_encode(struct slice row_key, uint64_t layer_id,

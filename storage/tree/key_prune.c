@@ -56,8 +56,8 @@ static enum store_err records_report(const struct prune *prune, struct key_tree_
 
 /* Replaces the cursor's row with one that holds only its first `kept` records. Their checksums stay
  * in stored form. */
-static int row_shorten(const struct prune *prune, struct key_tree_fields fields,
-                       const struct key_tree_run *run, uint32_t kept)
+static int row_truncate(const struct prune *prune, struct key_tree_fields fields,
+                        const struct key_tree_run *run, uint32_t kept)
 {
     int code = mdb_cursor_del(prune->cursor, 0);
     if (code != 0 || kept == 0)
@@ -105,7 +105,7 @@ static enum store_err prune_row(const struct prune *prune, const struct key_tree
     uint32_t kept = key_tree_run_find(&run, prune->newest);
     err = records_report(prune, &run, kept);
     fields.segment = p->rest; /* rewriting the row invalidates its memory */
-    return err == STORE_OK ? store_err_of_mdb(row_shorten(prune, fields, &run, kept)) : err;
+    return err == STORE_OK ? store_err_of_mdb(row_truncate(prune, fields, &run, kept)) : err;
 }
 
 static enum store_err prune_records(MDB_txn *txn, MDB_dbi dbi, struct prune *prune,

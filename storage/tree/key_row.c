@@ -95,7 +95,7 @@ int key_tree_compare(const MDB_val *a, const MDB_val *b)
 
 /* Includes the row's key, to detect a row under the wrong key. 32 bits are enough to detect damage,
  * and keep rows small. */
-uint32_t key_tree_row_check(struct slice row_key, const uint8_t *row, size_t size)
+uint32_t key_row_checksum(struct slice row_key, const uint8_t *row, size_t size)
 {
     uint64_t seed = checksum(row_key, 0);
     return (uint32_t)checksum(slice_of(row, size - ROW_CHECK_BYTES), seed);
@@ -108,7 +108,7 @@ enum store_err key_tree_row_verify(struct slice row_key, struct slice row)
     if (row.size < ROW_BYTES_MIN)
         return STORE_E_CORRUPT;
     if (get_le32(row.data + row.size - ROW_CHECK_BYTES) !=
-        key_tree_row_check(row_key, row.data, row.size))
+        key_row_checksum(row_key, row.data, row.size))
         return STORE_E_CORRUPT;
     return STORE_OK;
 }
@@ -118,7 +118,7 @@ size_t key_tree_record_encode(struct slice row_key, const struct kv_record *reco
 {
     size_t check_at = record_row_encode(record, record->mod.sub, ret_row);
     size_t size = check_at + ROW_CHECK_BYTES;
-    put_le32(ret_row + check_at, key_tree_row_check(row_key, ret_row, size));
+    put_le32(ret_row + check_at, key_row_checksum(row_key, ret_row, size));
     return size;
 }
 
@@ -144,7 +144,7 @@ void key_tree_layer_encode(struct slice row_key, uint64_t layer_id,
 {
     put_le32(ret_row + LAYER_FORMAT_AND_ZERO, LAYER_FORMAT);
     put_le64(ret_row + LAYER_ID, layer_id);
-    put_le32(ret_row + LAYER_CHECK, key_tree_row_check(row_key, ret_row, KEY_TREE_LAYER_ROW_BYTES));
+    put_le32(ret_row + LAYER_CHECK, key_row_checksum(row_key, ret_row, KEY_TREE_LAYER_ROW_BYTES));
 }
 
 enum store_err key_tree_layer_decode(struct slice row_key, struct slice row, uint64_t *ret_layer_id)

@@ -13,10 +13,10 @@ enum {
     CHECK_BYTES = 4,
     FLAG_TOMBSTONE = 1,
     FLAG_LEASE = 2,
-    FLAG_BEFORE = 4,
-    FLAGS = FLAG_TOMBSTONE | FLAG_LEASE | FLAG_BEFORE,
+    FLAG_PREV_PUT = 4,
+    FLAGS = FLAG_TOMBSTONE | FLAG_LEASE | FLAG_PREV_PUT,
     LEASE_BYTES = 8,
-    SUM_BYTES = 8,
+    CHECKSUM_BYTES = 8,
 };
 
 /* Returns the preceding version, without signed overflow. */
@@ -26,7 +26,7 @@ static int64_t version_before(const struct kv_record *newer)
 }
 
 /* Returns whether `record` is the put directly before `newer`. */
-static bool is_put_before(const struct kv_record *record, const struct kv_record *newer)
+static bool is_prev_put(const struct kv_record *record, const struct kv_record *newer)
 {
     return !record->tombstone && !newer->tombstone && record->lease == newer->lease &&
            record->create_revision == newer->create_revision &&
@@ -46,18 +46,18 @@ static uint8_t *fields_put(uint8_t *to, const struct kv_record *record)
 }
 
 static uint8_t *record_put(uint8_t *to, const struct kv_record *record, uint64_t distance,
-                           bool is_before)
+                           bool is_prev)
 {
     *to++ = (uint8_t)((record->tombstone ? FLAG_TOMBSTONE : 0) |
-                      (record->lease != 0 && !is_before ? FLAG_LEASE : 0) |
-                      (is_before ? FLAG_BEFORE : 0));
+                      (record->lease != 0 && !is_prev ? FLAG_LEASE : 0) |
+                      (is_prev ? FLAG_PREV_PUT : 0));
     to = varint_put(to, distance);
     to = varint_put(to, record->mod.sub);
     to = varint_put(to, record->value_bytes);
-    if (!is_before)
+    if (!is_prev)
         to = fields_put(to, record);
     put_le64(to, record->checksum);
-    return to + SUM_BYTES;
+    return to + CHECKSUM_BYTES;
 }
 
 size_t key_tree_run_encode(struct slice row_key, const struct kv_record *records, size_t count,
@@ -75,10 +75,10 @@ size_t key_tree_run_encode(struct slice row_key, const struct kv_record *records
         const struct kv_record *newer = &records[i - 1];
         ASSERT(records[i].mod.main < newer->mod.main);
         to = record_put(to, &records[i], (uint64_t)(newer->mod.main - records[i].mod.main),
-                        is_put_before(&records[i], newer));
+                        is_prev_put(&records[i], newer));
     }
     size_t size = (size_t)(to - ret_row) + CHECK_BYTES;
-    put_le32(to, key_tree_row_check(row_key, ret_row, size));
+    put_le32(to, key_row_checksum(row_key, ret_row, size));
     return size;
 }
 
@@ -121,7 +121,7 @@ static const uint8_t *record_get(const uint8_t *at, const uint8_t *end, int64_t 
     if (at == end)
         return NULL;
     uint8_t flags = *at++;
-    bool is_before = (flags & FLAG_BEFORE) != 0;
+    bool is_prev = (flags & FLAG_PREV_PUT) != 0;
     uint64_t distance, sub, value_bytes;
     at = varint_get(at, end, &distance);
     if (at != NULL)
@@ -136,18 +136,18 @@ static const uint8_t *record_get(const uint8_t *at, const uint8_t *end, int64_t 
     if (!distance_get(distance, newer != NULL ? newer->mod.main : oldest, newer == NULL,
                       &ret_record->mod.main))
         return NULL;
-    if (!is_before) {
+    if (!is_prev) {
         at = fields_get(at, end, (flags & FLAG_LEASE) != 0, ret_record);
     } else if (newer != NULL && (flags & FLAG_LEASE) == 0) {
         ret_record->create_revision = newer->create_revision;
         ret_record->version = version_before(newer);
         ret_record->lease = newer->lease;
     }
-    bool is_canonical = newer == NULL ? !is_before : is_before == is_put_before(ret_record, newer);
-    if (at == NULL || !is_canonical || end - at < SUM_BYTES)
+    bool is_canonical = newer == NULL ? !is_prev : is_prev == is_prev_put(ret_record, newer);
+    if (at == NULL || !is_canonical || end - at < CHECKSUM_BYTES)
         return NULL;
     ret_record->checksum = get_le64(at);
-    return at + SUM_BYTES;
+    return at + CHECKSUM_BYTES;
 }
 
 static enum store_err run_get(struct slice row, int64_t oldest, struct key_tree_run *ret_run)

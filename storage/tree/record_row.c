@@ -15,11 +15,11 @@ enum {
     AT_NUMBERS = 2,
     VARINT32_BYTES_MAX = 5,
     LEASE_BYTES = 8,
-    SUM_BYTES = 8,
+    CHECKSUM_BYTES = 8,
     ROW_BYTES_MIN = 4, /* in any format */
 };
 _Static_assert(AT_NUMBERS + 2 * VARINT32_BYTES_MAX + 2 * VARINT_BYTES_MAX + LEASE_BYTES +
-                       SUM_BYTES ==
+                       CHECKSUM_BYTES ==
                    RECORD_ROW_BYTES_MAX,
                "maximum header size");
 
@@ -40,7 +40,7 @@ size_t record_row_encode(const struct kv_record *record, uint32_t number,
         to += LEASE_BYTES;
     }
     put_le64(to, record->checksum);
-    return (size_t)(to - ret_bytes) + SUM_BYTES;
+    return (size_t)(to - ret_bytes) + CHECKSUM_BYTES;
 }
 
 static enum store_err numbers_decode(struct slice row, struct kv_record *record,
@@ -57,7 +57,7 @@ static enum store_err numbers_decode(struct slice row, struct kv_record *record,
         at = varint_get(at, end, &version);
     bool has_lease = (row.data[AT_FLAGS] & FLAG_LEASE) != 0;
     size_t lease_bytes = has_lease ? LEASE_BYTES : 0;
-    if (at == NULL || (size_t)(end - at) < lease_bytes + SUM_BYTES || number > UINT32_MAX ||
+    if (at == NULL || (size_t)(end - at) < lease_bytes + CHECKSUM_BYTES || number > UINT32_MAX ||
         value_bytes > UINT32_MAX)
         return STORE_E_CORRUPT;
     record->lease = has_lease ? (int64_t)get_le64(at) : 0;
@@ -69,7 +69,7 @@ static enum store_err numbers_decode(struct slice row, struct kv_record *record,
     record->version = (int64_t)version;
     record->checksum = get_le64(at);
     *ret_number = (uint32_t)number;
-    *ret_size = (size_t)(at - row.data) + SUM_BYTES;
+    *ret_size = (size_t)(at - row.data) + CHECKSUM_BYTES;
     return STORE_OK;
 }
 

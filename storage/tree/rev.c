@@ -12,7 +12,7 @@ enum { SIZE_PREFIX_BYTES = 4 }; /* precedes a ciphertext */
 enum { PREFETCH_BYTES_MAX = 512, CACHE_LINE_BYTES = 64 };
 
 /* Not inlined, so that the fast path needs no stack frame. */
-__attribute__((noinline)) static int foreign_key_compare(const MDB_val *a, const MDB_val *b)
+__attribute__((noinline)) static int bytewise_compare(const MDB_val *a, const MDB_val *b)
 {
     return slice_compare(slice_of(a->mv_data, a->mv_size), slice_of(b->mv_data, b->mv_size));
 }
@@ -21,7 +21,7 @@ __attribute__((noinline)) static int foreign_key_compare(const MDB_val *a, const
 static int row_key_compare(const MDB_val *a, const MDB_val *b)
 {
     if (a->mv_size != ROW_KEY_BYTES || b->mv_size != ROW_KEY_BYTES)
-        return foreign_key_compare(a, b);
+        return bytewise_compare(a, b);
     const uint8_t *x = a->mv_data;
     const uint8_t *y = b->mv_data;
     uint64_t p = get_be64(x);
@@ -50,9 +50,9 @@ static void row_key_put(uint8_t *key, struct kv_revision mod, uint32_t chunk)
 
 /* ---- writing ---- */
 
-/* Replaces header, key and value with their ciphertext, preceded by its size. */
-static bool run_encrypt(struct cipher *cipher, struct kv_revision mod, struct slice parts[3],
-                        uint8_t size[SIZE_PREFIX_BYTES])
+/* Replaces the blob (header, key and value) with its ciphertext, preceded by its size. */
+static bool blob_encrypt(struct cipher *cipher, struct kv_revision mod, struct slice parts[3],
+                         uint8_t size[SIZE_PREFIX_BYTES])
 {
     uint8_t aad[ROW_KEY_BYTES];
     struct slice ciphertext;
@@ -67,7 +67,7 @@ static bool run_encrypt(struct cipher *cipher, struct kv_revision mod, struct sl
 }
 
 /* Copies up to `size` bytes of the concatenated header, key and value, starting at `offset`. */
-static void run_copy(const struct slice parts[3], size_t offset, uint8_t *to, size_t size)
+static void blob_copy(const struct slice parts[3], size_t offset, uint8_t *to, size_t size)
 {
     for (int i = 0; i < 3 && size > 0; i++) {
         if (offset >= parts[i].size) {
@@ -93,12 +93,12 @@ enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *r
     struct slice parts[3] = { slice_of(header, header_bytes), record->key, record->value };
     struct cipher *cipher = store_row_cipher(txn);
     uint8_t size_prefix[SIZE_PREFIX_BYTES];
-    if (cipher != NULL && !run_encrypt(cipher, record->mod, parts, size_prefix))
+    if (cipher != NULL && !blob_encrypt(cipher, record->mod, parts, size_prefix))
         return STORE_E_NOMEM;
-    size_t run_bytes = parts[0].size + parts[1].size + parts[2].size;
+    size_t blob_bytes = parts[0].size + parts[1].size + parts[2].size;
     uint32_t chunk = 0;
-    for (size_t offset = 0; offset < run_bytes; offset += REV_TREE_CHUNK_BYTES) {
-        size_t left = run_bytes - offset;
+    for (size_t offset = 0; offset < blob_bytes; offset += REV_TREE_CHUNK_BYTES) {
+        size_t left = blob_bytes - offset;
         size_t size = left < REV_TREE_CHUNK_BYTES ? left : REV_TREE_CHUNK_BYTES;
         uint8_t key[ROW_KEY_BYTES];
         row_key_put(key, record->mod, chunk++);
@@ -106,7 +106,7 @@ enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *r
         enum store_err err = store_row_append(txn, dbi, slice_of(key, sizeof key), size, &to_row);
         if (err != STORE_OK)
             return err;
-        run_copy(parts, offset, to_row, size);
+        blob_copy(parts, offset, to_row, size);
     }
     return STORE_OK;
 }
@@ -149,18 +149,18 @@ static enum store_err row_get(MDB_cursor *cursor, struct kv_revision mod, uint32
 /* Joins a record's chunks in the arena, omitting the first `skip` bytes. The last chunk is checked
  * first, so that a damaged length in chunk 0 cannot cause an oversized allocation. */
 static enum store_err chunks_join(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
-                                  size_t run_bytes, size_t skip, struct arena *arena,
+                                  size_t blob_bytes, size_t skip, struct arena *arena,
                                   uint8_t **ret_bytes)
 {
-    uint32_t last = (uint32_t)((run_bytes - 1) / REV_TREE_CHUNK_BYTES);
-    size_t last_bytes = run_bytes - (size_t)last * REV_TREE_CHUNK_BYTES;
+    uint32_t last = (uint32_t)((blob_bytes - 1) / REV_TREE_CHUNK_BYTES);
+    size_t last_bytes = blob_bytes - (size_t)last * REV_TREE_CHUNK_BYTES;
     struct slice chunk;
     enum store_err err = row_get(cursor, mod, last, &chunk);
     if (err != STORE_OK)
         return err;
     if (row.size != REV_TREE_CHUNK_BYTES || chunk.size != last_bytes)
         return STORE_E_CORRUPT;
-    uint8_t *bytes = arena_alloc(arena, run_bytes - skip);
+    uint8_t *bytes = arena_alloc(arena, blob_bytes - skip);
     if (bytes == NULL)
         return STORE_E_NOMEM;
     uint8_t *to = bytes;
@@ -181,24 +181,24 @@ static enum store_err chunks_join(MDB_cursor *cursor, struct kv_revision mod, st
 }
 
 /* Gets a record's bytes after the first `skip`. */
-static enum store_err run_get(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
-                              size_t run_bytes, size_t skip, struct arena *arena,
-                              uint8_t const **ret_bytes)
+static enum store_err blob_get(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
+                               size_t blob_bytes, size_t skip, struct arena *arena,
+                               uint8_t const **ret_bytes)
 {
-    if (run_bytes <= REV_TREE_CHUNK_BYTES) {
+    if (blob_bytes <= REV_TREE_CHUNK_BYTES) {
         *ret_bytes = row.data + skip;
-        return row.size == run_bytes ? STORE_OK : STORE_E_CORRUPT;
+        return row.size == blob_bytes ? STORE_OK : STORE_E_CORRUPT;
     }
     uint8_t *joined = NULL;
-    enum store_err err = chunks_join(cursor, mod, row, run_bytes, skip, arena, &joined);
+    enum store_err err = chunks_join(cursor, mod, row, blob_bytes, skip, arena, &joined);
     *ret_bytes = joined;
     return err;
 }
 
 /* Decrypts header, key and value into the arena. */
-static enum store_err run_decrypt(MDB_cursor *cursor, const struct cipher *cipher,
-                                  struct kv_revision mod, struct slice row, struct arena *arena,
-                                  struct slice *ret_run)
+static enum store_err blob_decrypt(MDB_cursor *cursor, const struct cipher *cipher,
+                                   struct kv_revision mod, struct slice row, struct arena *arena,
+                                   struct slice *ret_blob)
 {
     uint8_t aad[ROW_KEY_BYTES];
     const uint8_t *bytes;
@@ -208,14 +208,14 @@ static enum store_err run_decrypt(MDB_cursor *cursor, const struct cipher *ciphe
     if (size < CIPHER_BYTES || size > REV_TREE_RECORD_BYTES_MAX + REV_TREE_HEADER_BYTES_MAX)
         return STORE_E_CORRUPT;
     enum store_err err =
-        run_get(cursor, mod, row, SIZE_PREFIX_BYTES + size, SIZE_PREFIX_BYTES, arena, &bytes);
+        blob_get(cursor, mod, row, SIZE_PREFIX_BYTES + size, SIZE_PREFIX_BYTES, arena, &bytes);
     if (err != STORE_OK)
         return err;
     uint8_t *plain = arena_alloc(arena, size - CIPHER_BYTES);
     if (plain == NULL)
         return STORE_E_NOMEM;
     row_key_put(aad, mod, 0);
-    *ret_run = slice_of(plain, size - CIPHER_BYTES);
+    *ret_blob = slice_of(plain, size - CIPHER_BYTES);
     return cipher_decrypt(cipher, slice_of(bytes, size), slice_of(aad, sizeof aad), plain)
                ? STORE_OK
                : STORE_E_CORRUPT;
@@ -231,17 +231,17 @@ enum store_err rev_tree_load(MDB_cursor *cursor, struct kv_revision mod, struct 
     const uint8_t *bytes;
     enum store_err err = STORE_OK;
     if (cipher != NULL)
-        err = run_decrypt(cursor, cipher, mod, row, arena, &row);
+        err = blob_decrypt(cursor, cipher, mod, row, arena, &row);
     if (err == STORE_OK)
         err = header_get(row, &record, &header_bytes);
     if (err != STORE_OK)
         return err;
-    size_t run_bytes = header_bytes + record.key.size + record.value.size;
+    size_t blob_bytes = header_bytes + record.key.size + record.value.size;
     if (cipher != NULL) {
         bytes = row.data + header_bytes;
-        err = row.size == run_bytes ? STORE_OK : STORE_E_CORRUPT;
+        err = row.size == blob_bytes ? STORE_OK : STORE_E_CORRUPT;
     } else {
-        err = run_get(cursor, mod, row, run_bytes, header_bytes, arena, &bytes);
+        err = blob_get(cursor, mod, row, blob_bytes, header_bytes, arena, &bytes);
     }
     if (err != STORE_OK)
         return err;

@@ -8,49 +8,49 @@ enum { AT_SUM = 0, AT_FLAGS = 8, AT_ROW = 9 };
 enum { FLAG_TOMBSTONE = 1 };
 
 /* An LMDB key. */
-struct path {
-    uint8_t bytes[TABLE_TREE_PATH_BYTES_MAX];
+struct db_key {
+    uint8_t bytes[TABLE_TREE_DB_KEY_BYTES_MAX];
     size_t size;
 };
 
-static MDB_val val_of(const struct path *path)
+static MDB_val val_of(const struct db_key *db_key)
 {
     /* LMDB takes non-const keys, but does not write to them. */
-    return (MDB_val){ .mv_size = path->size, .mv_data = (void *)(uintptr_t)path->bytes };
+    return (MDB_val){ .mv_size = db_key->size, .mv_data = (void *)(uintptr_t)db_key->bytes };
 }
 
-static void path_build(struct path *path, struct slice key, int64_t index)
+static void db_key_build(struct db_key *db_key, struct slice key, int64_t index)
 {
     ASSERT(key.size > 0 && key.size <= TABLE_TREE_KEY_BYTES_MAX);
     ASSERT(index >= 0);
-    memcpy(path->bytes, key.data, key.size);
-    put_be64(path->bytes + key.size, ~(uint64_t)index);
-    path->size = key.size + INDEX_BYTES;
+    memcpy(db_key->bytes, key.data, key.size);
+    put_be64(db_key->bytes + key.size, ~(uint64_t)index);
+    db_key->size = key.size + INDEX_BYTES;
 }
 
-static void cleanup_build(struct path *path, struct slice key, int64_t index)
+static void cleanup_build(struct db_key *db_key, struct slice key, int64_t index)
 {
-    path->bytes[0] = 0;
-    put_be64(path->bytes + 1, (uint64_t)index);
-    memcpy(path->bytes + CLEANUP_PREFIX_BYTES, key.data, key.size);
-    memset(path->bytes + CLEANUP_PREFIX_BYTES + key.size, 0, INDEX_BYTES);
-    path->size = CLEANUP_PREFIX_BYTES + key.size + INDEX_BYTES;
+    db_key->bytes[0] = 0;
+    put_be64(db_key->bytes + 1, (uint64_t)index);
+    memcpy(db_key->bytes + CLEANUP_PREFIX_BYTES, key.data, key.size);
+    memset(db_key->bytes + CLEANUP_PREFIX_BYTES + key.size, 0, INDEX_BYTES);
+    db_key->size = CLEANUP_PREFIX_BYTES + key.size + INDEX_BYTES;
 }
 
-static struct slice key_of(const MDB_val *path)
+static struct slice key_of(const MDB_val *db_key)
 {
-    return slice_of(path->mv_data, path->mv_size - INDEX_BYTES);
+    return slice_of(db_key->mv_data, db_key->mv_size - INDEX_BYTES);
 }
 
-static int64_t index_of(const MDB_val *path)
+static int64_t index_of(const MDB_val *db_key)
 {
-    const uint8_t *end = (const uint8_t *)path->mv_data + path->mv_size;
+    const uint8_t *end = (const uint8_t *)db_key->mv_data + db_key->mv_size;
     return (int64_t)~get_be64(end - INDEX_BYTES);
 }
 
 /* Orders by row key, then newest first. LMDB's default order would interleave a key's rows with
  * those of longer keys that it prefixes. */
-static int path_compare(const MDB_val *a, const MDB_val *b)
+static int db_key_compare(const MDB_val *a, const MDB_val *b)
 {
     if (a->mv_size < INDEX_BYTES || b->mv_size < INDEX_BYTES) /* damaged keys: any order will do */
         return slice_compare(slice_of(a->mv_data, a->mv_size), slice_of(b->mv_data, b->mv_size));
@@ -66,25 +66,25 @@ enum store_err table_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi)
 {
     int rc = mdb_dbi_open(txn, "part", flags, ret_dbi);
     if (rc == MDB_SUCCESS)
-        rc = mdb_set_compare(txn, *ret_dbi, path_compare);
+        rc = mdb_set_compare(txn, *ret_dbi, db_key_compare);
     return store_err_of_mdb(rc);
 }
 
 /* ---- reading ---- */
 
 /* Returns STORE_OK with *ret_found false if LMDB finds nothing. */
-static enum store_err cursor_get(MDB_cursor *cursor, MDB_val *path, MDB_val *value,
+static enum store_err cursor_get(MDB_cursor *cursor, MDB_val *db_key, MDB_val *value,
                                  MDB_cursor_op op, bool *ret_found)
 {
-    int rc = mdb_cursor_get(cursor, path, value, op);
+    int rc = mdb_cursor_get(cursor, db_key, value, op);
     *ret_found = rc == MDB_SUCCESS;
-    if (rc == MDB_SUCCESS && path->mv_size <= INDEX_BYTES)
+    if (rc == MDB_SUCCESS && db_key->mv_size <= INDEX_BYTES)
         return STORE_E_CORRUPT;
     return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
 }
 
 /* Decrypts the row's value and checksum. */
-static enum store_err row_decrypt(const struct cipher *cipher, const MDB_val *path,
+static enum store_err row_decrypt(const struct cipher *cipher, const MDB_val *db_key,
                                   struct arena *arena, struct kv_record *row)
 {
     struct slice ciphertext = row->value;
@@ -95,13 +95,13 @@ static enum store_err row_decrypt(const struct cipher *cipher, const MDB_val *pa
     if (plain == NULL)
         return STORE_E_NOMEM;
     row->value.data = plain;
-    row->checksum = cipher_decrypt_u64(cipher, row->checksum, (uint64_t)index_of(path));
-    return cipher_decrypt(cipher, ciphertext, slice_of(path->mv_data, path->mv_size), plain)
+    row->checksum = cipher_decrypt_u64(cipher, row->checksum, (uint64_t)index_of(db_key));
+    return cipher_decrypt(cipher, ciphertext, slice_of(db_key->mv_data, db_key->mv_size), plain)
                ? STORE_OK
                : STORE_E_CORRUPT;
 }
 
-static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *path, const MDB_val *value,
+static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *db_key, const MDB_val *value,
                                  struct arena *arena, struct kv_record *ret_row)
 {
     const struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
@@ -110,17 +110,17 @@ static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *path, const 
         value->mv_size > AT_ROW + TABLE_TREE_ROW_BYTES_MAX + CIPHER_BYTES)
         return STORE_E_CORRUPT;
     struct kv_record row = {
-        .key = key_of(path),
+        .key = key_of(db_key),
         .value = slice_of(bytes + AT_ROW, value->mv_size - AT_ROW),
         .tombstone = (bytes[AT_FLAGS] & FLAG_TOMBSTONE) != 0,
         .checksum = get_le64(bytes + AT_SUM),
     };
-    enum store_err err = cipher != NULL ? row_decrypt(cipher, path, arena, &row) : STORE_OK;
+    enum store_err err = cipher != NULL ? row_decrypt(cipher, db_key, arena, &row) : STORE_OK;
     if (err != STORE_OK)
         return err;
     if (row.value.size > TABLE_TREE_ROW_BYTES_MAX || kv_record_checksum(&row) != row.checksum)
         return STORE_E_CORRUPT;
-    row.mod.main = index_of(path);
+    row.mod.main = index_of(db_key);
     row.value_bytes = (uint32_t)row.value.size;
     *ret_row = row;
     return STORE_OK;
@@ -128,21 +128,21 @@ static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *path, const 
 
 /* Scans from the cursor's row for the first key whose newest change up to `index` is not a
  * tombstone. */
-static enum store_err live_find(MDB_cursor *cursor, MDB_val path, MDB_val value, bool found,
-                                int64_t index, struct arena *arena, struct kv_record *ret_row,
-                                bool *ret_found)
+static enum store_err scan(MDB_cursor *cursor, MDB_val db_key, MDB_val value, bool found,
+                           int64_t index, struct arena *arena, struct kv_record *ret_row,
+                           bool *ret_found)
 {
     enum store_err err = STORE_OK;
     struct slice deleted = { 0 }; /* key of the last tombstone, whose older changes are skipped */
     while (err == STORE_OK && found) {
-        bool is_deleted = deleted.size > 0 && slice_equal(key_of(&path), deleted);
-        if (!is_deleted && index_of(&path) <= index) {
-            err = row_decode(cursor, &path, &value, arena, ret_row);
+        bool is_deleted = deleted.size > 0 && slice_equal(key_of(&db_key), deleted);
+        if (!is_deleted && index_of(&db_key) <= index) {
+            err = row_decode(cursor, &db_key, &value, arena, ret_row);
             if (err != STORE_OK || !ret_row->tombstone)
                 break;
             deleted = ret_row->key;
         }
-        err = cursor_get(cursor, &path, &value, MDB_NEXT, &found);
+        err = cursor_get(cursor, &db_key, &value, MDB_NEXT, &found);
     }
     *ret_found = err == STORE_OK && found;
     return err;
@@ -152,13 +152,13 @@ enum store_err table_tree_seek(MDB_cursor *cursor, struct slice key, enum table_
                                int64_t index, struct arena *arena, struct kv_record *ret_row,
                                bool *ret_found)
 {
-    struct path at;
-    path_build(&at, key, from == TABLE_TREE_AT ? index : 0); /* index 0: after all changes */
-    MDB_val path = val_of(&at);
+    struct db_key at;
+    db_key_build(&at, key, from == TABLE_TREE_AT ? index : 0); /* index 0: after all changes */
+    MDB_val db_key = val_of(&at);
     MDB_val value;
     bool found;
-    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, &found);
-    return err == STORE_OK ? live_find(cursor, path, value, found, index, arena, ret_row, ret_found)
+    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, &found);
+    return err == STORE_OK ? scan(cursor, db_key, value, found, index, arena, ret_row, ret_found)
                            : err;
 }
 
@@ -166,16 +166,16 @@ enum store_err table_tree_seek(MDB_cursor *cursor, struct slice key, enum table_
 static enum store_err change_find(MDB_cursor *cursor, struct slice key, int64_t index,
                                   struct kv_record *ret_row, bool *ret_found)
 {
-    struct path at;
-    path_build(&at, key, index);
-    MDB_val path = val_of(&at);
+    struct db_key at;
+    db_key_build(&at, key, index);
+    MDB_val db_key = val_of(&at);
     MDB_val value;
-    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
+    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, ret_found);
     if (err != STORE_OK || !*ret_found)
         return err;
-    *ret_row = (struct kv_record){ .key = key_of(&path),
+    *ret_row = (struct kv_record){ .key = key_of(&db_key),
                                    .value = slice_of(value.mv_data, value.mv_size),
-                                   .mod.main = index_of(&path) };
+                                   .mod.main = index_of(&db_key) };
     return ret_row->key.size <= TABLE_TREE_KEY_BYTES_MAX ? STORE_OK : STORE_E_CORRUPT;
 }
 
@@ -199,9 +199,9 @@ enum store_err table_tree_load(MDB_cursor *cursor, struct arena *arena, struct k
     if (row->tombstone) /* it did not exist yet */
         return STORE_OK;
     /* The key points into the LMDB key, so the index follows it. */
-    const MDB_val path = { row->key.size + INDEX_BYTES, (void *)(uintptr_t)row->key.data };
+    const MDB_val db_key = { row->key.size + INDEX_BYTES, (void *)(uintptr_t)row->key.data };
     const MDB_val value = { row->value.size, (void *)(uintptr_t)row->value.data };
-    return row_decode(cursor, &path, &value, arena, row);
+    return row_decode(cursor, &db_key, &value, arena, row);
 }
 
 enum store_err table_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t index,
@@ -211,14 +211,14 @@ enum store_err table_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64
     int rc = mdb_cursor_open(txn, dbi, &cursor);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    struct path at;
-    path_build(&at, key, index);
-    MDB_val path = val_of(&at);
+    struct db_key at;
+    db_key_build(&at, key, index);
+    MDB_val db_key = val_of(&at);
     MDB_val value;
-    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
-    *ret_found = *ret_found && err == STORE_OK && slice_equal(key_of(&path), key);
+    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, ret_found);
+    *ret_found = *ret_found && err == STORE_OK && slice_equal(key_of(&db_key), key);
     if (*ret_found)
-        err = row_decode(cursor, &path, &value, arena, ret_row);
+        err = row_decode(cursor, &db_key, &value, arena, ret_row);
     *ret_found = *ret_found && err == STORE_OK && !ret_row->tombstone;
     mdb_cursor_close(cursor);
     return err;
@@ -228,9 +228,9 @@ enum store_err table_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64
 
 static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
 {
-    struct path at;
-    path_build(&at, row->key, row->mod.main);
-    MDB_val path = val_of(&at);
+    struct db_key at;
+    db_key_build(&at, row->key, row->mod.main);
+    MDB_val db_key = val_of(&at);
     struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
     struct slice stored = row->value;
     uint64_t checksum = row->checksum;
@@ -240,7 +240,7 @@ static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
             return STORE_E_NOMEM;
     }
     MDB_val value = { .mv_size = AT_ROW + stored.size };
-    int rc = mdb_cursor_put(cursor, &path, &value, MDB_RESERVE);
+    int rc = mdb_cursor_put(cursor, &db_key, &value, MDB_RESERVE);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     uint8_t *bytes = value.mv_data;
@@ -252,23 +252,23 @@ static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
 
 static enum store_err cleanup_write(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *row)
 {
-    struct path cleanup;
+    struct db_key cleanup;
     cleanup_build(&cleanup, row->key, row->mod.main);
-    MDB_val path = val_of(&cleanup);
+    MDB_val db_key = val_of(&cleanup);
     MDB_val nothing = { 0 };
-    return store_err_of_mdb(mdb_put(txn, dbi, &path, &nothing, 0));
+    return store_err_of_mdb(mdb_put(txn, dbi, &db_key, &nothing, 0));
 }
 
 /* Checks whether the tree has any version of the row. The cursor is left at the row, or after where
  * it would be. */
 static enum store_err row_exists(MDB_cursor *cursor, struct slice key, bool *ret_found)
 {
-    struct path at;
-    path_build(&at, key, INT64_MAX);
-    MDB_val path = val_of(&at);
+    struct db_key at;
+    db_key_build(&at, key, INT64_MAX);
+    MDB_val db_key = val_of(&at);
     MDB_val value;
-    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, ret_found);
-    *ret_found = *ret_found && err == STORE_OK && slice_equal(key_of(&path), key);
+    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, ret_found);
+    *ret_found = *ret_found && err == STORE_OK && slice_equal(key_of(&db_key), key);
     return err;
 }
 
@@ -276,12 +276,12 @@ static enum store_err row_exists(MDB_cursor *cursor, struct slice key, bool *ret
 static enum store_err adjacency_check(struct table_tree_writer *w, MDB_cursor *cursor,
                                       const struct kv_record *row, bool *ret_is_adjacent)
 {
-    MDB_val path;
+    MDB_val db_key;
     MDB_val value;
     bool found;
-    enum store_err err = cursor_get(cursor, &path, &value, MDB_PREV, &found);
+    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_PREV, &found);
     *ret_is_adjacent = err == STORE_OK && found && w->last_bytes > 0 &&
-                       slice_equal(key_of(&path), slice_of(w->last, w->last_bytes));
+                       slice_equal(key_of(&db_key), slice_of(w->last, w->last_bytes));
     memcpy(w->last, row->key.data, row->key.size);
     w->last_bytes = row->key.size;
     return err;
@@ -314,24 +314,24 @@ enum store_err table_tree_put(struct table_tree_writer *w, MDB_txn *txn, MDB_dbi
 static enum store_err row_clean(MDB_cursor *cursor, struct slice key, int64_t limit,
                                 struct arena *arena, uint32_t *removed)
 {
-    struct path at;
-    path_build(&at, key, limit);
-    MDB_val path = val_of(&at);
+    struct db_key at;
+    db_key_build(&at, key, limit);
+    MDB_val db_key = val_of(&at);
     MDB_val value;
     struct kv_record newest = { 0 };
     bool found;
-    enum store_err err = cursor_get(cursor, &path, &value, MDB_SET_RANGE, &found);
+    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, &found);
     for (bool is_first = true; err == STORE_OK && found; is_first = false) {
-        if (!slice_equal(key_of(&path), key))
+        if (!slice_equal(key_of(&db_key), key))
             break;
         if (is_first)
-            err = row_decode(cursor, &path, &value, arena, &newest);
+            err = row_decode(cursor, &db_key, &value, arena, &newest);
         if (err == STORE_OK && (!is_first || newest.tombstone)) {
             err = store_err_of_mdb(mdb_cursor_del(cursor, 0));
             (*removed)++;
         }
         if (err == STORE_OK) /* after a delete, this yields the following row */
-            err = cursor_get(cursor, &path, &value, MDB_NEXT, &found);
+            err = cursor_get(cursor, &db_key, &value, MDB_NEXT, &found);
     }
     return err;
 }
@@ -343,18 +343,18 @@ enum store_err table_tree_clean(MDB_txn *txn, MDB_dbi dbi, int64_t limit, uint32
     int rc = mdb_cursor_open(txn, dbi, &cursor);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    MDB_val path;
+    MDB_val db_key;
     MDB_val value;
     bool found;
-    enum store_err err = cursor_get(cursor, &path, &value, MDB_FIRST, &found);
-    const uint8_t *bytes = found ? path.mv_data : NULL;
+    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_FIRST, &found);
+    const uint8_t *bytes = found ? db_key.mv_data : NULL;
     bool is_due = err == STORE_OK && found && bytes[0] == 0 &&
-                  path.mv_size > CLEANUP_PREFIX_BYTES + INDEX_BYTES &&
-                  path.mv_size <= TABLE_TREE_PATH_BYTES_MAX &&
+                  db_key.mv_size > CLEANUP_PREFIX_BYTES + INDEX_BYTES &&
+                  db_key.mv_size <= TABLE_TREE_DB_KEY_BYTES_MAX &&
                   (int64_t)get_be64(bytes + 1) <= limit;
     if (is_due) {
         uint8_t key[TABLE_TREE_KEY_BYTES_MAX]; /* copied, because the page changes */
-        size_t key_bytes = path.mv_size - CLEANUP_PREFIX_BYTES - INDEX_BYTES;
+        size_t key_bytes = db_key.mv_size - CLEANUP_PREFIX_BYTES - INDEX_BYTES;
         memcpy(key, bytes + CLEANUP_PREFIX_BYTES, key_bytes);
         err = store_err_of_mdb(mdb_cursor_del(cursor, 0));
         *ret_removed = 1;

@@ -1,7 +1,7 @@
 /* table.h: the table tree (named `part` on disk), which holds the system tables: replicated state
  * other than keys, such as leases, alarms and users.
  *
- * A row is a struct kv_record that uses only key, value, tombstone, sum and mod.main, the log index
+ * A row is a struct kv_record with only key, value, tombstone, checksum and mod.main, the log index
  * of its change. The first byte of a key is the table number, starting at 1, which the tree itself
  * does not interpret.
  *
@@ -34,7 +34,7 @@
 enum {
     TABLE_TREE_KEY_BYTES_MAX = 480,
     TABLE_TREE_ROW_BYTES_MAX = 1 << 20,
-    TABLE_TREE_PATH_BYTES_MAX = 1 + 8 + TABLE_TREE_KEY_BYTES_MAX + 8, /* of an LMDB key */
+    TABLE_TREE_DB_KEY_BYTES_MAX = 1 + 8 + TABLE_TREE_KEY_BYTES_MAX + 8, /* of an LMDB key */
 };
 
 /* Opens the tree and sets its comparator. Each process must call this before using the database. */
@@ -43,7 +43,7 @@ enum store_err table_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi) M
 /* Puts rows in key order, and the changes of one row oldest first. Zero-initialize it. */
 struct table_tree_writer {
     size_t last_bytes; /* size of the last key written; 0: none */
-    uint8_t last[TABLE_TREE_PATH_BYTES_MAX];
+    uint8_t last[TABLE_TREE_DB_KEY_BYTES_MAX];
 };
 
 /* Writes a change, idempotently. A tombstone for a row that is not in the tree is skipped.

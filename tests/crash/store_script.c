@@ -297,13 +297,13 @@ static bool trees_hold(struct store_script *s, struct store *store, uint32_t ste
     ASSERT(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn) == 0);
     bool ok = revs_hold(s, txn, handles.rev, step, held, error) &&
               keys_hold(s, txn, handles.key, step, is_compacted, held, error) &&
-              (rows_model_holds(&s->model.rows, txn, handles.table,
-                                (int64_t)s->steps[step].state.applied.index) ||
+              (rows_model_matches(&s->model.rows, txn, handles.table,
+                                  (int64_t)s->steps[step].state.applied.index) ||
                error_set(error, "the table rows differ from the model"));
     mdb_txn_abort(txn);
     free(held);
     struct error which;
-    return ok && (counts_are_right(store, &which) ||
+    return ok && (count_tree_is_valid(store, &which) ||
                   error_set(error, "wrong key counts: %s", which.message));
 }
 

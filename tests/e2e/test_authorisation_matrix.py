@@ -355,7 +355,7 @@ def standby(env):
     return env.another("standby", "--standby-of", env.repository).start().wait_ready()
 
 
-def standby_making_its_first_copy(env):
+def standby_making_its_initial_copy(env):
     """The standby has the base backup, but cannot read the log."""
     archived(env).kill()
     for path in env.archive.rglob("*"):
@@ -414,7 +414,7 @@ def superseded_standby(env):
 # For each state of AUTH_STATES, the ways to reach it and the expected responses.
 STATES = {
     "new": {bootstrapping: closed, joining: closed, restarted_while_joining: closed,
-            standby_making_its_first_copy: closed},
+            standby_making_its_initial_copy: closed},
     "repairing": {repairing: closed},
     "restarted": {restarted_with_unapplied_enable: closed},
     "caught-up": {leader: enforcing, follower: enforcing, learner: enforcing, standby: following},
@@ -570,8 +570,8 @@ def test_a_superseded_standby_stays_closed_after_a_restart(env):
     assert CLOSED in send_json(node, env.tokens["root"], method, {"key": SECRET, "serializable": True})()
 
 
-def test_a_standby_cannot_be_promoted_during_its_first_copy(env):
-    node = standby_making_its_first_copy(env)
+def test_a_standby_cannot_be_promoted_during_its_initial_copy(env):
+    node = standby_making_its_initial_copy(env)
     method = next(m for m in METHODS if m.name == "Operations/Standby")
     assert CLOSED in send_json(node, None, method, {"promotes": True, "without_archive": True})()
     assert pathlib.Path(node.data_dir, "role").read_text() == "follows\n"

@@ -364,7 +364,7 @@ def test_a_fork_refuses_an_unsigned_restore_point(saved, backup):
 
 
 @pytest.mark.parametrize("flag", ["--fork-of", "--standby-of"])
-def test_a_slow_repository_does_not_delay_stopping_the_first_copy(tmp_path, flag):
+def test_a_slow_repository_does_not_delay_stopping_the_initial_copy(tmp_path, flag):
     script, called = tmp_path / "store", tmp_path / "called"
     script.write_text(f"touch {called}; while echo waiting >&2; do sleep 0.1; done")
     url = f"exec:sh {script}"

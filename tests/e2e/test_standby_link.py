@@ -74,7 +74,7 @@ def test_a_standby_that_was_given_https_does_not_fall_back_to_plaintext(archived
         gave_up, follows = "cannot stream the log from any member", "streaming the log from a member"
         wait_until(lambda: gave_up in standby.log or follows in standby.log, "the standby contacted no member")
         holdfastctl(archived.endpoints, "put", "key", "through the archive")
-        local = f"unix://{standby.data_dir}/control.sock"  # no member has confirmed its first copy
+        local = f"unix://{standby.data_dir}/control.sock"  # no member has confirmed its copy
         wait_until(lambda: b"through the archive" in holdfastctl(local, "get", "key", "--consistency=s").stdout)
         assert follows not in standby.log
 

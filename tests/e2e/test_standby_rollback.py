@@ -156,7 +156,7 @@ def test_an_absent_segment_is_not_the_end_of_the_archive(site):
     assert metric(site.standby, "holdfast_auth_state_known") == 0
 
 
-def test_a_first_copy_waits_for_a_named_member(site):
+def test_an_initial_copy_waits_for_a_named_member(site):
     [member] = site.cluster.nodes
     member.kill()
     site.standby.flags[1] = member.peer_url
@@ -166,7 +166,7 @@ def test_a_first_copy_waits_for_a_named_member(site):
     wait_until(lambda: site.read() == "old", "the standby stayed closed")
 
 
-def test_a_closed_first_copy_is_promoted_through_the_control_socket(site):
+def test_a_closed_initial_copy_is_promoted_through_the_control_socket(site):
     site.cluster.nodes[0].kill()
     site.standby.flags[1] = site.cluster.nodes[0].peer_url
     site.standby.start().wait_for(AWAITS_MEMBER)
@@ -455,7 +455,7 @@ def test_the_log_of_another_restore_is_not_applied(site, source):
     assert not site.copies()
 
 
-def test_a_member_does_not_confirm_a_first_copy_of_another_restore(site, tmp_path):
+def test_a_member_does_not_confirm_an_initial_copy_of_another_restore(site, tmp_path):
     """The member's log reaches the term and index at which the abandoned restore ends."""
     [first], [member] = timelines(site), site.cluster.nodes
 

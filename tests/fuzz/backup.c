@@ -36,7 +36,7 @@ static void profile_run(struct slice input)
     ASSERT(size <= input.size + (input.data[0] == 1 ? 2 + 5 * profile.count : 0));
     ASSERT(profile_decode(slice_of(bytes, size), &other));
     ASSERT(profile_compare(&profile, &other).verdict == PROFILE_NORMAL);
-    profile_learn(&profile, &other);
+    profile_baseline_update(&profile, &other);
     profile_init(&other);
     ASSERT(profile_compare(&profile, &other).percent <= 100);
 }

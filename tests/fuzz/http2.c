@@ -131,12 +131,12 @@ static void run(struct slice input)
     closed = false;
     server_create();
     int fd = fake_net_connect(&net);
-    while (r.left.size > 0 && fake_net_bytes(&net, fd, fuzz_take(&r, chunk_bytes))) {
+    while (r.left.size > 0 && fake_net_deliver(&net, fd, fuzz_take(&r, chunk_bytes))) {
         turns();
         fake_net_advance(&net, delay_ms);
     }
     if (net.streams[fd].open)
-        fake_net_end(&net, fd);
+        fake_net_eof(&net, fd);
     turns();
     ASSERT(grpc_server_counters(server)->connections.open == 0);
     ASSERT(grpc_server_counters(server)->calls_open == 0);

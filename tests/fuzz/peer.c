@@ -48,7 +48,7 @@ static const char *on_hello(void *owner, const struct peer_hello *hello,
     struct bootstrap_effects effects;
     const char *refusal = bootstrap_on_hello(&bootstrap, hello->member_id, hello->incarnation,
                                              hello->initial_cluster_hash, &is_final, &effects);
-    *ret_why = is_final ? PEER_REJECTION_DISK : PEER_REJECTION_TEMPORARY;
+    *ret_why = is_final ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;
     return refusal;
 }
 
@@ -56,7 +56,7 @@ static void on_refused(void *owner, uint64_t member, struct slice text, enum pee
 {
     (void)owner, (void)text;
     struct bootstrap_effects effects;
-    bootstrap_on_refused(&bootstrap, member, why == PEER_REJECTION_DISK, &effects);
+    bootstrap_on_refused(&bootstrap, member, why == PEER_REJECTION_DATA_DIR, &effects);
 }
 
 static void on_link(void *owner, uint64_t member, bool up)
@@ -102,7 +102,7 @@ static void on_forward_refused(void *owner, uint64_t member,
                                const struct peer_forward_refused *refused)
 {
     (void)owner, (void)member;
-    ASSERT(refused->why >= PEER_REFUSED_NOT_LEADER && refused->why <= PEER_REFUSED_LEVEL);
+    ASSERT(refused->why >= PEER_REFUSED_NOT_LEADER && refused->why <= PEER_REFUSED_FEATURE_LEVEL);
 }
 
 static void on_link_error(void *owner, uint64_t member, const char *why)
@@ -193,7 +193,7 @@ static struct peer_hello hello_of(uint64_t from, uint64_t to)
                                 .peer_url_count = from == 3,
                                 .peer_urls = { "http://127.0.0.1:3" } };
     memset(hello.incarnation, (int)(0x20 + from), sizeof hello.incarnation);
-    memset(hello.process, (int)(0x30 + from), sizeof hello.process);
+    memset(hello.run_id, (int)(0x30 + from), sizeof hello.run_id);
     return hello;
 }
 
@@ -296,7 +296,7 @@ static void feed(int fd, struct slice bytes)
     if (fd < 0 || bytes.size == 0)
         return;
     uint64_t bad = peer_net_counters(peers)->frames_bad;
-    IGNORE(!fake_net_bytes(&net, fd, bytes), "it may be closed");
+    IGNORE(!fake_net_deliver(&net, fd, bytes), "it may be closed");
     if (peer_net_counters(peers)->frames_bad > bad)
         ASSERT(!net.streams[fd].open || net.streams[fd].shut);
     turn();
@@ -337,7 +337,7 @@ static void feed_frame(int fd, struct slice head, struct slice attachment)
 static int reconnect(int fd, uint8_t member)
 {
     if (fd >= 0)
-        fake_net_end(&net, fd);
+        fake_net_eof(&net, fd);
     turn();
     fd = fake_net_connect(&net);
     if (fd < 0 || member == 0)

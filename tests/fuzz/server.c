@@ -297,13 +297,13 @@ static void request_seeds(fuzz_seed_fn *add, void *owner)
             ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL);
     make_then(&a, txn, make_op_put(&a, "k", "v"));
     make_then(&a, txn, make_op_txn(&a, inner));
-    make_else(&a, txn, make_op_range(&a, "k", MAKE_OPEN));
+    make_else(&a, txn, make_op_range(&a, "k", MAKE_NO_END));
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
     add_request(add, owner, "range", KIND_RANGE, &make_range(&a, "a", "b")->base, &a);
     add_request(add, owner, "put", KIND_PUT, &make_put(&a, "a", "b")->base, &a);
-    add_request(add, owner, "delete", KIND_DELETE, &make_delete(&a, "a", MAKE_OPEN)->base, &a);
+    add_request(add, owner, "delete", KIND_DELETE, &make_delete(&a, "a", MAKE_NO_END)->base, &a);
     add_request(add, owner, "txn", KIND_TXN, &txn->base, &a);
     add_request(add, owner, "command", KIND_COMMAND, &command.base, &a);
     arena_done(&a);

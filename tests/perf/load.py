@@ -5,7 +5,7 @@ import subprocess
 import time
 
 import machine
-from machine import Refused
+from machine import Aborted
 
 EXTRA_S = 300  # a run that exceeds its duration by this much is considered hung
 UNTIL_DONE_S = 7200  # timeout for runs with a fixed amount of work
@@ -54,13 +54,13 @@ def finish(process, limit_s, watch=None):
                 break
             except subprocess.TimeoutExpired:
                 if time.monotonic() > deadline:
-                    raise Refused(f"{process.args} timed out") from None
+                    raise Aborted(f"{process.args} timed out") from None
     except BaseException:
         process.kill()
         process.wait()
         raise
     if process.returncode != 0 or not out.strip():
-        raise Refused(f"{' '.join(process.args)} exited with status {process.returncode}: {err.strip()}")
+        raise Aborted(f"{' '.join(process.args)} exited with status {process.returncode}: {err.strip()}")
     return json.loads(out)
 
 

@@ -1,4 +1,4 @@
-"""The long phase: a large data set, restarts with it, and leader failover."""
+"""The long-running workloads: a large data set, restarts with it, and leader failover."""
 
 import math
 import signal
@@ -31,7 +31,7 @@ def scaled(count, scale):
 def put_more(session, cluster, revisions, watch=None):
     """Overwrites existing keys at random."""
     scale = session.options.scale
-    session.loaded(session.bench().run(
+    session.check_setup(session.bench().run(
         cluster.target(session.options.target), (), "put-random",
         ["--connections", 16, "--in-flight", 4, "--keys", scaled(KEYS, scale),
          "--value-bytes", VALUE_BYTES, "--total", scaled(revisions, scale),

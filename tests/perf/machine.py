@@ -8,7 +8,7 @@ import subprocess
 IN_MEMORY = {"tmpfs", "ramfs", "devtmpfs"}
 
 
-class Refused(Exception):
+class Aborted(Exception):
     """The benchmark cannot run; the message gives the reason."""
 
 
@@ -31,7 +31,7 @@ def check_disk(directory):
     os.makedirs(directory, exist_ok=True)
     kind = mount_of(directory)[2]
     if kind in IN_MEMORY:
-        raise Refused(f"{directory} is on {kind}, where writes are not durable and fsync is free; "
+        raise Aborted(f"{directory} is on {kind}, where writes are not durable and fsync is free; "
                       "set DIR to a directory on a disk")
     return kind
 
@@ -41,7 +41,7 @@ def pin(cores):
     try:
         os.sched_setaffinity(0, cores)
     except OSError as error:
-        raise Refused(f"cannot pin to cores {sorted(cores)}: {error}") from None
+        raise Aborted(f"cannot pin to cores {sorted(cores)}: {error}") from None
 
 
 def processor():

@@ -36,7 +36,7 @@ def measure(session, cluster, name, keys):
     done = subprocess.run(line, capture_output=True, text=True, check=False) if line else None
     if done and done.returncode != 0:
         load.stop(puts)
-        raise load.Refused(f"{' '.join(line)}: {done.stderr.strip()}")
+        raise load.Aborted(f"{' '.join(line)}: {done.stderr.strip()}")
     raw = load.finish(puts, load.EXTRA_S)
     metrics = load.metrics(raw, len(cluster.nodes), rows.KEY_BYTES + VALUE_BYTES)
     session.record(cluster.system.name, name, metrics, raw)

@@ -11,11 +11,11 @@ import socket
 import subprocess
 import time
 
-from machine import Refused
+from machine import Aborted
 
 NODES = 3
 START_S = 60  # timeout for electing a leader, and for a node to exit
-# Both systems get this quota, because the long phase would exceed etcd's default of 2 GiB.
+# Both systems get this quota, because the large data set would exceed etcd's default of 2 GiB.
 FLAGS = ["--quota-backend-bytes", str(8 << 30)]
 
 
@@ -146,7 +146,7 @@ class Cluster:
                 try:
                     probe.bind(("127.0.0.1", port))
                 except OSError:
-                    raise Refused(f"port {port} on 127.0.0.1 is in use; set BASE_PORT to use "
+                    raise Aborted(f"port {port} on 127.0.0.1 is in use; set BASE_PORT to use "
                                   "other ports") from None
 
     def statuses(self):
@@ -169,7 +169,7 @@ class Cluster:
             running = [n for n in self.nodes if n.process is not None]
             for node in running:
                 if node.process.poll() is not None:
-                    raise Refused(f"{self.system.program} exited unexpectedly:\n{node.log_tail()}")
+                    raise Aborted(f"{self.system.program} exited unexpectedly:\n{node.log_tail()}")
             seen = self.statuses()
             leaders = {status.get("leader", 0) for _, status in seen}
             if len(seen) == len(running) and len(leaders) == 1 and 0 not in leaders:
@@ -178,7 +178,7 @@ class Cluster:
                     if status["header"]["member_id"] == leader:
                         return node
             time.sleep(0.05)
-        raise Refused(f"{self.system.name}: no leader within {START_S} s; see {self.directory}")
+        raise Aborted(f"{self.system.name}: no leader within {START_S} s; see {self.directory}")
 
     def endpoints(self):
         return ",".join(n.endpoint for n in self.nodes)

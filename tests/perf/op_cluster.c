@@ -9,7 +9,7 @@
 
 enum { KEYS = 1000, SETTLE_MS = 5000 };
 
-#define NOT_OURS                                                                         \
+#define HARNESS_FUNCTIONS                                                                \
     "sim_check_turn sim_trace sim_h2_submit sim_h2_fill sim_h2_receive notify_finished " \
     "fake_disk_write"
 
@@ -117,7 +117,7 @@ const struct perf_operation perf_cluster_operations[] = {
     { .name = "cluster-put-1-at-leader",
       .rounds = 100,
       .ops_per_round = 1,
-      .without = NOT_OURS,
+      .without = HARNESS_FUNCTIONS,
       .open = cluster_open,
       .prepare = put_1_at_leader,
       .round = run,
@@ -125,7 +125,7 @@ const struct perf_operation perf_cluster_operations[] = {
     { .name = "cluster-put-64-at-leader",
       .rounds = 40,
       .ops_per_round = PERF_BATCH,
-      .without = NOT_OURS,
+      .without = HARNESS_FUNCTIONS,
       .open = cluster_open,
       .prepare = put_64_at_leader,
       .round = run,
@@ -133,7 +133,7 @@ const struct perf_operation perf_cluster_operations[] = {
     { .name = "cluster-put-64-at-follower",
       .rounds = 40,
       .ops_per_round = PERF_BATCH,
-      .without = NOT_OURS,
+      .without = HARNESS_FUNCTIONS,
       .open = cluster_open,
       .prepare = put_64_at_follower,
       .round = run,
@@ -141,7 +141,7 @@ const struct perf_operation perf_cluster_operations[] = {
     { .name = "cluster-get-64-at-leader",
       .rounds = 40,
       .ops_per_round = PERF_BATCH,
-      .without = NOT_OURS,
+      .without = HARNESS_FUNCTIONS,
       .open = cluster_open,
       .prepare = get_64_at_leader,
       .round = run,
@@ -149,7 +149,7 @@ const struct perf_operation perf_cluster_operations[] = {
     { .name = "cluster-get-64-at-follower",
       .rounds = 40,
       .ops_per_round = PERF_BATCH,
-      .without = NOT_OURS,
+      .without = HARNESS_FUNCTIONS,
       .open = cluster_open,
       .prepare = get_64_at_follower,
       .round = run,

@@ -1,5 +1,5 @@
-/* The path of a log entry: sealing on the leader, verification, encoding and decoding of the peer
- * frame, and the journal write. */
+/* The path of a log entry: finalizing on the leader, verification, encoding and decoding of the
+ * peer frame, and the journal write. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,19 +19,19 @@ enum {
     HELD_MAX = 4, /* writes per round: batch, hard state, mark */
 };
 
-static struct peer_entries made;
+static struct peer_entries input;
 static struct arena arena;
 static struct block *block;
 
 static void entries_open(void)
 {
-    made = peer_entries_new((struct raft_pos){ 3, 1000 }, PERF_BATCH, PAYLOAD_BYTES);
+    input = peer_entries_new((struct raft_pos){ 3, 1000 }, PERF_BATCH, PAYLOAD_BYTES);
     arena_init(&arena, ARENA_BYTES);
 }
 
 static void entries_close(void)
 {
-    block_unref(made.block);
+    block_unref(input.block);
     block_unref(block);
     arena_done(&arena);
 }
@@ -41,7 +41,7 @@ static void entries_close(void)
 static uint8_t payload[PAYLOAD_BYTES];
 
 /* Mirrors how server/node/replica/propose.c builds a turn's batch. */
-static void seal(void)
+static void finalize(void)
 {
     struct entry_header header = { .type = RAFT_ENTRY_COMMAND,
                                    .pos = { 3, 1000 },
@@ -64,7 +64,7 @@ static void verify(void)
         struct entry_header header;
         struct slice bytes;
         size_t size;
-        enum entry_err err = entry_decode(made.entries[i].bytes, &header, &bytes, &size);
+        enum entry_err err = entry_decode(input.entries[i].bytes, &header, &bytes, &size);
         ASSERT(err == ENTRY_OK);
     }
 }
@@ -79,8 +79,8 @@ static struct peer_out *frame_of_entries(void)
                             .term = 3,
                             .append = { .prev = { 3, 999 },
                                         .commit = 990,
-                                        .entries = made.entries,
-                                        .entry_count = made.count } };
+                                        .entries = input.entries,
+                                        .entry_count = input.count } };
     struct peer_out *out = peer_encode_raft(&msg, FRAME_BYTES_MAX);
     ASSERT(out);
     return out;
@@ -225,7 +225,7 @@ static void journal_prepare(void)
     journal_release(journal, last_index);
     disk_run();
     for (uint32_t i = 0; i < PERF_BATCH; i++) {
-        slices[i] = made.entries[i].bytes;
+        slices[i] = input.entries[i].bytes;
         positions[i] = (struct raft_pos){ 1, last_index + 1 + i };
     }
 }
@@ -261,11 +261,11 @@ static void write_batch(void)
 }
 
 const struct perf_operation perf_log_operations[] = {
-    { .name = "entry-seal",
+    { .name = "entry-finalize",
       .rounds = 200,
       .ops_per_round = PERF_BATCH,
       .open = entries_open,
-      .round = seal,
+      .round = finalize,
       .close = entries_close },
     { .name = "entry-verify",
       .rounds = 200,

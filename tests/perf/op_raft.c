@@ -8,7 +8,7 @@ enum { ENTRY_PAYLOAD_BYTES = PERF_VALUE_BYTES + PERF_KEY_BYTES + 8, WINDOW_BYTES
 
 static struct rig rig;
 static struct raft_entry entries[PERF_BATCH];
-static struct peer_entries made;
+static struct peer_entries input;
 static uint64_t context;
 
 /* Steps the core without raft_check_invariants, which the rig would call. */
@@ -62,13 +62,13 @@ static void core_open(void)
     rig.options.inflight_max = 64;
     rig.options.inflight_bytes_max = 16 << 20;
     rig_open(&rig, "");
-    made = peer_entries_new((struct raft_pos){ 1, 1 }, PERF_BATCH, ENTRY_PAYLOAD_BYTES);
+    input = peer_entries_new((struct raft_pos){ 1, 1 }, PERF_BATCH, ENTRY_PAYLOAD_BYTES);
 }
 
 static void core_close(void)
 {
     rig_close(&rig);
-    block_unref(made.block);
+    block_unref(input.block);
 }
 
 static void leader_open(void)
@@ -85,7 +85,7 @@ static void leader_open(void)
 static void entries_at(struct raft_pos pos)
 {
     for (uint32_t i = 0; i < PERF_BATCH; i++, pos.index++) {
-        entries[i] = made.entries[i];
+        entries[i] = input.entries[i];
         entries[i].pos = pos;
     }
 }
@@ -146,7 +146,7 @@ static void follow(void)
 
 /* ---- reads ---- */
 
-static void read_point(void)
+static void read_index(void)
 {
     step((struct raft_event){ .type = RAFT_EV_READ, .read = { ++context } });
     const struct raft_msg *sent = rig_message(&rig, RAFT_MSG_HEARTBEAT, 2);
@@ -186,11 +186,11 @@ const struct perf_operation perf_raft_operations[] = {
       .prepare = follower_prepare,
       .round = follow,
       .close = core_close },
-    { .name = "raft-read-point",
+    { .name = "raft-read-index",
       .rounds = 1000,
       .ops_per_round = 1,
       .open = leader_open,
-      .round = read_point,
+      .round = read_index,
       .close = core_close },
     { 0 },
 };

@@ -209,7 +209,7 @@ static void rpc_close(void)
     responses_consume();
     nghttp2_session_del(client);
     bool closed = false;
-    fake_net_end(&net, fd);
+    fake_net_eof(&net, fd);
     grpc_server_close(server, 0, on_closed, &closed);
     while (!closed) {
         grpc_server_flush(server);

@@ -3,14 +3,14 @@
 import shutil
 import subprocess
 
-from targets import THEM, US
+from targets import ETCD, HOLDFAST
 
 PERCENTILES = (("p50_ms", 50), ("p90_ms", 90), ("p99_ms", 99), ("p999_ms", 99.9),
                ("p9999_ms", 99.99))
 CURVES = ("put-64", "put-1000", "get-1000")
 BARS = ("put-64-one", "put-64", "put-1000-one", "put-1000", "txn-64", "get-1000", "get-1000-ser")
 CANVAS = "set terminal svg size 720,400 background 'white'"
-COLORS = {THEM: "#b0b0b0", US: "#2060a0"}
+COLORS = {ETCD: "#b0b0b0", HOLDFAST: "#2060a0"}
 
 
 def is_available():
@@ -21,7 +21,7 @@ def latency_script(results, path):
     """Plots percentiles by their number of nines, to spread out the tail."""
     blocks, curves = [], []
     for workload in CURVES:
-        for system in (THEM, US):
+        for system in (ETCD, HOLDFAST):
             points = [(p, results.summary(system, workload, f)) for f, p in PERCENTILES]
             points = [(p, s.median) for p, s in points if s]
             if not points:
@@ -45,7 +45,7 @@ def latency_script(results, path):
 def throughput_script(results, path):
     lines = []
     for workload in BARS:
-        both = [results.summary(system, workload, "ops_per_s") for system in (THEM, US)]
+        both = [results.summary(system, workload, "ops_per_s") for system in (ETCD, HOLDFAST)]
         if all(both):
             lines.append(f'"{workload}" {both[0].median:.0f} {both[1].median:.0f}')
     if not lines:
@@ -56,8 +56,8 @@ def throughput_script(results, path):
         "set style data histograms; set style fill solid; set boxwidth 0.9; set grid y\n"
         "set xtics rotate by -25",
         "set key left top; set ylabel 'operations per second'; set yrange [0:*]",
-        f"plot $d using 2:xtic(1) lc rgb '{COLORS[THEM]}' title '{THEM}', "
-        f"'' using 3 lc rgb '{COLORS[US]}' title '{US}'"]) + "\n"
+        f"plot $d using 2:xtic(1) lc rgb '{COLORS[ETCD]}' title '{ETCD}', "
+        f"'' using 3 lc rgb '{COLORS[HOLDFAST]}' title '{HOLDFAST}'"]) + "\n"
 
 
 def draw(results, directory):

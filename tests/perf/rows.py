@@ -42,7 +42,7 @@ MAINTENANCE = (
     "maintenance-none", "maintenance-snapshot", "maintenance-hash", "maintenance-defrag",
     "maintenance-compact")
 
-# Workloads of the long phase. Those with a large data set share a cluster; --scale shrinks them.
+# The long-running workloads. Those with a large data set share a cluster; --scale shrinks them.
 LARGE_DATA = (LOAD, MEMORY, RESTART_TERM, RESTART_KILL, *MAINTENANCE)
 LONG = (*LARGE_DATA, FAILOVER)
 
@@ -174,7 +174,7 @@ class UnknownWorkload(Exception):
 
 
 def chosen(names):
-    """Parses a list of workloads or phases, separated by spaces or commas. An empty list selects all."""
+    """Parses a list of workloads or groups, separated by spaces or commas. An empty list selects all."""
     words = set(names.replace(",", " ").split())
     if not words:
         return set(NAMES)

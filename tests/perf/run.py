@@ -1,4 +1,4 @@
-"""The short phase: probes the machine's limits, and runs each scenario in rows.py on a fresh cluster."""
+"""The short workloads: probes the machine's limits, and runs each scenario in rows.py on a fresh cluster."""
 
 import os
 
@@ -28,7 +28,7 @@ class Session:
     def is_chosen(self, name):
         return name in self.options.workloads
 
-    def loaded(self, raw):
+    def check_setup(self, raw):
         """Checks a setup run, and reports any failed requests."""
         failed = sum((raw.get("errors") or {}).values())
         if failed:
@@ -47,25 +47,25 @@ class Session:
 
 def probe(session):
     raw = session.bench().limit(session.options.dir, PROBE_ROUNDS)
-    metrics = {f"{name}_p50_ms": middle(raw[f"{name}_us"]) / 1000
+    metrics = {f"{name}_p50_ms": median(raw[f"{name}_us"]) / 1000
                for name in ("own_write", "round", "total", "echo") if raw.get(f"{name}_us")}
     session.record("machine", rows.LIMIT, metrics, raw)
 
 
-def middle(value):
+def median(value):
     return value["p50"] if isinstance(value, dict) else value
 
 
 def load_keys(session, cluster, keys, value_bytes):
     """Puts each key once, in random order."""
-    session.loaded(session.bench().run(
+    session.check_setup(session.bench().run(
         cluster.target(session.options.target), cluster.pids(), "load",
         ["--connections", 16, "--in-flight", 4, "--keys", keys, "--value-bytes", value_bytes,
          "--warm-up", 0]))
 
 
 def grant_leases(session, cluster, count):
-    session.loaded(session.bench().run(cluster.target(session.options.target), cluster.pids(),
+    session.check_setup(session.bench().run(cluster.target(session.options.target), cluster.pids(),
                                        "lease", ["--keys", count]))
 
 

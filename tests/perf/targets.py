@@ -2,7 +2,7 @@
 
 import rows
 
-US, THEM = "holdfast", "etcd"
+HOLDFAST, ETCD = "holdfast", "etcd"
 
 
 class Verdict:
@@ -10,8 +10,8 @@ class Verdict:
 
     def __init__(self, row, results):
         self.row = row
-        self.ours = results.summary(US, row.workload, row.metric)
-        self.theirs = results.summary(THEM, row.workload, row.metric)
+        self.ours = results.summary(HOLDFAST, row.workload, row.metric)
+        self.theirs = results.summary(ETCD, row.workload, row.metric)
         self.ratio = self.ratio_of(self.theirs and self.theirs.median,
                                    self.ours and self.ours.median)
         self.ratios = self.pair_ratios(results)
@@ -26,8 +26,8 @@ class Verdict:
         return ours / theirs if self.row.higher_is_better else theirs / ours
 
     def pair_ratios(self, results):
-        ours = results.by_pair(US, self.row.workload, self.row.metric)
-        theirs = results.by_pair(THEM, self.row.workload, self.row.metric)
+        ours = results.by_pair(HOLDFAST, self.row.workload, self.row.metric)
+        theirs = results.by_pair(ETCD, self.row.workload, self.row.metric)
         found = [self.ratio_of(theirs[pair], ours[pair]) for pair in ours if pair in theirs]
         return [r for r in found if r is not None]
 
@@ -55,7 +55,7 @@ def baseline_of(row, results):
         return None
     workload, metric, _ = row.baseline
     found = (results.summary("machine", workload, metric) or
-             results.summary(US, workload, metric))
+             results.summary(HOLDFAST, workload, metric))
     return found.median if found else None
 
 

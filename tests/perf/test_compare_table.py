@@ -35,7 +35,7 @@ def verdict(title, workload, *runs):
 def test_rows_and_limits_name_existing_workloads():
     for row in rows.ROWS:
         assert row.workload in rows.NAMES
-        assert not row.limit or row.limit[0] in rows.NAMES
+        assert not row.baseline or row.baseline[0] in rows.NAMES
         assert row.required
 
 
@@ -144,7 +144,7 @@ def test_only_text_between_the_markers_is_replaced():
         render.replaced("no markers", "new")
 
 
-def test_workloads_are_chosen_by_name_or_phase():
+def test_workloads_are_chosen_by_name_or_group():
     assert rows.chosen("") == set(rows.NAMES)
     assert rows.chosen("put-1, count") == {"put-1", "count"}
     assert rows.chosen("long") == set(rows.LONG)

@@ -203,7 +203,7 @@ static void check_bounds(struct sim_host *h, const struct node_debug_state *node
 {
     const struct node_options *o = node->options;
     struct journal_usage journal = journal_usage(node->journal);
-    struct node_waiting waiting = node_waiting(sim_host_node(h));
+    struct node_pending waiting = node_pending(sim_host_node(h));
     size_t memtable_bytes = kv_memtable_bytes(node->kv);
     if (memtable_bytes > MEMTABLES * o->memtable_bytes_max + MEMTABLE_SLACK_BYTES)
         sim_fail(h->sim, "%s holds %zu bytes in memtables", h->name, memtable_bytes);
@@ -342,7 +342,7 @@ static bool counts_agree(const struct node_debug_state *node)
             .end_is_open = true,
             .revision = i < 2 ? state->revision : state->compact_revision,
         };
-        struct kv_counting counting = { .on_loop = i % 2 == 0, .steps_max = UINT64_MAX };
+        struct kv_counting counting = { .on_loop = i % 2 == 0, .steps_left = UINT64_MAX };
         uint64_t walked;
         uint64_t count;
         bool known;
@@ -362,7 +362,8 @@ void sim_check_find_damage(struct sim *sim)
         uint64_t hash;
         struct error error;
         if (h->damage != DAMAGE_STORE || !node ||
-            (hash_of(node, &hash) && counts_agree(node) && counts_are_right(node->store, &error)))
+            (hash_of(node, &hash) && counts_agree(node) &&
+             count_tree_is_valid(node->store, &error)))
             continue;
         sim_trace_line(sim, "%s detects damage in its store", h->name);
         h->was_repairing = true; /* treated as a repair */
@@ -385,7 +386,7 @@ void sim_check_stores(struct sim *sim)
         if (!node || !(start_is_read_only(&node->options->start) || sim_host_must_serve(h)))
             continue;
         struct error error;
-        if (!counts_are_right(node->store, &error))
+        if (!count_tree_is_valid(node->store, &error))
             sim_fail(sim, "%s has stored wrong key counts: %s", h->name, error.message);
         if (!counts_agree(node))
             sim_fail(sim, "%s reports a wrong key count", h->name);

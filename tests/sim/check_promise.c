@@ -72,7 +72,7 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
         *promise = (struct sim_promise){ 0 };
         return;
     }
-    if (!node_forming_is_over(node->node))
+    if (!node_is_bootstrapped(node->node))
         return; /* a member with a blank disk cannot vote, so any loss is harmless */
     if (r->term < promise->term || (r->term == promise->term && r->vote != promise->vote))
         sim_fail(h->sim,

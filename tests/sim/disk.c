@@ -78,7 +78,7 @@ void sim_disk_tear(struct sim_op *op)
 {
     struct sim_host *h = op->proc->host;
     if (op->kind == OP_WRITE)
-        fake_disk_write_part(h->disk, op->fd, op->bytes, op->offset, &h->crash_rng);
+        fake_disk_write_torn(h->disk, op->fd, op->bytes, op->offset, &h->crash_rng);
 }
 
 static void late_set(struct sim_host *h)
@@ -89,7 +89,7 @@ static void late_set(struct sim_host *h)
 }
 
 /* Lets a dead process's write land later, in any order relative to others, but no later than when
- * the next process opens the file (IO_OPEN_EXCL). */
+ * the next process opens the file (IO_OPEN_LOCK). */
 void sim_disk_orphan(struct sim_op *op)
 {
     struct sim_host *h = op->proc->host;
@@ -102,7 +102,7 @@ void sim_disk_orphan(struct sim_op *op)
 void sim_disk_on_late_write(void *owner)
 {
     struct sim_host *h = owner;
-    if (fake_disk_late_land(h->disk, &h->crash_rng))
+    if (fake_disk_complete_late(h->disk, &h->crash_rng))
         late_set(h);
 }
 
@@ -128,8 +128,8 @@ int sim_disk_open(struct io *io, int dir_fd, const char *name, enum io_open_flag
         return -EIO;
     struct fake_disk *disk = p->host->disk;
     int fd = fake_disk_open(disk, dir_fd, name, flags & IO_OPEN_CREATE, flags & IO_OPEN_DIRECT);
-    if (flags & IO_OPEN_EXCL)
-        fake_disk_own(disk, fd);
+    if (flags & IO_OPEN_LOCK)
+        fake_disk_drain_writes(disk, fd);
     return fd;
 }
 
@@ -164,7 +164,7 @@ int sim_disk_write_now(struct io *io, int fd, struct slice bytes, uint64_t offse
     if (goes_on && !sim_disk_has_error(h, h->disk_faults.write_errors_ppm))
         return fake_disk_write(h->disk, fd, bytes, offset, false);
     if (!was_dead) /* the call is interrupted partway */
-        fake_disk_write_part(h->disk, fd, bytes, offset, &h->crash_rng);
+        fake_disk_write_torn(h->disk, fd, bytes, offset, &h->crash_rng);
     return -EIO;
 }
 

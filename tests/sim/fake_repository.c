@@ -279,7 +279,7 @@ static enum repository_err kind_remove(struct repository *r, const char *name)
 
 static const struct repository_kind fake_repository_kind = {
     .scheme = "inmem:",
-    .form = "inmem:",
+    .syntax = "inmem:",
     .close = kind_close,
     .put_begin = kind_put_begin,
     .put_write = kind_put_write,
@@ -549,7 +549,7 @@ void fake_repository_merge(struct fake_repository *v)
     repository_close(repository);
 }
 
-static uint64_t timeline_end(const struct sim *sim, const char *timeline, bool includes_tails)
+static uint64_t timeline_end(const struct sim *sim, const char *timeline, bool with_uncommitted)
 {
     struct tails tails;
     struct error error = { 0 };
@@ -559,7 +559,7 @@ static uint64_t timeline_end(const struct sim *sim, const char *timeline, bool i
     struct repository *repository = handle_new(sim->fake_repository, NULL);
     uint64_t end =
         catalog_open(&catalog, repository, "", timeline, &error) ? catalog.last.last.index : 0;
-    if (includes_tails && tails_list(repository, &catalog.timeline.id, &tails, &error) &&
+    if (with_uncommitted && tails_list(repository, &catalog.timeline.id, &tails, &error) &&
         tails.count > 0 && tails.items[0].last.index > end)
         end = tails.items[0].last.index;
     catalog_done(&catalog);

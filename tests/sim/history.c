@@ -146,7 +146,7 @@ static void value_of_op_write(struct writer *w, const struct check_op *op, bool 
     }
     fputs(":f :txn, :value [", w->to);
     w->gap = "";
-    struct check_part part = op->branches[1];
+    struct check_span part = op->branches[1];
     for (uint32_t n = 0; n < part.count; n++)
         step_write(w, &w->history->steps[part.first + n], has_response);
     fputc(']', w->to);

@@ -212,11 +212,11 @@ static void test_damage_during_repair(struct scenario_run *s)
     const struct node_debug_state *n = NULL;
     for (int i = 0; i < 200000 && !scenario_has_failed(s); i++) {
         n = sim_host_inspect(h);
-        if (n && n->mark_is_changing)
+        if (n && n->is_saving_marker)
             break;
         scenario_advance_us(s, 10);
     }
-    if (!scenario_expect(s, n && n->mark_is_changing, "the repair marker was never removed"))
+    if (!scenario_expect(s, n && n->is_saving_marker, "the repair marker was never removed"))
         return;
     uint32_t start_count = h->start_count;
     store_seems_damaged(s, damaged);

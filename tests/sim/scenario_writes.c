@@ -566,7 +566,7 @@ static void test_backpressure(struct scenario_run *s)
     }
     if (scenario_has_failed(s))
         return;
-    struct node_waiting waiting = node_waiting(sim_host_node(scenario_host(s, leader)));
+    struct node_pending waiting = node_pending(sim_host_node(scenario_host(s, leader)));
     scenario_expect(
         s, waiting.writes >= waiting.max / 2 && waiting.writes < waiting.max / 2 + MORE_MAX,
         "%u writes are waiting, with a limit of %u", waiting.writes, waiting.max);

@@ -54,7 +54,7 @@ static void identity_begin(struct copy *c)
     }
     is->member_id = identity_replica_id(is->incarnation);
     is->formed = is->joined = true;
-    is->bootstrap_bytes = bootstrap_of_one(is->member_id, is->incarnation, is->bootstrap).size;
+    is->bootstrap_bytes = bootstrap_single(is->member_id, is->incarnation, is->bootstrap).size;
 }
 
 static void keys_make(struct copy *c)

@@ -404,7 +404,7 @@ void workload_learn(struct workload_process *p)
     const struct check_op *op = &h->ops[p->op];
     if (op->revision > w->counters.newest_revision)
         w->counters.newest_revision = op->revision;
-    struct check_part part = check_op_branch(op);
+    struct check_span part = check_op_branch(op);
     for (uint32_t n = 0; n < part.count && op->at_revision == 0; n++)
         learn_step(p, op, &h->steps[part.first + n]);
     p->follow.is_due = p->follow.key_count > 0 && op->compares.count == 0;

@@ -295,7 +295,7 @@ static bool txn_decode(struct workload_process *p, struct check_op *op)
     if (!m || !header_take(op, m->header))
         return false;
     op->succeeded = m->succeeded;
-    struct check_part part = check_op_branch(op);
+    struct check_span part = check_op_branch(op);
     if (m->n_responses != part.count)
         return false;
     for (uint32_t i = 0; i < part.count; i++) {

@@ -76,8 +76,7 @@ void archive_rig_log(struct archive_rig *rig, size_t count, uint64_t wall_ms)
     cr_assert_leq(count, ENTRIES_MAX);
     struct segment segment = { .timeline = rig->timeline,
                                .revision_before = (int64_t)rig->index,
-                               .revision =
-                                   rig->forgets_revisions ? 0 : (int64_t)(rig->index + count),
+                               .revision = rig->omits_revisions ? 0 : (int64_t)(rig->index + count),
                                .prev_checksum = rig->checksum };
     for (size_t i = 0; i < count; i++) {
         struct entry_header header = { .type = RAFT_ENTRY_COMMAND,

@@ -15,9 +15,9 @@ struct archive_rig {
     struct timeline_id timeline;
     uint64_t index; /* index of the last log entry */
     uint64_t checksum;
-    uint64_t term;          /* term of new entries; 0 means 1 */
-    uint64_t base_term;     /* term of new base backups; 0 means 1 */
-    bool forgets_revisions; /* new segments omit their revision, as after an outage */
+    uint64_t term;        /* term of new entries; 0 means 1 */
+    uint64_t base_term;   /* term of new base backups; 0 means 1 */
+    bool omits_revisions; /* new segments omit their revision, as after an outage */
 };
 
 void archive_rig_begin(struct archive_rig *rig);

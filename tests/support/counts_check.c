@@ -83,7 +83,7 @@ static bool keys_check(struct counts_check *c)
     return true;
 }
 
-bool counts_are_right(struct store *store, struct error *error)
+bool count_tree_is_valid(struct store *store, struct error *error)
 {
     struct store_handles handles = store_handles(store);
     struct counts_check c = { .seed = handles.count_seed, .why = error };

@@ -10,6 +10,6 @@
 
 /* Recomputes every row of the count tree from the keys at the published revision. Returns true if
  * the store has exactly those rows. */
-bool counts_are_right(struct store *store, struct error *error);
+bool count_tree_is_valid(struct store *store, struct error *error);
 
 #endif

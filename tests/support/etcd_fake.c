@@ -34,14 +34,14 @@ struct etcd_fake {
     struct prng rng;
     int64_t revision, compacted;
     struct key keys[KEYS_MAX];
-    uint64_t bugs_shown;
+    uint64_t bugs_triggered;
     void (*closed)(void *owner);
     void *closed_owner;
 };
 
 /* A pending call. It is executed when its timer first fires, and responds when the timer fires
  * again. */
-struct held {
+struct pending {
     struct etcd_fake *fake;
     struct grpc_call *call;
     struct timer timer;
@@ -138,22 +138,22 @@ static bool compare_holds(const struct etcd_fake *f, const Etcdserverpb__Compare
 
 /* ---- responses, allocated in the call's arena ---- */
 
-static void *call_zalloc(struct held *h, size_t size)
+static void *call_zalloc(struct pending *h, size_t size)
 {
-    void *made = arena_zalloc(grpc_call_arena(h->call), size);
-    cr_assert(made);
-    return made;
+    void *out = arena_zalloc(grpc_call_arena(h->call), size);
+    cr_assert(out);
+    return out;
 }
 
-static Etcdserverpb__ResponseHeader *header(struct held *h, int64_t revision)
+static Etcdserverpb__ResponseHeader *header(struct pending *h, int64_t revision)
 {
-    Etcdserverpb__ResponseHeader *made = call_zalloc(h, sizeof *made);
-    etcdserverpb__response_header__init(made);
-    made->revision = revision;
-    return made;
+    Etcdserverpb__ResponseHeader *out = call_zalloc(h, sizeof *out);
+    etcdserverpb__response_header__init(out);
+    out->revision = revision;
+    return out;
 }
 
-static Mvccpb__KeyValue *key_value(struct held *h, uint32_t key, const struct version *v)
+static Mvccpb__KeyValue *key_value(struct pending *h, uint32_t key, const struct version *v)
 {
     Mvccpb__KeyValue *kv = call_zalloc(h, sizeof *kv);
     mvccpb__key_value__init(kv);
@@ -170,26 +170,26 @@ static Mvccpb__KeyValue *key_value(struct held *h, uint32_t key, const struct ve
     return kv;
 }
 
-static Etcdserverpb__RangeResponse *range(struct held *h, const Etcdserverpb__RangeRequest *r,
+static Etcdserverpb__RangeResponse *range(struct pending *h, const Etcdserverpb__RangeRequest *r,
                                           int64_t revision)
 {
     struct etcd_fake *f = h->fake;
-    Etcdserverpb__RangeResponse *made = call_zalloc(h, sizeof *made);
-    etcdserverpb__range_response__init(made);
+    Etcdserverpb__RangeResponse *out = call_zalloc(h, sizeof *out);
+    etcdserverpb__range_response__init(out);
     uint32_t first = key_number(r->key), end = end_number(r->key, r->range_end);
-    made->kvs = call_zalloc(h, (end - first) * sizeof(Mvccpb__KeyValue *));
-    made->header = header(h, f->revision);
+    out->kvs = call_zalloc(h, (end - first) * sizeof(Mvccpb__KeyValue *));
+    out->header = header(h, f->revision);
     int64_t at = r->revision > 0 ? r->revision : revision;
     for (uint32_t k = first; k < end; k++) {
         const struct version *v = version_at(f, k, at);
         if (v->version == 0)
             continue;
-        made->count++;
-        if (r->limit == 0 || made->count <= r->limit)
-            made->kvs[made->n_kvs++] = key_value(h, k, v);
+        out->count++;
+        if (r->limit == 0 || out->count <= r->limit)
+            out->kvs[out->n_kvs++] = key_value(h, k, v);
     }
-    made->more = made->count > (int64_t)made->n_kvs;
-    return made;
+    out->more = out->count > (int64_t)out->n_kvs;
+    return out;
 }
 
 /* ---- methods ---- */
@@ -199,9 +199,9 @@ static bool triggers_bug(struct etcd_fake *f, enum etcd_fake_bug bug)
 {
     /* Few transactions qualify for partial application, so trigger that bug more often. */
     uint64_t one_in = bug == ETCD_FAKE_PARTIAL_TXN ? PARTIAL_ONE_IN : BUG_ONE_IN;
-    bool shows = f->options.bug == bug && prng_below(&f->rng, one_in) == 0;
-    f->bugs_shown += shows;
-    return shows;
+    bool triggers = f->options.bug == bug && prng_below(&f->rng, one_in) == 0;
+    f->bugs_triggered += triggers;
+    return triggers;
 }
 
 static int64_t stale_revision(const struct etcd_fake *f)
@@ -209,7 +209,7 @@ static int64_t stale_revision(const struct etcd_fake *f)
     return f->revision > STALE_REVISIONS ? f->revision - STALE_REVISIONS : 1;
 }
 
-static void range_execute(struct held *h, const Etcdserverpb__RangeRequest *r)
+static void range_execute(struct pending *h, const Etcdserverpb__RangeRequest *r)
 {
     struct etcd_fake *f = h->fake;
     if (r->revision > 0 && r->revision < f->compacted) {
@@ -217,86 +217,86 @@ static void range_execute(struct held *h, const Etcdserverpb__RangeRequest *r)
         h->text = "etcdserver: mvcc: required revision has been compacted";
         return;
     }
-    Etcdserverpb__RangeResponse *made;
+    Etcdserverpb__RangeResponse *out;
     if (!r->serializable && r->revision == 0 && triggers_bug(f, ETCD_FAKE_STALE_READ)) {
-        made = range(h, r, stale_revision(f));
-        made->header->revision = stale_revision(f);
+        out = range(h, r, stale_revision(f));
+        out->header->revision = stale_revision(f);
     } else if (r->revision == 0 && triggers_bug(f, ETCD_FAKE_STALE_VALUE)) {
-        made = range(h, r, stale_revision(f));
+        out = range(h, r, stale_revision(f));
     } else {
-        made = range(h, r, f->revision);
+        out = range(h, r, f->revision);
     }
-    h->response = &made->base;
+    h->response = &out->base;
 }
 
-static Etcdserverpb__PutResponse *put(struct held *h, const Etcdserverpb__PutRequest *r,
+static Etcdserverpb__PutResponse *put(struct pending *h, const Etcdserverpb__PutRequest *r,
                                       int64_t revision)
 {
-    Etcdserverpb__PutResponse *made = call_zalloc(h, sizeof *made);
-    etcdserverpb__put_response__init(made);
+    Etcdserverpb__PutResponse *out = call_zalloc(h, sizeof *out);
+    etcdserverpb__put_response__init(out);
     uint32_t key = key_number(r->key);
     const struct version *old = version_at(h->fake, key, revision);
     if (r->prev_kv && old->version > 0)
-        made->prev_kv = key_value(h, key, old);
+        out->prev_kv = key_value(h, key, old);
     store_put(h->fake, r, revision);
-    return made;
+    return out;
 }
 
-static void put_execute(struct held *h, const Etcdserverpb__PutRequest *r)
+static void put_execute(struct pending *h, const Etcdserverpb__PutRequest *r)
 {
     struct etcd_fake *f = h->fake;
-    Etcdserverpb__PutResponse *made = call_zalloc(h, sizeof *made);
-    etcdserverpb__put_response__init(made);
+    Etcdserverpb__PutResponse *out = call_zalloc(h, sizeof *out);
+    etcdserverpb__put_response__init(out);
     if (!triggers_bug(f, ETCD_FAKE_LOST_WRITE))
-        made = put(h, r, ++f->revision);
-    made->header = header(h, f->revision);
-    h->response = &made->base;
+        out = put(h, r, ++f->revision);
+    out->header = header(h, f->revision);
+    h->response = &out->base;
 }
 
-static Etcdserverpb__DeleteRangeResponse *delete_range(struct held *h,
+static Etcdserverpb__DeleteRangeResponse *delete_range(struct pending *h,
                                                        const Etcdserverpb__DeleteRangeRequest *r,
                                                        int64_t revision)
 {
-    Etcdserverpb__DeleteRangeResponse *made = call_zalloc(h, sizeof *made);
-    etcdserverpb__delete_range_response__init(made);
+    Etcdserverpb__DeleteRangeResponse *out = call_zalloc(h, sizeof *out);
+    etcdserverpb__delete_range_response__init(out);
     uint32_t first = key_number(r->key), end = end_number(r->key, r->range_end);
-    made->prev_kvs = call_zalloc(h, (end - first) * sizeof(Mvccpb__KeyValue *));
+    out->prev_kvs = call_zalloc(h, (end - first) * sizeof(Mvccpb__KeyValue *));
     for (uint32_t k = first; k < end && r->prev_kv; k++) {
         const struct version *old = version_at(h->fake, k, revision);
         if (old->version > 0)
-            made->prev_kvs[made->n_prev_kvs++] = key_value(h, k, old);
+            out->prev_kvs[out->n_prev_kvs++] = key_value(h, k, old);
     }
-    made->deleted = store_delete(h->fake, r, revision);
-    return made;
+    out->deleted = store_delete(h->fake, r, revision);
+    return out;
 }
 
-static void delete_execute(struct held *h, const Etcdserverpb__DeleteRangeRequest *r)
+static void delete_execute(struct pending *h, const Etcdserverpb__DeleteRangeRequest *r)
 {
     struct etcd_fake *f = h->fake;
-    Etcdserverpb__DeleteRangeResponse *made = delete_range(h, r, f->revision + 1);
-    f->revision += made->deleted > 0;
-    made->header = header(h, f->revision);
-    h->response = &made->base;
+    Etcdserverpb__DeleteRangeResponse *out = delete_range(h, r, f->revision + 1);
+    f->revision += out->deleted > 0;
+    out->header = header(h, f->revision);
+    h->response = &out->base;
 }
 
-static Etcdserverpb__ResponseOp *op_execute(struct held *h, const Etcdserverpb__RequestOp *op,
+static Etcdserverpb__ResponseOp *op_execute(struct pending *h, const Etcdserverpb__RequestOp *op,
                                             int64_t revision, bool *wrote)
 {
-    Etcdserverpb__ResponseOp *made = call_zalloc(h, sizeof *made);
-    etcdserverpb__response_op__init(made);
+    Etcdserverpb__ResponseOp *out = call_zalloc(h, sizeof *out);
+    etcdserverpb__response_op__init(out);
     if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE) {
-        made->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
-        made->response_range = range(h, op->request_range, revision);
+        out->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE;
+        out->response_range = range(h, op->request_range, revision);
     } else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT) {
-        made->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT;
-        made->response_put = put(h, op->request_put, revision);
+        out->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT;
+        out->response_put = put(h, op->request_put, revision);
         *wrote = true;
     } else {
-        made->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE;
-        made->response_delete_range = delete_range(h, op->request_delete_range, revision);
-        *wrote = *wrote || made->response_delete_range->deleted > 0;
+        out->response_case = ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE;
+        out->response_delete_range = delete_range(h, op->request_delete_range, revision);
+        *wrote = *wrote || out->response_delete_range->deleted > 0;
     }
-    return made;
+    return out;
 }
 
 static bool is_put(const Etcdserverpb__RequestOp *op)
@@ -304,48 +304,48 @@ static bool is_put(const Etcdserverpb__RequestOp *op)
     return op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
 }
 
-static void txn_execute(struct held *h, const Etcdserverpb__TxnRequest *r)
+static void txn_execute(struct pending *h, const Etcdserverpb__TxnRequest *r)
 {
     struct etcd_fake *f = h->fake;
-    Etcdserverpb__TxnResponse *made = call_zalloc(h, sizeof *made);
-    etcdserverpb__txn_response__init(made);
-    made->succeeded = true;
+    Etcdserverpb__TxnResponse *out = call_zalloc(h, sizeof *out);
+    etcdserverpb__txn_response__init(out);
+    out->succeeded = true;
     for (size_t i = 0; i < r->n_compare; i++)
-        made->succeeded = made->succeeded && compare_holds(f, r->compare[i]);
-    if (!made->succeeded)
-        made->succeeded = triggers_bug(f, ETCD_FAKE_COMPARE_MISSED);
-    size_t count = made->succeeded ? r->n_success : r->n_failure;
-    Etcdserverpb__RequestOp **ops = made->succeeded ? r->success : r->failure;
+        out->succeeded = out->succeeded && compare_holds(f, r->compare[i]);
+    if (!out->succeeded)
+        out->succeeded = triggers_bug(f, ETCD_FAKE_COMPARE_MISSED);
+    size_t count = out->succeeded ? r->n_success : r->n_failure;
+    Etcdserverpb__RequestOp **ops = out->succeeded ? r->success : r->failure;
     bool wrote = false;
     bool is_partial =
         count > 1 && is_put(ops[0]) && is_put(ops[1]) && triggers_bug(f, ETCD_FAKE_PARTIAL_TXN);
-    made->responses = call_zalloc(h, (count + 1) * sizeof(Etcdserverpb__ResponseOp *));
+    out->responses = call_zalloc(h, (count + 1) * sizeof(Etcdserverpb__ResponseOp *));
     for (size_t i = 0; i < count; i++) {
         /* To apply the transaction partly, repeat the first put in place of the second. */
         const Etcdserverpb__RequestOp *op = is_partial && i == 1 ? ops[0] : ops[i];
-        made->responses[made->n_responses++] = op_execute(h, op, f->revision + 1, &wrote);
+        out->responses[out->n_responses++] = op_execute(h, op, f->revision + 1, &wrote);
     }
     f->revision += wrote;
-    made->header = header(h, f->revision);
-    h->response = &made->base;
+    out->header = header(h, f->revision);
+    h->response = &out->base;
 }
 
-static void compact_execute(struct held *h, const Etcdserverpb__CompactionRequest *r)
+static void compact_execute(struct pending *h, const Etcdserverpb__CompactionRequest *r)
 {
     struct etcd_fake *f = h->fake;
-    Etcdserverpb__CompactionResponse *made = call_zalloc(h, sizeof *made);
-    etcdserverpb__compaction_response__init(made);
+    Etcdserverpb__CompactionResponse *out = call_zalloc(h, sizeof *out);
+    etcdserverpb__compaction_response__init(out);
     if (r->revision <= f->compacted) {
         h->status = GRPC_OUT_OF_RANGE;
         h->text = "etcdserver: mvcc: required revision has been compacted";
         return;
     }
     f->compacted = r->revision;
-    made->header = header(h, f->revision);
-    h->response = &made->base;
+    out->header = header(h, f->revision);
+    h->response = &out->base;
 }
 
-static void request_execute(struct held *h)
+static void request_execute(struct pending *h)
 {
     const ProtobufCMessage *m = h->request;
     if (m->descriptor == &etcdserverpb__range_request__descriptor)
@@ -360,14 +360,14 @@ static void request_execute(struct held *h)
         compact_execute(h, (const void *)m);
 }
 
-static void held_fail(struct held *h, enum grpc_status status, const char *text)
+static void pending_fail(struct pending *h, enum grpc_status status, const char *text)
 {
     h->status = status;
     h->text = text;
 }
 
 /* Executes or rejects the call. */
-static void held_execute(struct held *h)
+static void pending_execute(struct pending *h)
 {
     struct etcd_fake *f = h->fake;
     uint64_t roll = prng_below(&f->rng, 100);
@@ -375,11 +375,11 @@ static void held_execute(struct held *h)
                     h->request->descriptor != &etcdserverpb__compaction_request__descriptor;
     if (is_write && triggers_bug(f, ETCD_FAKE_FALSE_REFUSAL)) {
         request_execute(h);
-        held_fail(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
+        pending_fail(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
     } else if (roll < f->options.refuse_percent) {
-        held_fail(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
+        pending_fail(h, GRPC_UNAVAILABLE, "etcdserver: no leader");
     } else if (roll < f->options.refuse_percent + f->options.lost_request_percent) {
-        held_fail(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
+        pending_fail(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
     } else {
         request_execute(h);
         if (h->status == GRPC_OK && is_write && triggers_bug(f, ETCD_FAKE_APPLIED_TWICE)) {
@@ -388,11 +388,11 @@ static void held_execute(struct held *h)
             h->response = first;
         }
         if (roll >= 100 - f->options.lost_response_percent)
-            held_fail(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
+            pending_fail(h, GRPC_UNAVAILABLE, "etcdserver: request timed out");
     }
 }
 
-static void held_respond(struct held *h)
+static void pending_respond(struct pending *h)
 {
     if (h->status != GRPC_OK) {
         grpc_call_finish(h->call, h->status, h->text);
@@ -404,52 +404,52 @@ static void held_respond(struct held *h)
     grpc_call_finish(h->call, GRPC_OK, NULL);
 }
 
-static void held_wait(struct held *h)
+static void pending_wait(struct pending *h)
 {
     struct io *io = h->fake->options.io;
     uint64_t delay_ms = prng_below(&h->fake->rng, DELAY_MS);
     cr_assert(io_timer_set(io, &h->timer, io_now_ms(io) + delay_ms));
 }
 
-static void on_held_timer(void *owner)
+static void on_pending_timer(void *owner)
 {
-    struct held *h = owner;
+    struct pending *h = owner;
     if (h->is_executed) {
-        held_respond(h);
+        pending_respond(h);
         return;
     }
     h->is_executed = true;
-    held_execute(h);
-    held_wait(h);
+    pending_execute(h);
+    pending_wait(h);
 }
 
-static void on_held_cancel(void *owner, struct grpc_call *call)
+static void on_pending_cancel(void *owner, struct grpc_call *call)
 {
     (void)call;
-    struct held *h = owner;
+    struct pending *h = owner;
     io_timer_cancel(h->fake->options.io, &h->timer);
 }
 
-static void hold(struct etcd_fake *f, struct grpc_call *call, struct slice message,
-                 const ProtobufCMessageDescriptor *descriptor)
+static void defer_call(struct etcd_fake *f, struct grpc_call *call, struct slice message,
+                       const ProtobufCMessageDescriptor *descriptor)
 {
     struct arena *arena = grpc_call_arena(call);
     struct slice kept;
-    struct held *h = arena_zalloc(arena, sizeof *h);
+    struct pending *h = arena_zalloc(arena, sizeof *h);
     cr_assert(h && arena_copy(arena, message, &kept));
     h->fake = f;
     h->call = call;
     h->request = pb_arena_unpack(arena, descriptor, kept);
     cr_assert(h->request);
-    timer_init(&h->timer, on_held_timer, h);
-    grpc_call_on_cancel(call, on_held_cancel, h);
-    held_wait(h);
+    timer_init(&h->timer, on_pending_timer, h);
+    grpc_call_on_cancel(call, on_pending_cancel, h);
+    pending_wait(h);
 }
 
-#define METHOD(name, message_type)                                                       \
-    static void on_##name(void *owner, struct grpc_call *call, struct slice message)     \
-    {                                                                                    \
-        hold(owner, call, message, &etcdserverpb__##message_type##_request__descriptor); \
+#define METHOD(name, message_type)                                                             \
+    static void on_##name(void *owner, struct grpc_call *call, struct slice message)           \
+    {                                                                                          \
+        defer_call(owner, call, message, &etcdserverpb__##message_type##_request__descriptor); \
     }
 
 METHOD(compact, compaction)
@@ -514,9 +514,9 @@ int64_t etcd_fake_revision(const struct etcd_fake *f)
     return f->revision;
 }
 
-uint64_t etcd_fake_bugs_shown(const struct etcd_fake *f)
+uint64_t etcd_fake_bugs_triggered(const struct etcd_fake *f)
 {
-    return f->bugs_shown;
+    return f->bugs_triggered;
 }
 
 static void on_server_closed(void *owner)

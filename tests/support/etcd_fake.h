@@ -41,7 +41,7 @@ struct etcd_fake *etcd_fake_open(const struct etcd_fake_options *options);
 struct io_addr etcd_fake_listen(struct etcd_fake *f);
 void etcd_fake_flush(struct etcd_fake *f);
 int64_t etcd_fake_revision(const struct etcd_fake *f);
-uint64_t etcd_fake_bugs_shown(const struct etcd_fake *f);
+uint64_t etcd_fake_bugs_triggered(const struct etcd_fake *f);
 void etcd_fake_close(struct etcd_fake *f, void (*fn)(void *owner), void *owner);
 
 #endif

@@ -44,8 +44,8 @@ struct fake_fd {
 };
 
 /* A write that outlived its process. */
-struct fake_late {
-    struct fake_late *next;
+struct fake_late_write {
+    struct fake_late_write *next;
     struct fake_file *file;
     uint64_t offset;
     size_t size;
@@ -54,7 +54,7 @@ struct fake_late {
 
 struct fake_disk {
     struct fake_file *files;
-    struct fake_late *late;
+    struct fake_late_write *late;
     size_t late_count;
     struct fake_file *root;
     struct fake_fd *fds;
@@ -94,7 +94,7 @@ struct fake_disk *fake_disk_new(void)
 void fake_disk_free(struct fake_disk *d)
 {
     while (d->late) {
-        struct fake_late *late = d->late;
+        struct fake_late_write *late = d->late;
         d->late = late->next;
         free(late);
     }
@@ -374,7 +374,7 @@ int fake_disk_write(struct fake_disk *d, int fd, struct slice bytes, uint64_t of
     return 0;
 }
 
-static void write_part(struct fake_file *file, struct slice bytes, uint64_t offset,
+static void write_torn(struct fake_file *file, struct slice bytes, uint64_t offset,
                        struct prng *rng)
 {
     /* Write all sectors, none, or a random half: the extremes are where bugs hide. */
@@ -390,12 +390,12 @@ static void write_part(struct fake_file *file, struct slice bytes, uint64_t offs
     }
 }
 
-void fake_disk_write_part(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset,
+void fake_disk_write_torn(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset,
                           struct prng *rng)
 {
     struct fake_fd *f = fd_find(d, fd);
     if (write_check(d, f, bytes, offset) == 0)
-        write_part(f->file, bytes, offset, rng);
+        write_torn(f->file, bytes, offset, rng);
 }
 
 /* ---- writes that outlive their process ---- */
@@ -405,21 +405,21 @@ void fake_disk_write_late(struct fake_disk *d, int fd, struct slice bytes, uint6
     struct fake_fd *f = fd_find(d, fd);
     if (write_check(d, f, bytes, offset) != 0)
         return;
-    struct fake_late *late = must(malloc(sizeof *late + bytes.size));
-    *late = (struct fake_late){ d->late, f->file, offset, bytes.size };
+    struct fake_late_write *late = must(malloc(sizeof *late + bytes.size));
+    *late = (struct fake_late_write){ d->late, f->file, offset, bytes.size };
     memcpy(late->bytes, bytes.data, bytes.size);
     d->late = late;
     d->late_count++;
 }
 
 /* Completes a late write. If `rng` is given, writes only a random subset of its sectors. */
-static void late_end(struct fake_disk *d, struct fake_late **link, struct prng *rng)
+static void late_end(struct fake_disk *d, struct fake_late_write **link, struct prng *rng)
 {
-    struct fake_late *late = *link;
+    struct fake_late_write *late = *link;
     *link = late->next;
     d->late_count--;
     if (rng) {
-        write_part(late->file, slice_of(late->bytes, late->size), late->offset, rng);
+        write_torn(late->file, slice_of(late->bytes, late->size), late->offset, rng);
     } else {
         size_t end = (size_t)late->offset + late->size;
         memcpy(late->file->now + late->offset, late->bytes, late->size);
@@ -429,21 +429,21 @@ static void late_end(struct fake_disk *d, struct fake_late **link, struct prng *
     free(late);
 }
 
-bool fake_disk_late_land(struct fake_disk *d, struct prng *rng)
+bool fake_disk_complete_late(struct fake_disk *d, struct prng *rng)
 {
     if (!d->late)
         return false;
-    struct fake_late **link = &d->late;
+    struct fake_late_write **link = &d->late;
     for (uint64_t i = prng_below(rng, d->late_count); i > 0; i--)
         link = &(*link)->next;
     late_end(d, link, NULL);
     return true;
 }
 
-void fake_disk_own(struct fake_disk *d, int fd)
+void fake_disk_drain_writes(struct fake_disk *d, int fd)
 {
     struct fake_fd *f = fd_find(d, fd);
-    for (struct fake_late **link = &d->late; f && *link;) {
+    for (struct fake_late_write **link = &d->late; f && *link;) {
         if ((*link)->file == f->file)
             late_end(d, link, NULL);
         else
@@ -483,7 +483,7 @@ void fake_disk_sync_failed(struct fake_disk *d, int fd)
 
 static void file_crash(struct fake_file *file, struct prng *rng)
 {
-    uint64_t odds = prng_below(rng, 4); /* the same odds as in fake_disk_write_part */
+    uint64_t odds = prng_below(rng, 4); /* the same odds as in fake_disk_write_torn */
     for (size_t s = 0; s * FAKE_SECTOR_BYTES < file->size; s++) {
         bool kept = odds == 3 || (odds != 2 && prng_below(rng, 2) == 0);
         if (file->sectors[s] == SECTOR_DIRTY && kept)

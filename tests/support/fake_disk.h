@@ -44,16 +44,16 @@ int fake_disk_rename(struct fake_disk *d, int dir_fd, const char *from, const ch
 int fake_disk_remove(struct fake_disk *d, int dir_fd, const char *name);
 
 /* Simulates a torn write: an arbitrary subset of its sectors reaches the cache. */
-void fake_disk_write_part(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset,
+void fake_disk_write_torn(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset,
                           struct prng *rng);
 
 /* Queues a write that is still in flight when its process dies. It reaches the cache through one of
  * the next two functions, or in part on a power failure. The bytes are copied. */
 void fake_disk_write_late(struct fake_disk *d, int fd, struct slice bytes, uint64_t offset);
 /* Completes a random late write. Returns false if there is none. */
-bool fake_disk_late_land(struct fake_disk *d, struct prng *rng);
-/* Completes all late writes to this file, as IO_OPEN_EXCL does. */
-void fake_disk_own(struct fake_disk *d, int fd);
+bool fake_disk_complete_late(struct fake_disk *d, struct prng *rng);
+/* Completes all late writes to this file, as IO_OPEN_LOCK does. */
+void fake_disk_drain_writes(struct fake_disk *d, int fd);
 
 /* Simulates a failed sync: the dirty data never becomes durable. */
 void fake_disk_sync_failed(struct fake_disk *d, int fd);

@@ -59,7 +59,7 @@ static struct fake_io *fake(struct io *io)
 static void op_tear(struct fake_io *f, const struct fake_op *op)
 {
     if (!op->is_sync)
-        fake_disk_write_part(f->disk, op->fd, op->bytes, op->offset, &f->rng);
+        fake_disk_write_torn(f->disk, op->fd, op->bytes, op->offset, &f->rng);
 }
 
 void fake_io_crash(struct fake_io *f, enum fake_crash kind)
@@ -87,7 +87,7 @@ bool fake_io_is_dead(const struct fake_io *f)
 void fake_io_reboot(struct fake_io *f)
 {
     ASSERT(f->dead);
-    ASSERT(fake_io_waiting(f) == 0);
+    ASSERT(fake_io_pending(f) == 0);
     f->dead = false;
     f->crash_left = 0;
     f->busy_left = 0;
@@ -299,17 +299,17 @@ static void job_step(struct fake_io *f)
     job->done(job);
 }
 
-size_t fake_io_waiting(const struct fake_io *f)
+size_t fake_io_pending(const struct fake_io *f)
 {
     return f->op_count + f->job_count;
 }
 
 bool fake_io_step(struct fake_io *f)
 {
-    if (fake_io_waiting(f) == 0)
+    if (fake_io_pending(f) == 0)
         return false;
     IGNORE(crash_is_due(f), "the step continues either way, with -EIO after a crash");
-    size_t pick = (size_t)prng_below(&f->rng, fake_io_waiting(f));
+    size_t pick = (size_t)prng_below(&f->rng, fake_io_pending(f));
     if (pick < f->op_count)
         op_complete(f, pick);
     else
@@ -336,12 +336,12 @@ static int call_begin(struct fake_io *f, enum fake_io_kind kind)
 static int fake_file_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags)
 {
     struct fake_io *f = fake(io);
-    int err = flags & IO_OPEN_CREATE ? call_begin(f, FAKE_IO_NAME) : 0;
+    int err = flags & IO_OPEN_CREATE ? call_begin(f, FAKE_IO_DIR_OP) : 0;
     if (err != 0 || f->dead)
         return err != 0 ? err : -EIO;
     int fd = fake_disk_open(f->disk, dir_fd, name, flags & IO_OPEN_CREATE, flags & IO_OPEN_DIRECT);
-    if (fd >= 0 && (flags & IO_OPEN_EXCL))
-        fake_disk_own(f->disk, fd);
+    if (fd >= 0 && (flags & IO_OPEN_LOCK))
+        fake_disk_drain_writes(f->disk, fd);
     return fd;
 }
 
@@ -368,12 +368,12 @@ static int fake_file_write_now(struct io *io, int fd, struct slice bytes, uint64
     if (f->dead)
         return -EIO;
     if (f->crash_left == 1) /* crash in the middle of the write */
-        fake_disk_write_part(f->disk, fd, bytes, offset, &f->rng);
+        fake_disk_write_torn(f->disk, fd, bytes, offset, &f->rng);
     int err = call_begin(f, FAKE_IO_WRITE);
     if (err == 0)
         return fake_disk_write(f->disk, fd, bytes, offset, false);
     if (!f->dead)
-        fake_disk_write_part(f->disk, fd, bytes, offset, &f->rng);
+        fake_disk_write_torn(f->disk, fd, bytes, offset, &f->rng);
     return err;
 }
 
@@ -390,28 +390,28 @@ static int fake_file_sync_now(struct io *io, int fd)
 static int fake_file_rename(struct io *io, int dir_fd, const char *from, const char *to)
 {
     struct fake_io *f = fake(io);
-    int err = call_begin(f, FAKE_IO_NAME);
+    int err = call_begin(f, FAKE_IO_DIR_OP);
     return err != 0 ? err : fake_disk_rename(f->disk, dir_fd, from, to);
 }
 
 static int fake_file_remove(struct io *io, int dir_fd, const char *name)
 {
     struct fake_io *f = fake(io);
-    int err = call_begin(f, FAKE_IO_NAME);
+    int err = call_begin(f, FAKE_IO_DIR_OP);
     return err != 0 ? err : fake_disk_remove(f->disk, dir_fd, name);
 }
 
 static int fake_file_lock(struct io *io, int dir_fd, const char *name)
 {
     struct fake_io *f = fake(io);
-    int err = call_begin(f, FAKE_IO_NAME);
+    int err = call_begin(f, FAKE_IO_DIR_OP);
     return err != 0 ? err : fake_disk_lock(f->disk, dir_fd, name);
 }
 
 static int fake_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags)
 {
     struct fake_io *f = fake(io);
-    int err = call_begin(f, FAKE_IO_NAME);
+    int err = call_begin(f, FAKE_IO_DIR_OP);
     return err != 0 ? err : fake_disk_open_dir(f->disk, dir_fd, name, flags & IO_OPEN_CREATE);
 }
 
@@ -514,7 +514,7 @@ struct fake_io *fake_io_new(uint64_t seed)
 
 void fake_io_free(struct fake_io *f)
 {
-    ASSERT(fake_io_waiting(f) == 0);
+    ASSERT(fake_io_pending(f) == 0);
     timer_heap_done(&f->timers);
     fake_disk_free(f->disk);
     free(f);

@@ -16,7 +16,7 @@
 
 enum { FAKE_IO_OPS_MAX = 64, FAKE_IO_TIMERS_MAX = 1024 };
 
-enum fake_io_kind { FAKE_IO_READ, FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_NAME, FAKE_IO_KINDS };
+enum fake_io_kind { FAKE_IO_READ, FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_DIR_OP, FAKE_IO_KINDS };
 
 struct fake_io;
 
@@ -34,7 +34,7 @@ int fake_io_root(struct fake_io *f);
  * pending. */
 bool fake_io_step(struct fake_io *f);
 void fake_io_run(struct fake_io *f); /* steps until nothing is pending */
-size_t fake_io_waiting(const struct fake_io *f);
+size_t fake_io_pending(const struct fake_io *f);
 
 /* Advances the clock and runs the timers that are due. Does not complete any operation. */
 void fake_io_advance(struct fake_io *f, uint64_t ms);

@@ -207,7 +207,7 @@ int fake_net_connect(struct fake_net *n)
     return n->streams[fd].open ? fd : -1;
 }
 
-bool fake_net_bytes(struct fake_net *n, int fd, struct slice bytes)
+bool fake_net_deliver(struct fake_net *n, int fd, struct slice bytes)
 {
     struct fake_stream *s = &n->streams[fd];
     if (!s->recv || s->shut)
@@ -230,7 +230,7 @@ static void recv_complete(struct fake_stream *s, int32_t result)
     fn(s->recv_owner, slice_of(NULL, 0), result);
 }
 
-void fake_net_end(struct fake_net *n, int fd)
+void fake_net_eof(struct fake_net *n, int fd)
 {
     if (n->streams[fd].recv)
         recv_complete(&n->streams[fd], 0);

@@ -46,8 +46,8 @@ void fake_net_done(struct fake_net *n);
 int fake_net_connect(struct fake_net *n);
 
 /* Delivers bytes from the client. Returns false if the server is not reading. */
-bool fake_net_bytes(struct fake_net *n, int fd, struct slice bytes);
-void fake_net_end(struct fake_net *n, int fd);
+bool fake_net_deliver(struct fake_net *n, int fd, struct slice bytes);
+void fake_net_eof(struct fake_net *n, int fd);
 
 /* Completes sends and cancellations. */
 void fake_net_turn(struct fake_net *n);

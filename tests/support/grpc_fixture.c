@@ -29,7 +29,7 @@ struct grpc_fixture {
     int shut_fd;
 
     pthread_mutex_t mutex; /* guards the fields below */
-    pthread_cond_t turned;
+    pthread_cond_t turn_ended;
     bool opened;
     bool shut;
     uint32_t grace_ms;
@@ -244,7 +244,7 @@ static void on_busy(void *owner, struct grpc_call *call, struct slice message)
 static void on_more(void *owner, struct grpc_call *call, struct slice message)
 {
     struct grpc_fixture *f = owner;
-    grpc_server_resume(f->server, 1);
+    grpc_server_unthrottle(f->server, 1);
     respond(call, message);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
@@ -285,7 +285,7 @@ static void counters_publish(struct grpc_fixture *f)
 {
     pthread_mutex_lock(&f->mutex);
     f->counters = *grpc_server_counters(f->server);
-    pthread_cond_broadcast(&f->turned);
+    pthread_cond_broadcast(&f->turn_ended);
     pthread_mutex_unlock(&f->mutex);
 }
 
@@ -326,7 +326,7 @@ static void *serve(void *owner)
     server_open(f);
     pthread_mutex_lock(&f->mutex);
     f->opened = true;
-    pthread_cond_broadcast(&f->turned);
+    pthread_cond_broadcast(&f->turn_ended);
     pthread_mutex_unlock(&f->mutex);
     loop_fixture_run(f->loop);
     loop_close(f->loop);
@@ -364,11 +364,11 @@ struct grpc_fixture *grpc_fixture_open(const struct grpc_options *options)
     f->shut_fd = eventfd(0, EFD_CLOEXEC);
     cr_assert_geq(f->shut_fd, 0);
     pthread_mutex_init(&f->mutex, NULL);
-    pthread_cond_init(&f->turned, NULL);
+    pthread_cond_init(&f->turn_ended, NULL);
     cr_assert_eq(pthread_create(&f->thread, NULL, serve, f), 0);
     pthread_mutex_lock(&f->mutex);
     while (!f->opened)
-        pthread_cond_wait(&f->turned, &f->mutex);
+        pthread_cond_wait(&f->turn_ended, &f->mutex);
     pthread_mutex_unlock(&f->mutex);
     return f;
 }
@@ -394,12 +394,12 @@ bool grpc_fixture_await(struct grpc_fixture *f, bool (*predicate)(const struct g
     int error = 0;
     pthread_mutex_lock(&f->mutex);
     while (!predicate(&f->counters) && error == 0)
-        error = pthread_cond_timedwait(&f->turned, &f->mutex, &until);
+        error = pthread_cond_timedwait(&f->turn_ended, &f->mutex, &until);
     pthread_mutex_unlock(&f->mutex);
     return error == 0;
 }
 
-void grpc_fixture_shut(struct grpc_fixture *f, uint32_t grace_ms)
+void grpc_fixture_shutdown(struct grpc_fixture *f, uint32_t grace_ms)
 {
     uint64_t one = 1;
     f->grace_ms = grace_ms;
@@ -410,13 +410,13 @@ void grpc_fixture_shut(struct grpc_fixture *f, uint32_t grace_ms)
 struct grpc_counters grpc_fixture_close(struct grpc_fixture *f, uint64_t *ret_cancels)
 {
     if (!f->shut)
-        grpc_fixture_shut(f, 0);
+        grpc_fixture_shutdown(f, 0);
     cr_assert_eq(pthread_join(f->thread, NULL), 0);
     struct grpc_counters counters = f->counters;
     if (ret_cancels)
         *ret_cancels = f->cancels;
     close(f->shut_fd);
-    pthread_cond_destroy(&f->turned);
+    pthread_cond_destroy(&f->turn_ended);
     pthread_mutex_destroy(&f->mutex);
     free(f);
     return counters;

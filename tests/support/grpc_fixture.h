@@ -38,7 +38,7 @@ struct grpc_counters grpc_fixture_counters(struct grpc_fixture *f);
 bool grpc_fixture_await(struct grpc_fixture *f, bool (*predicate)(const struct grpc_counters *c));
 
 /* Starts grpc_server_close. The test may still use its connections. */
-void grpc_fixture_shut(struct grpc_fixture *f, uint32_t grace_ms);
+void grpc_fixture_shutdown(struct grpc_fixture *f, uint32_t grace_ms);
 
 /* Shuts the server down without a grace period, unless shutdown has already started, and waits for
  * it to exit. Returns the final counters. *ret_cancels is the number of Hold calls that were

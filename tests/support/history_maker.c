@@ -123,7 +123,7 @@ static void delete_effect(struct history_maker *m, struct check_step *s)
     }
 }
 
-void history_maker_effect(struct history_maker *m, size_t i)
+void history_maker_apply(struct history_maker *m, size_t i)
 {
     struct check_history *h = &m->history;
     struct check_op *op = &h->ops[i];
@@ -131,7 +131,7 @@ void history_maker_effect(struct history_maker *m, size_t i)
         const struct check_compare *c = &h->compares[op->compares.first + n];
         op->succeeded = op->succeeded && m->keys[c->key].mod_revision == c->operand;
     }
-    struct check_part part = check_op_branch(op);
+    struct check_span part = check_op_branch(op);
     bool wrote = false;
     for (uint32_t n = 0; n < part.count; n++) {
         struct check_step *s = &h->steps[part.first + n];
@@ -154,7 +154,7 @@ void history_maker_end(struct history_maker *m, size_t op, enum check_end end)
 
 void history_maker_finish(struct history_maker *m, size_t op)
 {
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     history_maker_end(m, op, CHECK_OK);
 }
 
@@ -231,7 +231,7 @@ static void client_step(struct history_maker *m, struct client *c, struct prng *
             history_maker_end(m, c->op, CHECK_FAIL);
             c->phase = IDLE;
         } else {
-            history_maker_effect(m, c->op);
+            history_maker_apply(m, c->op);
             c->phase = EFFECTIVE;
         }
         break;
@@ -242,7 +242,7 @@ static void client_step(struct history_maker *m, struct client *c, struct prng *
         c->phase = IDLE;
         break;
     case LATE:
-        history_maker_effect(m, c->op);
+        history_maker_apply(m, c->op);
         c->phase = IDLE;
         break;
     }

@@ -40,7 +40,7 @@ size_t history_maker_cas(struct history_maker *m, uint32_t process, uint32_t key
                          const char *text);
 
 /* Applies the operation now. Its result is kept until it completes. */
-void history_maker_effect(struct history_maker *m, size_t op);
+void history_maker_apply(struct history_maker *m, size_t op);
 void history_maker_end(struct history_maker *m, size_t op, enum check_end end);
 /* Applies the operation and completes it with CHECK_OK. */
 void history_maker_finish(struct history_maker *m, size_t op);

@@ -36,7 +36,7 @@ static void request_read(int fd, char *to, size_t capacity)
 }
 
 /* Saves the header line that a later response must repeat. */
-static void echo_note(const char *request)
+static void echo_save(const char *request)
 {
     for (const struct http_step *step = script; step->expected[0] != NULL; step++) {
         const char *line = step->echo != NULL ? strstr(request, step->echo) : NULL;
@@ -69,7 +69,7 @@ static void *serve(void *unused)
             break;
         }
         request_read(fd, request, sizeof request);
-        echo_note(request);
+        echo_save(request);
         for (size_t i = 0; i < 4 && step->expected[i] != NULL; i++)
             if (strstr(request, step->expected[i]) == NULL && mismatch[0] == '\0')
                 snprintf(mismatch, sizeof mismatch, "step %zu: request lacks \"%s\":\n%.800s",

@@ -28,7 +28,7 @@ void machine_rig_init(struct machine_rig *r)
 void machine_rig_init_on_disk(struct machine_rig *r)
 {
     *r = (struct machine_rig){ .kv = NULL };
-    store_rig_init_below(&r->store, "/var/tmp");
+    store_rig_init_in(&r->store, "/var/tmp");
     rig_open(r);
 }
 

@@ -1,4 +1,4 @@
-/* peer_entries.h: sealed log entries in one block, for tests of code that transports entries. */
+/* peer_entries.h: encoded log entries in one block, for tests of code that transports entries. */
 #ifndef TESTS_SUPPORT_PEER_ENTRIES_H
 #define TESTS_SUPPORT_PEER_ENTRIES_H
 

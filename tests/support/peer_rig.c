@@ -134,12 +134,12 @@ static void on_forward_query(void *owner, uint64_t member, const struct peer_for
 }
 
 static void on_forward_query_result(void *owner, uint64_t member,
-                                    const struct peer_forward_query_result *reach)
+                                    const struct peer_forward_query_result *query_result)
 {
     struct peer_rig_node *n = owner;
     cr_assert_neq(member, n->id);
-    n->reaches++;
-    n->reach = *reach;
+    n->query_results++;
+    n->query_result = *query_result;
 }
 
 static void on_join(void *owner, const struct peer_join_query *query,
@@ -275,9 +275,9 @@ void peer_rig_open(struct peer_rig *rig)
     }
 }
 
-void peer_rig_node_open(struct peer_rig_node *n, uint8_t process)
+void peer_rig_node_open(struct peer_rig_node *n, uint8_t run_id)
 {
-    memset(n->options.self.process, process, PEER_INCARNATION_BYTES);
+    memset(n->options.self.run_id, run_id, PEER_INCARNATION_BYTES);
     cr_assert_eq(peer_net_open(&n->net, &n->options), PEER_OK);
     int rc = peer_net_listen(n->net, &n->addr, n->options.filter != NULL, &n->addr);
     cr_assert_eq(rc, 0, "listen: %s", strerror(-rc));

@@ -29,7 +29,7 @@ struct peer_rig_node {
     enum peer_rejection refused_as;
     char refused_why[PEER_RIG_TEXT_BYTES];
     uint32_t link_errors;
-    uint64_t link_error_member; /* from the last complaint */
+    uint64_t link_error_member; /* from the last link error */
     char link_error_why[PEER_RIG_TEXT_BYTES];
     uint32_t raft_count;
     struct raft_msg raft; /* the last message; its entries are no longer valid */
@@ -47,8 +47,8 @@ struct peer_rig_node {
     size_t bootstrap_bytes;
     uint32_t queries;
     struct peer_forward_query query;
-    uint32_t reaches;
-    struct peer_forward_query_result reach;
+    uint32_t query_results;
+    struct peer_forward_query_result query_result;
     uint32_t rpc_requests;
     uint64_t rpc_id;
     char rpc_request[PEER_RIG_TEXT_BYTES];
@@ -85,8 +85,8 @@ void peer_rig_open(struct peer_rig *rig);
 /* Closes all nets and the loop. */
 void peer_rig_close(struct peer_rig *rig);
 
-/* Opens the node. `process` identifies it in its Hello; a different value simulates a restart. */
-void peer_rig_node_open(struct peer_rig_node *n, uint8_t process);
+/* Opens the node. `run_id` identifies it in its Hello; a different value simulates a restart. */
+void peer_rig_node_open(struct peer_rig_node *n, uint8_t run_id);
 void peer_rig_node_close(struct peer_rig_node *n);
 
 /* Adds node b to node a, which then dials it. */

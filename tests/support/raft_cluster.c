@@ -339,7 +339,7 @@ static void deliver(struct cluster *c, struct cluster_event *event)
             cluster_schedule(c, *event);
             return;
         }
-        seq = is_current ? cluster_writes_land(c, n, event->seq) : 0;
+        seq = is_current ? cluster_writes_complete(c, n, event->seq) : 0;
         if (seq == 0)
             return;
         cluster_trace(c, n->id, "durable");
@@ -465,7 +465,7 @@ void cluster_cut(struct cluster *c, uint64_t from, uint64_t to, bool is_cut)
     c->cut[from - 1][to - 1] = is_cut;
 }
 
-void cluster_cut_off(struct cluster *c, uint64_t id, bool is_cut)
+void cluster_isolate(struct cluster *c, uint64_t id, bool is_cut)
 {
     for (uint64_t other = 1; other <= c->options.node_count; other++) {
         cluster_cut(c, id, other, is_cut);

@@ -207,9 +207,9 @@ void cluster_stall(struct cluster *c, uint64_t id, uint64_t for_ms);
 /* Corrupts the disk of a stopped node, which loses the entries after `kept`, or its whole log if
  * `kept` is below the flushed index. With `overwritten`, the entries that were last overwritten
  * come back instead. */
-void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool overwritten);
+void cluster_lose_entries(struct cluster *c, uint64_t id, uint64_t kept, bool overwritten);
 void cluster_cut(struct cluster *c, uint64_t from, uint64_t to, bool is_cut);
-void cluster_cut_off(struct cluster *c, uint64_t id, bool is_cut); /* from all nodes, both ways */
+void cluster_isolate(struct cluster *c, uint64_t id, bool is_cut); /* from all nodes, both ways */
 void cluster_link(struct cluster *c, uint64_t at, uint64_t member, bool is_up);
 void cluster_set_may_vote(struct cluster *c, uint64_t at, bool may_vote);
 void cluster_leader_dead(struct cluster *c, uint64_t at);

@@ -129,9 +129,9 @@ static bool did_hold(const struct cluster_disk *disk, struct raft_pos pos)
 static void check_quorum_holds(struct cluster *c, struct cluster_node *n)
 {
     uint64_t commit = raft_commit_index(n->raft);
-    bool has_moved = commit > n->commit_seen;
+    bool has_advanced = commit > n->commit_seen;
     n->commit_seen = commit;
-    if (!has_moved || raft_status(n->raft).role != RAFT_LEADER)
+    if (!has_advanced || raft_status(n->raft).role != RAFT_LEADER)
         return;
     struct raft_pos pos = { .term = raft_term_at(n->raft, commit), .index = commit };
     struct raft_config_at config = raft_config_in_force(n->raft);

@@ -182,7 +182,7 @@ void cluster_disk_append(struct cluster_disk *disk, const struct raft_entry *ent
     disk->last = index;
 }
 
-static void write_land(struct cluster_disk *disk, const struct cluster_write *w)
+static void write_persist(struct cluster_disk *disk, const struct cluster_write *w)
 {
     ASSERT(w->hard.term >= disk->hard.term);
     disk->hard = w->hard;
@@ -223,14 +223,14 @@ void cluster_write(struct cluster *c, struct cluster_node *n, const struct raft_
                                                 .seq = w->seq });
 }
 
-uint64_t cluster_writes_land(struct cluster *c, struct cluster_node *n, uint64_t seq)
+uint64_t cluster_writes_complete(struct cluster *c, struct cluster_node *n, uint64_t seq)
 {
     uint64_t landed = 0;
     while (n->writes && (n->writes->seq <= seq || prng_below(&c->prng, 4) == 0)) {
         struct cluster_write *w = n->writes;
         n->writes = w->next;
         landed = w->seq;
-        write_land(&n->disk, w);
+        write_persist(&n->disk, w);
         write_free(w);
     }
     return landed;
@@ -243,7 +243,7 @@ uint64_t cluster_writes_finish(struct cluster_node *n)
         struct cluster_write *w = n->writes;
         n->writes = w->next;
         landed = w->seq;
-        write_land(&n->disk, w);
+        write_persist(&n->disk, w);
         write_free(w);
     }
     return landed;
@@ -257,7 +257,7 @@ void cluster_writes_lose(struct cluster *c, struct cluster_node *n)
         n->writes = w->next;
         lands = lands && prng_below(&c->prng, 3) == 0;
         if (lands)
-            write_land(&n->disk, w);
+            write_persist(&n->disk, w);
         write_free(w);
     }
 }

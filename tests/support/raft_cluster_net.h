@@ -15,7 +15,7 @@ void cluster_write(struct cluster *c, struct cluster_node *n, const struct raft_
 
 /* Completes the writes up to seq, and randomly some later ones. Returns the seq of the newest, or 0
  * if none was pending. */
-uint64_t cluster_writes_land(struct cluster *c, struct cluster_node *n, uint64_t seq);
+uint64_t cluster_writes_complete(struct cluster *c, struct cluster_node *n, uint64_t seq);
 
 /* Simulates a crash: only a random prefix of the writes in flight reaches the disk. */
 void cluster_writes_lose(struct cluster *c, struct cluster_node *n);

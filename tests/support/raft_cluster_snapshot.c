@@ -141,7 +141,7 @@ static void restore_overwritten(struct cluster_disk *disk)
     free(overwritten);
 }
 
-void cluster_lose(struct cluster *c, uint64_t id, uint64_t kept, bool overwritten)
+void cluster_lose_entries(struct cluster *c, uint64_t id, uint64_t kept, bool overwritten)
 {
     struct cluster_node *n = cluster_node(c, id);
     struct cluster_disk *disk = &n->disk;

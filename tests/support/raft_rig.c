@@ -208,7 +208,7 @@ enum raft_err rig_reject(struct rig *rig, uint64_t from, uint64_t prev, struct r
                  .append_result = { .rejected = true, .rejected_prev = prev, .hint = hint } });
 }
 
-enum raft_err rig_alive(struct rig *rig, uint64_t from, uint64_t round)
+enum raft_err rig_heartbeat_ack(struct rig *rig, uint64_t from, uint64_t round)
 {
     return rig_receive(
         rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT_RESULT,

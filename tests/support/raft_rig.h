@@ -59,7 +59,7 @@ enum raft_err rig_append_configs(struct rig *rig, uint64_t term, struct raft_pos
  * acknowledges a heartbeat round. */
 enum raft_err rig_accept(struct rig *rig, uint64_t from, uint64_t match);
 enum raft_err rig_reject(struct rig *rig, uint64_t from, uint64_t prev, struct raft_pos hint);
-enum raft_err rig_alive(struct rig *rig, uint64_t from, uint64_t round);
+enum raft_err rig_heartbeat_ack(struct rig *rig, uint64_t from, uint64_t round);
 
 /* Elects the node in its next term, and makes its NOOP durable. */
 void rig_elect(struct rig *rig);

@@ -2,7 +2,7 @@
 
 #include <criterion/criterion.h>
 
-void record_expect_numbers(const struct kv_record *got, const struct kv_record *want)
+void record_expect_metadata(const struct kv_record *got, const struct kv_record *want)
 {
     cr_assert_eq(got->mod.main, want->mod.main);
     cr_assert_eq(got->mod.sub, want->mod.sub);

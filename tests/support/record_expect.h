@@ -5,6 +5,6 @@
 #include "storage/memory/record.h"
 
 /* Asserts that these fields are equal in both records. */
-void record_expect_numbers(const struct kv_record *got, const struct kv_record *want);
+void record_expect_metadata(const struct kv_record *got, const struct kv_record *want);
 
 #endif

@@ -2,7 +2,7 @@
 
 #include <criterion/criterion.h>
 
-const char MAKE_OPEN[1] = { 0 };
+const char MAKE_NO_END[1] = { 0 };
 
 static void *make(struct arena *a, size_t size)
 {
@@ -15,7 +15,7 @@ ProtobufCBinaryData make_bytes(const char *text)
 {
     if (!text)
         return (ProtobufCBinaryData){ 0 };
-    return (ProtobufCBinaryData){ .len = text == MAKE_OPEN ? 1 : strlen(text),
+    return (ProtobufCBinaryData){ .len = text == MAKE_NO_END ? 1 : strlen(text),
                                   .data = (uint8_t *)text };
 }
 

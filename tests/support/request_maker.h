@@ -12,11 +12,11 @@ typedef Etcdserverpb__TxnRequest make_txn;
 ProtobufCBinaryData make_bytes(const char *text);
 
 Etcdserverpb__PutRequest *make_put(struct arena *a, const char *key, const char *value);
-/* `end` is NULL for a single key, or MAKE_OPEN ("\0") for all keys from `key` onward. */
+/* `end` is NULL for a single key, or MAKE_NO_END ("\0") for all keys from `key` onward. */
 Etcdserverpb__DeleteRangeRequest *make_delete(struct arena *a, const char *key, const char *end);
 Etcdserverpb__RangeRequest *make_range(struct arena *a, const char *key, const char *end);
 
-extern const char MAKE_OPEN[1];
+extern const char MAKE_NO_END[1];
 
 make_op *make_op_put(struct arena *a, const char *key, const char *value);
 make_op *make_op_delete(struct arena *a, const char *key, const char *end);

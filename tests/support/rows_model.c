@@ -72,8 +72,8 @@ size_t rows_model_count(const struct rows_model *m, int64_t index)
 /* For rows of encrypted stores. */
 static struct arena arena = { .bytes_max = 1 << 28 };
 
-static bool row_holds(const struct rows_model *m, int key, MDB_txn *txn, MDB_dbi dbi, int64_t index,
-                      size_t *live)
+static bool row_matches(const struct rows_model *m, int key, MDB_txn *txn, MDB_dbi dbi,
+                        int64_t index, size_t *live)
 {
     size_t i = change_find(m, key, index);
     uint8_t key_bytes[TABLE_TREE_KEY_BYTES_MAX];
@@ -88,12 +88,12 @@ static bool row_holds(const struct rows_model *m, int key, MDB_txn *txn, MDB_dbi
                                                      m->changes[i - 1].value_bytes, value));
 }
 
-bool rows_model_holds(const struct rows_model *m, MDB_txn *txn, MDB_dbi dbi, int64_t index)
+bool rows_model_matches(const struct rows_model *m, MDB_txn *txn, MDB_dbi dbi, int64_t index)
 {
     size_t live = 0;
     arena_reset(&arena);
     for (int key = 0; key < ROWS_MODEL_KEYS; key++)
-        if (!row_holds(m, key, txn, dbi, index, &live))
+        if (!row_matches(m, key, txn, dbi, index, &live))
             return false;
     MDB_cursor *cursor;
     ASSERT(mdb_cursor_open(txn, dbi, &cursor) == 0);

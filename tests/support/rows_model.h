@@ -31,6 +31,6 @@ void rows_model_change(struct rows_model *m, struct memtable *memtable, int64_t 
 size_t rows_model_count(const struct rows_model *m, int64_t index);
 
 /* Returns true if the tree holds exactly the model's rows as of the log index. */
-bool rows_model_holds(const struct rows_model *m, MDB_txn *txn, MDB_dbi dbi, int64_t index);
+bool rows_model_matches(const struct rows_model *m, MDB_txn *txn, MDB_dbi dbi, int64_t index);
 
 #endif

@@ -34,7 +34,7 @@ struct snapshot_source *snapshot_rig_source(struct store_rig *rig, uint32_t row_
     const struct snapshot_source_options options = {
         .id = SNAPSHOT_RIG_ID,
         .row_bytes_max = row_bytes_max,
-        .hold_until_ms = SNAPSHOT_RIG_HOLD_MS,
+        .pin_until_ms = SNAPSHOT_RIG_HOLD_MS,
     };
     struct snapshot_source *source = NULL;
     ASSERT(snapshot_source_open(&source, rig->store, &options) == SNAPSHOT_OK);

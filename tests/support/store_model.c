@@ -228,8 +228,8 @@ void store_model_expect(const struct store_model *m, struct store_rig *rig)
     ASSERT(visible.revision == store_published(rig->store)->revision);
     rev_tree_expect(m, txn, handles.rev, visible.revision);
     key_tree_expect(m, txn, handles.key, visible.revision);
-    ASSERT(rows_model_holds(&m->rows, txn, handles.table, visible.index));
+    ASSERT(rows_model_matches(&m->rows, txn, handles.table, visible.index));
     mdb_txn_abort(txn);
     struct error error;
-    ASSERT(counts_are_right(rig->store, &error));
+    ASSERT(count_tree_is_valid(rig->store, &error));
 }

@@ -16,10 +16,10 @@ const struct cipher_keys store_rig_keys = { .count = 1 };
 /* Prefers a tmpfs directory, because tests commit hundreds of times and need no durability. */
 void store_rig_init(struct store_rig *rig)
 {
-    store_rig_init_below(rig, access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
+    store_rig_init_in(rig, access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp");
 }
 
-void store_rig_init_below(struct store_rig *rig, const char *parent)
+void store_rig_init_in(struct store_rig *rig, const char *parent)
 {
     *rig = (struct store_rig){ 0 };
     inline_io_init(&rig->io);

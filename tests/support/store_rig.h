@@ -25,7 +25,7 @@ extern const struct cipher_keys store_rig_keys;
 
 /* Creates the directory but does not open the store, so the caller can still change the options. */
 void store_rig_init(struct store_rig *rig);
-void store_rig_init_below(struct store_rig *rig, const char *parent);
+void store_rig_init_in(struct store_rig *rig, const char *parent);
 /* Opens the store and sets `state` and `error`. */
 enum store_err store_rig_open(struct store_rig *rig) MUST_USE;
 void store_rig_close(struct store_rig *rig);

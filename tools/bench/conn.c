@@ -39,13 +39,13 @@ void bench_conn_env_close(struct bench_conn_env *env)
 
 /* ---- the connection ---- */
 
-static void watch(struct bench_conn *c, uint32_t events, int operation)
+static void epoll_set(struct bench_conn *c, uint32_t events, int operation)
 {
     struct epoll_event event = { .events = events, .data.ptr = c };
     ASSERT(epoll_ctl(c->env->epoll_fd, operation, c->socket.fd, &event) == 0);
 }
 
-static void mark(struct bench_conn *c)
+static void mark_dirty(struct bench_conn *c)
 {
     if (list_is_empty(&c->dirty))
         list_push_back(&c->env->dirty, &c->dirty);
@@ -117,8 +117,8 @@ static void on_handshake_done(struct bench_conn *c)
     c->state = BENCH_CONN_UP;
     c->is_draining = false;
     c->wants_out = false;
-    watch(c, EPOLLIN, EPOLL_CTL_MOD);
-    mark(c);
+    epoll_set(c, EPOLLIN, EPOLL_CTL_MOD);
+    mark_dirty(c);
     c->env->on_up(c->env->owner, c);
 }
 
@@ -139,7 +139,7 @@ static void connected(struct bench_conn *c)
         return;
     }
     c->state = BENCH_CONN_HANDSHAKE;
-    watch(c, EPOLLIN, EPOLL_CTL_MOD);
+    epoll_set(c, EPOLLIN, EPOLL_CTL_MOD);
     handshake(c);
 }
 
@@ -157,7 +157,7 @@ void bench_conn_dial(struct bench_conn *c, const struct bench_endpoint *endpoint
     c->state = BENCH_CONN_CONNECTING;
     int on = 1;
     IGNORE(setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) != 0, "only costs latency");
-    watch(c, EPOLLOUT, EPOLL_CTL_ADD);
+    epoll_set(c, EPOLLOUT, EPOLL_CTL_ADD);
     if (connect(fd, (const struct sockaddr *)&endpoint->addr.sa, endpoint->addr.sa_size) == 0)
         connected(c);
     else if (errno != EINPROGRESS)
@@ -197,7 +197,7 @@ static bool send_out(struct bench_conn *c)
         }
         if (sent < 0) {
             if (!c->wants_out)
-                watch(c, EPOLLIN | EPOLLOUT, EPOLL_CTL_MOD);
+                epoll_set(c, EPOLLIN | EPOLLOUT, EPOLL_CTL_MOD);
             c->wants_out = true;
             return true;
         }
@@ -207,7 +207,7 @@ static bool send_out(struct bench_conn *c)
     buffer_truncate(&c->out, 0);
     c->out_sent = 0;
     if (c->wants_out)
-        watch(c, EPOLLIN, EPOLL_CTL_MOD);
+        epoll_set(c, EPOLLIN, EPOLL_CTL_MOD);
     c->wants_out = false;
     return true;
 }
@@ -229,7 +229,7 @@ void bench_conn_flush(struct bench_conn *c)
 /* ---- receiving ---- */
 
 /* Saves an incomplete frame. The next receive prepends it to the new bytes. */
-static bool keep_rest(struct bench_conn *c, const uint8_t *rest, size_t size)
+static bool save_partial(struct bench_conn *c, const uint8_t *rest, size_t size)
 {
     c->in_size = size;
     if (size == 0)
@@ -247,13 +247,13 @@ static void on_bytes(struct bench_conn *c, size_t size)
     char text[BENCH_CALL_TEXT_BYTES];
     size_t taken = 0;
     const char *why = bench_session_receive(&c->session, slice_of(c->env->buffer, size), &taken);
-    if (!why && !keep_rest(c, c->env->buffer + taken, size - taken))
+    if (!why && !save_partial(c, c->env->buffer + taken, size - taken))
         why = "out of memory";
     if (why) {
         IGNORE(snprintf(text, sizeof text, "connection lost: %s", why) < 0, "it fits");
         bench_conn_fail(c, text);
     } else if (c->out.size > 0 || !list_is_empty(&c->session.unsent)) {
-        mark(c);
+        mark_dirty(c);
     }
 }
 
@@ -296,13 +296,13 @@ void bench_conn_on_events(struct bench_conn *c, uint32_t events)
             ;
     /* A flush does not send while the buffer is full and the socket is thought to be blocked. */
     if (c->state == BENCH_CONN_UP && (events & EPOLLOUT) && send_out(c))
-        mark(c);
+        mark_dirty(c);
 }
 
 void bench_conn_begin(struct bench_conn *c, struct bench_call *call)
 {
     ASSERT(c->state == BENCH_CONN_UP && !c->is_draining);
-    mark(c);
+    mark_dirty(c);
     bench_session_submit(&c->session, call);
 }
 
@@ -310,7 +310,7 @@ void bench_conn_cancel(struct bench_conn *c, struct bench_call *call, const char
 {
     ASSERT(call->in_flight);
     bool ok = bench_session_cancel(&c->session, call);
-    mark(c);
+    mark_dirty(c);
     c->env->on_end(c->env->owner, call, error);
     if (!ok)
         bench_conn_fail(c, "connection lost: the server is not reading");

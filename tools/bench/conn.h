@@ -38,7 +38,7 @@ struct bench_call {
     uint64_t start_ns; /* the scheduled start time */
     uint64_t begun_ns;
     uint64_t backoff_until_ns; /* after an error, no new request before this */
-    bool counts;               /* for the run: whether the call is measured */
+    bool measured;             /* for the run: whether the call is measured */
 
     struct slice path;
     struct slice request;

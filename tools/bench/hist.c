@@ -36,7 +36,7 @@ void bench_hist_add(struct bench_hist *h, uint64_t ns)
     h->buckets[bucket_of(ns)]++;
 }
 
-uint64_t bench_hist_at(const struct bench_hist *h, double fraction)
+uint64_t bench_quantile(const struct bench_hist *h, double fraction)
 {
     uint64_t rank = (uint64_t)ceil(fraction * (double)h->count);
     uint64_t seen = 0;

@@ -27,7 +27,7 @@ void bench_hist_add(struct bench_hist *h, uint64_t ns);
 
 /* Returns the quantile at `fraction`, rounded up to the end of its bucket but capped at the
  * maximum. Returns 0 if the histogram is empty. */
-uint64_t bench_hist_at(const struct bench_hist *h, double fraction);
+uint64_t bench_quantile(const struct bench_hist *h, double fraction);
 
 double bench_hist_mean(const struct bench_hist *h); /* 0 when empty */
 

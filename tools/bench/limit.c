@@ -196,7 +196,7 @@ static void measure_write(uint64_t rounds, const char *dir, struct bench_hist *t
     disk_close(&disk);
 }
 
-static void measure_round(uint64_t rounds, struct bench_hist *times)
+static void measure_rtt(uint64_t rounds, struct bench_hist *times)
 {
     struct followers followers;
     followers_start(&followers, 1, NULL);
@@ -229,7 +229,7 @@ void bench_limit_run(const struct bench_options *options, struct bench_limit *li
 {
     signal(SIGPIPE, SIG_IGN); /* a follower may still respond after the leader is done */
     measure_write(options->rounds, options->dir, &limit->own_write);
-    measure_round(options->rounds, &limit->round);
+    measure_rtt(options->rounds, &limit->round);
     measure_total(options->rounds, options->dir, &limit->total);
     struct error error;
     if (!bench_echo_run(options, &limit->echo, &error)) {

@@ -116,7 +116,7 @@ size_t bench_load_head_bytes(const struct bench_load *l)
 
 /* ---- requests ---- */
 
-static uint64_t any_key(struct bench_load *l)
+static uint64_t random_key(struct bench_load *l)
 {
     return prng_below(&l->prng, l->options->keys);
 }
@@ -129,7 +129,7 @@ static uint64_t own_key(struct bench_load *l, size_t slot)
 }
 
 /* Picks the first key of a page at random, such that the page is full if all keys exist. */
-static uint64_t any_page(struct bench_load *l)
+static uint64_t random_page(struct bench_load *l)
 {
     uint64_t keys = l->options->keys;
     uint64_t limit = l->options->limit;
@@ -196,7 +196,7 @@ static bool object_next(struct bench_load *l, size_t slot, struct bench_load_req
 {
     struct bench_slot *s = &l->slots[slot];
     if (prng_below(&l->prng, 1000) < LISTS_OF_THOUSAND) {
-        struct bench_range list = { any_page(l), .to_end = true, .limit = l->options->limit };
+        struct bench_range list = { random_page(l), .to_end = true, .limit = l->options->limit };
         s->is_read = true;
         *r = (struct bench_load_request){ path_range, { 0 } };
         if (!bench_request_range(&s->other, &l->keys, &list))
@@ -221,7 +221,7 @@ static bool grant_next(struct bench_load *l, struct bench_slot *s, struct bench_
 static bool keep_alive_next(struct bench_load *l, struct bench_slot *s,
                             struct bench_load_request *r)
 {
-    if (!bench_request_keep_alive(&s->other, 1 + any_key(l)))
+    if (!bench_request_keep_alive(&s->other, 1 + random_key(l)))
         return false;
     *r = (struct bench_load_request){ path_keep_alive, bench_request_bytes(&s->other) };
     return true;
@@ -231,7 +231,7 @@ static bool lock_next(struct bench_load *l, size_t slot, struct bench_load_reque
 {
     struct bench_slot *s = &l->slots[slot];
     if (!s->has_lock)
-        s->key = any_key(l);
+        s->key = random_key(l);
     struct bench_lock lock = { s->key, .lease = slot + 1 };
     if (s->has_lock ? !bench_request_unlock(&s->other, &l->keys, &lock)
                     : !bench_request_lock(&s->other, &l->keys, &lock))
@@ -267,22 +267,22 @@ bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_reques
     case BENCH_PUT:
         return put_next(l, s, l->next++ % l->options->keys, ret_request);
     case BENCH_PUT_RANDOM:
-        return put_next(l, s, any_key(l), ret_request);
+        return put_next(l, s, random_key(l), ret_request);
     case BENCH_PUT_ONE:
         return put_next(l, s, 0, ret_request);
     case BENCH_LOAD:
         return put_next(l, s, l->order[l->next++ % l->options->keys], ret_request);
     case BENCH_GET:
     case BENCH_GET_SERIALIZABLE:
-        return read_next(l, s, any_key(l), ret_request);
+        return read_next(l, s, random_key(l), ret_request);
     case BENCH_RANGE:
-        return read_next(l, s, any_page(l), ret_request);
+        return read_next(l, s, random_page(l), ret_request);
     case BENCH_COUNT:
         return read_next(l, s, 0, ret_request);
     case BENCH_MIXED:
         return prng_below(&l->prng, 10) < MIXED_READS_OF_TEN
-                   ? read_next(l, s, any_key(l), ret_request)
-                   : put_next(l, s, any_key(l), ret_request);
+                   ? read_next(l, s, random_key(l), ret_request)
+                   : put_next(l, s, random_key(l), ret_request);
     case BENCH_TXN:
         return txn_next(l, s, own_key(l, slot), l->options->value_bytes, ret_request);
     case BENCH_KUBERNETES:

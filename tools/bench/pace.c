@@ -22,11 +22,11 @@ bool bench_pace_take(struct bench_pace *p, uint64_t now_ns, uint64_t *ret_start_
     return true;
 }
 
-uint64_t bench_pace_late(const struct bench_pace *p, uint64_t now_ns)
+uint64_t bench_pace_backlog(const struct bench_pace *p, uint64_t now_ns)
 {
     if (p->rate == 0 || now_ns < bench_pace_next_ns(p))
         return 0;
     uint64_t ns = now_ns - p->begin_ns;
-    uint64_t meant = ns / NS_PER_S * p->rate + ns % NS_PER_S * p->rate / NS_PER_S + 1;
-    return meant > p->taken ? meant - p->taken : 0;
+    uint64_t scheduled = ns / NS_PER_S * p->rate + ns % NS_PER_S * p->rate / NS_PER_S + 1;
+    return scheduled > p->taken ? scheduled - p->taken : 0;
 }

@@ -25,6 +25,6 @@ bool bench_pace_take(struct bench_pace *p, uint64_t now_ns, uint64_t *ret_start_
 uint64_t bench_pace_next_ns(const struct bench_pace *p);
 
 /* Returns the number of operations that are due but have not started; 0 in a closed loop. */
-uint64_t bench_pace_late(const struct bench_pace *p, uint64_t now_ns);
+uint64_t bench_pace_backlog(const struct bench_pace *p, uint64_t now_ns);
 
 #endif

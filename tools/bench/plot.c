@@ -12,7 +12,7 @@ static void plot_percentiles(FILE *out, const struct bench_hist *h)
     fprintf(out, "$latency << END\n");
     for (int i = 0; i <= DECADES * STEPS_PER_DECADE; i++) {
         double one_in = pow(10, (double)i / STEPS_PER_DECADE);
-        fprintf(out, "%g %g\n", one_in, (double)bench_hist_at(h, 1 - 1 / one_in) / ns_per_us);
+        fprintf(out, "%g %g\n", one_in, (double)bench_quantile(h, 1 - 1 / one_in) / ns_per_us);
     }
     fprintf(out, "END\n");
 }

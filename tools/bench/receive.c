@@ -8,7 +8,7 @@
 #include "tools/client/h2.h"
 
 enum {
-    ACKNOWLEDGE_BYTES = 1 << 30, /* half of the connection's window */
+    WINDOW_UPDATE_BYTES = 1 << 30, /* half of the connection's window */
     SETTING_BYTES = 6,
     TABLE_BYTES_MIN =
         4096, /* the default size of the server's header table, which requests rely on */
@@ -58,7 +58,7 @@ static bool message_is_whole(const struct bench_call *call)
 }
 
 /* Returns the call's error message, or NULL if it succeeded. */
-static const char *verdict(const struct bench_call *call, uint32_t reset, char *text, size_t size)
+static const char *failure(const struct bench_call *call, uint32_t reset, char *text, size_t size)
 {
     int written = 0;
     if (call->grpc_status == GRPC_OK)
@@ -79,8 +79,8 @@ static void call_end(struct bench_session *s, struct bench_call *call, uint32_t 
 {
     char text[2 * BENCH_CALL_TEXT_BYTES];
     struct bench_conn_env *env = s->conn->env;
-    bench_session_forget(s, call);
-    env->on_end(env->owner, call, verdict(call, reset, text, sizeof text));
+    bench_session_remove(s, call);
+    env->on_end(env->owner, call, failure(call, reset, text, sizeof text));
 }
 
 /* Handles END_STREAM. If the request is not fully sent yet, the remainder is cancelled. */
@@ -89,9 +89,9 @@ static const char *stream_end(struct bench_session *s, uint32_t id)
     struct bench_call *call = bench_session_call(s, id);
     if (!call)
         return NULL;
-    bool cuts = call->sent < call->request.size;
+    bool must_reset = call->sent < call->request.size;
     call_end(s, call, NGHTTP2_NO_ERROR);
-    if (cuts && !bench_session_word(s, NGHTTP2_RST_STREAM, id, NGHTTP2_CANCEL))
+    if (must_reset && !bench_session_u32(s, NGHTTP2_RST_STREAM, id, NGHTTP2_CANCEL))
         return no_memory;
     return NULL;
 }
@@ -111,15 +111,15 @@ static bool unpad(struct frame *f)
 
 /* Handles watch data, which can exceed the stream's flow-control window during a run. Returns false
  * if out of memory. */
-static bool on_watched(struct bench_session *s, struct bench_call *call, struct slice bytes)
+static bool on_watch_data(struct bench_session *s, struct bench_call *call, struct slice bytes)
 {
     bench_watch_read(call->watch, bytes);
     call->received += bytes.size;
-    if (call->received < ACKNOWLEDGE_BYTES)
+    if (call->received < WINDOW_UPDATE_BYTES)
         return true;
     uint32_t size = (uint32_t)call->received;
     call->received = 0;
-    return bench_session_word(s, NGHTTP2_WINDOW_UPDATE, call->stream_id, size);
+    return bench_session_u32(s, NGHTTP2_WINDOW_UPDATE, call->stream_id, size);
 }
 
 static void on_response_data(struct bench_call *call, struct slice bytes)
@@ -137,12 +137,12 @@ static const char *on_data(struct bench_session *s, struct frame *f)
     if (!unpad(f))
         return bad_frame;
     struct bench_call *call = bench_session_call(s, f->id);
-    if (call && call->watch && !on_watched(s, call, f->payload))
+    if (call && call->watch && !on_watch_data(s, call, f->payload))
         return no_memory;
     if (call && !call->watch)
         on_response_data(call, f->payload);
-    if (s->unacknowledged >= ACKNOWLEDGE_BYTES) {
-        if (!bench_session_word(s, NGHTTP2_WINDOW_UPDATE, 0, (uint32_t)s->unacknowledged))
+    if (s->unacknowledged >= WINDOW_UPDATE_BYTES) {
+        if (!bench_session_u32(s, NGHTTP2_WINDOW_UPDATE, 0, (uint32_t)s->unacknowledged))
             return no_memory;
         s->unacknowledged = 0;
     }

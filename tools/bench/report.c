@@ -39,7 +39,7 @@ void bench_progress_show(struct bench_progress *p, const struct bench_tally *t, 
     fprintf(stderr, "\r%4.0f s  %9.0f/s  median %8.0f us  p99 %8.0f us  errors %llu \033[K",
             (double)(now_ns - t->begin_ns) / ns_per_s,
             (double)(t->latency.count - p->operations) / seconds,
-            us(bench_hist_at(&t->latency, 0.5)), us(bench_hist_at(&t->latency, 0.99)),
+            us(bench_quantile(&t->latency, 0.5)), us(bench_quantile(&t->latency, 0.99)),
             (unsigned long long)t->error_count);
     p->is_shown = true;
     p->shown_ns = now_ns;
@@ -60,7 +60,7 @@ static void text_latencies(FILE *out, const struct bench_hist *h)
     fprintf(out, "latency us   min %.0f", us(h->min_ns));
     for (size_t i = 0; i < PERCENTILE_COUNT; i++)
         fprintf(out, "  %s %.0f", percentiles[i].name,
-                us(bench_hist_at(h, percentiles[i].fraction)));
+                us(bench_quantile(h, percentiles[i].fraction)));
     fprintf(out, "  max %.0f  mean %.0f\n", us(h->max_ns), bench_hist_mean(h) / ns_per_us);
 }
 
@@ -122,7 +122,7 @@ static void json_latencies(FILE *out, const struct bench_hist *h)
     fprintf(out, "\"latency_us\":{\"min\":%.3f", us(h->min_ns));
     for (size_t i = 0; i < PERCENTILE_COUNT; i++)
         fprintf(out, ",\"%s\":%.3f", percentiles[i].name,
-                us(bench_hist_at(h, percentiles[i].fraction)));
+                us(bench_quantile(h, percentiles[i].fraction)));
     fprintf(out, ",\"max\":%.3f,\"mean\":%.3f}", us(h->max_ns), bench_hist_mean(h) / ns_per_us);
 }
 
@@ -187,7 +187,7 @@ void bench_report_limit_text(FILE *out, const struct bench_limit *limit)
 {
 #define X(part, text)                                         \
     fprintf(out, "%-52s median %.0f us, p99 %.0f us\n", text, \
-            us(bench_hist_at(&limit->part, 0.5)), us(bench_hist_at(&limit->part, 0.99)));
+            us(bench_quantile(&limit->part, 0.5)), us(bench_quantile(&limit->part, 0.99)));
     LIMIT_PARTS(X)
 #undef X
 }
@@ -197,7 +197,7 @@ void bench_report_limit_json(FILE *out, const struct bench_limit *limit)
     fprintf(out, "{\"workload\":\"limit\",\"rounds\":%llu", (unsigned long long)limit->total.count);
 #define X(part, text)                                             \
     fprintf(out, ",\"" #part "_us\":{\"p50\":%.3f,\"p99\":%.3f}", \
-            us(bench_hist_at(&limit->part, 0.5)), us(bench_hist_at(&limit->part, 0.99)));
+            us(bench_quantile(&limit->part, 0.5)), us(bench_quantile(&limit->part, 0.99)));
     LIMIT_PARTS(X)
 #undef X
     fprintf(out, "}\n");

@@ -100,7 +100,7 @@ static const char *outcome_text(struct run *r, struct bench_call *call)
     case BENCH_DONE:
         return NULL;
     case BENCH_DONE_EMPTY:
-        if (call->counts)
+        if (call->measured)
             r->result->tally.empty_count++;
         return NULL;
     case BENCH_COMPARE_FAILED:
@@ -122,10 +122,10 @@ static void on_end(void *owner, struct bench_call *call, const char *error)
     /* With a fixed number of operations, count those that started during the measurement.
      * Otherwise, count those that complete during it. */
     if (r->total == 0)
-        call->counts = r->phase == PHASE_MEASURE;
+        call->measured = r->phase == PHASE_MEASURE;
     if (!error)
         error = outcome_text(r, call);
-    if (call->counts) {
+    if (call->measured) {
         r->ended++;
         if (error)
             bench_tally_error(&r->result->tally, error);
@@ -201,8 +201,8 @@ static void begin_calls(struct run *r)
         call->request = request.body;
         call->start_ns = start_ns;
         call->begun_ns = r->env.now_ns;
-        call->counts = r->phase == PHASE_MEASURE;
-        r->started += call->counts;
+        call->measured = r->phase == PHASE_MEASURE;
+        r->started += call->measured;
         bench_conn_begin(call->conn, call);
     }
     while ((dirty = list_pop_front(&r->env.dirty)) != NULL)
@@ -249,7 +249,7 @@ static void load_begin(struct run *r)
 static void count_unfinished(struct run *r)
 {
     struct bench_result *result = r->result;
-    uint64_t late = bench_pace_late(&r->pace, r->env.now_ns);
+    uint64_t late = bench_pace_backlog(&r->pace, r->env.now_ns);
     uint64_t oldest_ns = late > 0 ? bench_pace_next_ns(&r->pace) : r->env.now_ns;
     for (size_t i = 0; i < r->call_count; i++) {
         if (!r->calls[i].in_flight || r->calls[i].watch)

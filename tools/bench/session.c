@@ -33,7 +33,7 @@ bool bench_session_control(struct bench_session *s, const struct bench_control *
     return true;
 }
 
-bool bench_session_word(struct bench_session *s, uint8_t type, uint32_t id, uint32_t word)
+bool bench_session_u32(struct bench_session *s, uint8_t type, uint32_t id, uint32_t word)
 {
     uint8_t payload[4];
     put_be32(payload, word);
@@ -68,7 +68,7 @@ static bool preface(struct bench_session *s)
     struct bench_control frame = { .type = NGHTTP2_SETTINGS,
                                    .payload = slice_of(settings, (size_t)(at - settings)) };
     return bench_session_control(s, &frame) &&
-           bench_session_word(s, NGHTTP2_WINDOW_UPDATE, 0, INT32_MAX - WINDOW_DEFAULT);
+           bench_session_u32(s, NGHTTP2_WINDOW_UPDATE, 0, INT32_MAX - WINDOW_DEFAULT);
 }
 
 bool bench_session_open(struct bench_session *s, struct bench_conn *conn)
@@ -126,7 +126,7 @@ static bool stream_open(struct bench_session *s, struct bench_call *call)
     return true;
 }
 
-void bench_session_forget(struct bench_session *s, struct bench_call *call)
+void bench_session_remove(struct bench_session *s, struct bench_call *call)
 {
     list_remove(&call->unsent);
     call->in_flight = false;
@@ -154,8 +154,8 @@ void bench_session_submit(struct bench_session *s, struct bench_call *call)
 bool bench_session_cancel(struct bench_session *s, struct bench_call *call)
 {
     uint32_t id = call->stream_id;
-    bench_session_forget(s, call);
-    return id == 0 || bench_session_word(s, NGHTTP2_RST_STREAM, id, NGHTTP2_CANCEL);
+    bench_session_remove(s, call);
+    return id == 0 || bench_session_u32(s, NGHTTP2_RST_STREAM, id, NGHTTP2_CANCEL);
 }
 
 static bool write_headers(struct bench_session *s, struct bench_call *call)
@@ -175,7 +175,7 @@ static bool write_headers(struct bench_session *s, struct bench_call *call)
     return true;
 }
 
-static size_t least(size_t a, int64_t b)
+static size_t clamp(size_t a, int64_t b)
 {
     if (b <= 0)
         return 0;
@@ -186,8 +186,8 @@ static size_t least(size_t a, int64_t b)
 static bool write_data(struct bench_session *s, struct bench_call *call, size_t *ret_size)
 {
     size_t left = call->request.size - call->sent;
-    size_t size = least(least(left, s->window), call->window);
-    size = least(size, FRAME_BYTES);
+    size_t size = clamp(clamp(left, s->window), call->window);
+    size = clamp(size, FRAME_BYTES);
     *ret_size = size;
     if (size == 0)
         return true;

@@ -14,7 +14,7 @@ struct bench_control {
 
 /* These write a control frame. They return false if out of memory. */
 bool bench_session_control(struct bench_session *s, const struct bench_control *frame);
-bool bench_session_word(struct bench_session *s, uint8_t type, uint32_t id, uint32_t word);
+bool bench_session_u32(struct bench_session *s, uint8_t type, uint32_t id, uint32_t word);
 
 void bench_frame_header(uint8_t *to, size_t size, uint8_t type, uint8_t flags, uint32_t id);
 
@@ -22,6 +22,6 @@ void bench_frame_header(uint8_t *to, size_t size, uint8_t type, uint8_t flags, u
 struct bench_call *bench_session_call(struct bench_session *s, uint32_t id);
 
 /* Removes a call that is no longer in flight. */
-void bench_session_forget(struct bench_session *s, struct bench_call *call);
+void bench_session_remove(struct bench_session *s, struct bench_call *call);
 
 #endif

@@ -21,7 +21,7 @@ bool check_calls_open(struct check_calls *c)
 void check_calls_close(struct check_calls *c)
 {
     free(c->calls);
-    free(c->parts);
+    free(c->steps);
     check_history_close(&c->values);
     *c = (struct check_calls){ 0 };
 }
@@ -40,13 +40,13 @@ struct check_call *check_calls_add(struct check_calls *c)
     return add(&c->calls, &c->count, &c->capacity);
 }
 
-struct check_call *check_calls_part(struct check_calls *c, struct check_call *txn)
+struct check_call *check_calls_add_step(struct check_calls *c, struct check_call *txn)
 {
-    if (txn->parts.count == 0)
-        txn->parts.first = (uint32_t)c->part_count;
-    ASSERT(txn->parts.first + txn->parts.count == c->part_count);
-    txn->parts.count++;
-    return add(&c->parts, &c->part_count, &c->part_capacity);
+    if (txn->steps.count == 0)
+        txn->steps.first = (uint32_t)c->step_count;
+    ASSERT(txn->steps.first + txn->steps.count == c->step_count);
+    txn->steps.count++;
+    return add(&c->steps, &c->step_count, &c->step_capacity);
 }
 
 /* ---- formatting ---- */
@@ -73,12 +73,12 @@ static void add_call(struct buffer *t, const struct check_calls *c, const struct
     }
     if (call->kind == CALL_READ || call->kind == CALL_CAS) {
         buffer_add_format(t, " ");
-        if (call->is_anything)
+        if (call->any_value)
             buffer_add_format(t, "?");
         else if (call->is_number)
-            buffer_add_format(t, "%" PRId64, call->is);
+            buffer_add_format(t, "%" PRId64, call->expect);
         else
-            add_value(t, c, call->is);
+            add_value(t, c, call->expect);
     }
     if (call->kind == CALL_ADD) {
         buffer_add_format(t, " %" PRId64, call->to);
@@ -86,9 +86,9 @@ static void add_call(struct buffer *t, const struct check_calls *c, const struct
         buffer_add_format(t, " ");
         add_value(t, c, call->to);
     }
-    for (uint32_t i = 0; i < call->parts.count; i++) {
+    for (uint32_t i = 0; i < call->steps.count; i++) {
         buffer_add_format(t, i > 0 ? ", " : " ");
-        add_call(t, c, &c->parts[call->parts.first + i], true);
+        add_call(t, c, &c->steps[call->steps.first + i], true);
     }
 }
 

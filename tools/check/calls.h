@@ -9,23 +9,23 @@
 #include "tools/check/wgl.h"
 
 enum check_call_kind {
-    CALL_READ,   /* `is`: the value read */
+    CALL_READ,   /* `expect`: the value read */
     CALL_WRITE,  /* `to`: the value; 0 deletes */
-    CALL_CAS,    /* `is`: the expected value; `to`: the new one */
+    CALL_CAS,    /* `expect`: the expected value; `to`: the new one */
     CALL_ADD,    /* `to`: the number to add */
     CALL_APPEND, /* `to`: the element; only in transactions */
-    CALL_TXN,    /* `parts`: the steps */
+    CALL_TXN,    /* `steps`: the steps */
 };
 
 struct check_call {
     enum check_call_kind kind;
     uint32_t key;
-    bool is_anything; /* the value read is not known */
-    bool is_number;   /* for counters: `is` and `to` are integers, not value IDs */
-    int64_t is;
+    bool any_value; /* the value read is not known */
+    bool is_number; /* for counters: `expect` and `to` are integers, not value IDs */
+    int64_t expect;
     int64_t to;
     int64_t revision; /* from the response; 0: unknown */
-    struct check_part parts;
+    struct check_span steps;
     uint64_t invoke_i;
     uint64_t end_i; /* UINT64_MAX: the outcome is unknown */
     uint64_t where; /* position of the invocation in the file or history, for reports */
@@ -35,8 +35,8 @@ struct check_call {
 struct check_calls {
     struct check_call *calls;
     size_t count, capacity;
-    struct check_call *parts; /* steps of transactions: READ, WRITE and APPEND */
-    size_t part_count, part_capacity;
+    struct check_call *steps; /* steps of transactions: READ, WRITE and APPEND */
+    size_t step_count, step_capacity;
     struct check_history values; /* interned values and keys */
     uint32_t key_count;          /* all keys are below this */
 };
@@ -48,7 +48,7 @@ void check_calls_close(struct check_calls *c);
 /* These append a call or a step, and return NULL if out of memory. The pointer is valid until the
  * same function is called again. */
 struct check_call *check_calls_add(struct check_calls *c);
-struct check_call *check_calls_part(struct check_calls *c, struct check_call *txn);
+struct check_call *check_calls_add_step(struct check_calls *c, struct check_call *txn);
 
 enum check_model_kind {
     CHECK_CAS_REGISTER, /* independent keys, initially nil */

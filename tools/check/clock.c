@@ -10,12 +10,12 @@ enum { LINE_BYTES = 300 };
 
 bool check_clock_advances(const struct check_calls *calls, const struct check_call *c)
 {
-    bool makes = (c->kind == CALL_WRITE || c->kind == CALL_CAS) && c->to != 0;
-    for (uint32_t i = 0; i < c->parts.count && !makes; i++) {
-        const struct check_call *part = &calls->parts[c->parts.first + i];
-        makes = part->kind == CALL_APPEND || (part->kind == CALL_WRITE && part->to != 0);
+    bool writes = (c->kind == CALL_WRITE || c->kind == CALL_CAS) && c->to != 0;
+    for (uint32_t i = 0; i < c->steps.count && !writes; i++) {
+        const struct check_call *step = &calls->steps[c->steps.first + i];
+        writes = step->kind == CALL_APPEND || (step->kind == CALL_WRITE && step->to != 0);
     }
-    return makes && c->revision > 0;
+    return writes && c->revision > 0;
 }
 
 static int by_revision(const void *a, const void *b)

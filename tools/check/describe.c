@@ -80,8 +80,8 @@ void check_describe(const struct check_history *h, uint32_t i, struct buffer *ou
         bool is_taken = op->end == CHECK_OK && op->succeeded == (branch == 1);
         if (op->end == CHECK_OK && !is_taken)
             continue;
-        struct check_part part = op->branches[branch];
-        for (uint32_t n = 0; n < part.count; n++)
-            add_step(out, h, &h->steps[part.first + n], is_taken);
+        struct check_span span = op->branches[branch];
+        for (uint32_t n = 0; n < span.count; n++)
+            add_step(out, h, &h->steps[span.first + n], is_taken);
     }
 }

@@ -14,8 +14,8 @@ static uint32_t root_of(const struct check_groups *g, uint32_t key)
 static void indexes_assign(struct check_groups *g, const struct check_calls *c, uint32_t *counts)
 {
     bool *is_placed = (bool *)(counts + c->key_count + 1);
-    for (size_t i = 0; i < c->part_count; i++) {
-        uint32_t key = c->parts[i].key, root = root_of(g, key);
+    for (size_t i = 0; i < c->step_count; i++) {
+        uint32_t key = c->steps[i].key, root = root_of(g, key);
         if (is_placed[key])
             continue;
         is_placed[key] = true;
@@ -36,10 +36,10 @@ bool check_groups_open(struct check_groups *g, const struct check_calls *c)
     for (uint32_t k = 0; ok && k < count; k++)
         g->parents[k] = k;
     for (size_t i = 0; ok && i < c->count; i++) {
-        struct check_part parts = c->calls[i].parts;
-        for (uint32_t n = 1; n < parts.count; n++)
-            g->parents[root_of(g, c->parts[parts.first + n].key)] =
-                root_of(g, c->parts[parts.first].key);
+        struct check_span steps = c->calls[i].steps;
+        for (uint32_t n = 1; n < steps.count; n++)
+            g->parents[root_of(g, c->steps[steps.first + n].key)] =
+                root_of(g, c->steps[steps.first].key);
     }
     if (ok)
         indexes_assign(g, c, counts);
@@ -57,5 +57,5 @@ void check_groups_close(struct check_groups *g)
 uint32_t check_groups_of(const struct check_groups *g, const struct check_calls *c,
                          const struct check_call *txn)
 {
-    return txn->parts.count > 0 ? root_of(g, c->parts[txn->parts.first].key) : 0;
+    return txn->steps.count > 0 ? root_of(g, c->steps[txn->steps.first].key) : 0;
 }

@@ -6,14 +6,14 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 
-enum { SLOTS_FIRST = 1024 };
+enum { SLOTS_INITIAL = 1024 };
 
 bool check_history_open(struct check_history *h, uint32_t key_count, size_t ops_max)
 {
     *h = (struct check_history){ .ops_max = ops_max, .key_count = key_count };
     h->bytes = buffer_growable(BUFFER_UNCAPPED);
-    h->value_slots = calloc(SLOTS_FIRST, sizeof *h->value_slots);
-    h->value_slot_count = SLOTS_FIRST;
+    h->value_slots = calloc(SLOTS_INITIAL, sizeof *h->value_slots);
+    h->value_slot_count = SLOTS_INITIAL;
     if (!h->value_slots || !ARRAY_RESERVE(h->values, h->value_capacity, 1)) {
         check_history_close(h);
         return false;
@@ -116,11 +116,11 @@ bool check_history_compare(struct check_history *h, const struct check_compare *
     ASSERT(compare->key < h->key_count);
     if (!ARRAY_RESERVE(h->compares, h->compare_capacity, h->compare_count + 1))
         return false;
-    struct check_part *part = &last_op(h)->compares;
-    if (part->count == 0)
-        part->first = (uint32_t)h->compare_count;
-    ASSERT(part->first + part->count == h->compare_count);
-    part->count++;
+    struct check_span *span = &last_op(h)->compares;
+    if (span->count == 0)
+        span->first = (uint32_t)h->compare_count;
+    ASSERT(span->first + span->count == h->compare_count);
+    span->count++;
     h->compares[h->compare_count++] = *compare;
     return true;
 }
@@ -136,11 +136,11 @@ bool check_history_step(struct check_history *h, bool branch, const struct check
     ASSERT(step->key_end <= h->key_count);
     if (!ARRAY_RESERVE(h->steps, h->step_capacity, h->step_count + 1))
         return false;
-    struct check_part *part = &last_op(h)->branches[branch ? 1 : 0];
-    if (part->count == 0)
-        part->first = (uint32_t)h->step_count;
-    ASSERT(part->first + part->count == h->step_count); /* branches are contiguous */
-    part->count++;
+    struct check_span *span = &last_op(h)->branches[branch ? 1 : 0];
+    if (span->count == 0)
+        span->first = (uint32_t)h->step_count;
+    ASSERT(span->first + span->count == h->step_count); /* branches are contiguous */
+    span->count++;
     if (step->kind == CHECK_PUT)
         value_written(&h->values[step->value], (uint32_t)(h->op_count - 1));
     h->steps[h->step_count++] = *step;
@@ -171,9 +171,9 @@ bool check_history_kv(struct check_history *h, struct check_step *step, const st
 bool check_history_branch_writes(const struct check_history *h, const struct check_op *op,
                                  bool branch)
 {
-    struct check_part part = op->branches[branch ? 1 : 0];
-    for (uint32_t i = 0; i < part.count; i++) {
-        if (h->steps[part.first + i].kind != CHECK_GET)
+    struct check_span span = op->branches[branch ? 1 : 0];
+    for (uint32_t i = 0; i < span.count; i++) {
+        if (h->steps[span.first + i].kind != CHECK_GET)
             return true;
     }
     return false;
@@ -181,9 +181,9 @@ bool check_history_branch_writes(const struct check_history *h, const struct che
 
 bool check_history_op_wrote(const struct check_history *h, const struct check_op *op)
 {
-    struct check_part part = check_op_branch(op);
-    for (uint32_t i = 0; op->end == CHECK_OK && i < part.count; i++) {
-        const struct check_step *s = &h->steps[part.first + i];
+    struct check_span span = check_op_branch(op);
+    for (uint32_t i = 0; op->end == CHECK_OK && i < span.count; i++) {
+        const struct check_step *s = &h->steps[span.first + i];
         if (s->kind == CHECK_PUT || (s->kind == CHECK_DELETE && s->count > 0))
             return true;
     }

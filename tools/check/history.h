@@ -57,7 +57,7 @@ struct check_compare {
 };
 
 /* A range of history->steps or history->compares. */
-struct check_part {
+struct check_span {
     uint32_t first;
     uint32_t count;
 };
@@ -77,8 +77,8 @@ struct check_op {
     int64_t at_revision; /* the past revision to read; 0: the newest state */
     int64_t compacts;    /* compacts up to this revision; 0: no compaction */
     int64_t revision;    /* from the response header, if CHECK_OK */
-    struct check_part compares;
-    struct check_part branches[2]; /* [1] runs when all compares hold */
+    struct check_span compares;
+    struct check_span branches[2]; /* [1] runs when all compares hold */
 };
 
 #define CHECK_OP_NONE    UINT32_MAX
@@ -129,7 +129,7 @@ bool check_history_kv(struct check_history *h, struct check_step *step,
                       const struct check_kv *seen);
 
 /* Returns the branch that ran or, without compares, the one that would have run. */
-static inline struct check_part check_op_branch(const struct check_op *op)
+static inline struct check_span check_op_branch(const struct check_op *op)
 {
     return op->branches[op->succeeded ? 1 : 0];
 }

@@ -37,9 +37,9 @@ static bool versions_gather(struct keys *k)
     bool ok = true;
     for (size_t i = 0; i < h->op_count && ok; i++) {
         const struct check_op *op = &h->ops[i];
-        struct check_part part = check_op_branch(op);
-        for (uint32_t n = 0; op->end == CHECK_OK && n < part.count && ok; n++) {
-            const struct check_step *s = &h->steps[part.first + n];
+        struct check_span span = check_op_branch(op);
+        for (uint32_t n = 0; op->end == CHECK_OK && n < span.count && ok; n++) {
+            const struct check_step *s = &h->steps[span.first + n];
             if (s->kind == CHECK_PUT)
                 ok = version_put(k, s->key, op->revision, s->value);
             for (uint32_t j = 0; j < s->seen_count && ok; j++) {
@@ -62,7 +62,7 @@ static void effect_read(struct effect *e, uint32_t value)
 }
 
 /* Treats a successful compare as a read, if it determines the key's value. */
-static void compare_take(const struct keys *k, const struct check_compare *c, struct effect *e)
+static void compare_effect(const struct keys *k, const struct check_compare *c, struct effect *e)
 {
     if (c->relation != CHECK_EQUAL)
         return;
@@ -74,8 +74,8 @@ static void compare_take(const struct keys *k, const struct check_compare *c, st
         effect_read(e, (uint32_t)(uintptr_t)map_get(&k->versions, version_id(c->key, c->operand)));
 }
 
-static void get_take(const struct keys *k, const struct check_step *s, uint32_t key,
-                     struct effect *e)
+static void get_effect(const struct keys *k, const struct check_step *s, uint32_t key,
+                       struct effect *e)
 {
     const struct check_kv *seen = k->history->seen + s->seen_first;
     for (uint32_t i = 0; i < s->seen_count; i++) {
@@ -88,19 +88,19 @@ static void get_take(const struct keys *k, const struct check_step *s, uint32_t 
         effect_read(e, 0);
 }
 
-static void step_take(const struct keys *k, const struct check_step *s, uint32_t key,
-                      bool has_response, struct effect *e)
+static void step_effect(const struct keys *k, const struct check_step *s, uint32_t key,
+                        bool has_response, struct effect *e)
 {
     if (key < s->key || key >= s->key_end)
         return;
     switch (s->kind) {
     case CHECK_GET:
         if (has_response)
-            get_take(k, s, key, e);
+            get_effect(k, s, key, e);
         break;
     case CHECK_PUT:
         if (has_response && s->prev)
-            get_take(k, s, key, e);
+            get_effect(k, s, key, e);
         e->has_write = true;
         e->write = s->value;
         break;
@@ -109,7 +109,7 @@ static void step_take(const struct keys *k, const struct check_step *s, uint32_t
             effect_read(e, 0);
         } else {
             if (has_response && s->prev)
-                get_take(k, s, key, e);
+                get_effect(k, s, key, e);
             e->has_write = true;
             e->write = 0;
         }
@@ -124,19 +124,19 @@ static struct effect effect_of(const struct keys *k, const struct check_op *op, 
 {
     const struct check_history *h = k->history;
     struct effect e = { 0 };
-    struct check_part part = op->branches[branch ? 1 : 0];
+    struct check_span span = op->branches[branch ? 1 : 0];
     for (uint32_t n = 0; branch && n < op->compares.count; n++) {
         if (h->compares[op->compares.first + n].key == key)
-            compare_take(k, &h->compares[op->compares.first + n], &e);
+            compare_effect(k, &h->compares[op->compares.first + n], &e);
     }
-    for (uint32_t n = 0; n < part.count; n++)
-        step_take(k, &h->steps[part.first + n], key, op->end == CHECK_OK, &e);
+    for (uint32_t n = 0; n < span.count; n++)
+        step_effect(k, &h->steps[span.first + n], key, op->end == CHECK_OK, &e);
     return e;
 }
 
 /* ---- calls ---- */
 
-static bool value_take(struct keys *k, uint32_t value, int64_t *ret)
+static bool value_map(struct keys *k, uint32_t value, int64_t *ret)
 {
     if (value != 0 && k->values[value] == 0)
         k->values[value] =
@@ -158,10 +158,10 @@ static bool call_add(struct keys *k, size_t i, uint32_t key, const struct effect
     call->end_i = op->end == CHECK_OK ? op->end_i : UINT64_MAX;
     call->where = i;
     call->process = op->process;
-    return value_take(k, e->read, &call->is) && value_take(k, e->write, &call->to);
+    return value_map(k, e->read, &call->expect) && value_map(k, e->write, &call->to);
 }
 
-static bool op_take(struct keys *k, size_t i, uint32_t key)
+static bool op_project(struct keys *k, size_t i, uint32_t key)
 {
     const struct check_op *op = &k->history->ops[i];
     if (op->end == CHECK_FAIL || op->serializable || op->at_revision > 0)
@@ -198,7 +198,7 @@ bool check_keys_load(struct check_calls *calls, const struct check_history *h)
         ok = key_name(&k, key, &name);
         size_t first = calls->count;
         for (size_t i = 0; i < h->op_count && ok; i++)
-            ok = op_take(&k, i, key);
+            ok = op_project(&k, i, key);
         for (size_t i = first; i < calls->count && ok; i++)
             calls->calls[i].key = name;
     }

@@ -30,7 +30,7 @@ static bool parse_error(struct load *l, const struct edn *at, const char *what)
 
 /* Interns a value by its source text, which is canonical within one program's output. nil and []
  * have ID 0. */
-static bool value_take(struct load *l, const struct edn *e, int64_t *ret_value)
+static bool value_parse(struct load *l, const struct edn *e, int64_t *ret_value)
 {
     *ret_value = 0;
     if (!e || e->kind == EDN_NIL || (edn_is_collection(e) && e->count == 0))
@@ -40,10 +40,10 @@ static bool value_take(struct load *l, const struct edn *e, int64_t *ret_value)
 }
 
 /* Interns a list in the canonical form "[1 2]", whatever its separators in the source. */
-static bool list_take(struct load *l, const struct edn *e, int64_t *ret_value)
+static bool list_parse(struct load *l, const struct edn *e, int64_t *ret_value)
 {
     if (!edn_is_collection(e) || e->count == 0)
-        return value_take(l, e, ret_value);
+        return value_parse(l, e, ret_value);
     struct buffer text = buffer_growable(BUFFER_UNCAPPED); /* about as long as its source */
     for (const struct edn *child = e->first; child; child = child->next) {
         buffer_add_byte(&text, child == e->first ? '[' : ' ');
@@ -56,10 +56,10 @@ static bool list_take(struct load *l, const struct edn *e, int64_t *ret_value)
     return *ret_value != 0 || parse_error(l, e, "out of memory");
 }
 
-static bool key_take(struct load *l, const struct edn *e, uint32_t *ret_key)
+static bool key_parse(struct load *l, const struct edn *e, uint32_t *ret_key)
 {
     int64_t value;
-    if (!value_take(l, e, &value))
+    if (!value_parse(l, e, &value))
         return false;
     *ret_key = (uint32_t)value;
     if (*ret_key >= l->calls->key_count)
@@ -69,41 +69,41 @@ static bool key_take(struct load *l, const struct edn *e, uint32_t *ret_key)
 
 /* ---- one operation ---- */
 
-static bool part_take(struct load *l, struct check_call *txn, const struct edn *e)
+static bool step_parse(struct load *l, struct check_call *txn, const struct edn *e)
 {
     const struct edn *f = edn_child(e, 0), *value = edn_child(e, 2);
     if (!edn_is_collection(e) || e->count != 3)
         return parse_error(l, e, "a transaction step must be [f key value]");
-    struct check_call *part = check_calls_part(l->calls, txn);
-    if (!part)
+    struct check_call *step = check_calls_add_step(l->calls, txn);
+    if (!step)
         return parse_error(l, e, "out of memory");
-    if (!key_take(l, edn_child(e, 1), &part->key))
+    if (!key_parse(l, edn_child(e, 1), &step->key))
         return false;
     if (edn_is_keyword(f, "r")) {
-        part->kind = CALL_READ;
-        part->is_anything = !l->has_response;
-        return list_take(l, value, &part->is);
+        step->kind = CALL_READ;
+        step->any_value = !l->has_response;
+        return list_parse(l, value, &step->expect);
     }
     if (!edn_is_keyword(f, "w") && !edn_is_keyword(f, "append"))
         return parse_error(l, e, "a transaction step must be :r, :w or :append");
-    part->kind = edn_is_keyword(f, "w") ? CALL_WRITE : CALL_APPEND;
-    return list_take(l, value, &part->to);
+    step->kind = edn_is_keyword(f, "w") ? CALL_WRITE : CALL_APPEND;
+    return list_parse(l, value, &step->to);
 }
 
-static bool txn_take(struct load *l, struct check_call *call, const struct edn *value)
+static bool txn_parse(struct load *l, struct check_call *call, const struct edn *value)
 {
     if (!edn_is_collection(value))
         return parse_error(l, value, "the :value of a :txn must be a list of steps");
     call->kind = CALL_TXN;
-    call->parts = (struct check_part){ 0 };
+    call->steps = (struct check_span){ 0 };
     for (const struct edn *e = value->first; e; e = e->next) {
-        if (!part_take(l, call, e))
+        if (!step_parse(l, call, e))
             return false;
     }
     return true;
 }
 
-static bool number_take(struct load *l, const struct edn *e, int64_t *ret)
+static bool number_parse(struct load *l, const struct edn *e, int64_t *ret)
 {
     if (!e || e->kind != EDN_INTEGER)
         return parse_error(l, e, "counter values must be integers");
@@ -111,13 +111,13 @@ static bool number_take(struct load *l, const struct edn *e, int64_t *ret)
     return true;
 }
 
-static bool cas_take(struct load *l, struct check_call *call, const struct edn *pair)
+static bool cas_parse(struct load *l, struct check_call *call, const struct edn *pair)
 {
     if (!edn_is_collection(pair) || pair->count != 2)
         return parse_error(l, pair, "the :value of a :cas must be [old new]");
     call->kind = CALL_CAS;
-    return value_take(l, edn_child(pair, 0), &call->is) &&
-           value_take(l, edn_child(pair, 1), &call->to);
+    return value_parse(l, edn_child(pair, 0), &call->expect) &&
+           value_parse(l, edn_child(pair, 1), &call->to);
 }
 
 /* Splits [k v] into key and value, and returns the value. For a cas, v is itself a pair. */
@@ -128,34 +128,34 @@ static const struct edn *key_split(struct load *l, struct check_call *call, cons
                     (!is_cas || edn_is_collection(edn_child(value, 1)));
     if (!is_keyed)
         return value;
-    return key_take(l, edn_child(value, 0), &call->key) ? edn_child(value, 1) : NULL;
+    return key_parse(l, edn_child(value, 0), &call->key) ? edn_child(value, 1) : NULL;
 }
 
-static bool single_take(struct load *l, struct check_call *call, const struct edn *f,
-                        const struct edn *value)
+static bool single_parse(struct load *l, struct check_call *call, const struct edn *f,
+                         const struct edn *value)
 {
     const struct edn *at = value;
     value = key_split(l, call, value, edn_is_keyword(f, "cas"));
     if (!value)
         return false;
     if (edn_is_keyword(f, "cas"))
-        return cas_take(l, call, value);
+        return cas_parse(l, call, value);
     if (edn_is_keyword(f, "add")) {
         call->kind = CALL_ADD;
-        return number_take(l, value, &call->to);
+        return number_parse(l, value, &call->to);
     }
     if (edn_is_keyword(f, "write") || edn_is_keyword(f, "delete")) {
         call->kind = CALL_WRITE;
-        return value_take(l, edn_is_keyword(f, "write") ? value : NULL, &call->to);
+        return value_parse(l, edn_is_keyword(f, "write") ? value : NULL, &call->to);
     }
     if (!edn_is_keyword(f, "read"))
         return parse_error(l, at, "unsupported :f for this model");
     call->kind = CALL_READ;
     call->is_number = l->kind == CHECK_COUNTER;
-    call->is_anything = value->kind == EDN_NIL && l->kind == CHECK_COUNTER;
-    if (l->kind == CHECK_COUNTER && !call->is_anything)
-        return number_take(l, value, &call->is);
-    return value_take(l, value, &call->is);
+    call->any_value = value->kind == EDN_NIL && l->kind == CHECK_COUNTER;
+    if (l->kind == CHECK_COUNTER && !call->any_value)
+        return number_parse(l, value, &call->expect);
+    return value_parse(l, value, &call->expect);
 }
 
 /* Turns the call into a transaction of one or two steps. */
@@ -163,17 +163,17 @@ static bool single_to_txn(struct load *l, struct check_call *call)
 {
     const struct check_call single = *call;
     call->kind = CALL_TXN;
-    call->parts = (struct check_part){ 0 };
+    call->steps = (struct check_span){ 0 };
     for (int is_write = 0; is_write < 2; is_write++) {
         if (single.kind == (is_write ? CALL_READ : CALL_WRITE))
             continue;
-        struct check_call *part = check_calls_part(l->calls, call);
-        if (!part)
+        struct check_call *step = check_calls_add_step(l->calls, call);
+        if (!step)
             return parse_error(l, l->op, "out of memory");
-        part->kind = is_write ? CALL_WRITE : CALL_READ;
-        part->key = single.key;
-        part->is = single.is;
-        part->to = single.to;
+        step->kind = is_write ? CALL_WRITE : CALL_READ;
+        step->key = single.key;
+        step->expect = single.expect;
+        step->to = single.to;
     }
     call->key = 0;
     return true;
@@ -193,7 +193,7 @@ static bool kind_fits(const struct load *l, const struct check_call *call)
     return false;
 }
 
-static bool operation_take(struct load *l, struct check_call *call, const struct edn *op)
+static bool operation_parse(struct load *l, struct check_call *call, const struct edn *op)
 {
     static const struct edn nil = { .kind = EDN_NIL };
     const struct edn *f = edn_get(op, "f"), *value = edn_get(op, "value");
@@ -201,18 +201,18 @@ static bool operation_take(struct load *l, struct check_call *call, const struct
         return parse_error(l, op, "an operation must have a keyword :f");
     if (!value && edn_is_keyword(f, "txn"))
         return parse_error(l, op, ":txn has no :value");
-    bool is_taken = edn_is_keyword(f, "txn") ? txn_take(l, call, value)
-                                             : single_take(l, call, f, value ? value : &nil);
-    if (is_taken && l->kind == CHECK_TXN && call->key != 0 && call->kind != CALL_ADD)
-        is_taken = single_to_txn(l, call);
-    if (is_taken && !kind_fits(l, call))
+    bool ok = edn_is_keyword(f, "txn") ? txn_parse(l, call, value)
+                                       : single_parse(l, call, f, value ? value : &nil);
+    if (ok && l->kind == CHECK_TXN && call->key != 0 && call->kind != CALL_ADD)
+        ok = single_to_txn(l, call);
+    if (ok && !kind_fits(l, call))
         return parse_error(l, op, "unsupported :f for this model");
-    return is_taken;
+    return ok;
 }
 
 /* ---- one event ---- */
 
-static bool invoke_take(struct load *l, const struct edn *op, uint64_t process)
+static bool invoke_parse(struct load *l, const struct edn *op, uint64_t process)
 {
     l->has_response = false;
     if (map_get(&l->open, process))
@@ -223,10 +223,10 @@ static bool invoke_take(struct load *l, const struct edn *op, uint64_t process)
     call->invoke_i = l->i;
     call->where = edn_line(&l->reader, op);
     call->process = (int64_t)process;
-    return operation_take(l, call, op);
+    return operation_parse(l, call, op);
 }
 
-static bool end_take(struct load *l, const struct edn *op, uint64_t process)
+static bool end_parse(struct load *l, const struct edn *op, uint64_t process)
 {
     const struct edn *type = edn_get(op, "type"), *revision = edn_get(op, "revision");
     size_t place = (uintptr_t)map_remove(&l->open, process);
@@ -237,17 +237,17 @@ static bool end_take(struct load *l, const struct edn *op, uint64_t process)
         return true;
     if (edn_is_keyword(type, "fail")) {
         call->kind = CALL_READ; /* it had no effect: treat it as a read without a response */
-        call->parts.count = 0;
+        call->steps.count = 0;
         return true;
     }
     if (revision && revision->kind == EDN_INTEGER && revision->integer > 0)
         call->revision = revision->integer;
     call->end_i = l->i;
     l->has_response = true;
-    return operation_take(l, call, op);
+    return operation_parse(l, call, op);
 }
 
-static bool event_take(struct load *l, const struct edn *op)
+static bool event_parse(struct load *l, const struct edn *op)
 {
     if (op->kind != EDN_MAP)
         return parse_error(l, op, "an operation must be a map");
@@ -259,9 +259,9 @@ static bool event_take(struct load *l, const struct edn *op)
         return true;
     l->i = l->next_i++;
     if (edn_is_keyword(type, "invoke"))
-        return invoke_take(l, op, (uint64_t)process->integer);
+        return invoke_parse(l, op, (uint64_t)process->integer);
     if (edn_is_keyword(type, "ok") || edn_is_keyword(type, "fail") || edn_is_keyword(type, "info"))
-        return end_take(l, op, (uint64_t)process->integer);
+        return end_parse(l, op, (uint64_t)process->integer);
     return parse_error(l, op, ":type must be :invoke, :ok, :fail or :info");
 }
 
@@ -272,14 +272,14 @@ bool check_load(struct check_calls *calls, enum check_model_kind kind, struct sl
     error_clear(error);
     edn_open(&l.reader, text);
     map_init(&l.open, hash_seed_fixed(1), PROCESSES_MAX);
-    bool is_taken = true;
-    while (is_taken && (l.op = edn_next(&l.reader)) != NULL)
-        is_taken = event_take(&l, l.op);
-    if (is_taken && error_is_set(&l.reader.error)) {
-        is_taken = false;
+    bool ok = true;
+    while (ok && (l.op = edn_next(&l.reader)) != NULL)
+        ok = event_parse(&l, l.op);
+    if (ok && error_is_set(&l.reader.error)) {
+        ok = false;
         error_set(error, "line %s", l.reader.error.message);
     }
     map_done(&l.open);
     edn_close(&l.reader);
-    return is_taken;
+    return ok;
 }

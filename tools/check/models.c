@@ -8,7 +8,7 @@
 
 enum {
     REVISION_BITS = 40, /* low bits of a register's state; the value is above them */
-    SLOTS_FIRST = 1024,
+    SLOTS_INITIAL = 1024,
 };
 
 #define REVISION_MASK ((UINT64_C(1) << REVISION_BITS) - 1)
@@ -56,8 +56,8 @@ static uint64_t free_revision(const struct check_models *m, uint64_t newest)
 }
 
 /* Advances *newest past the call. Returns false if the call's own revision is too old. */
-static bool revision_move(const struct check_models *m, const struct check_call *c, bool wrote,
-                          uint64_t *newest)
+static bool revision_advance(const struct check_models *m, const struct check_call *c, bool wrote,
+                             uint64_t *newest)
 {
     if (c->revision > 0) {
         bool is_later = (uint64_t)c->revision >= *newest + wrote;
@@ -73,10 +73,10 @@ static bool is_read(void *owner, uint32_t id)
 {
     const struct check_models *m = owner;
     const struct check_call *c = &m->calls->calls[id];
-    bool is_one = c->kind == CALL_READ || c->kind == CALL_TXN;
-    for (uint32_t i = 0; i < c->parts.count && is_one; i++)
-        is_one = m->calls->parts[c->parts.first + i].kind == CALL_READ;
-    return is_one;
+    bool is_read_only = c->kind == CALL_READ || c->kind == CALL_TXN;
+    for (uint32_t i = 0; i < c->steps.count && is_read_only; i++)
+        is_read_only = m->calls->steps[c->steps.first + i].kind == CALL_READ;
+    return is_read_only;
 }
 
 /* ---- registers and counters ---- */
@@ -85,17 +85,17 @@ static bool register_step(void *owner, uint32_t id, uint64_t state, uint64_t *re
 {
     const struct check_models *m = owner;
     const struct check_call *c = &m->calls->calls[id];
-    bool is_as_read = c->is_anything || (uint64_t)c->is == state;
+    bool matches = c->any_value || (uint64_t)c->expect == state;
     switch (c->kind) {
     case CALL_READ:
         *ret_state = state;
-        return is_as_read;
+        return matches;
     case CALL_WRITE:
         *ret_state = (uint64_t)c->to;
         return true;
     case CALL_CAS:
         *ret_state = (uint64_t)c->to;
-        return is_as_read;
+        return matches;
     case CALL_ADD:
     case CALL_APPEND:
     case CALL_TXN:
@@ -115,7 +115,7 @@ static bool revision_step(void *owner, uint32_t id, uint64_t state, uint64_t *re
         return false;
     /* Deleting an absent key does not create a revision. */
     bool is_write = c->kind != CALL_READ && !(value == 0 && state >> REVISION_BITS == 0);
-    if (!revision_move(m, c, is_write, &newest))
+    if (!revision_advance(m, c, is_write, &newest))
         return false;
     *ret_state = value << REVISION_BITS | newest;
     return true;
@@ -134,7 +134,7 @@ static bool counter_step(void *owner, uint32_t id, uint64_t state, uint64_t *ret
     const struct check_call *c = &m->calls->calls[id];
     *ret_state = state;
     if (c->kind == CALL_READ)
-        return c->is_anything || (uint64_t)c->is == state;
+        return c->any_value || (uint64_t)c->expect == state;
     *ret_state = state + (uint64_t)c->to;
     return c->kind == CALL_ADD;
 }
@@ -174,7 +174,7 @@ static bool states_grow(struct check_models *m)
     if (m->state_count == m->state_count_max)
         return false;
     if (m->state_count == m->state_capacity) {
-        size_t capacity = m->state_capacity > 0 ? m->state_capacity * 2 : SLOTS_FIRST / 2;
+        size_t capacity = m->state_capacity > 0 ? m->state_capacity * 2 : SLOTS_INITIAL / 2;
         uint64_t *states = realloc(m->states, capacity * m->state_words * sizeof *states);
         if (!states)
             return false;
@@ -183,7 +183,7 @@ static bool states_grow(struct check_models *m)
     }
     if ((m->state_count + 1) * 2 <= m->slot_count)
         return true;
-    size_t slot_count = m->slot_count > 0 ? m->slot_count * 2 : SLOTS_FIRST;
+    size_t slot_count = m->slot_count > 0 ? m->slot_count * 2 : SLOTS_INITIAL;
     uint32_t *slots = calloc(slot_count, sizeof *slots);
     if (!slots)
         return false;
@@ -196,7 +196,7 @@ static bool states_grow(struct check_models *m)
 }
 
 /* Interns the state in m->scratch. Returns false if the state table is full. */
-static bool state_number(struct check_models *m, uint64_t *ret_number)
+static bool state_intern(struct check_models *m, uint64_t *ret_number)
 {
     if (!states_grow(m))
         return false;
@@ -210,20 +210,20 @@ static bool state_number(struct check_models *m, uint64_t *ret_number)
     return true;
 }
 
-/* Applies the part to the state in m->scratch. Returns false if its result is impossible there. */
-static bool part_step(struct check_models *m, const struct check_call *part, bool *wrote)
+/* Applies the step to the state in m->scratch. Returns false if its result is impossible there. */
+static bool step_apply(struct check_models *m, const struct check_call *step, bool *wrote)
 {
-    uint64_t *value = &m->scratch[m->groups.indexes[part->key]];
-    switch (part->kind) {
+    uint64_t *value = &m->scratch[m->groups.indexes[step->key]];
+    switch (step->kind) {
     case CALL_READ:
-        return part->is_anything || *value == (uint64_t)part->is;
+        return step->any_value || *value == (uint64_t)step->expect;
     case CALL_WRITE:
-        *wrote = *wrote || *value != 0 || part->to != 0; /* a delete may be a no-op */
-        *value = (uint64_t)part->to;
+        *wrote = *wrote || *value != 0 || step->to != 0; /* a delete may be a no-op */
+        *value = (uint64_t)step->to;
         return true;
     case CALL_APPEND:
         *wrote = true;
-        *value = list_append(m, *value, (uint64_t)part->to);
+        *value = list_append(m, *value, (uint64_t)step->to);
         m->is_full = m->is_full || *value == 0;
         return *value != 0;
     case CALL_CAS:
@@ -240,13 +240,13 @@ static bool txn_step(void *owner, uint32_t id, uint64_t state, uint64_t *ret_sta
     const struct check_call *c = &m->calls->calls[id];
     bool wrote = false;
     memcpy(m->scratch, m->states + state * m->state_words, m->state_words * sizeof *m->scratch);
-    for (uint32_t i = 0; i < c->parts.count; i++) {
-        if (!part_step(m, &m->calls->parts[c->parts.first + i], &wrote))
+    for (uint32_t i = 0; i < c->steps.count; i++) {
+        if (!step_apply(m, &m->calls->steps[c->steps.first + i], &wrote))
             return false;
     }
-    if (!revision_move(m, c, wrote, &m->scratch[m->state_words - 1]))
+    if (!revision_advance(m, c, wrote, &m->scratch[m->state_words - 1]))
         return false;
-    if (!state_number(m, ret_state)) {
+    if (!state_intern(m, ret_state)) {
         m->is_full = true;
         return false;
     }
@@ -272,7 +272,7 @@ void check_models_restart(struct check_models *m)
     if (m->slots)
         memset(m->slots, 0, m->slot_count * sizeof *m->slots);
     memset(m->scratch, 0, m->state_words * sizeof *m->scratch);
-    m->is_full = !state_number(m, &m->model.initial);
+    m->is_full = !state_intern(m, &m->model.initial);
 }
 
 static bool txn_open(struct check_models *m, size_t memory_bytes)

@@ -53,11 +53,11 @@ static bool observed_mark(struct check_observed *s, struct check_calls *c,
                           const struct check_call *call)
 {
     bool observes = call->kind == CALL_READ || call->kind == CALL_CAS;
-    if (!observes || call->is_anything || call->is_number || is_marked(s, (uint64_t)call->is))
+    if (!observes || call->any_value || call->is_number || is_marked(s, (uint64_t)call->expect))
         return true;
-    struct slice text = check_history_bytes(&c->values, (uint32_t)call->is);
-    bool is_list = call->is != 0 && text.size > 0 && text.data[0] == '[';
-    return mark(s, (uint64_t)call->is) && (!is_list || list_mark(s, c, text));
+    struct slice text = check_history_bytes(&c->values, (uint32_t)call->expect);
+    bool is_list = call->expect != 0 && text.size > 0 && text.data[0] == '[';
+    return mark(s, (uint64_t)call->expect) && (!is_list || list_mark(s, c, text));
 }
 
 bool check_observed_open(struct check_observed *s, struct check_calls *c)
@@ -66,8 +66,8 @@ bool check_observed_open(struct check_observed *s, struct check_calls *c)
     bool ok = mark(s, 0); /* a deleted key is indistinguishable from an absent one */
     for (size_t i = 0; i < c->count && ok; i++)
         ok = observed_mark(s, c, &c->calls[i]);
-    for (size_t i = 0; i < c->part_count && ok; i++)
-        ok = observed_mark(s, c, &c->parts[i]);
+    for (size_t i = 0; i < c->step_count && ok; i++)
+        ok = observed_mark(s, c, &c->steps[i]);
     return ok;
 }
 
@@ -77,7 +77,7 @@ void check_observed_close(struct check_observed *s)
     *s = (struct check_observed){ 0 };
 }
 
-static bool leaves_trace(const struct check_observed *s, const struct check_call *call)
+static bool is_observed(const struct check_observed *s, const struct check_call *call)
 {
     switch (call->kind) {
     case CALL_READ:
@@ -96,10 +96,10 @@ static bool leaves_trace(const struct check_observed *s, const struct check_call
 bool check_observed_can_drop(const struct check_observed *s, const struct check_calls *c,
                              const struct check_call *call)
 {
-    if (call->end_i != UINT64_MAX || leaves_trace(s, call))
+    if (call->end_i != UINT64_MAX || is_observed(s, call))
         return false;
-    for (uint32_t i = 0; i < call->parts.count; i++) {
-        if (leaves_trace(s, &c->parts[call->parts.first + i]))
+    for (uint32_t i = 0; i < call->steps.count; i++) {
+        if (is_observed(s, &c->steps[call->steps.first + i]))
             return false;
     }
     return true;

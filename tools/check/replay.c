@@ -48,14 +48,14 @@ static bool seen_equal(const struct check_kv *a, const struct check_kv *b)
            a->mod_revision == b->mod_revision && a->version == b->version;
 }
 
-static void maybe_set(struct check_states *m, const struct check_kv *only)
+static void states_set(struct check_states *m, const struct check_kv *only)
 {
     m->any = false;
     m->count = 1;
     m->list[0] = *only;
 }
 
-static void maybe_add(struct check_states *m, const struct check_kv *more)
+static void states_add(struct check_states *m, const struct check_kv *more)
 {
     for (uint32_t i = 0; i < m->count; i++) {
         if (seen_equal(&m->list[i], more))
@@ -68,23 +68,23 @@ static void maybe_add(struct check_states *m, const struct check_kv *more)
 }
 
 /* Narrows the key's states to this one. Returns false if it is impossible. */
-static bool maybe_is(struct check_states *m, const struct check_kv *seen)
+static bool states_narrow(struct check_states *m, const struct check_kv *seen)
 {
     bool is_possible = m->any;
     for (uint32_t i = 0; i < m->count && !is_possible; i++)
         is_possible = seen_equal(&m->list[i], seen);
     if (is_possible)
-        maybe_set(m, seen);
+        states_set(m, seen);
     return is_possible;
 }
 
 /* Narrows the key's states by whether it exists. Returns false if none remain. */
-static bool maybe_exists(struct check_states *m, uint32_t key, bool exists)
+static bool states_exist(struct check_states *m, uint32_t key, bool exists)
 {
     if (m->any && exists)
         return true;
     if (!exists)
-        return maybe_is(m, &(struct check_kv){ .key = key });
+        return states_narrow(m, &(struct check_kv){ .key = key });
     uint32_t kept = 0;
     for (uint32_t i = 0; i < m->count; i++) {
         if (m->list[i].version > 0)
@@ -94,7 +94,7 @@ static bool maybe_exists(struct check_states *m, uint32_t key, bool exists)
     return kept > 0;
 }
 
-static void maybe_count(const struct check_states *m, int64_t *at_least, int64_t *at_most)
+static void states_count(const struct check_states *m, int64_t *at_least, int64_t *at_most)
 {
     uint32_t present = 0;
     for (uint32_t i = 0; i < m->count; i++)
@@ -105,7 +105,7 @@ static void maybe_count(const struct check_states *m, int64_t *at_least, int64_t
         ++*at_least;
 }
 
-static void maybe_put(struct check_states *m, uint32_t value, int64_t revision)
+static void states_put(struct check_states *m, uint32_t value, int64_t revision)
 {
     if (m->any)
         return; /* create revision and version stay unknown until the next read */
@@ -125,18 +125,18 @@ static bool compare_holds(const struct check_compare *c, const struct check_kv *
 {
     if (c->target == CHECK_VALUE) /* as in etcd, a value compare on an absent key fails */
         return s->version > 0 && (c->relation == CHECK_EQUAL) == ((int64_t)s->value == c->operand);
-    int64_t is = c->target == CHECK_MOD      ? s->mod_revision
-                 : c->target == CHECK_CREATE ? s->create_revision
-                                             : s->version;
+    int64_t actual = c->target == CHECK_MOD      ? s->mod_revision
+                     : c->target == CHECK_CREATE ? s->create_revision
+                                                 : s->version;
     switch (c->relation) {
     case CHECK_EQUAL:
-        return is == c->operand;
+        return actual == c->operand;
     case CHECK_GREATER:
-        return is > c->operand;
+        return actual > c->operand;
     case CHECK_LESS:
-        return is < c->operand;
+        return actual < c->operand;
     case CHECK_NOT_EQUAL:
-        return is != c->operand;
+        return actual != c->operand;
     }
     return false;
 }
@@ -189,12 +189,12 @@ static bool count_is_possible(const struct check_replay *r, const struct check_s
 {
     int64_t at_least = 0, at_most = 0;
     for (uint32_t k = s->key; k < s->key_end; k++)
-        maybe_count(&r->keys[k], &at_least, &at_most);
+        states_count(&r->keys[k], &at_least, &at_most);
     return s->count >= at_least && s->count <= at_most;
 }
 
 /* Returns whether the response is self-consistent: sorted, and within its range and limit. */
-static bool get_is_sound(const struct check_replay *r, const struct check_step *s)
+static bool get_is_well_formed(const struct check_replay *r, const struct check_step *s)
 {
     const struct check_kv *seen = r->history->seen + s->seen_first;
     for (uint32_t i = 0; i < s->seen_count; i++) {
@@ -202,24 +202,24 @@ static bool get_is_sound(const struct check_replay *r, const struct check_step *
             (i > 0 && seen[i].key <= seen[i - 1].key))
             return false;
     }
-    bool is_cut = s->limit > 0 && s->seen_count == s->limit;
+    bool is_at_limit = s->limit > 0 && s->seen_count == s->limit;
     return (s->limit == 0 || s->seen_count <= s->limit) && s->count >= s->seen_count &&
-           s->more == (s->count > s->seen_count) && (is_cut || !s->more);
+           s->more == (s->count > s->seen_count) && (is_at_limit || !s->more);
 }
 
 static bool get_check(struct check_replay *r, const struct check_step *s)
 {
-    if (!get_is_sound(r, s) || !count_is_possible(r, s))
+    if (!get_is_well_formed(r, s) || !count_is_possible(r, s))
         return false;
     const struct check_kv *seen = r->history->seen + s->seen_first;
     uint32_t i = 0;
     for (uint32_t k = s->key; k < s->key_end; k++) {
         if (i < s->seen_count && seen[i].key == k) {
-            if (!maybe_is(&r->keys[k], &seen[i++]))
+            if (!states_narrow(&r->keys[k], &seen[i++]))
                 return false;
         } else if (i == s->seen_count && s->more) {
             return true; /* the limit cut off the others */
-        } else if (!maybe_exists(&r->keys[k], k, false)) {
+        } else if (!states_exist(&r->keys[k], k, false)) {
             return false;
         }
     }
@@ -231,10 +231,10 @@ static bool delete_check(struct check_replay *r, const struct check_step *s, boo
     if (has_response && !(s->prev ? get_check(r, s) : count_is_possible(r, s)))
         return false;
     if (has_response && s->key_end == s->key + 1 &&
-        !maybe_exists(&r->keys[s->key], s->key, s->count > 0))
+        !states_exist(&r->keys[s->key], s->key, s->count > 0))
         return false;
     for (uint32_t k = s->key; k < s->key_end; k++)
-        maybe_set(&r->keys[k], &(struct check_kv){ .key = k });
+        states_set(&r->keys[k], &(struct check_kv){ .key = k });
     return true;
 }
 
@@ -246,7 +246,7 @@ static bool step_check(struct check_replay *r, const struct check_step *s, bool 
     case CHECK_PUT:
         if (has_response && s->prev && !get_check(r, s))
             return false;
-        maybe_put(&r->keys[s->key], s->value, r->revision);
+        states_put(&r->keys[s->key], s->value, r->revision);
         return true;
     case CHECK_DELETE:
         return delete_check(r, s, has_response);
@@ -286,9 +286,9 @@ bool check_replay_op(struct check_replay *r, uint32_t i, bool branch)
         return check_violation(h, r->report, "compare contradicts state", i,
                                "at revision %" PRId64 " its compares cannot evaluate to %s",
                                r->revision, branch ? "true" : "false");
-    struct check_part part = op->branches[branch ? 1 : 0];
-    for (uint32_t n = 0; n < part.count; n++) {
-        const struct check_step *s = &h->steps[part.first + n];
+    struct check_span span = op->branches[branch ? 1 : 0];
+    for (uint32_t n = 0; n < span.count; n++) {
+        const struct check_step *s = &h->steps[span.first + n];
         keys_describe(r, s->key, s->key_end, state, sizeof state);
         if (!step_check(r, s, has_response))
             return check_violation(h, r->report, "response contradicts state", i,
@@ -303,18 +303,18 @@ void check_replay_maybe(struct check_replay *r, const struct check_states *befor
 {
     const struct check_history *h = r->history;
     for (int branch = 0; branch < 2; branch++) {
-        struct check_part part = h->ops[i].branches[branch];
-        for (uint32_t n = 0; n < part.count; n++) {
-            const struct check_step *s = &h->steps[part.first + n];
+        struct check_span span = h->ops[i].branches[branch];
+        for (uint32_t n = 0; n < span.count; n++) {
+            const struct check_step *s = &h->steps[span.first + n];
             for (uint32_t k = s->key; k < s->key_end && s->kind != CHECK_GET; k++) {
                 struct check_states after = before[k];
                 if (s->kind == CHECK_PUT)
-                    maybe_put(&after, s->value, r->revision);
+                    states_put(&after, s->value, r->revision);
                 else
-                    maybe_set(&after, &(struct check_kv){ .key = k });
+                    states_set(&after, &(struct check_kv){ .key = k });
                 r->keys[k].any = r->keys[k].any || after.any;
                 for (uint32_t m = 0; m < after.count; m++)
-                    maybe_add(&r->keys[k], &after.list[m]);
+                    states_add(&r->keys[k], &after.list[m]);
             }
         }
     }

@@ -20,7 +20,7 @@ struct order {
     uint64_t *first_seen;  /* event of the first response at this revision or later */
     uint32_t *readers;     /* the first op that read this state without changing it, or NO_OP */
     uint32_t *reader_next; /* by op: the next reader of the same state */
-    int64_t *made_by;      /* by op of unknown outcome: its revision; 0: unknown */
+    int64_t *op_revision;  /* by op of unknown outcome: its revision; 0: unknown */
     uint32_t *event_ops;   /* by event: the op that was invoked or completed */
     struct check_replay replay;
 };
@@ -74,10 +74,10 @@ static bool order_open(struct order *o)
     o->first_seen = malloc(o->count * sizeof *o->first_seen);
     o->readers = malloc(o->count * sizeof *o->readers);
     o->reader_next = malloc((h->op_count + 1) * sizeof *o->reader_next);
-    o->made_by = calloc(h->op_count + 1, sizeof *o->made_by);
+    o->op_revision = calloc(h->op_count + 1, sizeof *o->op_revision);
     o->event_ops = malloc((h->next_i + 1) * sizeof *o->event_ops);
     if (!o->writers || !o->branches || !o->first_seen || !o->readers || !o->reader_next ||
-        !o->made_by || !o->event_ops || !check_replay_open(&o->replay, h, o->report))
+        !o->op_revision || !o->event_ops || !check_replay_open(&o->replay, h, o->report))
         return false;
     for (size_t i = 0; i < o->count; i++) {
         o->writers[i] = o->readers[i] = NO_OP;
@@ -98,7 +98,7 @@ static void order_close(struct order *o)
     free(o->first_seen);
     free(o->readers);
     free(o->reader_next);
-    free(o->made_by);
+    free(o->op_revision);
     free(o->event_ops);
     check_replay_close(&o->replay);
 }
@@ -152,9 +152,9 @@ static bool completed_place(struct order *o)
 static bool branch_puts(const struct check_history *h, const struct check_op *op, bool branch,
                         const struct check_kv *seen)
 {
-    struct check_part part = op->branches[branch ? 1 : 0];
-    for (uint32_t n = 0; n < part.count; n++) {
-        const struct check_step *s = &h->steps[part.first + n];
+    struct check_span span = op->branches[branch ? 1 : 0];
+    for (uint32_t n = 0; n < span.count; n++) {
+        const struct check_step *s = &h->steps[span.first + n];
         if (s->kind == CHECK_PUT && s->key == seen->key && s->value == seen->value)
             return true;
     }
@@ -162,7 +162,7 @@ static bool branch_puts(const struct check_history *h, const struct check_op *op
 }
 
 /* Uses a read as evidence: the value identifies the write, and its mod revision places it. */
-static bool evidence_take(struct order *o, uint32_t reader, const struct check_kv *seen)
+static bool evidence_add(struct order *o, uint32_t reader, const struct check_kv *seen)
 {
     const struct check_history *h = o->history;
     struct check_report *report = o->report;
@@ -192,13 +192,13 @@ static bool evidence_take(struct order *o, uint32_t reader, const struct check_k
                                    i, seen->key, op->revision, seen->mod_revision);
         return true;
     }
-    if (o->made_by[i] != 0 && o->made_by[i] != seen->mod_revision)
+    if (o->op_revision[i] != 0 && o->op_revision[i] != seen->mod_revision)
         return check_violation(h, report, "write applied twice", reader,
                                "op %" PRIu32 " created revisions %" PRId64 " and %" PRId64, i,
-                               o->made_by[i], seen->mod_revision);
+                               o->op_revision[i], seen->mod_revision);
     if (puts[0] && puts[1])
         return true; /* the branch is unknown, so the op remains a candidate */
-    o->made_by[i] = seen->mod_revision;
+    o->op_revision[i] = seen->mod_revision;
     return writer_set(o, seen->mod_revision, i, puts[1]);
 }
 
@@ -206,11 +206,11 @@ static bool evidence_gather(struct order *o)
 {
     const struct check_history *h = o->history;
     for (uint32_t i = 0; i < h->op_count; i++) {
-        struct check_part part = check_op_branch(&h->ops[i]);
-        for (uint32_t n = 0; h->ops[i].end == CHECK_OK && n < part.count; n++) {
-            const struct check_step *s = &h->steps[part.first + n];
+        struct check_span span = check_op_branch(&h->ops[i]);
+        for (uint32_t n = 0; h->ops[i].end == CHECK_OK && n < span.count; n++) {
+            const struct check_step *s = &h->steps[span.first + n];
             for (uint32_t k = 0; k < s->seen_count; k++) {
-                if (!evidence_take(o, i, &h->seen[s->seen_first + k]))
+                if (!evidence_add(o, i, &h->seen[s->seen_first + k]))
                     return false;
             }
         }
@@ -272,8 +272,8 @@ static bool sessions_check(struct order *o)
     int64_t *needed = calloc(h->op_count + 1, sizeof *needed); /* lowest allowed, by op */
     struct map sessions;
     map_init(&sessions, hash_seed_fixed(1), h->op_count + 1);
-    bool is_sound = newest && needed;
-    for (uint64_t e = 0; is_sound && e < h->next_i; e++) {
+    bool is_valid = newest && needed;
+    for (uint64_t e = 0; is_valid && e < h->next_i; e++) {
         uint32_t i = o->event_ops[e];
         const struct check_op *op = &h->ops[i];
         if (op->end != CHECK_OK || op->session == 0)
@@ -281,12 +281,12 @@ static bool sessions_check(struct order *o)
         int64_t *at = map_get(&sessions, op->session);
         if (!at) {
             at = &newest[i];
-            is_sound = map_put(&sessions, op->session, at);
+            is_valid = map_put(&sessions, op->session, at);
         }
         if (op->invoke_i == e) {
             needed[i] = *at;
         } else if (op->revision < needed[i]) {
-            is_sound = check_violation(h, o->report, "endpoint revision went backwards", i,
+            is_valid = check_violation(h, o->report, "endpoint revision went backwards", i,
                                        "it had already responded at revision %" PRId64, needed[i]);
         } else if (op->revision > *at) {
             *at = op->revision;
@@ -295,7 +295,7 @@ static bool sessions_check(struct order *o)
     map_done(&sessions);
     free(newest);
     free(needed);
-    return is_sound;
+    return is_valid;
 }
 
 /* ---- the replay ---- */
@@ -304,7 +304,7 @@ static bool sessions_check(struct order *o)
 static bool is_candidate(const struct order *o, size_t slot, uint32_t i)
 {
     const struct check_op *op = &o->history->ops[i];
-    return is_unknown(op) && o->made_by[i] == 0 && op->invoke_i < o->first_seen[slot] &&
+    return is_unknown(op) && o->op_revision[i] == 0 && op->invoke_i < o->first_seen[slot] &&
            (check_history_branch_writes(o->history, op, true) ||
             check_history_branch_writes(o->history, op, false));
 }
@@ -326,7 +326,7 @@ static bool gap_fill(struct order *o, size_t slot, const uint32_t *unknown, size
                                "no operation can have created revision %" PRId64,
                                o->base + (int64_t)slot);
     if (count == 1)
-        o->made_by[last] = o->base + (int64_t)slot;
+        o->op_revision[last] = o->base + (int64_t)slot;
     if (count == 1 && !(check_history_branch_writes(h, &h->ops[last], true) &&
                         check_history_branch_writes(h, &h->ops[last], false)))
         return check_replay_op(&o->replay, last,
@@ -352,18 +352,18 @@ static bool replay(struct order *o)
         if (is_unknown(&h->ops[i]))
             unknown[unknown_count++] = i;
     }
-    bool is_sound = unknown != NULL;
-    for (size_t slot = 0; is_sound && slot < o->count; slot++) {
+    bool is_valid = unknown != NULL;
+    for (size_t slot = 0; is_valid && slot < o->count; slot++) {
         o->replay.revision = o->base + (int64_t)slot;
         if (slot > 0 && o->writers[slot] != NO_OP)
-            is_sound = check_replay_op(&o->replay, o->writers[slot], o->branches[slot]);
+            is_valid = check_replay_op(&o->replay, o->writers[slot], o->branches[slot]);
         else if (slot > 0)
-            is_sound = gap_fill(o, slot, unknown, unknown_count);
-        for (uint32_t i = o->readers[slot]; is_sound && i != NO_OP; i = o->reader_next[i])
-            is_sound = check_replay_op(&o->replay, i, h->ops[i].succeeded);
+            is_valid = gap_fill(o, slot, unknown, unknown_count);
+        for (uint32_t i = o->readers[slot]; is_valid && i != NO_OP; i = o->reader_next[i])
+            is_valid = check_replay_op(&o->replay, i, h->ops[i].succeeded);
     }
     free(unknown);
-    return is_sound;
+    return is_valid;
 }
 
 enum check_verdict check_revision(const struct check_history *h, int64_t base_revision,
@@ -371,10 +371,10 @@ enum check_verdict check_revision(const struct check_history *h, int64_t base_re
 {
     *ret_report = (struct check_report){ .verdict = CHECK_VALID, .op = NO_OP };
     struct order o = { .history = h, .report = ret_report, .base = base_revision };
-    bool is_sound = revisions_find(&o) && order_open(&o) && completed_place(&o) &&
+    bool is_valid = revisions_find(&o) && order_open(&o) && completed_place(&o) &&
                     evidence_gather(&o) && real_time_check(&o) && sessions_check(&o) && replay(&o);
     order_close(&o);
-    if (!is_sound && ret_report->verdict == CHECK_VALID) {
+    if (!is_valid && ret_report->verdict == CHECK_VALID) {
         ret_report->verdict = CHECK_UNKNOWN;
         ret_report->rule = "out of memory";
     }

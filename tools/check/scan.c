@@ -6,7 +6,7 @@
 
 #define MEMORY_BYTES_MAX ((size_t)4 << 30)
 
-enum { PROCESSES_MAX = 1 << 20, KNOWN_MAX = 1 << 28 };
+enum { PROCESSES_MAX = 1 << 20, RECORDS_MAX = 1 << 28 };
 
 struct open {
     uint64_t i, ns;
@@ -46,19 +46,19 @@ void *scan_alloc(struct check_scan *w, size_t size)
     return made;
 }
 
-void *scan_known(struct check_scan *w, uint64_t id, size_t size, bool *ret_is_new)
+void *scan_record(struct check_scan *w, uint64_t id, size_t size, bool *ret_is_new)
 {
-    void *known = map_get(&w->known, id);
+    void *records = map_get(&w->records, id);
     if (ret_is_new)
-        *ret_is_new = !known;
-    if (known)
-        return known;
-    known = scan_alloc(w, size);
-    if (known && !map_put(&w->known, id, known)) {
+        *ret_is_new = !records;
+    if (records)
+        return records;
+    records = scan_alloc(w, size);
+    if (records && !map_put(&w->records, id, records)) {
         scan_inconclusive(w, "out of memory");
         return NULL;
     }
-    return known;
+    return records;
 }
 
 bool scan_numbers(struct check_scan *w, const struct edn *row, uint32_t count, int64_t *ret)
@@ -113,7 +113,7 @@ static bool event_pair(struct check_scan *w, struct map *opens, struct check_eve
     return true;
 }
 
-static bool form_take(struct check_scan *w, const struct check_scan_model *model, struct map *opens,
+static bool form_step(struct check_scan *w, const struct check_scan_model *model, struct map *opens,
                       struct check_event *e, const struct edn *form)
 {
     static const struct edn nil = { .kind = EDN_NIL };
@@ -131,7 +131,7 @@ static bool form_take(struct check_scan *w, const struct check_scan_model *model
     e->ns = number_of(form, "time");
     if (!end_of(edn_get(form, "type"), &e->end))
         return scan_malformed(w, ":type must be :invoke, :ok, :fail or :info");
-    return event_pair(w, opens, e) && model->take(w, e);
+    return event_pair(w, opens, e) && model->step(w, e);
 }
 
 bool check_scan(const struct check_scan_model *model, struct slice text,
@@ -147,12 +147,12 @@ bool check_scan(const struct check_scan_model *model, struct slice text,
     error_clear(error);
     edn_open(&reader, text);
     map_init(&opens, hash_seed_fixed(1), PROCESSES_MAX);
-    map_init(&w.known, hash_seed_fixed(1), KNOWN_MAX);
+    map_init(&w.records, hash_seed_fixed(1), RECORDS_MAX);
     arena_init(&w.arena, MEMORY_BYTES_MAX);
     bool ok = true;
     while (ok && (form = edn_next(&reader)) != NULL) {
         event.line = edn_line(&reader, form);
-        ok = form_take(&w, model, &opens, &event, form);
+        ok = form_step(&w, model, &opens, &event, form);
         *ret_count += event.end != CHECK_OPEN;
         event.i++;
     }
@@ -163,7 +163,7 @@ bool check_scan(const struct check_scan_model *model, struct slice text,
         IGNORE(!model->finish(&w), "the result is in the report");
     edn_close(&reader);
     map_done(&opens);
-    map_done(&w.known);
+    map_done(&w.records);
     arena_done(&w.arena);
     return !error_is_set(error);
 }

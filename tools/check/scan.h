@@ -32,18 +32,18 @@ struct check_event {
 
 struct check_scan {
     struct arena arena; /* holds all of the model's state */
-    struct map known;   /* keyed by model-specific IDs */
+    struct map records; /* keyed by model-specific IDs */
     void *state;        /* the model's; NULL at first */
     const struct check_event *event;
     struct check_report *report;
     struct error *error;
 };
 
-/* `take` and `finish` return false to stop the scan, after recording the reason with one of the
+/* `step` and `finish` return false to stop the scan, after recording the reason with one of the
  * functions below. */
 struct check_scan_model {
     const char *name;
-    bool (*take)(struct check_scan *w, const struct check_event *e);
+    bool (*step)(struct check_scan *w, const struct check_event *e);
     bool (*finish)(struct check_scan *w); /* NULL: no final check */
 };
 
@@ -68,7 +68,7 @@ bool scan_inconclusive(struct check_scan *w, const char *why);
 void *scan_alloc(struct check_scan *w, size_t size);
 /* Returns the record for this ID, creating a zeroed one if needed, and sets *ret_is_new unless it
  * is NULL. Fails like scan_alloc. */
-void *scan_known(struct check_scan *w, uint64_t id, size_t size, bool *ret_is_new);
+void *scan_record(struct check_scan *w, uint64_t id, size_t size, bool *ret_is_new);
 
 /* Parses [a b ...] as exactly `count` integers. Otherwise reports an error and returns false. */
 bool scan_numbers(struct check_scan *w, const struct edn *row, uint32_t count, int64_t *ret);

@@ -9,22 +9,22 @@ struct lease {
     struct lease *next;
     int64_t id;
     uint64_t until_ns; /* earliest allowed expiry */
-    bool has_ended;
+    bool has_expired;
 };
 
-static bool look_take(struct check_scan *w, const struct check_event *e, struct lease *lease,
-                      bool exists)
+static bool look_check(struct check_scan *w, const struct check_event *e, struct lease *lease,
+                       bool exists)
 {
-    if (exists && lease->has_ended)
+    if (exists && lease->has_expired)
         return scan_violation(w, "expired lease reappeared", "lease %" PRId64, lease->id);
-    if (!exists && !lease->has_ended && e->ns < lease->until_ns)
+    if (!exists && !lease->has_expired && e->ns < lease->until_ns)
         return scan_violation(w, "lease expired early", "lease %" PRId64 " by %" PRIu64 " ms",
                               lease->id, (lease->until_ns - e->ns) / 1000000);
-    lease->has_ended = !exists;
+    lease->has_expired = !exists;
     return true;
 }
 
-static bool take(struct check_scan *w, const struct check_event *e)
+static bool step(struct check_scan *w, const struct check_event *e)
 {
     int64_t at[2];
     bool is_new, is_look = edn_is_keyword(e->f, "look");
@@ -34,7 +34,7 @@ static bool take(struct check_scan *w, const struct check_event *e)
         return true;
     if (!scan_numbers(w, e->value, 2, at))
         return false;
-    struct lease *lease = scan_known(w, (uint64_t)at[0], sizeof *lease, &is_new);
+    struct lease *lease = scan_record(w, (uint64_t)at[0], sizeof *lease, &is_new);
     if (!lease)
         return false;
     if (is_new) {
@@ -42,8 +42,8 @@ static bool take(struct check_scan *w, const struct check_event *e)
         w->state = lease;
     }
     if (is_look)
-        return look_take(w, e, lease, at[1] > 0);
-    if (lease->has_ended)
+        return look_check(w, e, lease, at[1] > 0);
+    if (lease->has_expired)
         return scan_violation(w, "expired lease renewed", "lease %" PRId64, lease->id);
     uint64_t until_ns = e->invoke_ns + (uint64_t)at[1] * 1000000000;
     lease->until_ns = until_ns > lease->until_ns ? until_ns : lease->until_ns;
@@ -53,7 +53,7 @@ static bool take(struct check_scan *w, const struct check_event *e)
 static bool finish(struct check_scan *w)
 {
     for (const struct lease *lease = w->state; lease; lease = lease->next) {
-        if (!lease->has_ended)
+        if (!lease->has_expired)
             return scan_violation(w, "lease never expired", "lease %" PRId64, lease->id);
     }
     return true;
@@ -61,6 +61,6 @@ static bool finish(struct check_scan *w)
 
 const struct check_scan_model check_scan_lease = {
     .name = "lease",
-    .take = take,
+    .step = step,
     .finish = finish,
 };

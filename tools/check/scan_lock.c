@@ -15,7 +15,7 @@ struct action {
     size_t line;
 };
 
-static bool take(struct check_scan *w, const struct check_event *e)
+static bool step(struct check_scan *w, const struct check_event *e)
 {
     int64_t at[2];
     bool is_work = edn_is_keyword(e->f, "work");
@@ -79,6 +79,6 @@ static bool finish(struct check_scan *w)
 
 const struct check_scan_model check_scan_lock = {
     .name = "lock",
-    .take = take,
+    .step = step,
     .finish = finish,
 };

@@ -10,8 +10,8 @@
 struct element {
     struct element *next;
     int64_t number;
-    bool is_in, has_failed;
-    bool is_out, may_be_out;
+    bool was_enqueued, has_failed;
+    bool was_dequeued, maybe_dequeued;
     int64_t in_revision, out_revision; /* 0: unknown */
 };
 
@@ -20,31 +20,33 @@ struct state {
     bool is_empty;
 };
 
-static bool enqueue_take(struct check_scan *w, const struct check_event *e, struct element *element)
+static bool enqueue_check(struct check_scan *w, const struct check_event *e,
+                          struct element *element)
 {
-    element->is_in = element->is_in || e->end == CHECK_OK;
+    element->was_enqueued = element->was_enqueued || e->end == CHECK_OK;
     element->has_failed = element->has_failed || e->end == CHECK_FAIL;
     element->in_revision = e->revision;
-    if (element->has_failed && element->is_out)
+    if (element->has_failed && element->was_dequeued)
         return scan_violation(w, "failed enqueue seen", "element %" PRId64, element->number);
     return true;
 }
 
-static bool dequeue_take(struct check_scan *w, const struct check_event *e, struct element *element)
+static bool dequeue_check(struct check_scan *w, const struct check_event *e,
+                          struct element *element)
 {
-    element->may_be_out = element->may_be_out || e->end == CHECK_INFO;
+    element->maybe_dequeued = element->maybe_dequeued || e->end == CHECK_INFO;
     if (e->end != CHECK_OK)
         return true;
-    if (element->is_out)
+    if (element->was_dequeued)
         return scan_violation(w, "element dequeued twice", "%" PRId64, element->number);
     if (element->has_failed)
         return scan_violation(w, "failed enqueue seen", "element %" PRId64, element->number);
-    element->is_out = true;
+    element->was_dequeued = true;
     element->out_revision = e->revision;
     return true;
 }
 
-static bool take(struct check_scan *w, const struct check_event *e)
+static bool step(struct check_scan *w, const struct check_event *e)
 {
     struct state *s = w->state ? w->state : scan_alloc(w, sizeof *s);
     w->state = s;
@@ -59,7 +61,7 @@ static bool take(struct check_scan *w, const struct check_event *e)
         return scan_malformed(w, "unsupported :f for this model");
     if (e->value->kind != EDN_INTEGER)
         return scan_malformed(w, "queue elements must be integers");
-    struct element *element = scan_known(w, (uint64_t)e->value->integer, sizeof *element, &is_new);
+    struct element *element = scan_record(w, (uint64_t)e->value->integer, sizeof *element, &is_new);
     if (!element)
         return false;
     if (is_new) {
@@ -68,7 +70,7 @@ static bool take(struct check_scan *w, const struct check_event *e)
         if (!is_enqueue)
             return scan_violation(w, "element never enqueued", "%" PRId64, element->number);
     }
-    return is_enqueue ? enqueue_take(w, e, element) : dequeue_take(w, e, element);
+    return is_enqueue ? enqueue_check(w, e, element) : dequeue_check(w, e, element);
 }
 
 static int out_order(const void *a, const void *b)
@@ -94,15 +96,15 @@ static bool finish(struct check_scan *w)
 {
     size_t count = 0;
     bool is_left = false;
-    struct element **outs = scan_alloc(w, (w->known.count + 1) * sizeof *outs);
+    struct element **outs = scan_alloc(w, (w->records.count + 1) * sizeof *outs);
     if (!outs)
         return false;
     const struct state *s = w->state;
     for (struct element *e = s ? s->elements : NULL; e; e = e->next) {
-        bool is_inside = e->is_in && !e->is_out && !e->may_be_out;
-        if (is_inside && s->is_empty)
+        bool is_queued = e->was_enqueued && !e->was_dequeued && !e->maybe_dequeued;
+        if (is_queued && s->is_empty)
             return scan_violation(w, "element lost", "%" PRId64 " was never dequeued", e->number);
-        is_left = is_left || is_inside;
+        is_left = is_left || is_queued;
         if (e->in_revision > 0 && e->out_revision > 0)
             outs[count++] = e;
     }
@@ -112,6 +114,6 @@ static bool finish(struct check_scan *w)
 
 const struct check_scan_model check_scan_queue = {
     .name = "queue",
-    .take = take,
+    .step = step,
     .finish = finish,
 };

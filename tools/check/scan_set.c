@@ -8,9 +8,9 @@
 struct element {
     struct element *next; /* in the same set */
     int64_t number;
-    bool is_known; /* definitely present since event known_i */
+    bool is_present; /* definitely present since event present_i */
     bool has_failed;
-    uint64_t known_i;
+    uint64_t present_i;
     uint64_t read_i; /* the last read that returned it; 0: none */
 };
 
@@ -21,7 +21,7 @@ struct set {
 };
 
 /* Returns whether both numbers fit in an element's ID. */
-static bool are_small(int64_t set, int64_t element)
+static bool fit_in_id(int64_t set, int64_t element)
 {
     return ((uint64_t)set | (uint64_t)element) >> 32 == 0;
 }
@@ -31,7 +31,7 @@ static struct element *element_of(struct check_scan *w, struct set *set, int64_t
 {
     bool is_new;
     struct element *e =
-        scan_known(w, (uint64_t)set_number << 32 | (uint64_t)number, sizeof *e, &is_new);
+        scan_record(w, (uint64_t)set_number << 32 | (uint64_t)number, sizeof *e, &is_new);
     if (e && is_new) {
         *e = (struct element){ .next = set->elements, .number = number };
         set->elements = e;
@@ -42,7 +42,7 @@ static struct element *element_of(struct check_scan *w, struct set *set, int64_t
 /* Finds or creates a set. Returns NULL if out of memory. */
 static struct set *set_of(struct check_scan *w, int64_t number)
 {
-    struct set *set = scan_known(w, UINT64_MAX - (uint64_t)number, sizeof *set, NULL);
+    struct set *set = scan_record(w, UINT64_MAX - (uint64_t)number, sizeof *set, NULL);
     if (set && !set->is_listed) {
         *set = (struct set){ .next = w->state, .is_listed = true };
         w->state = set;
@@ -50,12 +50,12 @@ static struct set *set_of(struct check_scan *w, int64_t number)
     return set;
 }
 
-static bool add_take(struct check_scan *w, const struct check_event *e)
+static bool add_check(struct check_scan *w, const struct check_event *e)
 {
     int64_t at[2];
     if (!scan_numbers(w, e->value, 2, at))
         return false;
-    if (!are_small(at[0], at[1]))
+    if (!fit_in_id(at[0], at[1]))
         return scan_malformed(w, "numbers must be below 2^32");
     struct set *set = set_of(w, at[0]);
     struct element *element = set ? element_of(w, set, at[0], at[1]) : NULL;
@@ -65,17 +65,17 @@ static bool add_take(struct check_scan *w, const struct check_event *e)
     if (element->has_failed && element->read_i > 0)
         return scan_violation(w, "failed add seen", "element %" PRId64 " of set %" PRId64, at[1],
                               at[0]);
-    if (e->end == CHECK_OK && !element->is_known) {
-        element->is_known = true;
-        element->known_i = e->i;
+    if (e->end == CHECK_OK && !element->is_present) {
+        element->is_present = true;
+        element->present_i = e->i;
     }
     return true;
 }
 
-static bool read_take(struct check_scan *w, const struct check_event *e)
+static bool read_check(struct check_scan *w, const struct check_event *e)
 {
     const struct edn *number = edn_child(e->value, 0), *row = edn_child(e->value, 1);
-    if (!number || number->kind != EDN_INTEGER || !are_small(number->integer, 0) ||
+    if (!number || number->kind != EDN_INTEGER || !fit_in_id(number->integer, 0) ||
         !edn_is_collection(row))
         return scan_malformed(w, "the :value of a :read must be [set [element ...]]");
     struct set *set = set_of(w, number->integer);
@@ -83,8 +83,8 @@ static bool read_take(struct check_scan *w, const struct check_event *e)
         return false;
     for (const struct edn *each = row->first; each; each = each->next) {
         struct element *element =
-            map_get(&w->known, (uint64_t)number->integer << 32 | (uint64_t)each->integer);
-        if (each->kind != EDN_INTEGER || !are_small(0, each->integer) || !element)
+            map_get(&w->records, (uint64_t)number->integer << 32 | (uint64_t)each->integer);
+        if (each->kind != EDN_INTEGER || !fit_in_id(0, each->integer) || !element)
             return scan_violation(w, "element never added", "%.*s in set %" PRId64,
                                   (int)each->text.size, (const char *)each->text.data,
                                   number->integer);
@@ -98,31 +98,31 @@ static bool read_take(struct check_scan *w, const struct check_event *e)
     }
     for (struct element *each = set->elements; each; each = each->next) {
         bool is_read = each->read_i == e->i;
-        if (each->is_known && each->known_i < e->invoke_i && !is_read)
+        if (each->is_present && each->present_i < e->invoke_i && !is_read)
             return scan_violation(w, "element lost", "%" PRId64 " is missing from set %" PRId64,
                                   each->number, number->integer);
-        if (is_read && !each->is_known) {
-            each->is_known = true;
-            each->known_i = e->i;
+        if (is_read && !each->is_present) {
+            each->is_present = true;
+            each->present_i = e->i;
         }
     }
     return true;
 }
 
-static bool take(struct check_scan *w, const struct check_event *e)
+static bool step(struct check_scan *w, const struct check_event *e)
 {
     if (edn_is_keyword(e->f, "add"))
-        return add_take(w, e);
+        return add_check(w, e);
     if (!edn_is_keyword(e->f, "read"))
         return scan_malformed(w, "unsupported :f for this model");
-    return e->end != CHECK_OK || read_take(w, e);
+    return e->end != CHECK_OK || read_check(w, e);
 }
 
 static bool finish(struct check_scan *w)
 {
     for (const struct set *set = w->state; set; set = set->next) {
         for (const struct element *e = set->elements; e; e = e->next) {
-            if (e->is_known && e->read_i == 0)
+            if (e->is_present && e->read_i == 0)
                 return scan_inconclusive(w, "elements were added after the last read");
         }
     }
@@ -131,6 +131,6 @@ static bool finish(struct check_scan *w)
 
 const struct check_scan_model check_scan_set = {
     .name = "set",
-    .take = take,
+    .step = step,
     .finish = finish,
 };

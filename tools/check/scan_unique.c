@@ -21,7 +21,7 @@ static uint64_t process_id(uint64_t process)
     return UINT64_MAX - process;
 }
 
-static bool take(struct check_scan *w, const struct check_event *e)
+static bool step(struct check_scan *w, const struct check_event *e)
 {
     bool is_new;
     struct state *s = w->state ? w->state : scan_alloc(w, sizeof *s);
@@ -29,7 +29,7 @@ static bool take(struct check_scan *w, const struct check_event *e)
     if (!edn_is_keyword(e->f, "generate"))
         return scan_malformed(w, "unsupported :f for this model");
     struct invocation *invocation =
-        s ? scan_known(w, process_id(e->process), sizeof *invocation, NULL) : NULL;
+        s ? scan_record(w, process_id(e->process), sizeof *invocation, NULL) : NULL;
     if (!invocation)
         return false;
     if (e->end == CHECK_OPEN)
@@ -38,7 +38,7 @@ static bool take(struct check_scan *w, const struct check_event *e)
         return true;
     if (e->value->kind != EDN_INTEGER)
         return scan_malformed(w, "expected an integer");
-    struct number *number = scan_known(w, (uint64_t)e->value->integer, sizeof *number, &is_new);
+    struct number *number = scan_record(w, (uint64_t)e->value->integer, sizeof *number, &is_new);
     if (!number)
         return false;
     if (!is_new)
@@ -55,5 +55,5 @@ static bool take(struct check_scan *w, const struct check_event *e)
 
 const struct check_scan_model check_scan_unique = {
     .name = "unique",
-    .take = take,
+    .step = step,
 };

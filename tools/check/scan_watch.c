@@ -89,7 +89,7 @@ static bool write_begin(struct check_scan *w, struct state *s, const struct chec
         *to++ = (struct pair){ at[0], at[1] };
         if (at[1] == 0)
             continue;
-        struct value *value = scan_known(w, (uint64_t)at[1], sizeof *value, &is_new);
+        struct value *value = scan_record(w, (uint64_t)at[1], sizeof *value, &is_new);
         if (!value)
             return false;
         if (!is_new)
@@ -104,7 +104,7 @@ static bool write_end(struct check_scan *w, const struct check_event *e)
     int64_t at[2];
     if (!scan_numbers(w, edn_child(e->value, 0), 2, at))
         return false;
-    struct value *value = map_get(&w->known, (uint64_t)at[1]);
+    struct value *value = map_get(&w->records, (uint64_t)at[1]);
     if (!value)
         return scan_malformed(w, "completion does not match its invocation");
     struct write *write = value->write;
@@ -135,8 +135,8 @@ static bool has_pair(const struct edn *event, uint32_t count, const struct pair 
 }
 
 /* Checks the events of one revision, and advances *at past them. */
-static bool revision_take(struct check_scan *w, struct state *s, struct watcher *watcher,
-                          const struct edn **at)
+static bool revision_check(struct check_scan *w, struct state *s, struct watcher *watcher,
+                           const struct edn **at)
 {
     const struct edn *first = *at;
     struct write *write = NULL;
@@ -147,7 +147,7 @@ static bool revision_take(struct check_scan *w, struct state *s, struct watcher 
             return false;
         if (count > 0 && event[0] != revision)
             break;
-        const struct value *value = map_get(&w->known, (uint64_t)event[2]);
+        const struct value *value = map_get(&w->records, (uint64_t)event[2]);
         count++;
         revision = event[0];
         if (revision <= watcher->newest)
@@ -188,7 +188,7 @@ static bool revision_take(struct check_scan *w, struct state *s, struct watcher 
     return true;
 }
 
-static bool skip_take(struct check_scan *w, struct watcher *watcher, const struct check_event *e)
+static bool skip_check(struct check_scan *w, struct watcher *watcher, const struct check_event *e)
 {
     struct skip *skip = scan_alloc(w, sizeof *skip);
     if (!skip || e->value->kind != EDN_INTEGER)
@@ -200,7 +200,7 @@ static bool skip_take(struct check_scan *w, struct watcher *watcher, const struc
     return true;
 }
 
-static bool take(struct check_scan *w, const struct check_event *e)
+static bool step(struct check_scan *w, const struct check_event *e)
 {
     struct state *s = w->state ? w->state : scan_alloc(w, sizeof *s);
     w->state = s;
@@ -217,10 +217,10 @@ static bool take(struct check_scan *w, const struct check_event *e)
     if (e->end != CHECK_OK)
         return true;
     if (is_skip)
-        return skip_take(w, watcher, e);
+        return skip_check(w, watcher, e);
     const struct edn *at = e->value->first;
     while (at) {
-        if (!revision_take(w, s, watcher, &at))
+        if (!revision_check(w, s, watcher, &at))
             return false;
     }
     return true;
@@ -255,6 +255,6 @@ static bool finish(struct check_scan *w)
 
 const struct check_scan_model check_scan_watch = {
     .name = "watch",
-    .take = take,
+    .step = step,
     .finish = finish,
 };

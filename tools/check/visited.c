@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 
-enum { SLOTS_FIRST = 1024, HEADER_WORDS = 3 };
+enum { SLOTS_INITIAL = 1024, HEADER_WORDS = 3 };
 
 static bool bits_open(struct check_bits *b, size_t count)
 {
@@ -40,7 +40,7 @@ void check_bits_clear(struct check_bits *b, size_t i)
 bool check_visited_open(struct check_visited *t, size_t known_count, size_t unknown_count,
                         size_t bytes_max)
 {
-    *t = (struct check_visited){ .bytes_max = bytes_max, .slot_count = SLOTS_FIRST };
+    *t = (struct check_visited){ .bytes_max = bytes_max, .slot_count = SLOTS_INITIAL };
     t->slots = calloc(t->slot_count, sizeof *t->slots);
     if (t->slots && bits_open(&t->known, known_count) && bits_open(&t->unknown, unknown_count)) {
         t->scratch = malloc((HEADER_WORDS + t->known.word_count + t->unknown.word_count) *
@@ -57,7 +57,7 @@ void check_visited_close(struct check_visited *t)
     free(t->known.words);
     free(t->unknown.words);
     free(t->scratch);
-    free(t->kept);
+    free(t->stored);
     free(t->slots);
     *t = (struct check_visited){ 0 };
 }
@@ -77,16 +77,16 @@ static size_t configuration(struct check_visited *t, uint64_t state)
     return HEADER_WORDS + known + unknown;
 }
 
-static struct slice kept_at(const struct check_visited *t, size_t place)
+static struct slice stored_at(const struct check_visited *t, size_t place)
 {
-    return slice_of(t->kept + place + 1, t->kept[place] * sizeof *t->kept);
+    return slice_of(t->stored + place + 1, t->stored[place] * sizeof *t->stored);
 }
 
 static size_t slot_of(const size_t *slots, size_t slot_count, const struct check_visited *t,
                       struct slice bytes)
 {
     size_t i = checksum(bytes, 0) & (slot_count - 1);
-    while (slots[i] != 0 && !slice_equal(kept_at(t, slots[i] - 1), bytes))
+    while (slots[i] != 0 && !slice_equal(stored_at(t, slots[i] - 1), bytes))
         i = (i + 1) & (slot_count - 1);
     return i;
 }
@@ -101,7 +101,7 @@ static bool slots_grow(struct check_visited *t)
         return false;
     for (size_t i = 0; i < t->slot_count; i++) {
         if (t->slots[i] != 0)
-            slots[slot_of(slots, slot_count, t, kept_at(t, t->slots[i] - 1))] = t->slots[i];
+            slots[slot_of(slots, slot_count, t, stored_at(t, t->slots[i] - 1))] = t->slots[i];
     }
     free(t->slots);
     t->slots = slots;
@@ -116,23 +116,23 @@ enum check_visited_result check_visited_add(struct check_visited *t, uint64_t st
     size_t slot = slot_of(t->slots, t->slot_count, t, bytes);
     if (t->slots[slot] != 0)
         return CHECK_VISITED_ALREADY;
-    if ((t->kept_words + words + 1) * sizeof *t->kept + t->slot_count * sizeof *t->slots >
+    if ((t->stored_words + words + 1) * sizeof *t->stored + t->slot_count * sizeof *t->slots >
             t->bytes_max ||
-        !ARRAY_RESERVE(t->kept, t->kept_capacity, t->kept_words + words + 1))
+        !ARRAY_RESERVE(t->stored, t->stored_cap, t->stored_words + words + 1))
         return CHECK_VISITED_FULL;
-    t->slots[slot] = t->kept_words + 1;
-    t->kept[t->kept_words] = words;
-    memcpy(t->kept + t->kept_words + 1, t->scratch, bytes.size);
-    t->kept_words += words + 1;
+    t->slots[slot] = t->stored_words + 1;
+    t->stored[t->stored_words] = words;
+    memcpy(t->stored + t->stored_words + 1, t->scratch, bytes.size);
+    t->stored_words += words + 1;
     t->count++;
     return slots_grow(t) ? CHECK_VISITED_NEW : CHECK_VISITED_FULL;
 }
 
 bool check_visited_next_state(const struct check_visited *t, size_t *position, uint64_t *ret_state)
 {
-    if (*position >= t->kept_words)
+    if (*position >= t->stored_words)
         return false;
-    *ret_state = t->kept[*position + 1];
-    *position += t->kept[*position] + 1;
+    *ret_state = t->stored[*position + 1];
+    *position += t->stored[*position] + 1;
     return true;
 }

@@ -24,9 +24,9 @@ struct check_visited {
     struct check_bits known;
     struct check_bits unknown;
     uint64_t *scratch;
-    uint64_t *kept; /* configurations, each as its size in words and then the words */
-    size_t kept_words;
-    size_t kept_capacity;
+    uint64_t *stored; /* configurations, each as its size in words and then the words */
+    size_t stored_words;
+    size_t stored_cap;
     size_t *slots; /* 1 + position in kept; 0: empty */
     size_t slot_count;
     size_t count;

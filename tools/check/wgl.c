@@ -289,7 +289,7 @@ struct window {
     size_t count;   /* number of ops that begin before that */
     uint64_t states[WINDOW_STATES_MAX];
     size_t state_count;
-    struct check_wgl_op *part;
+    struct check_wgl_op *subset;
     uint64_t steps_left;
 };
 
@@ -313,15 +313,15 @@ static bool states_gather(struct window *w, const struct check_visited *visited)
 
 /* Selects the operations that end after `from`, and returns their number. Those that end after the
  * stuck one are treated as having an unknown outcome. */
-static size_t window_take(const struct window *w, uint64_t from)
+static size_t window_select(const struct window *w, uint64_t from)
 {
     size_t count = 0;
     for (size_t i = 0; i < w->count; i++) {
         if (w->ops[i].end_i <= from)
             continue;
-        w->part[count] = w->ops[i];
-        if (w->part[count].end_i > w->end_i)
-            w->part[count].end_i = UINT64_MAX;
+        w->subset[count] = w->ops[i];
+        if (w->subset[count].end_i > w->end_i)
+            w->subset[count].end_i = UINT64_MAX;
         count++;
     }
     return count;
@@ -329,10 +329,10 @@ static size_t window_take(const struct window *w, uint64_t from)
 
 static bool window_fails(struct window *w, uint64_t from)
 {
-    size_t count = window_take(w, from);
+    size_t count = window_select(w, from);
     bool fails = count <= WINDOW_OPS_MAX;
     for (size_t i = 0; fails && i < w->state_count; i++) {
-        struct search s = { .ops = w->part, .count = count, .model = w->model };
+        struct search s = { .ops = w->subset, .count = count, .model = w->model };
         const struct check_wgl_budget budget = { .steps_max = w->steps_left,
                                                  .memory_bytes = WINDOW_MEMORY_BYTES };
         fails = search_open(&s, &budget) && search_run(&s, w->states[i]) == CHECK_INVALID;
@@ -352,8 +352,8 @@ static void window_find(const struct search *s, struct check_wgl_result *result)
     while (w.count < s->count && s->ops[w.count].invoke_i < w.end_i)
         w.count++;
     result->window_count = w.count;
-    w.part = malloc((w.count + 1) * sizeof *w.part);
-    if (w.part && states_gather(&w, &s->visited)) {
+    w.subset = malloc((w.count + 1) * sizeof *w.subset);
+    if (w.subset && states_gather(&w, &s->visited)) {
         uint64_t fails = 0, holds = w.end_i;
         while (holds - fails > 1) {
             uint64_t middle = fails + (holds - fails) / 2;
@@ -363,9 +363,9 @@ static void window_find(const struct search *s, struct check_wgl_result *result)
                 holds = middle;
         }
         result->window_i = fails;
-        result->window_count = window_take(&w, fails);
+        result->window_count = window_select(&w, fails);
     }
-    free(w.part);
+    free(w.subset);
 }
 
 /* Runs one search, with one candidate order. */

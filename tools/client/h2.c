@@ -65,7 +65,7 @@ static bool response_reserve(struct client_h2 *h2, size_t more)
     buffer_consume(&h2->response, call->taken_bytes);
     call->taken_bytes = 0;
     size_t needed = h2->response.size + more;
-    if (needed > call->receive_bytes_max + CLIENT_FRAME_HEADER_BYTES + READ_BYTES) {
+    if (needed > call->receive_bytes_max + CLIENT_PREFIX_BYTES + READ_BYTES) {
         call->too_large = true;
         return false;
     }

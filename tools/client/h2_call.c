@@ -101,12 +101,12 @@ bool client_h2_send(struct client_h2 *h2, struct slice message, bool is_last)
         return false;
     buffer_consume(&h2->request, call->sent_bytes);
     call->sent_bytes = 0;
-    uint8_t *to = buffer_extend(&h2->request, CLIENT_FRAME_HEADER_BYTES + message.size);
+    uint8_t *to = buffer_extend(&h2->request, CLIENT_PREFIX_BYTES + message.size);
     if (to == NULL)
         return false;
     to[0] = 0;
     put_be32(to + 1, (uint32_t)message.size);
-    slice_copy(to + CLIENT_FRAME_HEADER_BYTES, message);
+    slice_copy(to + CLIENT_PREFIX_BYTES, message);
     call->request_ends = is_last;
     if (call->is_deferred &&
         nghttp2_session_resume_data(h2->session, call->stream_id) == NGHTTP2_ERR_NOMEM)
@@ -121,10 +121,10 @@ bool client_h2_send(struct client_h2 *h2, struct slice message, bool is_last)
 bool client_h2_has_message(const struct client_h2 *h2)
 {
     size_t left = h2->response.size - h2->call.taken_bytes;
-    if (left < CLIENT_FRAME_HEADER_BYTES)
+    if (left < CLIENT_PREFIX_BYTES)
         return false;
     uint32_t size = get_be32(h2->response.data + h2->call.taken_bytes + 1);
-    return size > h2->call.receive_bytes_max || left - CLIENT_FRAME_HEADER_BYTES >= size;
+    return size > h2->call.receive_bytes_max || left - CLIENT_PREFIX_BYTES >= size;
 }
 
 static bool message_take(struct client_h2 *h2, struct slice *ret_message)
@@ -137,8 +137,8 @@ static bool message_take(struct client_h2 *h2, struct slice *ret_message)
         h2->call.too_large = true;
         return false;
     }
-    h2->call.taken_bytes += CLIENT_FRAME_HEADER_BYTES + size;
-    *ret_message = slice_of(frame + CLIENT_FRAME_HEADER_BYTES, size);
+    h2->call.taken_bytes += CLIENT_PREFIX_BYTES + size;
+    *ret_message = slice_of(frame + CLIENT_PREFIX_BYTES, size);
     return true;
 }
 
@@ -268,7 +268,7 @@ static void message_check(const struct client_h2 *h2, struct slice message,
     else if (message.data == NULL || h2->call.taken_bytes != h2->response.size)
         client_error_set(&result->error, GRPC_INTERNAL,
                          "the server's message has the wrong length");
-    else if (message.data[-CLIENT_FRAME_HEADER_BYTES] != 0)
+    else if (message.data[-CLIENT_PREFIX_BYTES] != 0)
         client_error_set(&result->error, GRPC_INTERNAL,
                          "the server's message is unexpectedly compressed");
     else

@@ -8,7 +8,7 @@
 #include "tools/client/h2.h"
 
 enum {
-    CLIENT_FRAME_HEADER_BYTES = 5, /* gRPC's frame header: compressed flag, big-endian length */
+    CLIENT_PREFIX_BYTES = 5, /* gRPC's frame header: compressed flag, big-endian length */
     CLIENT_AUTHORITY_BYTES_MAX = 320,
 };
 

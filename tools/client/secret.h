@@ -8,7 +8,7 @@
 #include "base/slice.h"
 
 /* Returns a copy of `text`, a NUL-terminated argument of main, and blanks the original after the
- * first `mark`, or entirely if `mark` is 0. */
-struct slice secret_take(struct slice text, char mark);
+ * first `delim`, or entirely if `delim` is 0. */
+struct slice secret_take(struct slice text, char delim);
 
 #endif

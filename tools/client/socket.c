@@ -46,7 +46,7 @@ static bool out_flush(struct client_socket *s)
     return true;
 }
 
-static bool out_load(struct client_socket *s)
+static bool out_fill(struct client_socket *s)
 {
     errno = ENOMEM;
     return s->ops->drain(s->state, &s->out) && out_flush(s);
@@ -71,7 +71,7 @@ enum wire_handshake client_socket_handshake(struct client_socket *s)
     for (;;) {
         enum wire_handshake handshake_state = s->ops->handshake(s->state);
         /* A handshake fits in any socket's send buffer. */
-        if (!out_load(s))
+        if (!out_fill(s))
             return WIRE_HANDSHAKE_FAILED;
         if (handshake_state != WIRE_HANDSHAKE_PENDING)
             return handshake_state;
@@ -101,7 +101,7 @@ ssize_t client_socket_send(struct client_socket *s, const void *bytes, size_t si
             return -1;
         }
         s->accepted = chunk;
-        if (!out_load(s))
+        if (!out_fill(s))
             return -1;
     }
     size_t accepted = s->accepted;

@@ -45,8 +45,8 @@ static void print_value_flags(FILE *out)
 /* The parts of the script that differ between the two shells. */
 struct shell {
     const char *name;
-    const char *head;    /* up to the loop over the words before the current one */
-    const char *propose; /* offers the words in `found` */
+    const char *prologue; /* up to the loop over the words before the current one */
+    const char *epilogue; /* offers the words in `found` */
 };
 
 static const struct shell shells[] = {
@@ -75,7 +75,7 @@ static const struct shell shells[] = {
 
 static void print_script(FILE *out, const struct shell *shell)
 {
-    fputs(shell->head, out);
+    fputs(shell->prologue, out);
     fputs("        [[ $word == -* || ' ", out);
     print_value_flags(out);
     fputs("' == *\" $before \"* ]] || typed+=\"$word \"\n"
@@ -100,7 +100,7 @@ static void print_script(FILE *out, const struct shell *shell)
     fputs("    *) found='", out);
     print_words(out, slice_of(NULL, 0));
     fputs("' ;;\n    esac\n", out);
-    fputs(shell->propose, out);
+    fputs(shell->epilogue, out);
 }
 
 static enum ctl_exit completion_run(struct ctl *ctl)

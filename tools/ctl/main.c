@@ -13,13 +13,9 @@ enum { WORD_COUNT_MAX = 1024 };
 
 static bool format_choose(struct ctl *ctl, struct ctl_error *ret_error)
 {
-    static const char *const names[CTL_FORMAT_COUNT] = {
-        [CTL_SIMPLE] = "simple", [CTL_JSON] = "json",         [CTL_FIELDS] = "fields",
-        [CTL_TABLE] = "table",   [CTL_PROTOBUF] = "protobuf",
-    };
     struct slice wanted = ctl_flag_slice(&ctl->args, &ctl_write_out_flag);
     for (ctl->format = 0; ctl->format < CTL_FORMAT_COUNT; ctl->format++) {
-        if (slice_is_text(wanted, names[ctl->format]))
+        if (slice_is_text(wanted, ctl_format_names[ctl->format]))
             return true;
     }
     return ctl_fail(ret_error, CTL_EXIT_BAD_FEATURE, "unsupported output format");
@@ -30,7 +26,7 @@ static void debug_print(const struct ctl *ctl)
     for (size_t i = 0; i < ctl_global_flags.count; i++) {
         const struct flag *flag = ctl_global_flags.flags[i];
         char name[FLAG_NAME_BYTES_MAX + 1];
-        flag_variable(flag, name);
+        flag_env_name(flag, name);
         fprintf(stderr, "HOLDFASTCTL_%s=%s\n", name, ctl_flag_text(&ctl->args, flag));
     }
 }

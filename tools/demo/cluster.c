@@ -6,7 +6,7 @@
 #include "tools/demo/demo.h"
 
 /* A killed node stays down long enough for the user to see that the others keep serving. */
-enum { LOST_MS = 10000 };
+enum { DOWN_MS = 10000 };
 
 static const uint16_t default_ports[DEMO_NODE_COUNT] = { 2379, 22379, 32379 };
 
@@ -35,16 +35,16 @@ static void print_overview(const struct demo_nodes *nodes, const struct demo_nod
     fflush(stdout);
 }
 
-/* Restarts a node LOST_MS after the user killed it. *lost_ms is when it was found dead, or 0.
+/* Restarts a node DOWN_MS after the user killed it. *down_ms is when it was found dead, or 0.
  * Returns false if it cannot be started. */
-static bool restart_if_due(struct demo_nodes *nodes, struct demo_node *node, uint64_t *lost_ms)
+static bool restart_if_due(struct demo_nodes *nodes, struct demo_node *node, uint64_t *down_ms)
 {
     if (node->pid != 0 && !demo_node_is_alive(node)) {
         demo_print(DEMO_BAD, "%s is down; the others keep serving, and it restarts in %d seconds",
-                   node->name, LOST_MS / 1000);
-        *lost_ms = clock_now_ms();
+                   node->name, DOWN_MS / 1000);
+        *down_ms = clock_now_ms();
     }
-    if (node->pid != 0 || clock_now_ms() - *lost_ms < LOST_MS)
+    if (node->pid != 0 || clock_now_ms() - *down_ms < DOWN_MS)
         return true;
     if (!demo_node_start(nodes, node))
         return false;
@@ -54,7 +54,7 @@ static bool restart_if_due(struct demo_nodes *nodes, struct demo_node *node, uin
 
 int demo_cluster_run(struct demo_nodes *nodes)
 {
-    uint64_t term = 0, lost_ms[DEMO_NODE_COUNT] = { 0 };
+    uint64_t term = 0, down_ms[DEMO_NODE_COUNT] = { 0 };
     for (size_t i = 0; i < DEMO_NODE_COUNT; i++) {
         if (!demo_node_start(nodes, &nodes->items[i]))
             return EXIT_FAILURE;
@@ -65,7 +65,7 @@ int demo_cluster_run(struct demo_nodes *nodes)
     print_overview(nodes, leader);
     while (!demo_is_interrupted()) {
         for (size_t i = 0; i < DEMO_NODE_COUNT; i++) {
-            if (!restart_if_due(nodes, &nodes->items[i], &lost_ms[i]))
+            if (!restart_if_due(nodes, &nodes->items[i], &down_ms[i]))
                 return EXIT_FAILURE;
         }
         demo_wait_signal();

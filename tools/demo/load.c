@@ -84,7 +84,7 @@ static bool outcome_count(struct demo_load *load, bool acknowledged)
     } else {
         load->unknown_count++;
     }
-    bool continues = !load->stops;
+    bool continues = !load->is_stopping;
     pthread_mutex_unlock(&load->lock);
     return continues;
 }
@@ -154,7 +154,7 @@ uint64_t demo_load_gap_ms(struct demo_load *load)
 void demo_load_stop(struct demo_load *load)
 {
     pthread_mutex_lock(&load->lock);
-    load->stops = true;
+    load->is_stopping = true;
     pthread_mutex_unlock(&load->lock);
     for (size_t i = 0; i < DEMO_WRITER_COUNT; i++) {
         if (load->writers[i].is_running)

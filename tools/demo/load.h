@@ -30,7 +30,7 @@ struct demo_load {
     const struct demo_nodes *nodes;
     struct demo_writer writers[DEMO_WRITER_COUNT];
     pthread_mutex_t lock; /* guards the fields below */
-    bool stops;
+    bool is_stopping;
     uint64_t acknowledged_count;
     uint64_t unknown_count; /* not acknowledged, and possibly written */
     uint64_t last_us;       /* time of the last acknowledgement */

@@ -152,14 +152,14 @@ static bool step_kill_leader(struct demo_nodes *nodes, struct demo_load *load,
 }
 
 static bool step_kill_follower(struct demo_nodes *nodes, struct demo_load *load,
-                               const struct demo_node *spared, struct demo_node **ret_killed)
+                               const struct demo_node *excluded, struct demo_node **ret_killed)
 {
     uint64_t term = 0;
     struct demo_node *leader = await_leader(nodes, &term);
     struct demo_node *follower = NULL;
     for (size_t i = 0; i < DEMO_NODE_COUNT && leader != NULL; i++) {
         struct demo_node *node = &nodes->items[i];
-        if (node != leader && (follower == NULL || follower == spared))
+        if (node != leader && (follower == NULL || follower == excluded))
             follower = node;
     }
     if (follower == NULL)

@@ -13,7 +13,7 @@
 void anomaly_begin(struct anomaly *anomaly)
 {
     anomaly_done(anomaly);
-    anomaly->rest = buffer_growable(BUFFER_UNCAPPED); /* rows_read bounds it */
+    anomaly->partial = buffer_growable(BUFFER_UNCAPPED); /* rows_read bounds it */
     anomaly->profile = malloc(sizeof *anomaly->profile);
     if (anomaly->profile != NULL)
         profile_init(anomaly->profile);
@@ -22,7 +22,7 @@ void anomaly_begin(struct anomaly *anomaly)
 void anomaly_done(struct anomaly *anomaly)
 {
     free(anomaly->profile);
-    buffer_done(&anomaly->rest);
+    buffer_done(&anomaly->partial);
     *anomaly = (struct anomaly){ 0 };
 }
 
@@ -51,12 +51,12 @@ static size_t row_read(struct anomaly *anomaly, struct slice rows)
 
 static bool rows_read(struct anomaly *anomaly, struct slice rows)
 {
-    if (!buffer_add(&anomaly->rest, rows))
+    if (!buffer_add(&anomaly->partial, rows))
         return false;
-    struct slice left = buffer_slice(&anomaly->rest);
+    struct slice left = buffer_slice(&anomaly->partial);
     for (size_t size = row_read(anomaly, left); size > 0; size = row_read(anomaly, left))
         left = slice_of(left.data + size, left.size - size);
-    buffer_consume(&anomaly->rest, anomaly->rest.size - left.size);
+    buffer_consume(&anomaly->partial, anomaly->partial.size - left.size);
     return left.size <= SNAPSHOT_ROW_HEADER_BYTES + REV_TREE_RECORD_BYTES_MAX;
 }
 
@@ -77,7 +77,7 @@ void anomaly_read(struct anomaly *anomaly, struct slice chunks)
         anomaly_done(anomaly); /* a partial profile would look like mass deletion */
 }
 
-/* ---- stored profiles ---- */
+/* ---- stored profiles: key statistics, one per base backup (profile.h) ---- */
 
 static struct object_path profile_name(const struct timeline_id *timeline, uint64_t index)
 {
@@ -202,7 +202,8 @@ bool anomaly_end(struct anomaly *anomaly, struct repository *r, const struct bas
         profile_end(anomaly->profile);
     anomaly->has_ended = true;
     struct backup_keys none = { 0 };
-    struct backup_keys keys = repository_keys(r) != NULL ? keys_with_own(repository_keys(r)) : none;
+    struct backup_keys keys =
+        repository_keys(r) != NULL ? keys_with_self(repository_keys(r)) : none;
     struct profile *before = malloc(sizeof *before);
     struct base previous;
     struct error cause;
@@ -211,7 +212,7 @@ bool anomaly_end(struct anomaly *anomaly, struct repository *r, const struct bas
         fetch_base_newest(r, &base->timeline, base->pos.index, &previous, &cause) == FETCH_OK &&
         profile_get(r, &keys, &base->timeline, previous.pos.index, before, &revision)) {
         anomaly->finding = profile_compare_all(before, anomaly->profile, &anomaly->others);
-        profile_learn(before, anomaly->profile);
+        profile_baseline_update(before, anomaly->profile);
         if (anomaly->finding.verdict != PROFILE_NORMAL)
             restore_point_create(anomaly, r, base, revision, previous.pos.index);
     }

@@ -19,7 +19,7 @@
 
 struct anomaly {
     struct profile *profile; /* NULL: out of memory, so nothing is compared */
-    struct buffer rest;      /* the start of a row that continues in the next chunk */
+    struct buffer partial;   /* the start of a row that continues in the next chunk */
     bool has_ended;
     struct profile_finding finding; /* the worst */
     struct profile_findings others;

@@ -33,7 +33,7 @@ enum upload_step {
 struct upload {
     struct repository_job job;
     enum upload_step step;
-    bool is_dropped; /* no longer needed: it stops at the next step */
+    bool is_cancelled; /* no longer needed: it stops at the next step */
     struct timeline_record timeline;
     bool begins_timeline;
     bool is_superseded; /* the timeline was not started, because this cluster is fenced */
@@ -84,13 +84,13 @@ struct scan_result {
     struct error why;
     struct history_id history; /* from the timeline record */
     struct segment last;       /* the newest segment up to the slot, or the timeline's start */
-    bool has_all;              /* no segment has been lost since the last scan */
+    bool is_complete;          /* no segment has been lost since the last scan */
     bool has_base;             /* a base backup at least as recent as the slot's */
     struct base base;          /* the newest base backup, if has_base */
     uint64_t verified_ms;      /* time of the last verification, or the timeline's start */
     bool is_superseded;        /* valid even if the job has failed */
     bool is_checked;           /* likewise: the fence check has completed */
-    bool knows_alarm;          /* the anomaly alarms could be read */
+    bool is_alarm_read;        /* the anomaly alarms could be read */
     struct anomaly_alarm alarm;
     struct error why_not_current; /* unset: readers choose this timeline */
 };
@@ -134,9 +134,9 @@ struct ship {
     bool is_slot_only;        /* `segment` has only slot updates */
     struct segment slot_only; /* the last such segment after the slot; last.index 0: none */
     struct segment theirs;    /* the segment found under the name of ours */
-    bool is_taken;            /* the name was occupied */
+    bool has_conflict;        /* the name was occupied */
     uint64_t begin_index;     /* the log restarts after this entry; 0: it is contiguous */
-    uint64_t known_index;     /* the slot's index at the last scan */
+    uint64_t slot_index;      /* the slot's index at the last scan */
     bool is_after_gap;        /* not uploaded, because the previous segment is missing */
     uint64_t own_checksum;    /* of our entries up to the log's next index */
     struct read leader_read;  /* confirms leadership with a quorum */

@@ -31,8 +31,8 @@ static bool on_segment_name(void *owner, const struct repository_entry *entry)
 static bool segment_find(struct repository_job *job, const struct timeline_id *timeline,
                          const struct scan_target *expected, struct last_segment *ret_last)
 {
-    enum { BACK = 4 * LOG_READER_ENTRIES_MAX };
-    uint64_t from = expected->slot.index > BACK ? expected->slot.index - BACK : 0;
+    enum { LOOKBACK = 4 * LOG_READER_ENTRIES_MAX };
+    uint64_t from = expected->slot.index > LOOKBACK ? expected->slot.index - LOOKBACK : 0;
     if (expected->since.first_index > 0 && expected->since.first_index <= from)
         from = expected->since.first_index - 1;
     struct object_path dir = path_dir(timeline, "log");
@@ -81,7 +81,7 @@ static bool on_inherited_name(void *owner, const struct repository_entry *entry)
 static bool inherited_gap_find(struct repository_job *job, const struct timeline_id *timeline,
                                const struct scan_target *expected, struct scan_result *found)
 {
-    if (expected->scan_count != 1 || !found->has_base || !found->has_all)
+    if (expected->scan_count != 1 || !found->has_base || !found->is_complete)
         return true;
     struct inherited i = { .until_index = expected->since.first_index };
     uint64_t base_index = found->base.pos.index;
@@ -89,7 +89,7 @@ static bool inherited_gap_find(struct repository_job *job, const struct timeline
                         path_segment(timeline, base_index).text, on_inherited_name,
                         &i) != REPOSITORY_OK)
         return repository_job_fail(job);
-    for (size_t back = 1; back < i.count && back < INHERITED_MAX && found->has_all; back++) {
+    for (size_t back = 1; back < i.count && back < INHERITED_MAX && found->is_complete; back++) {
         struct segment head;
         uint64_t next_index = i.first_indexes[(i.count - back) % INHERITED_MAX];
         uint64_t first_index = i.first_indexes[(i.count - back - 1) % INHERITED_MAX];
@@ -97,7 +97,7 @@ static bool inherited_gap_find(struct repository_job *job, const struct timeline
             fetch_segment_header(job->repository, timeline, first_index, &head, &job->error);
         if (err != FETCH_OK) /* it may have been merged into a bundle meanwhile */
             return err != FETCH_FAILED;
-        found->has_all = head.last.index + 1 >= next_index;
+        found->is_complete = head.last.index + 1 >= next_index;
     }
     return true;
 }
@@ -130,10 +130,10 @@ static bool fence_find(struct repository_job *job, const struct timeline_id *id,
                        struct scan_result *found)
 {
     struct timelines t;
-    bool is_complete = timelines_read(&t, job->repository, id->cluster_id, &job->error);
+    bool is_readable = timelines_read(&t, job->repository, id->cluster_id, &job->error);
     found->is_superseded = timelines_is_superseded(&t, id);
-    found->is_checked = is_complete || found->is_superseded;
-    if (is_complete && !found->is_superseded && timelines_find(&t, id))
+    found->is_checked = is_readable || found->is_superseded;
+    if (is_readable && !found->is_superseded && timelines_find(&t, id))
         current_check(job, &t, id, &found->why_not_current);
     timelines_done(&t);
     return found->is_checked;
@@ -155,9 +155,10 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
             !base_find(job, id, expected->slot.base_index, ret_found))
             return false;
         struct error error; /* an unreadable restore point must not stop archiving */
-        ret_found->knows_alarm = anomaly_alarm_find(job->repository, id, &ret_found->alarm, &error);
-        ret_found->has_all = (expected->since.first_index == 0 || last.has_since) &&
-                             last.new_segments >= expected->new_segments;
+        ret_found->is_alarm_read =
+            anomaly_alarm_find(job->repository, id, &ret_found->alarm, &error);
+        ret_found->is_complete = (expected->since.first_index == 0 || last.has_since) &&
+                                 last.new_segments >= expected->new_segments;
         if (!inherited_gap_find(job, id, expected, ret_found))
             return false;
         ret_found->history = timeline.history;
@@ -180,7 +181,7 @@ void observed_update(struct observed_state *observed, const struct scan_target *
     uint64_t index = found->last.last.index;
     if (base_index > observed->base_index)
         observed->has_loss = false;
-    observed->has_loss |= expected->slot.base_index > 0 && !(has_base && found->has_all);
+    observed->has_loss |= expected->slot.base_index > 0 && !(has_base && found->is_complete);
     observed->base_index = base_index;
     observed->due_index = index < expected->slot.index && base_index < expected->slot.index
                               ? expected->slot.index
@@ -188,7 +189,7 @@ void observed_update(struct observed_state *observed, const struct scan_target *
     observed->until_ms = has_base ? found->base.wall_ms : 0;
     if (has_base && !observed->has_loss && index > base_index)
         observed->until_ms = found->last.wall_max_ms;
-    if (found->knows_alarm)
+    if (found->is_alarm_read)
         observed->has_alarm = found->alarm.revision > 0;
 }
 

@@ -155,7 +155,7 @@ static void begin_turn(struct archive *a)
     if (begin == u->base.pos.index)
         s->previous.revision = u->base.revision;
     s->begin_index = begin;
-    s->known_index = 0;
+    s->slot_index = 0;
     if (!ship_from(a, begin + 1))
         return; /* retried in the next turn */
     a->options.begins_timeline = false;
@@ -187,8 +187,7 @@ void ship_raise_moved(struct archive *a)
     node_submit(a->options.node, &a->moved_request);
 }
 
-/* Call before a job that checks the fence. The job does not run if the repository cannot be opened.
- */
+/* Call before a job that checks the fence, which is skipped if the repository cannot be opened. */
 static void fence_begin(struct ship *s, uint64_t now_ms)
 {
     s->found.is_checked = false;
@@ -223,7 +222,7 @@ static void losses_report(struct archive *a)
 {
     const struct ship *s = &a->ship;
     bool lacks_base = !s->found.has_base && a->wanted.base_index > 0;
-    if (s->found.has_all && !lacks_base)
+    if (s->found.is_complete && !lacks_base)
         return;
     LOG_WARNF("the repository has lost files; taking a new base backup",
               log_text("timeline", s->timeline.name),
@@ -270,7 +269,7 @@ static void on_scanned(struct repository_job *job, bool ok)
     }
     s->previous = s->found.last;
     s->begin_index = 0;
-    s->known_index = slot->index;
+    s->slot_index = slot->index;
     a->verified_ms = s->found.verified_ms;
     base_adopt(a);
     losses_report(a);
@@ -286,7 +285,7 @@ static void scan_turn(struct archive *a, uint64_t now_ms)
     struct ship *s = &a->ship;
     const struct replication_slot *slot = archive_slot(a);
     if (node_machine_state(a->options.node)->applied.term != s->term)
-        return; /* the history ID may be about to change */
+        return; /* a restore or promotion may be about to change the history ID */
     if (now_ms < s->resume_ms && is_fenced(a)) {
         if (s->resume_ms < a->wake_ms)
             a->wake_ms = s->resume_ms;
@@ -313,12 +312,12 @@ static void scan_turn(struct archive *a, uint64_t now_ms)
 static bool gap_find(struct repository_job *job)
 {
     struct ship *s = &archive_of(job)->ship;
-    struct segment there;
+    struct segment found;
     s->is_after_gap = false;
     if (s->previous.first_index == 0)
         return true; /* the first segment of the timeline, or after a base backup */
     enum fetch_err err = fetch_segment_header(job->repository, &s->timeline,
-                                              s->previous.first_index, &there, &job->error);
+                                              s->previous.first_index, &found, &job->error);
     s->is_after_gap = err == FETCH_ABSENT;
     return err != FETCH_FAILED;
 }
@@ -368,7 +367,7 @@ static bool put_run(struct repository_job *job)
     struct ship *s = &archive_of(job)->ship;
     uint8_t *bytes;
     size_t size;
-    s->is_taken = false;
+    s->has_conflict = false;
     s->found.is_superseded = s->checks_claim && is_superseded(job);
     if (!gap_find(job) || s->is_after_gap)
         return s->is_after_gap;
@@ -381,7 +380,7 @@ static bool put_run(struct repository_job *job)
     free(bytes);
     if (err != REPOSITORY_E_EXISTS && err != REPOSITORY_E_OBSTRUCTED)
         return err == REPOSITORY_OK || repository_job_fail(job);
-    s->is_taken = true;
+    s->has_conflict = true;
     enum fetch_err read =
         err == REPOSITORY_E_OBSTRUCTED
             ? FETCH_DAMAGED
@@ -414,7 +413,7 @@ static void on_put(struct repository_job *job, bool ok)
         fence_end(a, error_is_set(&s->found.why) ? s->found.why.message : job->error.message);
     if (s->found.is_superseded)
         ship_raise_moved(a);
-    bool is_put = ok && !s->is_taken && !s->is_after_gap;
+    bool is_put = ok && !s->has_conflict && !s->is_after_gap;
     log_reader_return(s->log, is_put ? s->segment.last.index + 1 : s->segment.first_index);
     s->waits_since_ms = 0;
     if (ok && s->is_after_gap) {
@@ -439,7 +438,7 @@ static void on_put(struct repository_job *job, bool ok)
 /* The first segment does not wait for a change; it can carry the slot update. After a gap, only a
  * segment shows standbys that they need a new copy, and shows our next scan that nothing else is
  * missing. */
-static bool is_first(const struct ship *s)
+static bool is_first_segment(const struct ship *s)
 {
     return s->begin_index > 0 && s->previous.first_index == 0;
 }
@@ -448,7 +447,7 @@ static bool is_first(const struct ship *s)
  * advancing the slot again. Otherwise a promoted cluster would fork before them, and members that
  * have flushed them could not follow it. A fenced cluster flushes nothing more
  * (server/node/replica/flush.c). */
-static bool slot_updates_wait(const struct archive *a)
+static bool has_slot_updates(const struct archive *a)
 {
     const struct node *node = a->options.node;
     return log_reader_next(a->ship.log) <= node_machine_state(node)->applied.index &&
@@ -460,8 +459,8 @@ static bool is_due(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
     struct log_reader_waiting waiting = log_reader_waiting(s->log);
-    bool has_changes = waiting.any || is_first(s);
-    if (!has_changes && !slot_updates_wait(a))
+    bool has_changes = waiting.any || is_first_segment(s);
+    if (!has_changes && !has_slot_updates(a))
         return false;
     if (s->waits_since_ms == 0 || (s->is_slot_only && has_changes))
         s->waits_since_ms = now_ms;
@@ -476,7 +475,7 @@ static bool is_due(struct archive *a, uint64_t now_ms)
 
 /* The log restarts after a base backup. The next leader must know where, or its segments would
  * overlap ours, so the slot is updated before the first segment is shipped. */
-static bool begin_is_known(const struct archive *a)
+static bool slot_has_begin(const struct archive *a)
 {
     const struct replication_slot *slot = archive_slot(a);
     return a->ship.begin_index == 0 || (slot && strcmp(slot->timeline, a->wanted.timeline) == 0 &&
@@ -488,9 +487,9 @@ static bool begin_is_known(const struct archive *a)
 static void batch_cut(struct ship *s)
 {
     uint64_t next = log_reader_next(s->log);
-    if (next > s->known_index || s->batch.count <= s->known_index + 1 - next)
+    if (next > s->slot_index || s->batch.count <= s->slot_index + 1 - next)
         return;
-    s->batch.count = (size_t)(s->known_index + 1 - next);
+    s->batch.count = (size_t)(s->slot_index + 1 - next);
     s->batch.digest = (struct node_digest){ 0 }; /* unknown at that index */
 }
 
@@ -511,7 +510,7 @@ static void run_turn(struct archive *a, uint64_t now_ms)
         scan_turn(a, now_ms);
         return;
     }
-    if (!begin_is_known(a) || !is_due(a, now_ms))
+    if (!slot_has_begin(a) || !is_due(a, now_ms))
         return;
     switch (log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &s->batch)) {
     case LOG_READER_BATCH:
@@ -613,7 +612,7 @@ void ship_init(struct archive *a)
 static bool leads(struct archive *a)
 {
     struct ship *s = &a->ship;
-    bool leads = node_leads(a->options.node) && !node_status(a->options.node).is_forced;
+    bool leads = node_leads(a->options.node) && !node_status(a->options.node).new_cluster_due;
     uint64_t term = leads ? node_status(a->options.node).raft.term : 0;
     if (term == s->term)
         return leads;

@@ -57,7 +57,7 @@ void upload_begin(struct archive *a, const struct timeline_record *timeline, boo
     u->has_next = true;
     u->next_timeline = *timeline;
     u->next_begins_timeline = begins_timeline;
-    u->is_dropped |= strcmp(u->timeline.id.name, timeline->id.name) != 0;
+    u->is_cancelled |= strcmp(u->timeline.id.name, timeline->id.name) != 0;
 }
 
 bool upload_has_position(const struct upload *u)
@@ -77,9 +77,10 @@ bool upload_is_over(const struct upload *u)
 static uint64_t log_begin(const struct upload *u, uint64_t applied_index)
 {
     const struct timeline_record *timeline = &u->timeline;
-    bool has_all = u->begins_timeline && timeline->parent.text[0] != '\0' &&
-                   node_log_term(archive_of(&u->job)->options.node, timeline->parent_index) != 0;
-    return has_all ? timeline->parent_index : applied_index;
+    bool has_fork_entry =
+        u->begins_timeline && timeline->parent.text[0] != '\0' &&
+        node_log_term(archive_of(&u->job)->options.node, timeline->parent_index) != 0;
+    return has_fork_entry ? timeline->parent_index : applied_index;
 }
 
 static void on_exported(struct node_export *x)
@@ -112,7 +113,7 @@ static void export_begin(struct archive *a)
         return; /* retried in the next turn */
     u->timeline = u->next_timeline;
     u->begins_timeline = u->next_begins_timeline;
-    u->has_next = u->is_dropped = u->has_last = u->is_name_taken = false;
+    u->has_next = u->is_cancelled = u->has_last = u->is_name_taken = false;
     anomaly_begin(&u->anomaly);
     u->next_seq = 0;
     u->pace_ms = 0;
@@ -199,7 +200,7 @@ static bool timeline_run(struct repository_job *job)
 static void on_timeline(struct repository_job *job, bool ok)
 {
     struct upload *u = &archive_of(job)->upload;
-    u->is_dropped |= u->is_superseded || u->is_name_taken;
+    u->is_cancelled |= u->is_superseded || u->is_name_taken;
     if (u->is_superseded)
         ship_raise_moved(archive_of(job));
     if (!ok || u->is_superseded)
@@ -214,7 +215,7 @@ static void on_timeline(struct repository_job *job, bool ok)
 /* No rows are uploaded until the slot names the timeline. A timeline with content is thus always
  * one that the cluster adopted: a leader that crashes or is partitioned leaves at most an empty
  * one. */
-static bool timeline_is_known(const struct archive *a)
+static bool slot_has_timeline(const struct archive *a)
 {
     const struct upload *u = &a->upload;
     const struct replication_slot *slot = archive_slot(a);
@@ -227,7 +228,7 @@ static bool timeline_is_known(const struct archive *a)
 static bool timeline_is_abandoned(const struct archive *a)
 {
     const struct upload *u = &a->upload;
-    return u->step >= UPLOAD_TIMELINE && !timeline_is_known(a) && a->ship.step != SHIP_BEGIN &&
+    return u->step >= UPLOAD_TIMELINE && !slot_has_timeline(a) && a->ship.step != SHIP_BEGIN &&
            strcmp(a->wanted.timeline, timeline_id_text(&u->timeline.id).text) != 0;
 }
 
@@ -289,7 +290,7 @@ static bool export_renew(struct archive *a, uint64_t now_ms)
         return false;
     }
     return u->has_last ||
-           (u->export.source && snapshot_source_hold(u->export.source, now_ms + HOLD_MS));
+           (u->export.source && snapshot_source_renew(u->export.source, now_ms + HOLD_MS));
 }
 
 /* ---- rows ---- */
@@ -320,7 +321,7 @@ static void on_read(struct snapshot_read *read)
             u->step = UPLOAD_FILE;
     } else {
         LOG_WARNF("base backup failed", log_text("why", snapshot_strerror(read->err)));
-        u->is_dropped = true;
+        u->is_cancelled = true;
     }
     block_unref(read->block);
     archive_on_job_end(a);
@@ -354,7 +355,7 @@ static bool file_run(struct repository_job *job)
  * slot provides one. */
 static void attempt_abandon(struct archive *a)
 {
-    a->upload.is_dropped = true;
+    a->upload.is_cancelled = true;
     a->slot_needs_entry = true;
 }
 
@@ -437,7 +438,7 @@ static void on_end(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
     struct upload *u = &a->upload;
-    u->is_dropped |= ok || u->has_lost_files; /* the next turn cleans up */
+    u->is_cancelled |= ok || u->has_lost_files; /* the next turn cleans up */
     if (u->is_name_taken)
         attempt_abandon(a);
     if (!ok)
@@ -503,7 +504,7 @@ void upload_turn(struct archive *a, uint64_t now_ms)
     if (is_busy(u) || !repository_job_may_begin(&u->job, now_ms, &a->wake_ms))
         return;
     if (u->step != UPLOAD_IDLE &&
-        (u->is_dropped || timeline_is_abandoned(a) || !export_renew(a, now_ms)))
+        (u->is_cancelled || timeline_is_abandoned(a) || !export_renew(a, now_ms)))
         upload_end(u);
     switch (u->step) {
     case UPLOAD_IDLE:
@@ -517,7 +518,7 @@ void upload_turn(struct archive *a, uint64_t now_ms)
         repository_job_begin(&u->job, timeline_run, on_timeline);
         break;
     case UPLOAD_READ:
-        if (timeline_is_known(a))
+        if (slot_has_timeline(a))
             read_begin(u);
         break;
     case UPLOAD_FILE:

@@ -27,8 +27,8 @@ enum {
     TAG_BYTES = 16,
     WRAPPED_BYTES = FILE_KEY_BYTES + TAG_BYTES,
     HMAC_BYTES = 32,
-    LINE_LETTERS = 64,
-    LINE_BYTES = LINE_LETTERS / 4 * 3,
+    LINE_CHARS = 64,
+    LINE_BYTES = LINE_CHARS / 4 * 3,
     KEY_TEXT_BYTES = 45, /* 32 bytes in base64, with padding and a NUL */
 };
 
@@ -130,12 +130,12 @@ static size_t base64_encode(struct slice bytes, char *ret_text)
     return size;
 }
 
-/* Decodes a line of at most LINE_LETTERS. Non-canonical encodings are rejected. */
+/* Decodes a line of at most LINE_CHARS. Non-canonical encodings are rejected. */
 static bool base64_decode(struct slice text, uint8_t ret_bytes[LINE_BYTES], size_t *ret_size)
 {
-    char padded[LINE_LETTERS + 1], again[LINE_LETTERS + 1];
+    char padded[LINE_CHARS + 1], again[LINE_CHARS + 1];
     uint8_t bytes[LINE_BYTES];
-    if (text.size > LINE_LETTERS || text.size % 4 == 1)
+    if (text.size > LINE_CHARS || text.size % 4 == 1)
         return false;
     size_t padding = (4 - text.size % 4) % 4;
     slice_copy(padded, text);
@@ -155,7 +155,7 @@ static bool base64_decode(struct slice text, uint8_t ret_bytes[LINE_BYTES], size
 
 static void body_print(FILE *out, struct slice body)
 {
-    char line[LINE_LETTERS + 1];
+    char line[LINE_CHARS + 1];
     while (body.size >= LINE_BYTES) {
         base64_encode(slice_of(body.data, LINE_BYTES), line);
         fprintf(out, "%s\n", line);
@@ -258,7 +258,7 @@ static bool line_next(struct reader *r, struct slice *ret_line)
 }
 
 /* Consumes the first word of `line`: printable ASCII up to a space or the end. */
-static bool word_take(struct slice *line, struct slice *ret_word)
+static bool word_parse(struct slice *line, struct slice *ret_word)
 {
     size_t size = 0;
     while (size < line->size && line->data[size] > ' ' && line->data[size] < 0x7f)
@@ -275,13 +275,13 @@ static bool arguments_parse(struct slice line, struct stanza *ret_stanza)
 {
     line = slice_of(line.data + strlen(STANZA_BEGINS), line.size - strlen(STANZA_BEGINS));
     struct slice word;
-    if (!word_take(&line, &ret_stanza->type))
+    if (!word_parse(&line, &ret_stanza->type))
         return false;
-    if (line.size > 0 && !word_take(&line, &ret_stanza->argument))
+    if (line.size > 0 && !word_parse(&line, &ret_stanza->argument))
         return false;
     ret_stanza->has_more = line.size > 0;
     while (line.size > 0) {
-        if (!word_take(&line, &word))
+        if (!word_parse(&line, &word))
             return false;
     }
     return true;
@@ -299,7 +299,7 @@ static bool body_read(struct reader *r, struct buffer *out)
             return false;
         if (out != NULL && !buffer_add(out, slice_of(bytes, size)))
             return false;
-    } while (line.size == LINE_LETTERS);
+    } while (line.size == LINE_CHARS);
     return true;
 }
 

@@ -48,7 +48,7 @@ enum container_err base_rows_unpack(const struct backup_keys *keys, struct slice
     object_header_free(head);
     if (!matches)
         free(*ret_chunks);
-    return matches ? CONTAINER_OK : CONTAINER_E_FOREIGN;
+    return matches ? CONTAINER_OK : CONTAINER_E_MISMATCH;
 }
 
 /* ---- the manifest ---- */

@@ -48,12 +48,12 @@ struct catalog {
     size_t segment_count;
     size_t redundant_count; /* after them: files that a bundle also contains */
     bool is_out_of_memory;
-    struct path_log *damaged_log; /* sorted; see catalog_log_avoid */
+    struct path_log *damaged_log; /* sorted; see catalog_mark_bad */
     size_t damaged_log_count;
     bool has_too_much_damage; /* more than damaged_log can hold, so every listing fails */
     bool has_too_many_files;  /* likewise for the window */
     uint64_t dropped_index;   /* the highest entry in the name of a file that the window dropped */
-    uint64_t known_index;     /* the highest last.index that any listing has found */
+    uint64_t max_index;       /* the highest last.index that any listing has found */
     struct segment last;      /* the last segment; last.index 0: none */
 };
 
@@ -86,7 +86,7 @@ bool catalog_log_list(struct catalog *c) MUST_USE;
  * omitted if another file has its first entry. Returns whether to list again, which is false if the
  * damage was already known. Beyond 1024 damaged files all listings fail, because a partial result
  * would pass for the end of the log. Does not access the repository. */
-bool catalog_log_avoid(struct catalog *c, struct path_log file);
+bool catalog_mark_bad(struct catalog *c, struct path_log file);
 
 /* Finds the last file that starts at or before an entry, skipping damaged files that others
  * replace. Returns FETCH_ABSENT if there is none. Needs the keys that decrypt the log. */

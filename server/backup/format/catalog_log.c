@@ -28,7 +28,7 @@ static size_t log_files_max(const struct catalog *c)
 /* Frees space by dropping files that start long before the window. Enough are kept to include a
  * bundle that reaches into the window, with all its segments. Returns false if too little would be
  * freed. */
-static bool history_drop(struct catalog *c)
+static bool old_files_drop(struct catalog *c)
 {
     size_t kept = log_files_max(c) / 16, before = 0;
     for (size_t i = 0; i < c->segment_count; i++)
@@ -49,7 +49,7 @@ static bool history_drop(struct catalog *c)
 
 static bool segment_add(struct catalog *c, struct path_log file, uint64_t bytes)
 {
-    c->has_too_many_files |= c->segment_count == log_files_max(c) && !history_drop(c);
+    c->has_too_many_files |= c->segment_count == log_files_max(c) && !old_files_drop(c);
     if (c->has_too_many_files)
         return false;
     void *items = c->segments;
@@ -73,7 +73,7 @@ static bool on_bundle_name(void *owner, const struct repository_entry *entry)
     return !path_parse_bundle(entry->name, &file) || segment_add(owner, file, entry->bytes);
 }
 
-static bool is_avoided(const struct catalog *c, struct path_log file)
+static bool is_marked_bad(const struct catalog *c, struct path_log file)
 {
     return c->damaged_log_count > 0 &&
            bsearch(&file, c->damaged_log, c->damaged_log_count, sizeof file, file_compare) != NULL;
@@ -84,7 +84,7 @@ static enum fetch_err header_check(struct catalog *c, struct catalog_segment *se
 {
     struct segment head;
     struct error error;
-    if (is_avoided(c, segment->file))
+    if (is_marked_bad(c, segment->file))
         return FETCH_DAMAGED;
     if (segment->signed_index > 0)
         return FETCH_OK;
@@ -93,7 +93,7 @@ static enum fetch_err header_check(struct catalog *c, struct catalog_segment *se
     if (err == FETCH_OK)
         segment->signed_index = head.last.index;
     if (err == FETCH_DAMAGED)
-        catalog_log_avoid(c, segment->file);
+        catalog_mark_bad(c, segment->file);
     return err;
 }
 
@@ -106,7 +106,7 @@ static bool is_in_kept_file(struct catalog *c, size_t kept, uint64_t index)
     return err == FETCH_OK && c->segments[kept].signed_index >= index;
 }
 
-/* history_drop goes by names, which anyone can plant. The files that it dropped were unnecessary
+/* old_files_drop goes by names, which anyone can plant. The files that it dropped were unnecessary
  * only if a signed header shows that the log reaches past them by the start of the window. */
 static bool is_drop_justified(struct catalog *c)
 {
@@ -125,7 +125,7 @@ static bool is_damaged_file(struct catalog *c, size_t number)
     bool hides_next =
         number + 1 < c->segment_count && segment[1].file.first_index <= segment->file.last_index;
     return hides_next && c->damaged_log_count > 0 ? header_check(c, segment) == FETCH_DAMAGED
-                                                  : is_avoided(c, segment->file);
+                                                  : is_marked_bad(c, segment->file);
 }
 
 /* Whether a reader can do without a damaged file, because another file has its first entry. The
@@ -166,11 +166,11 @@ static void redundant_partition_once(struct catalog *c)
 /* A pass may find more damaged bundles, which uncovers the files that they hid. */
 static bool redundant_partition(struct catalog *c)
 {
-    size_t known;
+    size_t damaged;
     do {
-        known = c->damaged_log_count;
+        damaged = c->damaged_log_count;
         redundant_partition_once(c);
-    } while (c->damaged_log_count > known);
+    } while (c->damaged_log_count > damaged);
     if (c->is_out_of_memory)
         return error_set(c->error, "out of memory");
     return !c->has_too_much_damage ||
@@ -211,7 +211,7 @@ static bool last_find(struct catalog *c)
         if (err == FETCH_OK)
             c->last = head;
         if (err == FETCH_DAMAGED && file.last_index > 0)
-            catalog_log_avoid(c, file);
+            catalog_mark_bad(c, file);
     }
     return true;
 }
@@ -222,12 +222,12 @@ bool catalog_log_list(struct catalog *c)
     if (!files_list(c))
         return false;
     for (;;) { /* each round but the last finds a damaged bundle, and their number is limited */
-        size_t known = c->damaged_log_count;
+        size_t damaged = c->damaged_log_count;
         if (!last_find(c))
             return false;
-        if (c->last.last.index > c->known_index)
-            c->known_index = c->last.last.index;
-        if (c->damaged_log_count == known && !c->has_too_much_damage && !c->is_out_of_memory)
+        if (c->last.last.index > c->max_index)
+            c->max_index = c->last.last.index;
+        if (c->damaged_log_count == damaged && !c->has_too_much_damage && !c->is_out_of_memory)
             return true;
         if (!redundant_partition(c))
             return false;
@@ -249,7 +249,7 @@ enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path
                 : fetch_log_header(r, &c->timeline.id, *ret_file, ret_head, c->error);
         if (err == FETCH_OK)
             free(entries);
-        if (err != FETCH_DAMAGED || !catalog_log_avoid(c, *ret_file))
+        if (err != FETCH_DAMAGED || !catalog_mark_bad(c, *ret_file))
             return err;
         if (!redundant_partition(c))
             return FETCH_FAILED;
@@ -257,10 +257,10 @@ enum fetch_err catalog_log_locate(struct catalog *c, uint64_t index, struct path
     return FETCH_ABSENT;
 }
 
-bool catalog_log_avoid(struct catalog *c, struct path_log file)
+bool catalog_mark_bad(struct catalog *c, struct path_log file)
 {
     void *items = c->damaged_log;
-    if (is_avoided(c, file))
+    if (is_marked_bad(c, file))
         return false;
     c->has_too_much_damage = c->damaged_log_count == DAMAGED_LOG_FILES_MAX;
     c->is_out_of_memory |= !array_reserve_one(&items, c->damaged_log_count, sizeof *c->damaged_log);

@@ -28,7 +28,7 @@ enum {
 
 #define CONTAINER_ERRORS(X)                                                                \
     X(CONTAINER_OK, "ok")                                                                  \
-    X(CONTAINER_E_FOREIGN, "not a backup file")                                            \
+    X(CONTAINER_E_MISMATCH, "not a backup file")                                           \
     X(CONTAINER_E_VERSION, "the file was written by a newer version of this program")      \
     X(CONTAINER_E_DAMAGED, "the file is damaged")                                          \
     X(CONTAINER_E_NO_KEY, "the file is encrypted, and none of the given keys decrypts it") \
@@ -50,8 +50,7 @@ struct container_writer_options {
     const struct age_recipient *recipients;
     size_t recipient_count;                /* 0: not encrypted */
     const struct signing_key *signing_key; /* NULL: not signed */
-    /* Receives the next bytes of the file. Returning false fails the write with CONTAINER_E_ACCESS.
-     */
+    /* Receives the next bytes of the file. Returning false causes CONTAINER_E_ACCESS. */
     bool (*write)(void *owner, struct slice bytes);
     void *owner;
 };

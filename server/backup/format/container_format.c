@@ -105,7 +105,7 @@ enum container_err container_preamble_decode(struct slice bytes, struct slice *r
     uint8_t hash[SIGNATURE_HASH_BYTES];
     if (bytes.size < CONTAINER_PREAMBLE_BYTES || get_le32(bytes.data) != SKIPPABLE ||
         memcmp(bytes.data + AT_MAGIC, preamble_magic, MAGIC_BYTES) != 0)
-        return CONTAINER_E_FOREIGN;
+        return CONTAINER_E_MISMATCH;
     uint32_t header_bytes = get_le32(bytes.data + AT_HEADER_BYTES);
     size_t size = get_le32(bytes.data + AT_SIZE) + (size_t)AT_CHECKSUM;
     if (size > bytes.size || size < AT_HEADER ||

@@ -25,8 +25,8 @@ static enum fetch_err err_report(const char *name, enum container_err err, struc
     if (err == CONTAINER_OK)
         return FETCH_OK;
     error_set(error, "%s: %s", name,
-              err == CONTAINER_E_FOREIGN ? "the content does not match the file name"
-                                         : container_strerror(err));
+              err == CONTAINER_E_MISMATCH ? "the content does not match the file name"
+                                          : container_strerror(err));
     return err == CONTAINER_E_NOMEM ? FETCH_FAILED : FETCH_DAMAGED;
 }
 
@@ -42,7 +42,7 @@ static enum container_err segment_path_check(const struct segment *segment,
 {
     bool matches = timeline_is(&segment->timeline, timeline) &&
                    segment->first_index == first_index && !segment->is_tail;
-    return matches ? CONTAINER_OK : CONTAINER_E_FOREIGN;
+    return matches ? CONTAINER_OK : CONTAINER_E_MISMATCH;
 }
 
 static enum fetch_err header_get(struct repository *r, const char *name,
@@ -128,7 +128,7 @@ enum fetch_err fetch_segment(struct repository *r, const struct timeline_id *tim
     if (err != FETCH_OK || segment_path_check(ret_segment, timeline, first_index) == CONTAINER_OK)
         return err;
     free(*ret_entries);
-    return err_report(name.text, CONTAINER_E_FOREIGN, error);
+    return err_report(name.text, CONTAINER_E_MISMATCH, error);
 }
 
 static bool is_tail_of(const struct segment *segment, const struct timeline_id *timeline,
@@ -145,7 +145,7 @@ enum fetch_err fetch_tail_header(struct repository *r, const struct timeline_id 
     enum fetch_err err = header_get(r, name.text, ret_segment, error);
     return err != FETCH_OK || is_tail_of(ret_segment, timeline, number)
                ? err
-               : err_report(name.text, CONTAINER_E_FOREIGN, error);
+               : err_report(name.text, CONTAINER_E_MISMATCH, error);
 }
 
 enum fetch_err fetch_tail(struct repository *r, const struct timeline_id *timeline, uint64_t number,
@@ -157,14 +157,14 @@ enum fetch_err fetch_tail(struct repository *r, const struct timeline_id *timeli
     if (err != FETCH_OK || is_tail_of(ret_segment, timeline, number))
         return err;
     free(*ret_entries);
-    return err_report(name.text, CONTAINER_E_FOREIGN, error);
+    return err_report(name.text, CONTAINER_E_MISMATCH, error);
 }
 
 static enum container_err bundle_path_check(const struct segment *all,
                                             const struct timeline_id *timeline, struct path_log log)
 {
     return all->last.index == log.last_index ? segment_path_check(all, timeline, log.first_index)
-                                             : CONTAINER_E_FOREIGN;
+                                             : CONTAINER_E_MISMATCH;
 }
 
 /* Reads a log file, and verifies only its headers. */
@@ -278,7 +278,7 @@ enum fetch_err fetch_timeline(struct repository *r, const struct timeline_id *id
         timeline_unpack(repository_keys(r), slice_of(bytes, size), ret_timeline);
     free(bytes);
     if (err == CONTAINER_OK && !timeline_is(&ret_timeline->id, id))
-        err = CONTAINER_E_FOREIGN;
+        err = CONTAINER_E_MISMATCH;
     return err_report(name.text, err, error);
 }
 
@@ -296,7 +296,7 @@ enum fetch_err fetch_base(struct repository *r, const struct timeline_id *timeli
     free(bytes);
     if (err == CONTAINER_OK &&
         (!timeline_is(&ret_base->timeline, timeline) || ret_base->pos.index != index))
-        err = CONTAINER_E_FOREIGN;
+        err = CONTAINER_E_MISMATCH;
     return err_report(name.text, err, error);
 }
 

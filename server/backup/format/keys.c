@@ -51,7 +51,7 @@ bool keys_add(struct backup_keys *keys, const char *line)
     return signing_key_signer(&keys->signing_key, &keys->signers[keys->signer_count++]);
 }
 
-struct backup_keys keys_with_own(const struct backup_keys *keys)
+struct backup_keys keys_with_self(const struct backup_keys *keys)
 {
     static const char purpose[] = "holdfast: what members read again";
     uint8_t text[sizeof purpose + SIGNATURE_KEY_BYTES];

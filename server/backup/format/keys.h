@@ -45,7 +45,7 @@ bool keys_add(struct backup_keys *keys, const char *line) MUST_USE;
 
 /* Returns the same keys plus one that lets members decrypt what they wrote. It is derived from the
  * signing key, so exactly the members have it. Without a signing key, nothing is added. */
-struct backup_keys keys_with_own(const struct backup_keys *keys);
+struct backup_keys keys_with_self(const struct backup_keys *keys);
 
 void signer_format(const struct signer *signer, char ret_text[KEYS_TEXT_BYTES]);
 void signing_key_format(const struct signing_key *key, char ret_text[KEYS_TEXT_BYTES]);

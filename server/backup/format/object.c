@@ -66,7 +66,7 @@ static enum container_err header_unpack(struct slice header, object_kind kind,
         return CONTAINER_E_DAMAGED;
     if (head->object_case != kind) {
         object_header_free(head);
-        return CONTAINER_E_FOREIGN;
+        return CONTAINER_E_MISMATCH;
     }
     *ret_head = head;
     return CONTAINER_OK;

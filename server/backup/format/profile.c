@@ -123,14 +123,14 @@ static void prefix_of(struct slice key, char ret_prefix[PROFILE_PREFIX_BYTES])
 }
 
 /* The change that is being added. */
-struct adding {
+struct insertion {
     const struct profile_change *change;
     char prefix[PROFILE_PREFIX_BYTES];
     struct profile_record record; /* only key_hash is set until a sample needs the rest */
     bool is_read;
 };
 
-static struct profile_record record_of(struct adding *a)
+static struct profile_record record_of(struct insertion *a)
 {
     if (!a->is_read) {
         a->record.value_hash = checksum(a->change->value, 0);
@@ -165,7 +165,7 @@ static struct profile_sample *sample_insert(struct profile *p, size_t at)
     return &p->samples[at];
 }
 
-static void sample_add(struct profile *p, struct adding *a)
+static void sample_add(struct profile *p, struct insertion *a)
 {
     uint64_t key_hash = a->record.key_hash;
     if (key_hash >= p->hash_end)
@@ -184,7 +184,7 @@ static void sample_add(struct profile *p, struct adding *a)
     sample->record = record_of(a);
 }
 
-static void sketch_add(struct profile_prefix *row, struct adding *a)
+static void sketch_add(struct profile_prefix *row, struct insertion *a)
 {
     struct profile_record *records = row->records;
     uint64_t key_hash = a->record.key_hash;
@@ -229,7 +229,7 @@ static void table_collapse(struct profile *p)
 }
 
 /* Adds the change to "", "/a/" and "/a/b/". */
-static void table_add(struct profile *p, struct adding *a)
+static void table_add(struct profile *p, struct insertion *a)
 {
     char name[PROFILE_PREFIX_BYTES] = "";
     struct profile_prefix *row = &p->prefixes[0];
@@ -241,9 +241,9 @@ static void table_add(struct profile *p, struct adding *a)
         name[i] = a->prefix[i];
         if (i == 0 || name[i] != '/')
             continue;
-        bool is_there = row_find(p, name, &at);
+        bool exists = row_find(p, name, &at);
         row = &p->prefixes[at];
-        if (!is_there) {
+        if (!exists) {
             memmove(row + 1, row, (p->prefix_count++ - at) * sizeof *row);
             *row = (struct profile_prefix){ .hash_end = UINT64_MAX };
             memcpy(row->name, name, sizeof name);
@@ -254,7 +254,7 @@ static void table_add(struct profile *p, struct adding *a)
 
 void profile_add(struct profile *p, const struct profile_change *change)
 {
-    struct adding a = { .change = change, .record.key_hash = checksum(change->key, 0) };
+    struct insertion a = { .change = change, .record.key_hash = checksum(change->key, 0) };
     prefix_of(change->key, a.prefix);
     sample_add(p, &a);
     table_add(p, &a);

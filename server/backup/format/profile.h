@@ -149,6 +149,6 @@ struct profile_finding profile_compare_all(const struct profile *before,
                                            struct profile_findings *ret_others);
 
 /* Copies the baselines of `before` to `after`, and updates them with this comparison. */
-void profile_learn(const struct profile *before, struct profile *after);
+void profile_baseline_update(const struct profile *before, struct profile *after);
 
 #endif

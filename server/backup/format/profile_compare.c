@@ -33,8 +33,8 @@ static bool is_found(const struct comparison *c, enum profile_verdict verdict, c
 
 /* A shorter prefix includes all keys of a longer one, so it ranks as worse only if clearly more
  * keys are affected. */
-static void finding_offer(struct comparison *c, enum profile_verdict verdict, const char *name,
-                          double weight, double fraction)
+static void finding_add(struct comparison *c, enum profile_verdict verdict, const char *name,
+                        double weight, double fraction)
 {
     struct profile_findings *found = c->found;
     if (found->count == PROFILE_FINDINGS_MAX || is_found(c, verdict, name))
@@ -172,10 +172,10 @@ static void prefix_check(struct comparison *c, const char *name)
     } else {
         return;
     }
-    finding_offer(c, verdict, name, (double)count * g.scale, (double)count / (double)g.before);
+    finding_add(c, verdict, name, (double)count * g.scale, (double)count / (double)g.before);
 }
 
-void profile_learn(const struct profile *before, struct profile *after)
+void profile_baseline_update(const struct profile *before, struct profile *after)
 {
     for (size_t i = 0; i < after->prefix_count; i++) {
         struct profile_prefix *row = &after->prefixes[i];
@@ -244,7 +244,7 @@ static void runaway_find(struct comparison *c, size_fn *size_of, double growth_m
         const struct profile_prefix old = sketch_of(c->before, row->name);
         double was = size_of(&old), is = size_of(row);
         if (is >= RUNAWAY_FACTOR * was && is - was >= growth_min)
-            finding_offer(c, PROFILE_RUNAWAY, row->name, (is - was) / after, is / after);
+            finding_add(c, PROFILE_RUNAWAY, row->name, (is - was) / after, is / after);
     }
 }
 

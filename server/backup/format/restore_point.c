@@ -145,8 +145,8 @@ enum fetch_err restore_points_read(struct repository *r, const struct timeline_i
 }
 
 /* Searches the timeline and its ancestors. */
-static bool history_has_restore_point(struct repository *r, const struct timeline_id *timeline,
-                                      const char *name, bool must_be_authentic)
+static bool ancestry_has_point(struct repository *r, const struct timeline_id *timeline,
+                               const char *name, bool must_be_authentic)
 {
     enum { TIMELINES_MAX = 1024 }; /* damaged records may form a cycle */
     struct timeline_id id = *timeline;
@@ -166,15 +166,15 @@ static bool history_has_restore_point(struct repository *r, const struct timelin
     return false;
 }
 
-bool restore_point_is_known(struct repository *r, const struct timeline_id *timeline,
-                            const char *name)
+bool restore_point_exists(struct repository *r, const struct timeline_id *timeline,
+                          const char *name)
 {
-    return history_has_restore_point(r, timeline, name, false);
+    return ancestry_has_point(r, timeline, name, false);
 }
 
 bool restore_point_is_overridden(struct repository *r, const struct timeline_id *timeline,
                                  const struct restore_point *restore_point)
 {
     return !restore_point->is_authentic &&
-           history_has_restore_point(r, timeline, restore_point->name, true);
+           ancestry_has_point(r, timeline, restore_point->name, true);
 }

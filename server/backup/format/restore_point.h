@@ -44,8 +44,8 @@ enum fetch_err restore_points_read(struct repository *r, const struct timeline_i
                                    struct error *error) MUST_USE;
 
 /* Whether this timeline or an ancestor has a restore point of this name. False after an error. */
-bool restore_point_is_known(struct repository *r, const struct timeline_id *timeline,
-                            const char *name);
+bool restore_point_exists(struct repository *r, const struct timeline_id *timeline,
+                          const char *name);
 
 /* Whether the restore point is unsigned and an ancestor of its timeline has a signed one of the
  * same name, which then takes precedence. */

@@ -150,8 +150,8 @@ bool segment_pack(const struct backup_keys *keys, struct segment *segment,
 
 /* ---- reading ---- */
 
-static enum container_err head_read(const Holdfastpb__ArchiveSegment *m,
-                                    struct segment *ret_segment)
+static enum container_err header_parse(const Holdfastpb__ArchiveSegment *m,
+                                       struct segment *ret_segment)
 {
     *ret_segment = (struct segment){
         .first_index = m->first_index,
@@ -178,7 +178,7 @@ enum container_err segment_peek(const struct backup_keys *keys, struct slice pre
         object_header(keys, prefix, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_SEGMENT, &head);
     if (err != CONTAINER_OK)
         return err;
-    err = head_read(head->segment, ret_segment);
+    err = header_parse(head->segment, ret_segment);
     object_header_free(head);
     return err;
 }
@@ -209,8 +209,8 @@ static enum container_err entries_check(const struct segment *segment, struct sl
 }
 
 /* Reads the trailer, and subtracts it from *size. */
-static enum container_err trailer_take(struct segment *segment, const uint8_t *content,
-                                       size_t *size)
+static enum container_err trailer_strip(struct segment *segment, const uint8_t *content,
+                                        size_t *size)
 {
     if (*size < TRAILER_BYTES)
         return CONTAINER_E_DAMAGED;
@@ -229,10 +229,10 @@ enum container_err segment_unpack(const struct backup_keys *keys, struct slice b
                                            size_max + TRAILER_BYTES, &head, ret_entries, ret_size);
     if (err != CONTAINER_OK)
         return err;
-    err = head_read(head->segment, ret_segment);
+    err = header_parse(head->segment, ret_segment);
     object_header_free(head);
     if (err == CONTAINER_OK)
-        err = trailer_take(ret_segment, *ret_entries, ret_size);
+        err = trailer_strip(ret_segment, *ret_entries, ret_size);
     if (err == CONTAINER_OK)
         err = entries_check(ret_segment, slice_of(*ret_entries, *ret_size));
     if (err != CONTAINER_OK)

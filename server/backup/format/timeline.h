@@ -30,7 +30,7 @@ struct timeline_record {
 
 /* Returns the history that a reader would enter with this timeline. A preempted cluster succeeds
  * nothing, so it has none. */
-static inline struct history_id timeline_history(const struct timeline_record *timeline)
+static inline struct history_id timeline_history_id(const struct timeline_record *timeline)
 {
     return timeline->is_preempted ? (struct history_id){ 0 } : timeline->history;
 }

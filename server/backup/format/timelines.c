@@ -153,13 +153,13 @@ static struct timeline item_derive(const struct timelines *t, const struct timel
     if (record->continues) {
         item.origin = parent.origin;
         item.source = parent.source;
-        item.has_lost = parent.has_lost;
+        item.lost_race = parent.lost_race;
     } else if (record->is_failover || record->is_preempted) {
         const struct timeline_record *first = promotion_find(t, &parent.origin);
-        item.source = parent.has_lost ? parent.source : parent.origin;
-        item.has_lost = record->is_preempted || parent.has_lost ||
-                        (first && (strcmp(first->parent.text, record->parent.text) != 0 ||
-                                   epoch_supersedes(first->first_term, record->first_term)));
+        item.source = parent.lost_race ? parent.source : parent.origin;
+        item.lost_race = record->is_preempted || parent.lost_race ||
+                         (first && (strcmp(first->parent.text, record->parent.text) != 0 ||
+                                    epoch_supersedes(first->first_term, record->first_term)));
     }
     return item;
 }
@@ -248,7 +248,7 @@ const struct timeline_record *timelines_parent(const struct timelines *t,
 bool timelines_is_superseded(const struct timelines *t, const struct timeline_id *id)
 {
     const struct timeline item = item_or_default(t, id);
-    return item.has_lost || promotion_find(t, &item.origin) != NULL;
+    return item.lost_race || promotion_find(t, &item.origin) != NULL;
 }
 
 /* Returns the archive that last started a timeline here. It changes when repositories are
@@ -312,7 +312,7 @@ bool timelines_find_successor(struct repository *r, const struct timeline_id *id
     bool is_complete = timelines_read(&t, r, id->cluster_id, error);
     const struct timeline item = item_or_default(&t, id);
     const struct timeline_record *successor =
-        promotion_find(&t, item.has_lost ? &item.source : &item.origin);
+        promotion_find(&t, item.lost_race ? &item.source : &item.origin);
     *ret_found = successor != NULL;
     if (successor)
         *ret_timeline = *successor;

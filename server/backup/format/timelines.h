@@ -32,7 +32,7 @@ struct timeline {
     struct timeline_record record;
     struct timeline_id origin; /* the first timeline of its incarnation */
     struct timeline_id source; /* the incarnation that it was promoted from; name "": none */
-    bool has_lost;             /* its incarnation lost to another promotion, or descends from one */
+    bool lost_race;            /* its incarnation lost to another promotion, or descends from one */
     bool precedes_live;        /* it is an ancestor of a timeline that is not superseded */
 };
 

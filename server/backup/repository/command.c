@@ -11,7 +11,7 @@
 
 #include "base/assert.h"
 
-enum { ARGUMENTS_MAX = 8, TURN_MS = 100 };
+enum { ARGUMENTS_MAX = 8, POLL_MS = 100 };
 
 struct run {
     const struct command *command;
@@ -132,9 +132,9 @@ static void output_read(struct run *run)
     while (!run->is_stopped && (!run->has_ended || ready > 0)) {
         struct slice got;
         run->has_ended = run->has_ended || waitpid(run->pid, &run->status, WNOHANG) == run->pid;
-        int turn_ms = fds[0].fd >= 0 || fds[1].fd >= 0 ? TURN_MS : 1;
-        ready = poll(fds, 2, run->has_ended ? 0 : turn_ms);
-        waited_ms = ready == 0 ? waited_ms + turn_ms : 0;
+        int poll_ms = fds[0].fd >= 0 || fds[1].fd >= 0 ? POLL_MS : 1;
+        ready = poll(fds, 2, run->has_ended ? 0 : poll_ms);
+        waited_ms = ready == 0 ? waited_ms + poll_ms : 0;
         run->has_timed_out = waited_ms >= COMMAND_MS_MAX;
         run->is_stopped = run->has_timed_out || atomic_load(run->command->is_cancelled);
         if (ready <= 0)

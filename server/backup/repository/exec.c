@@ -220,7 +220,7 @@ struct listing {
     size_t skipped_bytes; /* which the limit of repository_list does not cover */
     bool has_entry;       /* some line was well-formed */
     bool has_other;       /* some line was malformed */
-    bool is_over;
+    bool is_stopped;
 };
 
 /* Anyone who can write to the repository can create a name that is too long or contains a newline.
@@ -233,12 +233,12 @@ static bool line_visit(struct listing *l)
     l->has_entry |= is_entry;
     l->has_other |= !is_entry;
     if (is_entry && !l->is_too_long) {
-        l->is_over = !l->visit(l->owner, &(struct repository_entry){ name, bytes });
+        l->is_stopped = !l->visit(l->owner, &(struct repository_entry){ name, bytes });
         l->skipped_bytes -= l->text.size + 1;
     }
     buffer_truncate(&l->text, 0);
     l->is_too_long = false;
-    return !l->is_over;
+    return !l->is_stopped;
 }
 
 static bool on_list(void *owner, struct slice bytes)
@@ -263,7 +263,7 @@ static enum repository_err exec_list(struct repository *repository, const char *
     const char *const arguments[] = { "list", prefix, after, NULL };
     enum repository_err err =
         run((struct exec_repository *)repository, arguments, -1, on_list, &listing);
-    if (listing.is_over)
+    if (listing.is_stopped)
         return REPOSITORY_OK;
     if (err == REPOSITORY_OK &&
         (listing.text.size > 0 || (listing.has_other && !listing.has_entry)))
@@ -284,7 +284,7 @@ static enum repository_err exec_remove(struct repository *repository, const char
 
 const struct repository_kind repository_exec_kind = {
     .scheme = "exec:",
-    .form = "exec:COMMAND",
+    .syntax = "exec:COMMAND",
     .open = exec_open,
     .close = exec_close,
     .put_begin = exec_put_begin,

@@ -488,7 +488,7 @@ struct listing {
     bool lists_dirs;   /* list the prefix's subdirectories instead of objects */
     int parent_fd;     /* of the objects being visited, or -1; just one, however deep the tree is */
     size_t read_count; /* of directory entries */
-    bool is_over;
+    bool is_stopped;
     /* The path of the current entry. That of a directory ends with a slash, so it sorts
      * correctly. */
     char path[REPOSITORY_NAME_BYTES_MAX];
@@ -577,7 +577,7 @@ static enum repository_err object_visit(struct listing *l, const char *name)
     if (!S_ISREG(st.st_mode))
         return REPOSITORY_OK;
     const struct repository_entry entry = { .name = name, .bytes = (uint64_t)st.st_size };
-    l->is_over = !l->visit(l->owner, &entry);
+    l->is_stopped = !l->visit(l->owner, &entry);
     return REPOSITORY_OK;
 }
 
@@ -600,7 +600,7 @@ static enum repository_err entry_visit(struct listing *l, size_t free_bytes)
         return object_visit(l, l->path);
     if (!l->lists_dirs)
         return dir_visit(l, free_bytes);
-    l->is_over = !l->visit(l->owner, &(struct repository_entry){ .name = l->path });
+    l->is_stopped = !l->visit(l->owner, &(struct repository_entry){ .name = l->path });
     return REPOSITORY_OK;
 }
 
@@ -616,13 +616,13 @@ static enum repository_err dir_visit(struct listing *l, size_t free_bytes)
         l->path[dir_bytes] = '\0';
         err = batch_read(l, from, &batch);
         size_t used = batch.next[0] != '\0' ? free_bytes / 2 : name_batch_bytes(&batch);
-        for (size_t i = 0; i < batch.count && err == REPOSITORY_OK && !l->is_over; i++) {
+        for (size_t i = 0; i < batch.count && err == REPOSITORY_OK && !l->is_stopped; i++) {
             memcpy(l->path + dir_bytes, batch.sorted[i], strlen(batch.sorted[i]) + 1);
             err = entry_visit(l, free_bytes > used ? free_bytes - used : 0);
         }
         memcpy(from, batch.next, sizeof from);
         name_batch_done(&batch);
-    } while (err == REPOSITORY_OK && !l->is_over && from[0] != '\0');
+    } while (err == REPOSITORY_OK && !l->is_stopped && from[0] != '\0');
     listing_parent_close(l);
     return err;
 }
@@ -673,7 +673,7 @@ static enum repository_err file_remove(struct repository *repository, const char
 
 const struct repository_kind repository_file_kind = {
     .scheme = "file://",
-    .form = "file:///path",
+    .syntax = "file:///path",
     .open = file_open,
     .close = file_close,
     .put_begin = file_put_begin,

@@ -29,7 +29,7 @@ struct repository_put {
 
 struct repository_kind {
     const char *scheme; /* including the separator: "file://" */
-    const char *form;   /* the URL syntax, for error messages */
+    const char *syntax; /* the URL syntax, for error messages */
 
     /* `location` is the URL after the scheme. The kind allocates its struct with calloc and sets
      * its own fields. It returns nothing after an error. */

@@ -83,7 +83,7 @@ static enum repository_err unknown_kind(const char *url, struct error *error)
 {
     error_set(error, "invalid repository URL \"%.200s\"; expected", url);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++)
-        error_append(error, "%s %s", i == 0 ? "" : " or", kinds[i]->form);
+        error_append(error, "%s %s", i == 0 ? "" : " or", kinds[i]->syntax);
     return REPOSITORY_E_URL;
 }
 

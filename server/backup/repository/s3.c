@@ -69,7 +69,7 @@ static enum repository_err url_fail(struct error *error, const char *what, const
                 what, word);
 }
 
-static bool option_take(struct url *url, char *option)
+static bool option_parse(struct url *url, char *option)
 {
     const struct {
         const char *name;
@@ -119,7 +119,7 @@ static enum repository_err url_parse(struct url *url, const char *text, struct e
     char *rest = url->text;
     char *location = strsep(&rest, "?");
     for (char *option = strsep(&rest, "&"); option != NULL; option = strsep(&rest, "&"))
-        if (!option_take(url, option))
+        if (!option_parse(url, option))
             return url_fail(error, "unknown option", option);
     url->bucket = strsep(&location, "/");
     if (location != NULL)
@@ -250,7 +250,7 @@ static enum repository_err s3_get(struct repository *repository, const char *nam
 struct page {
     char next[S3_QUERY_BYTES_MAX / 2]; /* the continuation token */
     bool is_last;
-    bool is_over; /* the visitor stopped the listing */
+    bool is_stopped; /* the visitor stopped the listing */
 };
 
 /* Skips keys outside the repository. */
@@ -267,22 +267,23 @@ static bool entry_visit(const struct s3_repository *r, const char *key, uint64_t
 static void page_read(const struct s3_repository *r, struct slice xml, struct page *page,
                       repository_visit_fn *visit, void *owner)
 {
-    char key[S3_KEY_BYTES_MAX] = "", number[32] = "", is_cut[8] = "";
+    char key[S3_KEY_BYTES_MAX] = "", number[32] = "", truncated[8] = "";
     struct xml_element element;
-    while (!page->is_over && xml_next(&xml, &element)) {
+    while (!page->is_stopped && xml_next(&xml, &element)) {
         if (xml_is(&element, "Key") && !xml_text(&element, key, sizeof key))
             key[0] = '\0'; /* too long to be one of ours */
         if (xml_is(&element, "Size"))
             IGNORE(xml_text(&element, number, sizeof number), "a valid size always fits");
         if (xml_is(&element, "Contents"))
-            page->is_over = !entry_visit(r, key, strtoull(number, NULL, 10), visit, owner);
+            page->is_stopped = !entry_visit(r, key, strtoull(number, NULL, 10), visit, owner);
         if (xml_is(&element, "IsTruncated"))
-            IGNORE(xml_text(&element, is_cut, sizeof is_cut), "\"true\" and \"false\" always fit");
+            IGNORE(xml_text(&element, truncated, sizeof truncated),
+                   "\"true\" and \"false\" always fit");
         if (xml_is(&element, "NextContinuationToken") &&
             !xml_text(&element, page->next, sizeof page->next))
             page->next[0] = '\0';
     }
-    page->is_last = strcmp(is_cut, "true") != 0;
+    page->is_last = strcmp(truncated, "true") != 0;
 }
 
 static enum repository_err page_get(struct s3_repository *r, const char *prefix, const char *after,
@@ -320,13 +321,13 @@ static enum repository_err s3_list(struct repository *repository, const char *pr
     if (xml == NULL)
         return repository_fail(repository, REPOSITORY_E_NOMEM, "out of memory for a listing");
     enum repository_err err = REPOSITORY_OK;
-    for (size_t pages = 0; err == REPOSITORY_OK && !page.is_last && !page.is_over; pages++) {
+    for (size_t pages = 0; err == REPOSITORY_OK && !page.is_last && !page.is_stopped; pages++) {
         err = pages < LIST_PAGES_MAX ? page_get(r, prefix, after, &page, xml, &size)
                                      : repository_fail_long_list(repository, prefix);
         page.next[0] = '\0';
         if (err == REPOSITORY_OK)
             page_read(r, slice_of(xml, size), &page, visit, owner);
-        if (err == REPOSITORY_OK && !page.is_last && !page.is_over && page.next[0] == '\0')
+        if (err == REPOSITORY_OK && !page.is_last && !page.is_stopped && page.next[0] == '\0')
             err =
                 repository_fail(repository, REPOSITORY_E_IO,
                                 "the server sent a truncated listing without a continuation token");
@@ -400,7 +401,7 @@ static enum repository_err s3_lock_days(struct repository *repository, uint32_t 
 
 const struct repository_kind repository_s3_kind = {
     .scheme = "s3://",
-    .form = "s3://bucket/prefix?endpoint=https://host:port",
+    .syntax = "s3://bucket/prefix?endpoint=https://host:port",
     .open = s3_open,
     .close = s3_close,
     .put_begin = s3_put_begin,

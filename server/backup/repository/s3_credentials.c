@@ -21,7 +21,7 @@ static char *trimmed(char *text)
     return text;
 }
 
-static bool value_take(char *to, size_t size, const char *value)
+static bool value_copy(char *to, size_t size, const char *value)
 {
     size_t value_bytes = strlen(value);
     if (value_bytes >= size)
@@ -31,7 +31,7 @@ static bool value_take(char *to, size_t size, const char *value)
 }
 
 /* Returns false if the value is too long. */
-static bool line_take(struct credentials *c, char *line)
+static bool line_parse(struct credentials *c, char *line)
 {
     char *value = strchr(line, '=');
     if (value == NULL || line[0] == '#' || line[0] == ';')
@@ -40,11 +40,11 @@ static bool line_take(struct credentials *c, char *line)
     const char *name = trimmed(line);
     value = trimmed(value);
     if (strcmp(name, "aws_access_key_id") == 0)
-        return value_take(c->key_id, sizeof c->key_id, value);
+        return value_copy(c->key_id, sizeof c->key_id, value);
     if (strcmp(name, "aws_secret_access_key") == 0)
-        return value_take(c->secret, sizeof c->secret, value);
+        return value_copy(c->secret, sizeof c->secret, value);
     if (strcmp(name, "aws_session_token") == 0)
-        return value_take(c->token, sizeof c->token, value);
+        return value_copy(c->token, sizeof c->token, value);
     return true;
 }
 
@@ -60,7 +60,7 @@ static bool profile_read(struct credentials *c, FILE *file, const char *profile)
             *end = '\0';
             is_ours = strcmp(trimmed(text + 1), profile) == 0;
         } else if (is_ours) {
-            ok = line_take(c, text);
+            ok = line_parse(c, text);
         }
     }
     free(line);
@@ -83,31 +83,31 @@ static bool file_find(struct credentials *c, const char *path, struct error *err
 
 /* ---- all sources ---- */
 
-/* *ret_is_there is false if the environment has no credentials at all. */
-static bool environment_find(struct credentials *c, bool *ret_is_there, struct error *error)
+/* *ret_is_set is false if the environment has no credentials at all. */
+static bool environment_find(struct credentials *c, bool *ret_is_set, struct error *error)
 {
     const char *key_id = s3_getenv("AWS_ACCESS_KEY_ID");
     const char *secret = s3_getenv("AWS_SECRET_ACCESS_KEY");
     const char *token = s3_getenv("AWS_SESSION_TOKEN");
-    *ret_is_there = key_id != NULL || secret != NULL;
+    *ret_is_set = key_id != NULL || secret != NULL;
     if (key_id == NULL || secret == NULL)
         return error_set(error, "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
-    return (value_take(c->key_id, sizeof c->key_id, key_id) &&
-            value_take(c->secret, sizeof c->secret, secret) &&
-            value_take(c->token, sizeof c->token, token != NULL ? token : "")) ||
+    return (value_copy(c->key_id, sizeof c->key_id, key_id) &&
+            value_copy(c->secret, sizeof c->secret, secret) &&
+            value_copy(c->token, sizeof c->token, token != NULL ? token : "")) ||
            error_set(error, "the credentials in the environment are too long");
 }
 
 bool credentials_find(struct credentials *ret_credentials, const char *file, struct error *error)
 {
     char path[4096];
-    bool is_there;
+    bool is_set;
     *ret_credentials = (struct credentials){ 0 };
     if (file != NULL)
         return file_find(ret_credentials, file, error);
-    if (environment_find(ret_credentials, &is_there, error))
+    if (environment_find(ret_credentials, &is_set, error))
         return true;
-    if (is_there)
+    if (is_set)
         return false;
     file = s3_getenv("AWS_SHARED_CREDENTIALS_FILE");
     if (file != NULL)

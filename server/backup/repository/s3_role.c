@@ -11,7 +11,7 @@ enum {
     RESPONSE_BYTES = 16 << 10,
     TOKEN_BYTES = 8192,
     URL_BYTES = 1024,
-    QUICK_MS = 1000, /* a metadata service is local, if it exists at all */
+    METADATA_MS = 1000, /* a metadata service is local, if it exists at all */
 };
 
 struct fetcher {
@@ -58,7 +58,7 @@ static bool json_text(const char *json, const char *name, char *to, size_t size)
     return *at == '"' && taken > 0;
 }
 
-static bool json_take(struct credentials *c, const char *json)
+static bool json_parse(struct credentials *c, const char *json)
 {
     return json_text(json, "AccessKeyId", c->key_id, sizeof c->key_id) &&
            json_text(json, "SecretAccessKey", c->secret, sizeof c->secret) &&
@@ -79,7 +79,7 @@ static bool file_read(const char *path, char *to, size_t size)
 
 /* ---- STS ---- */
 
-static bool xml_take(struct credentials *c, const char *text)
+static bool xml_parse(struct credentials *c, const char *text)
 {
     struct slice xml = slice_of_text(text);
     struct xml_element element;
@@ -127,7 +127,7 @@ static bool web_identity_fetch(struct fetcher *a, struct credentials *c, const c
     else
         snprintf(url, sizeof url, "https://sts.%s.amazonaws.com/", region);
     return (fetch(a, "POST", url, "content-type:application/x-www-form-urlencoded", form) &&
-            xml_take(c, a->response)) ||
+            xml_parse(c, a->response)) ||
            error_set(a->error, "%s returned no credentials for role %s", url, role);
 }
 
@@ -145,7 +145,8 @@ static bool container_fetch(struct fetcher *a, struct credentials *c)
     if (path != NULL)
         token = file_read(path, read, sizeof read) ? read : NULL;
     snprintf(header, sizeof header, "authorization:%s", token != NULL ? token : "");
-    return (fetch(a, "GET", url, token != NULL ? header : NULL, "") && json_take(c, a->response)) ||
+    return (fetch(a, "GET", url, token != NULL ? header : NULL, "") &&
+            json_parse(c, a->response)) ||
            error_set(a->error, "%s returned no credentials for this container", url);
 }
 
@@ -169,7 +170,7 @@ static bool instance_fetch(struct fetcher *a, struct credentials *c)
                          "this instance has no IAM role; attach one that has access to the bucket");
     snprintf(role, sizeof role, "%.*s", (int)strcspn(a->response, "\r\n"), a->response);
     snprintf(url, sizeof url, "%s/%s%s", endpoint, path, role);
-    return (fetch(a, "GET", url, header, "") && json_take(c, a->response)) ||
+    return (fetch(a, "GET", url, header, "") && json_parse(c, a->response)) ||
            error_set(a->error, "%s returned no credentials for role %s", endpoint, role);
 }
 
@@ -183,7 +184,7 @@ bool iam_role_find(struct credentials *ret_credentials, const char *region,
                         s3_getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != NULL;
     const struct exchange_options options = { .is_cancelled = is_cancelled,
                                               .ca_file = getenv("AWS_CA_BUNDLE"),
-                                              .connect_ms = is_web ? 0 : QUICK_MS,
+                                              .connect_ms = is_web ? 0 : METADATA_MS,
                                               .is_direct = !is_web };
     struct fetcher *a = calloc(1, sizeof *a);
     if (a == NULL)

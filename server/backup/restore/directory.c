@@ -69,7 +69,7 @@ void directory_open_copy(struct directory *d, const struct directory_options *op
     directory_init(d, options, error);
     d->cluster_id = cluster_id;
     d->member_id = identity_replica_id(d->incarnation);
-    d->is_copy = true;
+    d->is_replica = true;
 }
 
 /* ---- the directory ---- */
@@ -152,7 +152,7 @@ static enum journal_err reset_write(const struct directory *d, struct journal *j
         .reset = JOURNAL_RESET_DROP,
         .reset_pos = applied,
         /* A restored cluster starts a new epoch (epoch.h). */
-        .hard = { .term = d->is_copy ? applied.term : epoch_next(applied.term),
+        .hard = { .term = d->is_replica ? applied.term : epoch_next(applied.term),
                   .commit = applied.index },
         .prev = applied,
     };
@@ -202,10 +202,10 @@ static bool identity_make(const struct directory *d)
     identity->member_id = d->member_id;
     identity->keys_id = keyring_id(&d->made_keys);
     memcpy(identity->incarnation, d->incarnation, sizeof d->incarnation);
-    if (d->is_copy) {
+    if (d->is_replica) {
         identity->formed = identity->joined = true;
         identity->bootstrap_bytes =
-            bootstrap_of_one(d->member_id, d->incarnation, identity->bootstrap).size;
+            bootstrap_single(d->member_id, d->incarnation, identity->bootstrap).size;
     }
     enum identity_err err = identity_save(d->io, d->dir_fd, identity);
     free(identity);
@@ -216,7 +216,7 @@ static bool identity_make(const struct directory *d)
 static bool role_make(const struct directory *d)
 {
     const struct role role = { .kind = ROLE_STANDBY };
-    int err = d->is_copy ? role_save_at(d->io, d->dir_fd, &role) : 0;
+    int err = d->is_replica ? role_save_at(d->io, d->dir_fd, &role) : 0;
     return err == 0 || error_set(d->error, "cannot write %.200s: %s", d->path, strerror(-err));
 }
 

@@ -43,7 +43,7 @@ struct directory {
     struct membership members; /* of the new cluster */
     uint64_t cluster_id;
     uint64_t member_id;
-    bool is_copy;
+    bool is_replica;
     char path[DIRECTORY_PATH_BYTES_MAX]; /* the temporary name; empty: not created */
     int dir_fd;
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];

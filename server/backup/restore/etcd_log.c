@@ -39,7 +39,7 @@ static bool request_writes(ProtobufCBinaryData data)
 }
 
 /* An entry replaces the entry at its index and all later ones. */
-static bool entry_take(struct log *log, const Etcdlogpb__Entry *entry)
+static bool entry_add(struct log *log, const Etcdlogpb__Entry *entry)
 {
     if (entry->index <= log->applied_index)
         return true;
@@ -50,14 +50,14 @@ static bool entry_take(struct log *log, const Etcdlogpb__Entry *entry)
     return buffer_add_byte(&log->is_write, entry->type == 0 && request_writes(entry->data));
 }
 
-static bool record_take(struct log *log)
+static bool record_parse(struct log *log)
 {
     Etcdlogpb__Record *record = etcdlogpb__record__unpack(NULL, log->record.size, log->record.data);
     bool ok = record != NULL;
     if (ok && record->type == RECORD_ENTRY) {
         Etcdlogpb__Entry *entry =
             etcdlogpb__entry__unpack(NULL, record->data.len, record->data.data);
-        ok = entry != NULL && entry_take(log, entry);
+        ok = entry != NULL && entry_add(log, entry);
         if (entry != NULL)
             etcdlogpb__entry__free_unpacked(entry, NULL);
     } else if (ok && record->type == RECORD_HARD_STATE) {
@@ -83,7 +83,7 @@ static bool read_whole(const struct log *log, int fd, uint64_t offset, void *to,
 }
 
 /* Reads the file to its end, or to the first bytes that are not a record. */
-static void file_take(struct log *log, int fd)
+static void file_scan(struct log *log, int fd)
 {
     uint64_t offset = 0;
     for (;;) {
@@ -95,7 +95,7 @@ static void file_take(struct log *log, int fd)
         buffer_truncate(&log->record, 0);
         uint8_t *to = size > 0 ? buffer_extend(&log->record, (size_t)size) : NULL;
         if (!to || !read_whole(log, fd, offset + LENGTH_BYTES, to, (size_t)size) ||
-            !record_take(log))
+            !record_parse(log))
             return;
         offset += LENGTH_BYTES + size + padding;
     }
@@ -123,7 +123,7 @@ uint64_t etcd_log_missing(struct io *io, const char *data_dir, uint64_t applied_
     for (int i = 0; i < count; i++) {
         int fd = openat(dir_fd, names[i]->d_name, O_RDONLY | O_CLOEXEC);
         if (fd >= 0) {
-            file_take(&log, fd);
+            file_scan(&log, fd);
             close(fd);
         }
         free(names[i]);

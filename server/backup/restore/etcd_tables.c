@@ -24,7 +24,7 @@ static bool row_add(struct tables *p, enum keyspace_table table, struct slice ke
     return memtable_insert(p->rows, &record);
 }
 
-static bool lease_is_there(const struct tables *p, int64_t id)
+static bool lease_exists(const struct tables *p, int64_t id)
 {
     const struct keyspace_lease lease = { .id = id };
     uint8_t key[1 + LEASE_KEY_BYTES] = { KEYSPACE_TABLE_LEASES };
@@ -35,7 +35,7 @@ static bool lease_is_there(const struct tables *p, int64_t id)
 
 /* ---- leases ---- */
 
-static enum bolt_err granted_read(struct tables *p, bool *ret_any)
+static enum bolt_err leases_read(struct tables *p, bool *ret_any)
 {
     struct bolt_walk walk;
     bool found;
@@ -65,7 +65,7 @@ static enum bolt_err granted_read(struct tables *p, bool *ret_any)
 }
 
 /* A later change may detach a key from its lease, so changes without a lease count as well. */
-static enum bolt_err keys_follow(struct tables *p)
+static enum bolt_err leased_keys_find(struct tables *p)
 {
     struct etcd_walk walk;
     enum bolt_err err = etcd_walk_open(&walk, p->file);
@@ -95,7 +95,7 @@ static enum bolt_err keys_attach(struct tables *p)
         struct kv_record key = memtable_record(at);
         bool is_newest = last.size == 0 || !slice_equal(last, key.key);
         last = key.key;
-        if (!is_newest || key.lease == 0 || !lease_is_there(p, key.lease))
+        if (!is_newest || key.lease == 0 || !lease_exists(p, key.lease))
             continue;
         if (key.key.size > KEYSPACE_LEASE_KEY_BYTES_MAX) {
             error_set(&p->file->bolt.error, "a key with a lease is longer than %d bytes",
@@ -177,9 +177,9 @@ enum bolt_err etcd_tables_read(struct etcd_file *file, struct memtable **ret_row
     struct hash_seed seed = hash_seed_random(file->bolt.io);
     struct tables p = { .file = file, .rows = memtable_new(seed), .keys = memtable_new(seed) };
     bool any = false;
-    enum bolt_err err = p.rows && p.keys ? granted_read(&p, &any) : BOLT_E_NOMEM;
+    enum bolt_err err = p.rows && p.keys ? leases_read(&p, &any) : BOLT_E_NOMEM;
     if (err == BOLT_OK && any)
-        err = keys_follow(&p);
+        err = leased_keys_find(&p);
     if (err == BOLT_OK && any)
         err = keys_attach(&p);
     if (err == BOLT_OK)

@@ -51,7 +51,7 @@ static bool store_make(struct copy *s, const struct directory *d, struct raft_po
         .base = s->plan.base,
         .keys = d->keys,
         .memtable_bytes = MEMTABLE_BYTES,
-        .leaves_space = true,
+        .reserves_space = true,
     };
     const struct redo_options redo = { .catalog = &s->catalog,
                                        .handles = s->handles,
@@ -106,7 +106,7 @@ struct history_pos initial_copy_newest_base(const struct catalog *c)
     struct error ignored;
     struct history_pos base = { .pos = c->bases[c->base_count - 1].pos };
     if (fetch_timeline(c->repository, &c->timeline.id, &timeline, &ignored) == FETCH_OK)
-        base.id = timeline_history(&timeline);
+        base.id = timeline_history_id(&timeline);
     return base;
 }
 
@@ -121,13 +121,13 @@ static bool base_check(struct copy *s, struct history_pos *ret_base)
 }
 
 bool initial_copy_standby(const struct initial_copy_options *options, struct history_pos *ret_made,
-                          bool *ret_is_early, struct error *error)
+                          bool *ret_can_retry, struct error *error)
 {
     struct copy s = { .options = options, .error = error };
-    *ret_is_early = false;
+    *ret_can_retry = false;
     bool is_begun = repository_begin(&s);
     bool ok = is_begun && catalog_begin(&s);
-    *ret_is_early = is_begun && !ok && !s.catalog.is_ambiguous;
+    *ret_can_retry = is_begun && !ok && !s.catalog.is_ambiguous;
     ok = ok && trust_check(s.handles[0], error);
     if (ok) {
         s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];

@@ -23,7 +23,7 @@ struct merge {
 };
 
 /* A segment as stored. */
-struct single {
+struct fetched {
     enum fetch_err err;
     struct segment segment;
     uint8_t *bytes;
@@ -31,27 +31,28 @@ struct single {
     struct error why;
 };
 
-static void single_read(void *owner, struct repository *r, size_t number, void *item)
+static void segment_fetch(void *owner, struct repository *r, size_t number, void *item)
 {
     const struct merge *m = owner;
     const struct catalog *c = m->catalog;
-    struct single *single = item;
-    single->err = fetch_log_file(r, &c->timeline.id, c->segments[m->numbers[number]].file,
-                                 &single->segment, &single->bytes, &single->size, &single->why);
+    struct fetched *fetched = item;
+    fetched->err =
+        fetch_log_file(r, &c->timeline.id, c->segments[m->numbers[number]].file, &fetched->segment,
+                       &fetched->bytes, &fetched->size, &fetched->why);
 }
 
-static bool singles_read(struct merge *m, bool (*take)(void *owner, size_t number, void *item))
+static bool segments_fetch(struct merge *m, bool (*take)(void *owner, size_t number, void *item))
 {
     const struct worker_pool_task task = { .count = m->count,
-                                           .item_bytes = sizeof(struct single),
-                                           .run = single_read,
+                                           .item_bytes = sizeof(struct fetched),
+                                           .run = segment_fetch,
                                            .take = take,
                                            .owner = m };
     return worker_pool_run(&m->options->worker_pool, &task, m->error);
 }
 
 /* A later run removes segments that are still locked (duplicates_remove). */
-static bool singles_remove(struct merge *m, size_t count)
+static bool segments_remove(struct merge *m, size_t count)
 {
     struct catalog_removed removed;
     return catalog_log_remove(m->catalog, &m->options->worker_pool, m->numbers, count, &removed,
@@ -61,24 +62,24 @@ static bool singles_remove(struct merge *m, size_t count)
 /* ---- which files to leave alone ---- */
 
 /* Numbers count back from the end of the log. */
-static void head_read(void *owner, struct repository *r, size_t number, void *item)
+static void header_read(void *owner, struct repository *r, size_t number, void *item)
 {
     const struct catalog *c = ((const struct merge *)owner)->catalog;
-    struct single *single = item;
-    single->err =
+    struct fetched *fetched = item;
+    fetched->err =
         fetch_log_header(r, &c->timeline.id, c->segments[c->segment_count - 1 - number].file,
-                         &single->segment, &single->why);
+                         &fetched->segment, &fetched->why);
 }
 
 static bool on_header(void *owner, size_t number, void *item)
 {
     struct merge *m = owner;
-    const struct single *single = item;
+    const struct fetched *fetched = item;
     if (!m->is_read || m->newest_count == m->options->segments_max)
         return false;
-    if (single->err == FETCH_FAILED)
-        m->is_read = error_set(m->error, "%s", single->why.message);
-    if (single->err == FETCH_OK && ++m->newest_count == m->options->segments_max)
+    if (fetched->err == FETCH_FAILED)
+        m->is_read = error_set(m->error, "%s", fetched->why.message);
+    if (fetched->err == FETCH_OK && ++m->newest_count == m->options->segments_max)
         m->old_count = m->catalog->segment_count - 1 - number;
     return m->is_read;
 }
@@ -87,8 +88,8 @@ static bool on_header(void *owner, size_t number, void *item)
 static bool old_count_find(struct merge *m)
 {
     const struct worker_pool_task task = { .count = m->catalog->segment_count,
-                                           .item_bytes = sizeof(struct single),
-                                           .run = head_read,
+                                           .item_bytes = sizeof(struct fetched),
+                                           .run = header_read,
                                            .take = on_header,
                                            .owner = m };
     m->is_read = true;
@@ -99,18 +100,18 @@ static bool old_count_find(struct merge *m)
 
 /* ---- building a bundle ---- */
 
-static bool on_single(void *owner, size_t number, void *item)
+static bool on_segment(void *owner, size_t number, void *item)
 {
     (void)number;
     struct merge *m = owner;
-    const struct single *single = item;
-    if (single->err == FETCH_FAILED && !m->is_full)
-        m->is_read = error_set(m->error, "%s", single->why.message);
-    m->is_full = m->is_full || single->err != FETCH_OK ||
-                 !bundle_fits(&m->bundle, &single->segment) ||
-                 !bundle_add(&m->bundle, &single->segment, slice_of(single->bytes, single->size));
-    if (single->err == FETCH_OK)
-        free(single->bytes);
+    const struct fetched *fetched = item;
+    if (fetched->err == FETCH_FAILED && !m->is_full)
+        m->is_read = error_set(m->error, "%s", fetched->why.message);
+    m->is_full =
+        m->is_full || fetched->err != FETCH_OK || !bundle_fits(&m->bundle, &fetched->segment) ||
+        !bundle_add(&m->bundle, &fetched->segment, slice_of(fetched->bytes, fetched->size));
+    if (fetched->err == FETCH_OK)
+        free(fetched->bytes);
     return !m->is_full;
 }
 
@@ -141,10 +142,10 @@ static bool file_make(struct merge *m)
 {
     m->is_full = false;
     m->is_read = true;
-    bool ok = (singles_read(m, on_single) || m->is_full) && m->is_read;
+    bool ok = (segments_fetch(m, on_segment) || m->is_full) && m->is_read;
     size_t count = m->bundle.count;
     if (ok && count > 1) {
-        ok = file_put(m) && singles_remove(m, count);
+        ok = file_put(m) && segments_remove(m, count);
         m->result.segments += count;
         m->result.files++;
     }
@@ -154,7 +155,7 @@ static bool file_make(struct merge *m)
 }
 
 /* Collects consecutive unbundled segments, starting at position `from`. */
-static void singles_find(struct merge *m, size_t from)
+static void segments_find(struct merge *m, size_t from)
 {
     const struct catalog *c = m->catalog;
     m->count = 0;
@@ -170,7 +171,7 @@ static bool files_make(struct merge *m)
     size_t at = 0;
     bool ok = true;
     while (ok && at + m->options->segments_max <= m->old_count) {
-        singles_find(m, at);
+        segments_find(m, at);
         ok = m->count == 0 || file_make(m);
         at += m->count > 0 ? m->count : 1;
     }
@@ -182,13 +183,13 @@ static bool files_make(struct merge *m)
 static bool on_duplicate(void *owner, size_t number, void *item)
 {
     struct merge *m = owner;
-    const struct single *single = item;
-    if (single->err == FETCH_FAILED)
-        return error_set(m->error, "%s", single->why.message);
-    if (single->err == FETCH_OK && bundle_has(m->file, slice_of(single->bytes, single->size)))
+    const struct fetched *fetched = item;
+    if (fetched->err == FETCH_FAILED)
+        return error_set(m->error, "%s", fetched->why.message);
+    if (fetched->err == FETCH_OK && bundle_has(m->file, slice_of(fetched->bytes, fetched->size)))
         m->numbers[m->same++] = m->numbers[number];
-    if (single->err == FETCH_OK)
-        free(single->bytes);
+    if (fetched->err == FETCH_OK)
+        free(fetched->bytes);
     return true;
 }
 
@@ -219,7 +220,7 @@ static bool duplicates_remove(struct merge *m, struct path_log log)
         return false;
     m->file = slice_of(bytes, size);
     m->same = 0;
-    bool ok = singles_read(m, on_duplicate) && singles_remove(m, m->same);
+    bool ok = segments_fetch(m, on_duplicate) && segments_remove(m, m->same);
     free(bytes);
     return ok;
 }

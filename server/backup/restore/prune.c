@@ -48,7 +48,7 @@ static bool alarm_check(struct prune *p)
     p->accepted = alarm.revision;
     if (alarm.revision == 0 || p->options->is_forced)
         return true;
-    p->result.is_held = true;
+    p->result.has_alarm = true;
     return error_set(p->error,
                      "nothing is removed: since restore point %s, %s%s; if that was intended or "
                      "has been repaired, run once with --force",
@@ -71,7 +71,7 @@ static bool window_check(struct prune *p)
     return true;
 }
 
-/* Notes are stored last, because a full repository has no space for them until then. */
+/* Metadata is stored last, because a full repository has no space for it until then. */
 static bool meta_commit(struct prune *p)
 {
     return (p->accepted == 0 || meta_save(p, META_ACCEPTED, p->accepted)) &&

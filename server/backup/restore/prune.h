@@ -37,7 +37,7 @@ struct prune_result {
     uint64_t bytes_removed;
     size_t objects_locked; /* expired, but still protected by object lock */
     uint64_t since_ms;     /* start of the recovery window */
-    bool is_held;          /* it failed because of an anomaly alarm (anomaly.h) */
+    bool has_alarm;        /* it failed because of an anomaly alarm (anomaly.h) */
 };
 
 bool prune_run(const struct prune_options *options, struct prune_result *ret_result,

@@ -462,7 +462,7 @@ static bool file_redo(struct redo *p, const struct reader *got)
         p->relisted_index = index;
         return p->is_stale || fail_broken_log(p, got->error.message);
     case FETCH_DAMAGED:
-        p->is_stale = catalog_log_avoid(p->options->catalog, got->file);
+        p->is_stale = catalog_mark_bad(p->options->catalog, got->file);
         return p->is_stale || damaged_redo(p, got);
     }
     return false;
@@ -561,7 +561,7 @@ static bool end_check(struct redo *p)
     char what[128];
     const struct recovery_target *target = &p->options->recovery_target;
     const struct machine_state *state = replay_state(p->replay);
-    uint64_t known_index = p->options->catalog->known_index;
+    uint64_t max_index = p->options->catalog->max_index;
     if (target->kind == RECOVERY_TARGET_REVISION && state->revision < target->revision)
         return error_set(p->error, "the archive ends at revision %" PRId64, state->revision);
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT && !recovery_target_is_reached(p) &&
@@ -574,12 +574,12 @@ static bool end_check(struct redo *p)
             "the restore point was created on another timeline: it has revision %" PRId64
             ", but the archive has revision %" PRId64 " at its entry",
             target->revision, state->revision);
-    if (p->is_over || recovery_target_is_reached(p) || state->applied.index >= known_index)
+    if (p->is_over || recovery_target_is_reached(p) || state->applied.index >= max_index)
         return true;
     snprintf(what, sizeof what,
              "the entries from %" PRIu64 " to %" PRIu64
              " were archived, but are missing or damaged",
-             state->applied.index + 1, known_index);
+             state->applied.index + 1, max_index);
     return fail_broken_log(p, what);
 }
 
@@ -609,7 +609,7 @@ bool redo_run(struct replay *replay, const struct redo_options *options,
     size_t reader_count = readers_init(readers, options);
     arena_init(&p.arena, CHANGES_ARENA_BYTES_MAX);
     bool ok = log_redo(&p, readers, reader_count) && fork_check(&p) && end_check(&p) &&
-              (!options->includes_tails || tails_redo(&p));
+              (!options->with_uncommitted || tails_redo(&p));
     arena_done(&p.arena);
     *ret_result = p.result;
     return ok;

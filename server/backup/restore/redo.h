@@ -47,7 +47,7 @@ typedef bool redo_change_fn(void *owner, const struct kv_record *change,
 enum { REDO_HANDLES_MAX = 16 };
 
 struct redo_options {
-    bool includes_tails; /* also apply the log tails of demoted members, which may be uncommitted */
+    bool with_uncommitted;   /* also apply the log tails of demoted members (tail.h) */
     struct catalog *catalog; /* listed again if `backup prune` merges segments meanwhile */
     /* Handles of the catalog's repository, for reading segments in parallel to hide latency. If
      * handle_count is 0, the catalog's own handle is used. */

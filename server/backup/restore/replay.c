@@ -62,7 +62,7 @@ static uint64_t free_space(const struct replay *r)
 
 static bool space_check(struct replay *r, uint64_t bytes)
 {
-    uint64_t free_bytes = r->options.leaves_space ? free_space(r) : UINT64_MAX;
+    uint64_t free_bytes = r->options.reserves_space ? free_space(r) : UINT64_MAX;
     return (free_bytes >= bytes && free_bytes - bytes >= r->reserve_bytes) ||
            error_set(r->error,
                      "not enough free space for %.200s: %llu MiB are free, the next step needs "
@@ -159,7 +159,7 @@ static bool state_begin(struct replay *r)
     struct store_state state;
     if (!store_begin(r, &state))
         return false;
-    store_flush_demand(r->store, 1000); /* nothing else needs the disk */
+    store_flush_pressure(r->store, 1000); /* nothing else needs the disk */
     if (kv_open(&r->kv, r->store, VIEWS) != KV_OK ||
         membership_decode(&r->membership, state.membership) != MEMBERSHIP_OK)
         return error_set(r->error, "cannot read the state in the base backup");
@@ -355,7 +355,7 @@ bool replay_export(struct replay *r, uint64_t id,
     struct snapshot_source *source = NULL;
     const struct snapshot_source_options options = { .id = id,
                                                      .row_bytes_max = CHUNK_BYTES,
-                                                     .hold_until_ms = UINT64_MAX };
+                                                     .pin_until_ms = UINT64_MAX };
     *ret_progress = (struct snapshot_progress){ .rows = 0 };
     if (!replay_save(r))
         return false;

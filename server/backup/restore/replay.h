@@ -28,7 +28,7 @@ struct replay_options {
     const struct base *base;
     const struct cipher_keys *keys; /* as in store_options */
     size_t memtable_bytes;          /* flush threshold; 0: the default, tuned for speed */
-    bool leaves_space; /* fail before the file system is full, for the sake of its other users */
+    bool reserves_space; /* fail rather than fill the file system, which others may share */
     /* of the base backup; may be NULL */
     void (*progress)(void *owner, uint64_t bytes, uint64_t total);
     void *owner;

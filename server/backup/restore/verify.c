@@ -315,7 +315,7 @@ static bool segment_take(void *owner, size_t number, void *item)
         count(v, v->catalog->segments[v->first + number].bytes);
     struct path_log file = v->catalog->segments[v->first + number].file;
     if (segment->err == FETCH_DAMAGED && file.last_index > 0)
-        v->is_stale = catalog_log_avoid(v->options->catalog, file);
+        v->is_stale = catalog_mark_bad(v->options->catalog, file);
     if (segment->err != FETCH_OK)
         return err_report(v, segment->err, segment->why.message) && !v->is_stale;
     order_check(v, segment);

@@ -9,7 +9,7 @@ enum { SEGMENT_BYTES_MAX = 4 << 20 };
 
 /* If the replication slot is ahead of the archive, there is a gap, and only the leader knows where
  * the archive resumes. */
-static bool is_lacking(const struct node *node, const struct segment *end)
+static bool archive_lags(const struct node *node, const struct segment *end)
 {
     const struct replication_slot *slot =
         replication_slot_find(node_repl_slots(node), ARCHIVE_SLOT);
@@ -23,7 +23,7 @@ static bool is_lacking(const struct node *node, const struct segment *end)
 enum backfill_step backfill_prepare(struct backfill *backfill, struct node *node,
                                     const struct segment *end)
 {
-    bool is_wanted = is_lacking(node, end);
+    bool is_wanted = archive_lags(node, end);
     if (!is_wanted || backfill->end.last.index != end->last.index)
         backfill_end(backfill);
     backfill->end = *end;
@@ -34,7 +34,7 @@ enum backfill_step backfill_prepare(struct backfill *backfill, struct node *node
     case LOG_READER_BATCH:
         return BACKFILL_READY;
     case LOG_READER_AGAIN:
-        return BACKFILL_LATER;
+        return BACKFILL_AGAIN;
     case LOG_READER_TRIMMED:
         break;
     }

@@ -25,11 +25,11 @@ struct backfill {
 
 enum backfill_step {
     BACKFILL_NOTHING, /* this node has nothing that the archive lacks */
-    BACKFILL_LATER,   /* the entries are being read */
+    BACKFILL_AGAIN,   /* the entries are being read */
     BACKFILL_READY,   /* call backfill_put, and then backfill_end */
 };
 
-/* `end` is the end of the archive, as in struct timeline_history. */
+/* `end` is the end of the archive, as in struct archive_cursor. */
 enum backfill_step backfill_prepare(struct backfill *backfill, struct node *node,
                                     const struct segment *end);
 void backfill_end(struct backfill *backfill);

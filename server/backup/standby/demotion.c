@@ -13,15 +13,15 @@ enum {
     POLL_MS = 1000,
     RETRY_MS = 2000,
     LEADERLESS_TIMEOUTS = 3, /* longer than an election */
-    EARLY_MS = 60000,        /* a region that recovers may have been superseded meanwhile */
-    EARLY_SCAN_MS = 5000,
+    STARTUP_MS = 60000,      /* a region that recovers may have been superseded meanwhile */
+    STARTUP_SCAN_MS = 5000,
     ENTRIES_MAX = 16384,
     BYTES_MAX = 4 << 20,
 };
 
 /* ---- on the loop ---- */
 
-static bool has_cause(struct demotion *d, uint64_t now_ms)
+static bool should_check(struct demotion *d, uint64_t now_ms)
 {
     if (node_status(d->config->node).raft.leader != 0)
         d->leaderless_ms = 0;
@@ -29,7 +29,7 @@ static bool has_cause(struct demotion *d, uint64_t now_ms)
         d->leaderless_ms = now_ms;
     if (d->opened_ms == 0)
         d->opened_ms = now_ms;
-    if (now_ms < d->opened_ms + EARLY_MS && now_ms >= d->scanned_ms + EARLY_SCAN_MS)
+    if (now_ms < d->opened_ms + STARTUP_MS && now_ms >= d->scanned_ms + STARTUP_SCAN_MS)
         return true;
     return machine_alarm_is_on(node_alarms(d->config->node), 0, MACHINE_ALARM_MOVED) ||
            (d->leaderless_ms > 0 &&
@@ -38,7 +38,7 @@ static bool has_cause(struct demotion *d, uint64_t now_ms)
 
 /* Includes uncommitted entries, since they may have been committed without this member's knowledge.
  * Entries that are no longer in memory are in the store, which is then kept as a whole. */
-static bool entries_take(struct demotion *d, uint64_t index)
+static bool entries_collect(struct demotion *d, uint64_t index)
 {
     const struct raft_entry *entry;
     size_t bytes = 0;
@@ -47,7 +47,7 @@ static bool entries_take(struct demotion *d, uint64_t index)
     d->entries = calloc(ENTRIES_MAX, sizeof *d->entries);
     if (!d->entries)
         return false;
-    while ((entry = node_log_tail(d->config->node, index)) != NULL &&
+    while ((entry = node_log_any_entry(d->config->node, index)) != NULL &&
            d->entry_count < ENTRIES_MAX && bytes < BYTES_MAX) {
         d->entries[d->entry_count++] = *entry;
         block_ref(entry->block);
@@ -74,9 +74,9 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
     d->history = node_history_required(d->config->node).id;
     /* Until a restored cluster has a leader, its state has the history ID of its source. */
     bool is_restored = slot && slot->has_ended && !slot->is_failover;
-    return now_ms >= d->job.not_before_ms && has_cause(d, now_ms) && slot && !is_restored &&
+    return now_ms >= d->job.not_before_ms && should_check(d, now_ms) && slot && !is_restored &&
            timeline_id_parse(slot->timeline, &d->timeline) &&
-           entries_take(d, first_wanted(d, slot));
+           entries_collect(d, first_wanted(d, slot));
 }
 
 static void entries_drop(struct demotion *d)
@@ -141,7 +141,7 @@ static bool check_run(struct repository_job *job)
     if (!has_one || d->last_term >= successor.first_term)
         return true;
     d->successor =
-        (struct history_pos){ timeline_history(&successor), { .term = successor.first_term } };
+        (struct history_pos){ timeline_history_id(&successor), { .term = successor.first_term } };
     if (history_compare(&d->successor.id, &d->history) == HISTORY_NOT_LATER)
         return error_set(error,
                          "timeline %s supersedes this member's, but does not belong to a later "
@@ -183,7 +183,7 @@ static void check_done(struct repository_job *job, bool ok)
 static bool has_entered_cluster(const struct node *node)
 {
     struct node_status status = node_status(node);
-    return !status.is_forced && membership_by_id(node_membership(node), status.member_id);
+    return !status.new_cluster_due && membership_by_id(node_membership(node), status.member_id);
 }
 
 void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state)

@@ -62,7 +62,7 @@ bool initial_member_turn_end(struct initial_member *m, uint64_t now_ms)
 {
     if (m->is_sending || role_change_is_pending(&m->change, now_ms))
         return false;
-    if (!node_status(m->config->node).is_forced)
+    if (!node_status(m->config->node).new_cluster_due)
         return true;
     if (m->is_late || yield_to_rival(m)) {
         /* As a standby, it will be promoted by the rival, or join late. */

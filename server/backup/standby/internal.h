@@ -5,13 +5,13 @@
 
 #include "proto/entry.h"
 #include "server/backup/archiver/claim.h"
+#include "server/backup/standby/archive_cursor.h"
 #include "server/backup/standby/backfill.h"
 #include "server/backup/standby/log_receiver.h"
 #include "server/backup/standby/promotion.h"
 #include "server/backup/standby/standby.h"
-#include "server/backup/standby/timeline_history.h"
 
-#define STANDBY_DIFFERS_TEXT                                                                    \
+#define HASH_MISMATCH_TEXT                                                                      \
     "this standby's state differs from the cluster's: stop it, delete its data directory, and " \
     "start it again; please report this as a bug"
 
@@ -72,20 +72,20 @@ struct standby {
     uint64_t backfill_ms;  /* earliest retry after a failed backfill */
     bool has_followed;     /* since startup */
     /* Owned by the repository job while it runs. */
-    uint64_t cluster_id;       /* copied from the node, which the job must not access */
-    struct history_id history; /* of node_history_required */
-    struct raft_pos at;        /* the job reads the entry after this one */
-    struct timeline_history timeline_history; /* where that entry is */
-    struct lineage lineage;                   /* whether that continues this standby's data */
-    bool needs_rescan;                        /* the timeline must be looked up again */
+    uint64_t cluster_id;          /* copied from the node, which the job must not access */
+    struct history_id history;    /* of node_history_required */
+    struct raft_pos at;           /* the job reads the entry after this one */
+    struct archive_cursor cursor; /* where that entry is in the archive */
+    struct lineage lineage;       /* whether that continues this standby's data */
+    bool needs_rescan;            /* the timeline must be looked up again */
     uint64_t scanned_ms;
     bool seeks_restored;  /* at the end of the archive, look for restored_id */
     uint64_t restored_id; /* a cluster that was restored from this one; 0: none */
     bool seeks_base;      /* the log has ended before a base backup or the minimum recovery point */
-    bool is_contradicted; /* by the last segment: the job only finds newest_base */
-    /* Set after TIMELINE_HISTORY_GONE and TIMELINE_HISTORY_DIVERGED; zero: none. */
+    bool has_conflict;    /* by the last segment: the job only finds newest_base */
+    /* Set after ARCHIVE_CURSOR_GONE and ARCHIVE_CURSOR_DIVERGED; zero: none. */
     struct history_pos newest_base;
-    enum timeline_history_err timeline_history_err;
+    enum cursor_err cursor_err;
     enum fetch_err err;
     struct claim ours;               /* the claim to store */
     char replaced[CLAIM_NAME_BYTES]; /* the standby whose claim it replaces */
@@ -95,7 +95,7 @@ struct standby {
     struct backfill backfill;
 };
 
-static inline bool standby_is_promoted(const struct standby *s)
+static inline bool standby_is_promoting(const struct standby *s)
 {
     return s->promotion.state != PROMOTION_NONE;
 }
@@ -121,7 +121,7 @@ void standby_read_feed(struct standby *s);
 bool standby_read_is_idle(const struct standby *s, uint64_t now_ms);
 
 /* Stops following, and refuses clients and promotions until the data directory is deleted. */
-void standby_state_differs(struct standby *s);
+void standby_on_hash_mismatch(struct standby *s);
 
 /* As far as the standby knows: the fence may have been lifted since. */
 bool standby_is_fenced(const struct standby *s);

@@ -60,24 +60,22 @@ static bool belongs_to(const struct lineage *l, const struct timelines *t, const
 }
 
 /* Unapplied entries in the new timeline's epoch could be those of a sibling. */
-static bool is_at_fork(const struct lineage *l, const struct timeline_history *timeline_history)
+static bool is_at_fork(const struct lineage *l, const struct archive_cursor *cursor)
 {
-    return l->applied_index == timeline_history->fork_index &&
-           (timeline_history->first_term == 0 ||
-            epoch_of(l->last_term) != epoch_of(timeline_history->first_term));
+    return l->applied_index == cursor->fork_index &&
+           (cursor->first_term == 0 || epoch_of(l->last_term) != epoch_of(cursor->first_term));
 }
 
-static enum timeline_history_err timeline_check(const struct lineage *l, const struct timelines *t,
-                                                const struct timeline_history *timeline_history,
-                                                struct error *error)
+static enum cursor_err timeline_check(const struct lineage *l, const struct timelines *t,
+                                      const struct archive_cursor *cursor, struct error *error)
 {
-    struct timeline_text name = timeline_id_text(&timeline_history->timeline);
+    struct timeline_text name = timeline_id_text(&cursor->timeline);
     bool was_never_archived = l->saved.text[0] == '\0' && l->slots.count == 0;
     if (was_never_archived || belongs_to(l, t, name.text) ||
-        (is_at_fork(l, timeline_history) && belongs_to(l, t, timeline_history->parent.text)))
-        return TIMELINE_HISTORY_OK;
+        (is_at_fork(l, cursor) && belongs_to(l, t, cursor->parent.text)))
+        return ARCHIVE_CURSOR_OK;
     const char *own = l->saved.text[0] != '\0' ? l->saved.text : l->slots.items[0].timeline;
-    return FAIL(error, TIMELINE_HISTORY_DIVERGED,
+    return FAIL(error, ARCHIVE_CURSOR_DIVERGED,
                 "timeline %s does not continue this standby's data, which is from timeline %s",
                 name.text, own);
 }
@@ -121,24 +119,22 @@ static bool file_sync(struct lineage *l, const struct timeline_text *name, struc
                                  l->data_dir, strerror(-err));
 }
 
-enum timeline_history_err lineage_check(struct lineage *l, struct repository *r,
-                                        const struct timeline_history *timeline_history,
-                                        struct error *error)
+enum cursor_err lineage_check(struct lineage *l, struct repository *r,
+                              const struct archive_cursor *cursor, struct error *error)
 {
-    struct timeline_text name = timeline_id_text(&timeline_history->timeline);
+    struct timeline_text name = timeline_id_text(&cursor->timeline);
     struct timelines t;
     if (l->saved.text[0] == '\0' && !file_sync(l, NULL, error))
-        return TIMELINE_HISTORY_FAILED;
+        return ARCHIVE_CURSOR_FAILED;
     if (strcmp(l->saved.text, name.text) == 0)
-        return TIMELINE_HISTORY_OK;
-    enum timeline_history_err err =
-        timelines_read(&t, r, timeline_history->timeline.cluster_id, error)
-            ? timeline_check(l, &t, timeline_history, error)
-            : TIMELINE_HISTORY_FAILED;
+        return ARCHIVE_CURSOR_OK;
+    enum cursor_err err = timelines_read(&t, r, cursor->timeline.cluster_id, error)
+                              ? timeline_check(l, &t, cursor, error)
+                              : ARCHIVE_CURSOR_FAILED;
     /* After a restart, the standby may read an ancestor again. */
-    if (err == TIMELINE_HISTORY_OK && !descends(&t, l->saved.text, name.text) &&
+    if (err == ARCHIVE_CURSOR_OK && !descends(&t, l->saved.text, name.text) &&
         !file_sync(l, &name, error))
-        err = TIMELINE_HISTORY_FAILED;
+        err = ARCHIVE_CURSOR_FAILED;
     timelines_done(&t);
     return err;
 }

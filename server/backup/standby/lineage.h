@@ -14,7 +14,7 @@
 #define SERVER_BACKUP_STANDBY_LINEAGE_H
 
 #include "base/error.h"
-#include "server/backup/standby/timeline_history.h"
+#include "server/backup/standby/archive_cursor.h"
 #include "server/node/node.h"
 
 struct lineage {
@@ -29,13 +29,12 @@ struct lineage {
 /* Copies what the job needs from the node. */
 void lineage_capture(struct lineage *l, const struct node *node);
 
-/* Call before using any result of timeline_history_find. On TIMELINE_HISTORY_OK, the file covers
- * timeline_history->timeline. TIMELINE_HISTORY_DIVERGED means that the timeline is not known to
+/* Call before using any result of archive_cursor_find. On ARCHIVE_CURSOR_OK, the file covers
+ * cursor->timeline. ARCHIVE_CURSOR_DIVERGED means that the timeline is not known to
  * continue the data, which alone is no reason to replace the data (server/machine/history_id.h).
- * TIMELINE_HISTORY_FAILED sets `error`. */
-enum timeline_history_err lineage_check(struct lineage *l, struct repository *r,
-                                        const struct timeline_history *timeline_history,
-                                        struct error *error) MUST_USE;
+ * ARCHIVE_CURSOR_FAILED sets `error`. */
+enum cursor_err lineage_check(struct lineage *l, struct repository *r,
+                              const struct archive_cursor *cursor, struct error *error) MUST_USE;
 
 /* Reads the file into `saved`, if possible. Blocks. */
 void lineage_load(struct lineage *l);

@@ -12,8 +12,8 @@
 #include "server/node/min_point.h"
 
 enum {
-    GATHER_MS = 50, /* pause after catching up, so that entries are batched */
-    NEXT_MS = 20,   /* before trying the next member */
+    BATCH_MS = 50, /* pause after catching up, so that entries are batched */
+    NEXT_MS = 20,  /* before trying the next member */
     RETRY_MS = 1000,
     FENCED_MS = 500,              /* between checks whether a fence was lifted */
     LOG_FULL_MS = 10,             /* while the log has no space for the rest of a segment */
@@ -28,7 +28,7 @@ static uint64_t now_ms(const struct log_receiver *t)
 
 /* ---- choosing a member ---- */
 
-static bool is_named(const struct log_receiver *t, const char *url)
+static bool is_configured(const struct log_receiver *t, const char *url)
 {
     for (size_t i = 0; i < t->options.url_count; i++)
         if (strcmp(t->options.urls[i], url) == 0)
@@ -51,7 +51,7 @@ static bool may_add(const struct log_receiver *t, const char *url)
     bool allows_plaintext = false;
     for (size_t i = 0; i < t->options.url_count; i++)
         allows_plaintext |= !is_https(t->options.urls[i]);
-    return !is_named(t, url) && (allows_plaintext || is_https(url));
+    return !is_configured(t, url) && (allows_plaintext || is_https(url));
 }
 
 /* Returns NULL past the last candidate. */
@@ -94,7 +94,8 @@ static void fail(struct log_receiver *t, const char *why)
     candidate_select(t, t->candidate + 1);
 }
 
-/* Compares with the standby's present state, which the archive may have changed since the query. */
+/* A history is the cluster's life from one bootstrap, restore, promotion or forced restart to the
+ * next. The standby's is read again here, since the archive may have changed it. */
 static bool shares_history(const struct log_receiver *t)
 {
     return t->has_history &&
@@ -108,7 +109,7 @@ static void succeed(struct log_receiver *t)
     error_clear(&t->last_error);
     t->failures = 0;
     t->responded_ms = now_ms(t);
-    t->not_before_ms = t->responded_ms + (t->is_caught_up ? GATHER_MS : 0);
+    t->not_before_ms = t->responded_ms + (t->is_caught_up ? BATCH_MS : 0);
     if (!t->is_caught_up || !shares_history(t))
         return;
     t->caught_up_ms = t->responded_ms;
@@ -195,18 +196,18 @@ static void open_done(struct io_job *job)
 static void feed(struct log_receiver *t)
 {
     switch (pending_segment_feed(&t->pending_segment, t->options.node)) {
-    case PENDING_SEGMENT_LATER:
+    case PENDING_SEGMENT_AGAIN:
         t->wall_ms = t->pending_segment.segment.wall_min_ms;
         break;
     case PENDING_SEGMENT_APPLIED:
         t->wall_ms = t->pending_segment.segment.wall_max_ms;
         succeed(t);
         break;
-    case PENDING_SEGMENT_CONTRADICTS:
+    case PENDING_SEGMENT_CONFLICT:
         fail(t, "its history differs from the archive's");
         break;
-    case PENDING_SEGMENT_DIFFERS:
-        t->differs = true;
+    case PENDING_SEGMENT_BAD_HASH:
+        t->hash_differs = true;
         break;
     }
 }
@@ -237,7 +238,7 @@ static void on_response(struct peer_log_request *request, const struct peer_log_
         t->encoded = response->segment;
         t->is_running = true;
         t->job = (struct io_job){
-            .run = open_run, .done = open_done, .pool = IO_POOL_CHUNK, .is_first = true
+            .run = open_run, .done = open_done, .pool = IO_POOL_CHUNK, .is_urgent = true
         };
         list_init(&t->job.link);
         io_offload(t->options.io, &t->job);
@@ -278,7 +279,7 @@ void log_receiver_turn_end(struct log_receiver *t, bool may_follow, bool is_fenc
     t->is_fenced = is_fenced;
     if (t->options.url_count == 0 || t->is_stopped)
         return;
-    if (!may_follow || t->differs) {
+    if (!may_follow || t->hash_differs) {
         disconnect(t);
         return;
     }

@@ -39,7 +39,7 @@ struct log_receiver {
     uint64_t wall_ms;                 /* when the newest received entry was proposed; 0: none */
     uint32_t failures;                /* consecutive */
     uint64_t state_hash;              /* at the position in the last query */
-    bool differs;                     /* the standby's state differs from the member's */
+    bool hash_differs;                /* the standby's state differs from the member's */
     bool is_running;                  /* a job is running */
     /* Internal. */
     uint64_t not_before_ms;

@@ -64,8 +64,8 @@ static const char *why_unconfirmed(const struct query *q)
     return q->lacks_read_index ? "it cannot confirm that it is up to date" : NULL;
 }
 
-/* Every response, even a refusal, tells the standby whether its users and roles are superseded
- * (probe.h). What a member has applied is committed, so that needs no leader. */
+/* Even a refusal names the history (the cluster's life from one bootstrap, restore, promotion or
+ * forced restart to the next) and the auth epoch (probe.h). Applied state needs no leader. */
 static void response_send(struct node *node, uint64_t reader,
                           const struct peer_log_response *response)
 {
@@ -131,7 +131,7 @@ static void pack_begin(struct query *q)
                       q->after.index + q->batch.count == node_machine_state(o->node)->applied.index;
     q->log_sender->packing = q;
     q->job = (struct io_job){
-        .run = pack_run, .done = pack_done, .pool = IO_POOL_CHUNK, .is_first = true
+        .run = pack_run, .done = pack_done, .pool = IO_POOL_CHUNK, .is_urgent = true
     };
     list_init(&q->job.link);
     io_offload(o->io, &q->job);

@@ -57,13 +57,13 @@ enum pending_segment_outcome pending_segment_feed(struct pending_segment *p, str
 {
     if (!node_follow(node, p->entries, p->entry_count)) {
         pending_segment_drop(p);
-        return PENDING_SEGMENT_CONTRADICTS;
+        return PENDING_SEGMENT_CONFLICT;
     }
     const struct machine_state *state = node_machine_state(node);
     if (state->applied.index < p->entries[p->entry_count - 1].pos.index)
-        return PENDING_SEGMENT_LATER;
+        return PENDING_SEGMENT_AGAIN;
     pending_segment_drop(p);
     bool differs = p->segment.state_hash != 0 && state->applied.index == p->segment.last.index &&
                    machine_state_hash(state) != p->segment.state_hash;
-    return differs ? PENDING_SEGMENT_DIFFERS : PENDING_SEGMENT_APPLIED;
+    return differs ? PENDING_SEGMENT_BAD_HASH : PENDING_SEGMENT_APPLIED;
 }

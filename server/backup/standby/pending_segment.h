@@ -27,14 +27,14 @@ void pending_segment_drop(struct pending_segment *p); /* keeps p->segment */
 bool pending_segment_changes_alarms(const struct pending_segment *p);
 
 enum pending_segment_outcome {
-    PENDING_SEGMENT_LATER, /* not fully applied yet: call again in a later turn */
+    PENDING_SEGMENT_AGAIN, /* not fully applied yet: call again in a later turn */
     PENDING_SEGMENT_APPLIED,
-    PENDING_SEGMENT_CONTRADICTS, /* the node has committed different entries at these indexes */
-    PENDING_SEGMENT_DIFFERS,     /* applied, but the state hash differs from the cluster's */
+    PENDING_SEGMENT_CONFLICT, /* the node has committed different entries at these indexes */
+    PENDING_SEGMENT_BAD_HASH, /* applied, but the state hash differs from the cluster's */
 };
 
 /* Appends the entries that the node lacks. Empties `p` unless the outcome is
- * PENDING_SEGMENT_LATER. */
+ * PENDING_SEGMENT_AGAIN. */
 enum pending_segment_outcome pending_segment_feed(struct pending_segment *p, struct node *node)
     MUST_USE;
 

@@ -15,8 +15,9 @@ static bool lacks_position(const struct probe *p, const struct probe_report *rep
     return history_pos_is_later(&report->applied, &own);
 }
 
-/* Epochs are comparable only within a history. Until its first entry, a restored cluster shows the
- * ID of its source with a higher epoch, so the position must be one that the standby can reach. */
+/* Auth epochs are comparable only within a history, which a restore, promotion or forced restart
+ * ends. Until its first entry, a restored cluster shows the ID of its source with a higher epoch,
+ * so the position must be one that the standby can reach. */
 static bool lacks_auth(const struct probe *p, const struct probe_report *report)
 {
     const struct history_pos own = node_history_applied(p->node);

@@ -88,7 +88,7 @@ uint64_t late_join_member_id(const struct role_config *config, const struct memb
 
 static bool confirms(const struct late_join *j, const char *url)
 {
-    struct peer_join_query query = { .kind = PEER_JOIN_KNOWN };
+    struct peer_join_query query = { .kind = PEER_JOIN_EXISTING };
     struct peer_join_response response;
     return promotion_request(j->config, url, &query, &response) &&
            response.cluster_id == j->cluster_id && response.member_id == j->member_id;

@@ -47,8 +47,7 @@ void promotion_point_make(const struct node *node, const char *timeline,
 const char *promotion_compare(const struct promotion_point *point,
                               const struct promotion_point *own, uint64_t hash_at_point);
 
-/* Asks running members whether their cluster lists this standby. Set `config`, and zero the rest.
- */
+/* Checks whether a running cluster lists this standby. Set `config`, and zero the rest. */
 struct late_join {
     const struct role_config *config;
     uint64_t not_before_ms;

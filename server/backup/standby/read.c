@@ -1,4 +1,5 @@
-/* How a standby follows the archive, and backfills it when the standby is ahead. */
+/* How a standby follows and backfills the archive. A history is the cluster's life from one
+ * bootstrap, restore, promotion or forced restart to the next (server/machine/history_id.h). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +18,7 @@
 enum {
     BACKFILL_RETRY_MS = 30000,
     RESCAN_POLLS = 25,    /* empty polls before the timelines and the log are listed again */
-    MOVED_POLLS = 3,      /* the same while fenced, when a promotion is imminent */
+    FENCED_POLLS = 3,     /* the same while fenced, when a promotion is imminent */
     RESCAN_MS = 10000,    /* the longest interval, since a promotion may happen at any time */
     TRAILING_MS = 10000,  /* how far the archive may normally lag a member */
     FIRST_SCAN_MS = 5000, /* after this, follow members even if the archive has not responded */
@@ -29,8 +30,7 @@ enum {
  * written nothing since, its archive would look current forever. */
 static void restored_find(struct standby *s)
 {
-    IGNORE(timelines_find_restored(s->job.repository, s->cluster_id,
-                                   s->timeline_history.end.wall_max_ms,
+    IGNORE(timelines_find_restored(s->job.repository, s->cluster_id, s->cursor.end.wall_max_ms,
                                    &s->restored_id) != REPOSITORY_OK,
            "the next scan retries");
 }
@@ -50,19 +50,17 @@ static struct history_pos newest_base_find(const struct standby *s)
 }
 
 /* Positions in another history say nothing about the standby's log. */
-static enum timeline_history_err timeline_find(struct standby *s)
+static enum cursor_err timeline_find(struct standby *s)
 {
-    enum timeline_history_err err = timeline_history_find(
-        s->job.repository, s->cluster_id, s->history, s->at, &s->timeline_history, &s->job.error);
-    if (err == TIMELINE_HISTORY_FAILED ||
-        (s->timeline_history.known_count == 0 && err != TIMELINE_HISTORY_OK))
+    enum cursor_err err = archive_cursor_find(s->job.repository, s->cluster_id, s->history, s->at,
+                                              &s->cursor, &s->job.error);
+    if (err == ARCHIVE_CURSOR_FAILED || (s->cursor.match_count == 0 && err != ARCHIVE_CURSOR_OK))
         return err;
     struct error error;
-    enum timeline_history_err verdict =
-        lineage_check(&s->lineage, s->job.repository, &s->timeline_history, &error);
-    if (verdict != TIMELINE_HISTORY_OK)
-        s->timeline_history.known_count = 0;
-    if (verdict == TIMELINE_HISTORY_OK || err != TIMELINE_HISTORY_OK)
+    enum cursor_err verdict = lineage_check(&s->lineage, s->job.repository, &s->cursor, &error);
+    if (verdict != ARCHIVE_CURSOR_OK)
+        s->cursor.match_count = 0;
+    if (verdict == ARCHIVE_CURSOR_OK || err != ARCHIVE_CURSOR_OK)
         return err;
     s->job.error = error;
     return verdict;
@@ -73,22 +71,21 @@ static bool segment_run(struct repository_job *job)
     struct standby *s = job->options.owner;
     uint8_t *bytes;
     size_t size;
-    s->timeline_history_err = s->is_contradicted ? TIMELINE_HISTORY_DIVERGED : TIMELINE_HISTORY_OK;
-    if (s->needs_rescan && !s->is_contradicted)
-        s->timeline_history_err = timeline_find(s);
-    if (s->timeline_history_err == TIMELINE_HISTORY_DIVERGED ||
-        s->timeline_history_err == TIMELINE_HISTORY_GONE || s->seeks_base)
+    s->cursor_err = s->has_conflict ? ARCHIVE_CURSOR_DIVERGED : ARCHIVE_CURSOR_OK;
+    if (s->needs_rescan && !s->has_conflict)
+        s->cursor_err = timeline_find(s);
+    if (s->cursor_err == ARCHIVE_CURSOR_DIVERGED || s->cursor_err == ARCHIVE_CURSOR_GONE ||
+        s->seeks_base)
         s->newest_base = newest_base_find(s);
-    if (s->timeline_history_err != TIMELINE_HISTORY_OK)
+    if (s->cursor_err != ARCHIVE_CURSOR_OK)
         return false;
-    s->err = fetch_log(s->job.repository, &s->timeline_history.timeline, s->timeline_history.file,
+    s->err = fetch_log(s->job.repository, &s->cursor.timeline, s->cursor.file,
                        &s->pending_segment.segment, &bytes, &size, &s->job.error);
     if (s->err == FETCH_ABSENT && s->seeks_restored)
         restored_find(s);
     if (s->err != FETCH_OK)
         return false;
-    if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size),
-                              s->timeline_history.last_index)) {
+    if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size), s->cursor.last_index)) {
         s->err = FETCH_FAILED;
         error_set(&s->job.error, "out of memory");
     }
@@ -126,12 +123,12 @@ static void on_log_missing(struct standby *s)
  * Otherwise it needs a new copy. */
 static void on_diverged(struct standby *s, uint64_t now_ms)
 {
-    if (history_compare(&s->timeline_history.history, &node_repl_slots(s->config->node)->history) !=
+    if (history_compare(&s->cursor.history, &node_repl_slots(s->config->node)->history) !=
         HISTORY_LATER) {
         error_set(&s->job.error,
                   "timeline %s does not continue this standby's data, and it needs a newer base "
                   "backup",
-                  s->timeline_history.timeline.name);
+                  s->cursor.timeline.name);
         on_log_missing(s);
         return;
     }
@@ -149,35 +146,35 @@ static void on_diverged(struct standby *s, uint64_t now_ms)
         s, "this standby has changes that the cluster does not have; restarting with a new copy");
 }
 
-/* After a restart, the local log may already have many of the archived entries. */
-static bool known_take(struct standby *s)
+/* Commits the local log up to a match point: after a restart, it may have archived entries. */
+static bool match_commit(struct standby *s)
 {
-    for (uint32_t i = 0; i < s->timeline_history.known_count; i++)
-        if (node_follow_known(s->config->node, s->timeline_history.known[i]))
+    for (uint32_t i = 0; i < s->cursor.match_count; i++)
+        if (node_follow_commit_to(s->config->node, s->cursor.matches[i]))
             return true;
     return false;
 }
 
-void standby_state_differs(struct standby *s)
+void standby_on_hash_mismatch(struct standby *s)
 {
     s->state = STANDBY_INCONSISTENT;
     node_min_point_invalidate(s->config->node);
-    standby_fail(s, STANDBY_DIFFERS_TEXT);
+    standby_fail(s, HASH_MISMATCH_TEXT);
 }
 
 /* At a fork, the standby's state must match the one that the new cluster started from. */
 static bool fork_check(struct standby *s)
 {
     const struct machine_state *state = node_machine_state(s->config->node);
-    const struct timeline_history *c = &s->timeline_history;
+    const struct archive_cursor *c = &s->cursor;
     if (state->applied.index == c->fork_index && c->fork_hash != 0 &&
         machine_state_hash(state) != c->fork_hash)
-        standby_state_differs(s);
+        standby_on_hash_mismatch(s);
     return s->state != STANDBY_INCONSISTENT;
 }
 
 /* Whether entries were applied since the job started. */
-static bool has_moved(const struct standby *s)
+static bool has_advanced(const struct standby *s)
 {
     return node_machine_state(s->config->node)->applied.index != s->at.index;
 }
@@ -192,8 +189,8 @@ bool standby_awaits_fence(const struct standby *s)
     return node_machine_state(s->config->node)->applied.index < s->promotion.fence.index;
 }
 
-/* A first copy has no minimum recovery point to expose a rolled-back repository, so it waits for a
- * member if the operator has named any (log_receiver.c). */
+/* An initial copy has no minimum recovery point (a log position to reach before serving clients)
+ * to expose a rolled-back repository, so it waits for a configured member (log_receiver.c). */
 static bool awaits_member(const struct standby *s)
 {
     return s->config->member_count > 0 && !node_auth_state_has_ever_caught_up(s->config->node);
@@ -204,13 +201,12 @@ static bool awaits_member(const struct standby *s)
 static bool is_rolled_back(const struct standby *s)
 {
     const struct node *node = s->config->node;
-    struct raft_pos timeline_start = { .term = s->timeline_history.first_term };
+    struct raft_pos timeline_start = { .term = s->cursor.first_term };
     return node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN && !node_min_point_is_reached(node) &&
            position_is_newer(node_min_point(node), timeline_start);
 }
 
-/* A member has just raised the minimum recovery point, and the archive always trails the members.
- */
+/* A member has just raised the minimum recovery point, and the archive always trails members. */
 static bool trails_member(const struct standby *s, uint64_t now_ms)
 {
     return s->probe.raised.at_ms != 0 && now_ms < s->probe.raised.at_ms + TRAILING_MS;
@@ -222,7 +218,7 @@ static bool trails_member(const struct standby *s, uint64_t now_ms)
 static void on_end(struct standby *s, uint64_t now_ms)
 {
     bool is_complete =
-        s->timeline_history.last_index == UINT64_MAX && node_min_point_is_reached(s->config->node);
+        s->cursor.last_index == UINT64_MAX && node_min_point_is_reached(s->config->node);
     if (awaits_member(s) && is_complete && s->at_end_ms == 0)
         LOG_INFOF("this standby has read the archive, and will serve clients once a member "
                   "confirms that it has caught up");
@@ -250,10 +246,10 @@ static void on_end(struct standby *s, uint64_t now_ms)
         standby_fail(s, error.message);
         return;
     }
-    uint32_t polls = standby_is_fenced(s) ? MOVED_POLLS : RESCAN_POLLS;
+    uint32_t polls = standby_is_fenced(s) ? FENCED_POLLS : RESCAN_POLLS;
     s->empty_polls++;
     s->promotion_empty_polls++;
-    s->needs_rescan = standby_is_promoted(s) || s->empty_polls % polls == 0;
+    s->needs_rescan = standby_is_promoting(s) || s->empty_polls % polls == 0;
     s->job.not_before_ms = now_ms + ROLE_POLL_MS;
     if (is_complete)
         s->at_end_ms = now_ms;
@@ -276,19 +272,19 @@ static void on_end_before_base(struct standby *s, uint64_t now_ms)
 
 static void on_absent(struct standby *s, uint64_t now_ms)
 {
-    switch (timeline_history_check_end(&s->timeline_history, s->at.index, &s->job.error)) {
-    case TIMELINE_HISTORY_END_REACHED:
-        if (s->timeline_history.base_revision > node_machine_state(s->config->node)->revision)
+    switch (archive_cursor_check_end(&s->cursor, s->at.index, &s->job.error)) {
+    case ARCHIVE_CURSOR_END_REACHED:
+        if (s->cursor.base_revision > node_machine_state(s->config->node)->revision)
             on_end_before_base(s, now_ms);
         else
             on_end(s, now_ms);
         break;
-    case TIMELINE_HISTORY_END_AHEAD:
+    case ARCHIVE_CURSOR_END_AHEAD:
         if (s->needs_rescan) /* the file was only just listed */
             standby_fail(s, s->job.error.message);
         s->needs_rescan = true;
         break;
-    case TIMELINE_HISTORY_END_UNKNOWN:
+    case ARCHIVE_CURSOR_END_UNKNOWN:
         standby_fail(s, s->job.error.message);
         break;
     }
@@ -299,40 +295,38 @@ static bool has_progressed(const struct standby *s)
 {
     struct error error;
     return s->err == FETCH_OK ||
-           (s->err == FETCH_ABSENT &&
-            timeline_history_check_end(&s->timeline_history, s->at.index, &error) ==
-                TIMELINE_HISTORY_END_REACHED);
+           (s->err == FETCH_ABSENT && archive_cursor_check_end(&s->cursor, s->at.index, &error) ==
+                                          ARCHIVE_CURSOR_END_REACHED);
 }
 
 /* A timeline that merely continues the standby's history is no reason to stop following members. */
 static bool precedes_later_history(const struct standby *s)
 {
-    return s->timeline_history.last_index != UINT64_MAX &&
-           history_compare(&s->timeline_history.history,
-                           &node_repl_slots(s->config->node)->history) != HISTORY_SAME;
+    return s->cursor.last_index != UINT64_MAX &&
+           history_compare(&s->cursor.history, &node_repl_slots(s->config->node)->history) !=
+               HISTORY_SAME;
 }
 
 static void segment_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
     uint64_t now_ms = io_now_ms(s->config->io);
-    s->is_contradicted = false;
-    if (s->needs_rescan && s->timeline_history_err == TIMELINE_HISTORY_OK) {
+    s->has_conflict = false;
+    if (s->needs_rescan && s->cursor_err == ARCHIVE_CURSOR_OK) {
         s->scanned_ms = now_ms;
-        s->epoch_min =
-            precedes_later_history(s) ? UINT64_MAX : epoch_of(s->timeline_history.first_term);
+        s->epoch_min = precedes_later_history(s) ? UINT64_MAX : epoch_of(s->cursor.first_term);
     }
     if (s->err == FETCH_OK || s->err == FETCH_ABSENT)
         s->responded_ms = now_ms;
     if (has_progressed(s))
         s->progress_ms = now_ms;
-    if (s->needs_rescan && s->timeline_history_err != TIMELINE_HISTORY_FAILED && known_take(s)) {
-        pending_segment_drop(&s->pending_segment); /* the next read starts after the known entry */
-    } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE && has_moved(s)) {
+    if (s->needs_rescan && s->cursor_err != ARCHIVE_CURSOR_FAILED && match_commit(s)) {
+        pending_segment_drop(&s->pending_segment); /* the next read starts after the match */
+    } else if (s->cursor_err == ARCHIVE_CURSOR_GONE && has_advanced(s)) {
         s->job.not_before_ms = now_ms + ROLE_POLL_MS; /* a member may have bridged the gap */
-    } else if (s->timeline_history_err == TIMELINE_HISTORY_GONE) {
+    } else if (s->cursor_err == ARCHIVE_CURSOR_GONE) {
         on_log_missing(s);
-    } else if (s->timeline_history_err == TIMELINE_HISTORY_DIVERGED) {
+    } else if (s->cursor_err == ARCHIVE_CURSOR_DIVERGED) {
         on_diverged(s, now_ms);
     } else if (s->err == FETCH_OK && !fork_check(s)) {
         pending_segment_drop(&s->pending_segment);
@@ -342,10 +336,9 @@ static void segment_done(struct repository_job *job, bool ok)
         pending_segment_drop(&s->pending_segment);
         standby_fail(s, s->job.error.message);
     } else {
-        s->needs_rescan = s->timeline_history.file.last_index > 0; /* another bundle may follow */
-        s->timeline_history.end = s->pending_segment.segment;      /* until a later one is found */
-        s->timeline_history.file =
-            (struct path_log){ .first_index = s->timeline_history.end.last.index + 1 };
+        s->needs_rescan = s->cursor.file.last_index > 0; /* another bundle may follow */
+        s->cursor.end = s->pending_segment.segment;      /* until a later one is found */
+        s->cursor.file = (struct path_log){ .first_index = s->cursor.end.last.index + 1 };
         s->empty_polls = 0;
         error_clear(&s->job.last_error);
     }
@@ -355,22 +348,22 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
 {
     struct raft_pos at = node_machine_state(s->config->node)->applied;
     /* Entries from a member may have advanced the standby into the middle of a file. */
-    bool has_jumped = has_moved(s) && at.index + 1 != s->timeline_history.file.first_index;
+    bool has_jumped = has_advanced(s) && at.index + 1 != s->cursor.file.first_index;
     s->cluster_id = node_status(s->config->node).cluster_id;
     s->history = node_history_required(s->config->node).id;
     s->at = at;
     lineage_capture(&s->lineage, s->config->node);
-    s->needs_rescan |= has_jumped || at.index >= s->timeline_history.last_index ||
-                       now_ms >= s->scanned_ms + RESCAN_MS;
+    s->needs_rescan |=
+        has_jumped || at.index >= s->cursor.last_index || now_ms >= s->scanned_ms + RESCAN_MS;
     s->seeks_restored =
-        s->needs_rescan && !standby_is_promoted(s) && !log_receiver_follows(&s->log_receiver);
+        s->needs_rescan && !standby_is_promoting(s) && !log_receiver_follows(&s->log_receiver);
     s->seeks_base = s->seeks_restored && s->empty_polls >= RESCAN_POLLS &&
                     !node_min_point_is_reached(s->config->node);
-    if (s->timeline_history.base_revision <= node_machine_state(s->config->node)->revision)
+    if (s->cursor.base_revision <= node_machine_state(s->config->node)->revision)
         s->gap_polls = 0;
     s->seeks_base |= s->gap_polls >= RESCAN_POLLS;
     s->err = FETCH_FAILED; /* unless the job gets far enough to say otherwise */
-    s->timeline_history_err = TIMELINE_HISTORY_FAILED;
+    s->cursor_err = ARCHIVE_CURSOR_FAILED;
     repository_job_begin(&s->job, segment_run, segment_done);
 }
 
@@ -391,18 +384,18 @@ void standby_read_feed(struct standby *s)
     }
     enum pending_segment_outcome outcome =
         pending_segment_feed(&s->pending_segment, s->config->node);
-    if (outcome == PENDING_SEGMENT_CONTRADICTS) {
+    if (outcome == PENDING_SEGMENT_CONFLICT) {
         if (position_is_newer(last, applied))
-            s->is_contradicted = true;
+            s->has_conflict = true;
         else
             on_outdated_segment(s);
         return;
     }
     s->has_followed = true;
-    if (outcome != PENDING_SEGMENT_LATER)
+    if (outcome != PENDING_SEGMENT_AGAIN)
         s->wall_ms = s->pending_segment.segment.wall_max_ms;
-    if (outcome == PENDING_SEGMENT_DIFFERS)
-        standby_state_differs(s);
+    if (outcome == PENDING_SEGMENT_BAD_HASH)
+        standby_on_hash_mismatch(s);
 }
 
 /* ---- ahead of the archive ---- */
@@ -413,7 +406,7 @@ void standby_read_feed(struct standby *s)
 bool standby_may_follow_members(const struct standby *s)
 {
     const struct node *node = s->config->node;
-    bool changes_role = standby_is_promoted(s) || s->next_role.kind != ROLE_MEMBER;
+    bool changes_role = standby_is_promoting(s) || s->next_role.kind != ROLE_MEMBER;
     if (s->state != STANDBY_FOLLOWING || (changes_role && !standby_awaits_fence(s)))
         return false;
     if (s->scanned_ms == 0)
@@ -453,10 +446,9 @@ bool standby_backfill_turn(struct standby *s, uint64_t now_ms)
 {
     if (s->config->member_count == 0 || log_receiver_follows(&s->log_receiver) ||
         s->empty_polls == 0 || error_is_set(&s->job.last_error) ||
-        s->timeline_history.last_index != UINT64_MAX || now_ms < s->backfill_ms)
+        s->cursor.last_index != UINT64_MAX || now_ms < s->backfill_ms)
         return false;
-    enum backfill_step step =
-        backfill_prepare(&s->backfill, s->config->node, &s->timeline_history.end);
+    enum backfill_step step = backfill_prepare(&s->backfill, s->config->node, &s->cursor.end);
     if (step == BACKFILL_READY)
         repository_job_begin(&s->job, backfill_run, backfill_done);
     return step != BACKFILL_NOTHING;

@@ -38,14 +38,14 @@ static void on_role_change_failure(struct role_change *change, const char *why)
 }
 
 /* A peer's promotion replaces this standby's own, unless that already has its first term. */
-static void peer_promotion_take(struct standby *s)
+static void peer_promotion_adopt(struct standby *s)
 {
     const struct node_promotion_request *request = node_promotion_request(s->config->node);
     if (request->first_term == 0 || s->next_role.first_term != 0)
         return;
     LOG_INFOF("joining the cluster that another promoted standby is forming",
               log_number("index", request->point.pos.index));
-    if (!standby_is_promoted(s))
+    if (!standby_is_promoting(s))
         standby_promote(s, &(struct standby_promotion){ .instead_of = "" });
     s->promotion.state = PROMOTION_BY_PEER;
     s->promotion.fence = (struct raft_pos){ 0 };
@@ -86,7 +86,7 @@ static bool awaits_probe(const struct standby *s)
  * need not be consecutive, since the old cluster may still be writing continuously. */
 static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 {
-    return standby_is_promoted(s) && !standby_awaits_fence(s) && !awaits_probe(s) &&
+    return standby_is_promoting(s) && !standby_awaits_fence(s) && !awaits_probe(s) &&
            ((s->promotion_empty_polls > 1 && s->empty_polls > 0) ||
             (error_is_set(&s->job.last_error) &&
              now_ms - s->progress_ms >= s->promotion.archive_timeout_ms));
@@ -99,8 +99,8 @@ static bool promotion_is_due(const struct standby *s, uint64_t now_ms)
 static uint64_t late_join_find(const struct standby *s)
 {
     const struct membership *m = node_membership(s->config->node);
-    if (s->empty_polls == 0 || s->next_role.first_term != 0 ||
-        s->timeline_history.fork_index == 0 || m->config_index <= s->timeline_history.fork_index)
+    if (s->empty_polls == 0 || s->next_role.first_term != 0 || s->cursor.fork_index == 0 ||
+        m->config_index <= s->cursor.fork_index)
         return 0;
     return late_join_member_id(s->config, m);
 }
@@ -122,19 +122,19 @@ static bool late_join_turn(struct standby *s, uint64_t now_ms)
 
 /* Whether another promotion has completed since this one was requested, and the archive now leads
  * to its cluster. The operator did not intend to supersede that cluster. */
-static bool is_overtaken(const struct standby *s)
+static bool is_preempted(const struct standby *s)
 {
-    return s->promotion.instead_of[0] == '\0' && s->timeline_history.is_failover &&
-           s->timeline_history.fork_index >= s->promotion.applied_index;
+    return s->promotion.instead_of[0] == '\0' && s->cursor.is_failover &&
+           s->cursor.fork_index >= s->promotion.applied_index;
 }
 
 static bool claim_run(struct repository_job *job)
 {
     struct standby *s = job->options.owner;
     struct timeline_id parent;
-    return s->finds_claim ? timeline_id_parse(s->timeline_history.parent.text, &parent) &&
+    return s->finds_claim ? timeline_id_parse(s->cursor.parent.text, &parent) &&
                                 claim_find(s->job.repository, &parent, &s->claim, &s->job.error)
-                          : claim_take(s->job.repository, &s->timeline_history.timeline, &s->ours,
+                          : claim_take(s->job.repository, &s->cursor.timeline, &s->ours,
                                        s->replaced, &s->claim, &s->job.error);
 }
 
@@ -202,22 +202,22 @@ static void claim_begin(struct standby *s)
     claim_set_holder(&s->ours, s->config->name,
                      self && self->peer.count > 0 ? self->peer.urls[0] : "");
     memcpy(s->replaced, s->promotion.instead_of, sizeof s->replaced);
-    s->finds_claim = is_overtaken(s);
+    s->finds_claim = is_preempted(s);
     repository_job_begin(&s->job, claim_run, claim_done);
 }
 
-/* `timeline_history` may be out of date while the standby follows a member, so the timeline is
+/* `cursor` may be out of date while the standby follows a member, so the timeline is
  * looked up. */
 static bool dry_run_check(struct repository_job *job)
 {
     struct standby *s = job->options.owner;
-    struct timeline_history history;
+    struct archive_cursor cursor;
     error_set(&s->job.error, "its log has diverged from the current timeline");
-    return timeline_history_find(s->job.repository, s->cluster_id, s->history, s->dry_run.applied,
-                                 &history, &s->job.error) == TIMELINE_HISTORY_OK &&
-           timeline_history_check_end(&history, UINT64_MAX, &s->job.error) ==
-               TIMELINE_HISTORY_END_REACHED &&
-           claim_check(s->job.repository, &history.timeline, s->ours.standby_id, s->replaced,
+    return archive_cursor_find(s->job.repository, s->cluster_id, s->history, s->dry_run.applied,
+                               &cursor, &s->job.error) == ARCHIVE_CURSOR_OK &&
+           archive_cursor_check_end(&cursor, UINT64_MAX, &s->job.error) ==
+               ARCHIVE_CURSOR_END_REACHED &&
+           claim_check(s->job.repository, &cursor.timeline, s->ours.standby_id, s->replaced,
                        &s->job.error);
 }
 
@@ -263,7 +263,7 @@ static void initial_member_role_begin(struct standby *s)
     role_change_begin(&s->change, &s->next_role);
 }
 
-static void role_take(struct standby *s, uint64_t now_ms)
+static void role_advance(struct standby *s, uint64_t now_ms)
 {
     struct role *next = &s->next_role;
     bool timed_out = error_is_set(&s->job.last_error) &&
@@ -293,14 +293,14 @@ static void follow_step(struct standby *s, uint64_t now_ms)
     else if (standby_backfill_turn(s, now_ms) || late_join_turn(s, now_ms))
         return;
     else if (promotion_is_due(s, now_ms))
-        role_take(s, now_ms);
+        role_advance(s, now_ms);
     else
         standby_read_begin(s, now_ms);
 }
 
 static void follow_turn(struct standby *s, uint64_t now_ms)
 {
-    peer_promotion_take(s);
+    peer_promotion_adopt(s);
     point_hash_keep(s);
     if (s->pending_segment.block)
         standby_read_feed(s);
@@ -320,8 +320,8 @@ void standby_turn_end(struct standby *s, uint64_t now_ms)
     log_receiver_turn_end(&s->log_receiver, standby_may_follow_members(s), standby_is_fenced(s));
     if (is_busy(s))
         return;
-    if (s->log_receiver.differs && s->state != STANDBY_INCONSISTENT)
-        standby_state_differs(s);
+    if (s->log_receiver.hash_differs && s->state != STANDBY_INCONSISTENT)
+        standby_on_hash_mismatch(s);
     switch (s->state) {
     case STANDBY_FOLLOWING:
         if (!role_change_is_pending(&s->change, now_ms))
@@ -357,7 +357,7 @@ void standby_init(struct standby *s, const struct role_config *config)
                                                       .probe = &s->probe,
                                                       .keys = config->keys });
     if (node_min_point_is_invalidated(config->node))
-        standby_state_differs(s);
+        standby_on_hash_mismatch(s);
 }
 
 void standby_stop(struct standby *s)
@@ -405,9 +405,8 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
             request->without_archive ? 0 : s->promotion.archive_timeout_ms;
         return;
     }
-    if (!standby_is_promoted(s)) {
-        s->empty_polls = s->promotion_empty_polls =
-            0; /* the end of the archive must be confirmed again */
+    if (!standby_is_promoting(s)) {
+        s->empty_polls = s->promotion_empty_polls = 0; /* confirm the end of the archive again */
         s->backfill_ms = 0;
         s->promotion.applied_index = node_machine_state(s->config->node)->applied.index;
     }
@@ -430,8 +429,8 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
  * exists. */
 bool standby_cancel_promotion(struct standby *s)
 {
-    if (!standby_is_promoted(s) || is_busy(s) || s->next_role.kind != ROLE_INITIAL_MEMBER ||
-        s->next_role.first_term != 0 || is_overtaken(s))
+    if (!standby_is_promoting(s) || is_busy(s) || s->next_role.kind != ROLE_INITIAL_MEMBER ||
+        s->next_role.first_term != 0 || is_preempted(s))
         return false;
     LOG_WARNF("promotion cancelled; this standby keeps following");
     promotion_abandon(s);

@@ -19,10 +19,10 @@ struct standby_status standby_status(const struct standby *s)
                       ? s->log_receiver.url
                       : "",
         .members_error = s->log_receiver.last_error.message,
-        .is_promoted = standby_is_promoted(s) && s->state != STANDBY_INCONSISTENT,
+        .is_promoted = standby_is_promoting(s) && s->state != STANDBY_INCONSISTENT,
         .last_error = s->job.last_error.message,
-        .refusal = standby_is_promoted(s) && s->state == STANDBY_INCONSISTENT
-                       ? STANDBY_DIFFERS_TEXT
+        .refusal = standby_is_promoting(s) && s->state == STANDBY_INCONSISTENT
+                       ? HASH_MISMATCH_TEXT
                        : s->promotion.refusal.message,
         .is_checking = s->dry_run.is_requested || s->dry_run.is_running,
         .check_error = s->dry_run.check_error.message,

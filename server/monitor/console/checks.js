@@ -1,12 +1,12 @@
 // checks.js: health checks. Each finding carries the name of its alert, which is also a section of the
 // runbook. The conditions approximate those in deploy/observability/alerts.yaml.
 
-import { cluster, survival } from "./cluster.js";
+import { cluster, faultTolerance } from "./cluster.js";
 import { bytes, duration, list, number, plural, span } from "./dom.js";
 
 const BEHIND_ENTRIES = 10000;
 const SYNC_US = 100e3;
-const TRIP_US = 150e3;
+const RTT_US = 150e3;
 const DISK_BYTES = 2e9;
 const ARCHIVE_BEHIND_MS = 60e3;
 const RECENT_MS = 5 * 60 * 1000;
@@ -24,8 +24,8 @@ function median(member, name) {
 
 function checkCluster() {
   const found = [];
-  const s = survival();
-  if (s.voters > 0 && !s.holds)
+  const s = faultTolerance();
+  if (s.voters > 0 && !s.hasQuorum)
     found.push(bad("HoldfastQuorumLost", "Quorum is lost: a majority of the members is down."));
   else if (cluster.members.length > 0 && cluster.leader === "0")
     found.push(bad("HoldfastNoLeader", `No leader: ${cluster.error || "an election is in progress"}.`));
@@ -65,8 +65,8 @@ function checkMember(m) {
   if (free < DISK_BYTES) found.push(warn("HoldfastDiskLow", `${m.name} has only ${bytes(free)} of free disk space.`));
   if (median(m, "sync") > SYNC_US)
     found.push(warn("HoldfastDiskSlow", `p99 journal fsync latency on ${m.name} is ${duration(median(m, "sync"))}.`));
-  if (median(m, "trip") > TRIP_US)
-    found.push(warn("HoldfastNetworkSlow", `p99 peer round-trip time on ${m.name} is ${duration(median(m, "trip"))}.`));
+  if (median(m, "rtt") > RTT_US)
+    found.push(warn("HoldfastNetworkSlow", `p99 peer round-trip time on ${m.name} is ${duration(median(m, "rtt"))}.`));
   const refused = rate("holdfast_requests_refused_total") + rate("holdfast_calls_busy_total") +
     rate("holdfast_calls_refused_total");
   if (refused > 0.1) found.push(warn("HoldfastOverloaded", `${m.name} is rejecting ${number(refused)} requests per second.`));

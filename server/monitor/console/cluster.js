@@ -50,8 +50,8 @@ function subtract(counts, before) {
   return counts.map((count, i) => count - (before?.[i] ?? 0));
 }
 
-function readTimes(times) {
-  return (times?.counts ?? []).map(Number);
+function readBuckets(histogram) {
+  return (histogram?.counts ?? []).map(Number);
 }
 
 function readStats(response) {
@@ -60,9 +60,9 @@ function readStats(response) {
     version: response.version,
     backup: response.backup && readBackup(response.backup),
     values: new Map((response.stats ?? []).map((f) => [f.name, Number(f.value ?? 0)])),
-    times: new Map((response.times ?? []).map((t) => [t.name, readTimes(t)])),
+    histograms: new Map((response.times ?? []).map((t) => [t.name, readBuckets(t)])),
     methods: new Map((response.methods ?? []).map((m) => [m.path, {
-      started: Number(m.started ?? 0), failed: Number(m.failed ?? 0), counts: readTimes(m.times),
+      started: Number(m.started ?? 0), failed: Number(m.failed ?? 0), counts: readBuckets(m.times),
     }])),
     slowest: (response.slowest ?? []).map((s) => ({
       at: Number(s.unix_ms), method: s.method, took: Number(s.took_us), waited: Number(s.waited_ms ?? 0),
@@ -84,7 +84,7 @@ function readSample(s) {
     p50: s.call_p50_us ?? 0,
     p99: s.call_p99_us ?? 0,
     sync: s.sync_p99_us ?? 0,
-    trip: s.rtt_p99_us ?? 0,
+    rtt: s.rtt_p99_us ?? 0,
     cpu: (s.cpu_us ?? 0) / 1e6 / seconds,
     store: Number(s.store_bytes ?? 0),
   };
@@ -92,7 +92,7 @@ function readSample(s) {
 
 // Computes rates and latencies between two responses. Returns null if a counter decreased, which means that
 // the member restarted.
-function between(now, before) {
+function ratesBetween(now, before) {
   const seconds = (now.at - before.at) / 1000;
   const methods = [];
   let requests = 0;
@@ -107,8 +107,8 @@ function between(now, before) {
     requests += one.rate;
     counts = counts.map((count, i) => count + (took[i] ?? 0));
   }
-  const sync = subtract(now.times.get("etcd_disk_wal_fsync_duration_seconds") ?? [],
-    before.times.get("etcd_disk_wal_fsync_duration_seconds"));
+  const sync = subtract(now.histograms.get("etcd_disk_wal_fsync_duration_seconds") ?? [],
+    before.histograms.get("etcd_disk_wal_fsync_duration_seconds"));
   return {
     methods,
     requests,
@@ -124,9 +124,9 @@ async function refreshStats(member) {
   try {
     const response = await call("/v3/holdfast/member/stats", { id: member.id, after_ms: String(last) },
       AbortSignal.timeout(PERIOD_MS));
-    if (response.is_unreachable) throw new Error("silent");
+    if (response.is_unreachable) throw new Error("unreachable");
     const now = readStats(response);
-    member.rates = member.now && now.at > member.now.at ? between(now, member.now) ?? member.rates : member.rates;
+    member.rates = member.now && now.at > member.now.at ? ratesBetween(now, member.now) ?? member.rates : member.rates;
     member.now = now;
     member.reachable = true;
     member.samples.push(...(response.samples ?? []).map(readSample));
@@ -154,7 +154,7 @@ function updateMember(state) {
     healthy: Boolean(state.is_up && state.is_caught_up),
     behind: Number(state.entries_behind ?? 0),
     inMaintenance: Boolean(state.is_in_maintenance),
-    getsVote: Boolean(state.auto_promote),
+    autoPromote: Boolean(state.auto_promote),
   });
 }
 
@@ -223,19 +223,19 @@ export function begin() {
 
 export const nameOf = (id) => cluster.members.find((m) => m.id === id)?.name ?? `member ${BigInt(id).toString(16)}`;
 
-export function survival() {
+export function faultTolerance() {
   const voters = cluster.members.filter((m) => m.votes);
   const needed = Math.floor(voters.length / 2) + 1;
   const healthy = voters.filter((m) => m.healthy);
-  const holdsWithout = (isLost) => healthy.filter((m) => !isLost(m)).length >= needed;
+  const hasQuorumWithout = (isLost) => healthy.filter((m) => !isLost(m)).length >= needed;
   const zones = [...new Set(voters.map((m) => m.zone).filter(Boolean))].sort();
   return {
     voters: voters.length,
     healthy: healthy.length,
     needed,
-    holds: healthy.length >= needed,
+    hasQuorum: healthy.length >= needed,
     tolerated: healthy.length - needed, // number of failures tolerated
-    critical: voters.filter((m) => m.healthy && !holdsWithout((other) => other === m)),
-    zones: zones.map((zone) => ({ zone, isTolerated: holdsWithout((m) => m.zone === zone) })),
+    critical: voters.filter((m) => m.healthy && !hasQuorumWithout((other) => other === m)),
+    zones: zones.map((zone) => ({ zone, isTolerated: hasQuorumWithout((m) => m.zone === zone) })),
   };
 }

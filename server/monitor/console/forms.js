@@ -56,13 +56,13 @@ function isJson(value) {
 }
 
 // For each format: how to display a value, how to present it for editing, and how to parse the edited text.
-export const FORMS = {
+export const FORMATS = {
   Text: { lines: toText, edit: toText, parse: fromText },
   JSON: { lines: (v) => jsonLines(toText(v)), edit: (v) => jsonLines(toText(v)), parse: (t) => { JSON.parse(t); return fromText(t); } },
   Hex: { lines: hexLines, edit: plainHex, parse: parseHex },
 };
 
-export function formsOf(value) {
+export function formatsOf(value) {
   if (toText(value) === undefined || value.includes("\0")) return ["Hex"];
   return isJson(value) ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
 }

@@ -1,6 +1,6 @@
 // overview.js: the Cluster view: fault tolerance, members, requests and limits.
 
-import { cluster, nameOf, onChange, quantile, survival } from "./cluster.js";
+import { cluster, nameOf, onChange, quantile, faultTolerance } from "./cluster.js";
 import { findings } from "./checks.js";
 import { bytes, clock, duration, h, headRow, number, plural, show } from "./dom.js";
 import { colorOf, strips } from "./strips.js";
@@ -9,7 +9,7 @@ import { colorOf, strips } from "./strips.js";
 
 function verdict(s) {
   if (s.voters === 0) return "Connecting…";
-  if (!s.holds) return "Unavailable: quorum is lost";
+  if (!s.hasQuorum) return "Unavailable: quorum is lost";
   if (cluster.leader === "0") return "No leader";
   if (s.tolerated === 0) return s.voters === 1 ? "Single member: no fault tolerance" : "Degraded: one more failure loses quorum";
   return s.tolerated === 1 ? "Healthy: tolerates 1 failure" : `Healthy: tolerates ${s.tolerated} failures`;
@@ -19,16 +19,16 @@ function reasons(s) {
   const texts = [`${s.healthy} of ${plural(s.voters, "voter")} ${s.healthy === 1 ? "is" : "are"} healthy; quorum is ${s.needed}.`];
   const critical = s.zones.filter((z) => !z.isTolerated).map((z) => z.zone);
   const safe = s.zones.filter((z) => z.isTolerated).map((z) => z.zone);
-  if (s.holds && s.zones.length > 1 && critical.length === 0) texts.push("Tolerates the loss of any one zone.");
-  else if (s.holds && s.zones.length > 1) {
+  if (s.hasQuorum && s.zones.length > 1 && critical.length === 0) texts.push("Tolerates the loss of any one zone.");
+  else if (s.hasQuorum && s.zones.length > 1) {
     texts.push(`Losing zone ${critical.join(" or ")} loses quorum${safe.length > 0 ? `; losing ${safe.join(" or ")} does not` : ""}.`);
   }
   return texts.join(" ");
 }
 
 function headline() {
-  const s = survival();
-  const level = s.voters === 0 ? "" : !s.holds || cluster.leader === "0" ? "bad" : s.tolerated === 0 && s.voters > 1 ? "warn" : "good";
+  const s = faultTolerance();
+  const level = s.voters === 0 ? "" : !s.hasQuorum || cluster.leader === "0" ? "bad" : s.tolerated === 0 && s.voters > 1 ? "warn" : "good";
   const found = findings();
   return h("section", { class: "headline" },
     h("h1", { class: level }, verdict(s)),
@@ -50,7 +50,7 @@ function stateOf(m) {
 
 function roleOf(m) {
   if (m.id === cluster.leader) return "leader";
-  return m.votes ? "follower" : m.getsVote ? "learner, to be promoted" : "learner";
+  return m.votes ? "follower" : m.autoPromote ? "learner, to be promoted" : "learner";
 }
 
 function storeOf(m) {

@@ -14,7 +14,7 @@ const STRIPS = [
   { title: "Requests per second", name: "requests", format: number, axis: short },
   { title: "Latency, p99", name: "p99", format: took, axis: duration },
   { title: "Journal fsync, p99", name: "sync", format: took, axis: duration },
-  { title: "Peer round-trip time, p99", name: "trip", format: took, axis: duration },
+  { title: "Peer round-trip time, p99", name: "rtt", format: took, axis: duration },
   { title: "Store size", name: "store", format: bytes, axis: bytes, isBinary: true },
 ];
 
@@ -96,13 +96,13 @@ function leaderStrip(begin, end) {
     }, r.to - r.from > view.shownMs / 8 && r.leader !== "0" ? `${nameOf(r.leader)}, term ${r.term}` : ""))));
 }
 
-function hours(begin, end) {
+function timeAxis(begin, end) {
   const step = [1, 2, 5, 10].find((n) => n * 60e3 * 7 > view.shownMs) * 60e3;
   const edge = view.shownMs / 20; // a label closer to the edge would overflow the page
-  const marks = [];
-  for (let at = Math.ceil((begin + edge) / step) * step; at <= end - edge; at += step) marks.push(at);
-  return h("div", { class: "strip hours", "aria-hidden": "true" }, h("div"), h("div", { class: "plot" },
-    marks.map((at) => h("span", { style: { left: `${((at - begin) / view.shownMs) * 100}%` } }, clock(at).slice(0, 5)))));
+  const ticks = [];
+  for (let at = Math.ceil((begin + edge) / step) * step; at <= end - edge; at += step) ticks.push(at);
+  return h("div", { class: "strip axis", "aria-hidden": "true" }, h("div"), h("div", { class: "plot" },
+    ticks.map((at) => h("span", { style: { left: `${((at - begin) / view.shownMs) * 100}%` } }, clock(at).slice(0, 5)))));
 }
 
 // ---- the cursor ----
@@ -152,6 +152,6 @@ export function strips(redraw) {
       onpointerleave: () => moveTo(null, begin, end, redraw),
       onkeydown: (event) => step(event, begin, end, redraw),
     },
-    leaderStrip(begin, end), STRIPS.map((s) => plot(s, begin, end)), hours(begin, end),
+    leaderStrip(begin, end), STRIPS.map((s) => plot(s, begin, end)), timeAxis(begin, end),
     h("div", { class: "cursor", hidden: cursor === null, style: { "--at": String(cursor ?? 0) } })));
 }

@@ -6,7 +6,7 @@
 import { call, decode, encode, readable } from "./api.js";
 import { diffLines, withContext } from "./diff.js";
 import { bytes, h, headRow, number, plural, show } from "./dom.js";
-import { FORMS, formsOf } from "./forms.js";
+import { FORMATS, formatsOf } from "./forms.js";
 
 const VERSIONS = 10; // versions per page
 const SHOWN_BYTES = 64 * 1024;
@@ -26,7 +26,7 @@ async function readKey(key, revision = 0) {
 
 class Pane {
   constructor(root, key, onKeysChange) {
-    Object.assign(this, { root, key, onKeysChange, versions: [], from: 0, to: 0, form: "", note: "", draft: null });
+    Object.assign(this, { root, key, onKeysChange, versions: [], from: 0, to: 0, format: "", note: "", draft: null });
   }
 
   get kv() {
@@ -42,7 +42,7 @@ class Pane {
       this.isRead = true;
       this.oldest = "";
       this.from = this.to = 0;
-      if (kv && !formsOf(kv.value).includes(this.form)) [this.form] = formsOf(kv.value);
+      if (kv && !formatsOf(kv.value).includes(this.format)) [this.format] = formatsOf(kv.value);
     } catch (error) {
       this.note = error.message;
     }
@@ -91,9 +91,9 @@ class Pane {
     this.draft = new FormData(event.target).get("text");
     let value;
     try {
-      value = FORMS[this.form].parse(this.draft.replace(/\r\n/g, "\n"));
+      value = FORMATS[this.format].parse(this.draft.replace(/\r\n/g, "\n"));
     } catch (error) {
-      this.note = `Invalid ${this.form}: ${error.message}`;
+      this.note = `Invalid ${this.format}: ${error.message}`;
       this.draw();
       return;
     }
@@ -138,7 +138,7 @@ class Pane {
     if (this.draft !== null) return [title, note, this.editor()];
     if (!this.kv) {
       return [title, note, h("p", null, "Key not found."),
-        h("p", { class: "actions" }, h("button", { type: "button", onclick: () => { this.form = "Text"; this.edit(""); } }, "Create key"))];
+        h("p", { class: "actions" }, h("button", { type: "button", onclick: () => { this.format = "Text"; this.edit(""); } }, "Create key"))];
     }
     return [title, this.facts(), note, this.actions(), this.content(), this.history()];
   }
@@ -155,18 +155,18 @@ class Pane {
   actions() {
     const one = this.to === this.from;
     return h("div", { class: "actions" },
-      h("div", { class: "choice", role: "group", "aria-label": "Format" }, formsOf(this.kv.value).map((form) => h("button", {
-        type: "button", "aria-pressed": String(form === this.form), onclick: () => { this.form = form; this.draw(); },
-      }, form))),
+      h("div", { class: "choice", role: "group", "aria-label": "Format" }, formatsOf(this.kv.value).map((format) => h("button", {
+        type: "button", "aria-pressed": String(format === this.format), onclick: () => { this.format = format; this.draw(); },
+      }, format))),
       h("button", { type: "button", onclick: () => this.read() }, "Reload"),
-      one && h("button", { type: "button", onclick: () => this.edit(FORMS[this.form].edit(this.kv.value)) }, "Edit"),
+      one && h("button", { type: "button", onclick: () => this.edit(FORMATS[this.format].edit(this.kv.value)) }, "Edit"),
       h("button", { type: "button", onclick: () => this.remove() }, "Delete"));
   }
 
   linesOf(kv) {
     const value = kv.value.slice(0, SHOWN_BYTES);
-    const form = formsOf(kv.value).includes(this.form) ? this.form : formsOf(kv.value)[0];
-    return kv.value.length > SHOWN_BYTES && form !== "Hex" ? kv.value.slice(0, SHOWN_BYTES) : FORMS[form].lines(value);
+    const format = formatsOf(kv.value).includes(this.format) ? this.format : formatsOf(kv.value)[0];
+    return kv.value.length > SHOWN_BYTES && format !== "Hex" ? kv.value.slice(0, SHOWN_BYTES) : FORMATS[format].lines(value);
   }
 
   content() {
@@ -174,7 +174,7 @@ class Pane {
     const to = this.versions[this.to];
     if (from === to) {
       return h("div", null,
-        h("pre", { class: `text ${this.form.toLowerCase()}`, tabindex: "0", "aria-label": "Value" }, this.linesOf(to)),
+        h("pre", { class: `text ${this.format.toLowerCase()}`, tabindex: "0", "aria-label": "Value" }, this.linesOf(to)),
         to.value.length > SHOWN_BYTES && h("p", { class: "quiet" }, `Showing the first ${bytes(SHOWN_BYTES)} of ${bytes(to.value.length)}.`));
     }
     const lines = withContext(diffLines(this.linesOf(from), this.linesOf(to)));
@@ -205,7 +205,7 @@ class Pane {
   editor() {
     const revision = this.conflict?.revision ?? this.kv?.revision ?? 0;
     return h("form", { class: "editor", onsubmit: (event) => this.save(event) },
-      h("textarea", { name: "text", "aria-label": `Value as ${this.form}`, spellcheck: "false", "data-own": true }, this.draft),
+      h("textarea", { name: "text", "aria-label": `Value as ${this.format}`, spellcheck: "false", "data-own": true }, this.draft),
       h("p", { class: "actions" },
         h("button", { class: "primary" }, this.conflict ? `Overwrite revision ${number(revision)}` : "Save"),
         h("button", { type: "button", onclick: () => this.read() }, "Cancel"),

@@ -10,7 +10,7 @@ const preview = (value) => readable(value.slice(0, 200));
 
 class Watch {
   constructor(prefix, redraw) {
-    Object.assign(this, { prefix, redraw, events: [], seen: 0, next: 0, state: "connecting", held: null, stop: new AbortController() });
+    Object.assign(this, { prefix, redraw, events: [], seen: 0, next: 0, state: "connecting", paused: null, stop: new AbortController() });
     this.run();
   }
 
@@ -75,14 +75,14 @@ export function open(root, path) {
     else location.hash = hash;
   };
   const draw = () => {
-    const events = watch?.held ?? watch?.events ?? [];
-    const hold = () => { watch.held = watch.held ? null : [...watch.events]; draw(); };
+    const events = watch?.paused ?? watch?.events ?? [];
+    const togglePause = () => { watch.paused = watch.paused ? null : [...watch.events]; draw(); };
     show(root,
       h("h1", null, "Watch"),
       h("form", { class: "go", onsubmit: go },
         h("input", { name: "prefix", "aria-label": "Prefix", placeholder: "Prefix (empty for all keys)", value: readable(prefix), spellcheck: "false", autocapitalize: "off" }),
         h("button", { class: "primary" }, "Watch"),
-        watch && h("button", { type: "button", "aria-pressed": String(Boolean(watch.held)), onclick: hold }, watch.held ? "Resume" : "Pause")),
+        watch && h("button", { type: "button", "aria-pressed": String(Boolean(watch.paused)), onclick: togglePause }, watch.paused ? "Resume" : "Pause")),
       watch && h("p", { class: "quiet", role: "status" }, watch.state || (watch.seen === 0 ? "No events yet."
         : `${plural(watch.seen, "event")}${watch.seen > KEPT ? `; showing the last ${KEPT}` : ""}.`)),
       events.length > 0 && h("table", { class: "events lines" },

@@ -4,7 +4,7 @@
  * LMDB reads through a memory map and cannot tell in advance whether a page is resident, but the
  * kernel counts each thread's major page faults. The event loop reads the store directly as long as
  * its count stays the same. After a fault, jobs do the reads instead, in parallel, until
- * COLD_PROBES consecutive reads complete without one.
+ * COLD_WARMUP_READS consecutive reads complete without one.
  *
  * Pure. A value type; a zeroed struct is warm.
  * Thread:   the event loop. */
@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { COLD_PROBES = 256 };
+enum { COLD_WARMUP_READS = 256 };
 
 struct cold {
     bool is_cold;
@@ -37,7 +37,7 @@ static inline void cold_on_turn(struct cold *c, uint64_t loop_faults)
 static inline void cold_on_reads(struct cold *c, uint32_t reads, bool has_faulted)
 {
     c->warm_reads = has_faulted ? 0 : c->warm_reads + reads;
-    if (c->warm_reads >= COLD_PROBES)
+    if (c->warm_reads >= COLD_WARMUP_READS)
         c->is_cold = false;
 }
 

@@ -47,7 +47,7 @@ bool reads_add(struct reads *set, struct read *read)
     return add(set, read, &set->gathered);
 }
 
-bool reads_hold(struct reads *set, struct read *read, uint64_t index)
+bool reads_wait_for(struct reads *set, struct read *read, uint64_t index)
 {
     read->index = index;
     return add(set, read, &set->held);

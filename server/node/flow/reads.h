@@ -59,7 +59,7 @@ bool reads_add(struct reads *set, struct read *read);
 
 /* Adds a read that needs no confirmation, but waits until all entries up to `index` have taken
  * effect. */
-bool reads_hold(struct reads *set, struct read *read, uint64_t index);
+bool reads_wait_for(struct reads *set, struct read *read, uint64_t index);
 
 /* Returns the context for a new ReadIndex request, or 0 if no reads have gathered or too many
  * batches are in flight. */

@@ -14,7 +14,7 @@ void retention_init(struct retention *r, uint64_t entries_max, uint64_t bytes_ma
 /* Keeps the oldest mark until the next one is also past the limit; otherwise many small flushes
  * would never add up to it. Until then, merges the two adjacent flushes with the smallest total
  * size. */
-static uint32_t mark_to_forget(const struct retention *r)
+static uint32_t mark_to_drop(const struct retention *r)
 {
     uint32_t best = 0;
     uint64_t best_bytes = UINT64_MAX;
@@ -33,7 +33,7 @@ static uint32_t mark_to_forget(const struct retention *r)
 void retention_on_flush(struct retention *r, uint64_t index, uint64_t bytes)
 {
     if (r->mark_count == RETENTION_MARKS_MAX) {
-        uint32_t i = mark_to_forget(r);
+        uint32_t i = mark_to_drop(r);
         r->mark_count--;
         memmove(&r->marks[i], &r->marks[i + 1], (r->mark_count - i) * sizeof r->marks[0]);
     }

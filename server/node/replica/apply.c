@@ -31,7 +31,7 @@ struct node_apply {
     uint64_t overtaking_bytes;   /* applied during a background delete; left for a later flush */
     uint64_t delete_index;       /* of the background delete; 0: none */
     uint64_t next_slice_ms;      /* the delete is paused until then */
-    bool is_held;                /* the next entry must wait for the delete */
+    bool is_blocked;             /* the next entry must wait for the delete */
     bool has_more;               /* the last slice ended only to yield, */
     uint64_t yielded_us;         /* at this time */
     uint64_t behind_us;          /* since when has_more has been set after every turn */
@@ -160,8 +160,8 @@ static void finish_request(struct node *node, struct request *request)
 }
 
 /* The entry was verified on receipt, and is verified again before it takes effect. */
-static struct slice open_entry(const struct node *node, uint64_t index,
-                               struct entry_header *ret_header)
+static struct slice decode_entry(const struct node *node, uint64_t index,
+                                 struct entry_header *ret_header)
 {
     const struct raft_entry *entry = raft_entry_at(node->raft, index);
     ASSERT(entry && entry->pos.index == index);
@@ -218,7 +218,7 @@ static bool is_expiry(const struct entry_header *header, struct slice payload)
 static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *now_us)
 {
     struct entry_header header;
-    struct slice payload = open_entry(node, index, &header);
+    struct slice payload = decode_entry(node, index, &header);
     struct request *request = requests_find(&node->requests, header.request_id);
     bool is_local = request != NULL;
     enum machine_err err =
@@ -229,7 +229,7 @@ static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *n
     *now_us = node->io->ops->now_us(node->io);
     uint64_t spent_us = *now_us - began_us;
     if (header.user.size > 0 && (is_local || node->status.role == RAFT_LEADER))
-        time_share_spend(node_apply_time_of(node, header.user), *now_us, spent_us);
+        time_share_spend(node_user_time(node, header.user), *now_us, spent_us);
     else if (is_local && is_expiry(&header, payload)) /* charged double: caps expiry at 25% */
         time_share_spend(&node->apply->expiry_time, *now_us, 2 * spent_us);
     return err;
@@ -260,7 +260,7 @@ static void apply_slice(struct node *node, uint64_t last)
         if ((n - 1) % KV_PREFETCH_MAX == 0)
             prefetch(node, index, last);
         enum machine_err err = apply_one(node, index, &now_us);
-        node->apply->is_held = err == MACHINE_WAITS;
+        node->apply->is_blocked = err == MACHINE_WAITS;
         if (err == MACHINE_MORE || err == MACHINE_FLUSH || err == MACHINE_WAITS)
             break;
         if (err != MACHINE_OK) {
@@ -272,7 +272,7 @@ static void apply_slice(struct node *node, uint64_t last)
             break;
         }
     }
-    if (index <= last && !machine_awaits_flush(node->machine) && !node->apply->is_held) {
+    if (index <= last && !machine_awaits_flush(node->machine) && !node->apply->is_blocked) {
         node->apply->has_more = true;
         node_want_turn(node);
     }
@@ -290,7 +290,7 @@ static void notify_raft(struct node *node)
 
 uint32_t node_apply_spill_memtables(const struct node *node)
 {
-    return kv_has_older_memtable(node->kv) || gate_is_busy(&node->gate, GATE_FLUSH) ? 1 : 2;
+    return kv_has_older_memtable(node->kv) || work_is_active(&node->work, WORK_FLUSH) ? 1 : 2;
 }
 
 /* A put with ignore_value is small in the log, so the log's limits do not bound what it copies. */
@@ -316,7 +316,7 @@ static bool waits_for_flush(const struct node *node)
 /* ---- background deletes ---- */
 
 /* Turns the pending entry into a background delete if it qualifies. This cannot be postponed: if
- * the delete spills at the end of this turn, it can no longer be detached. */
+ * the delete spills (is partly flushed) at the end of this turn, it is too late. */
 static void delete_to_background(struct node *node)
 {
     if (!machine_start_background_delete(node->machine))
@@ -324,7 +324,7 @@ static void delete_to_background(struct node *node)
     struct entry_header header;
     uint64_t index = machine_newest(node->machine)->applied.index;
     node->apply->delete_index = index;
-    record_applied(node, index, open_entry(node, index, &header));
+    record_applied(node, index, decode_entry(node, index, &header));
     struct request *request = requests_find(&node->requests, header.request_id);
     if (request)
         requests_on_background(&node->requests, request);
@@ -336,15 +336,15 @@ static bool delete_may_continue(const struct node *node)
 {
     return machine_has_background_delete(node->machine) &&
            io_now_ms(node->io) >= node->apply->next_slice_ms &&
-           kv_next_bytes(node->kv) < node->options.memtable_bytes_max;
+           kv_next_freeze_bytes(node->kv) < node->options.memtable_bytes_max;
 }
 
 static void delete_end(struct node *node)
 {
     struct entry_header header;
-    open_entry(node, node->apply->delete_index, &header);
+    decode_entry(node, node->apply->delete_index, &header);
     node->apply->delete_index = 0;
-    node->apply->is_held = false;
+    node->apply->is_blocked = false;
     node->apply->progress = node->apply->newest;
     struct request *request = requests_find(&node->requests, header.request_id);
     if (request)
@@ -361,7 +361,7 @@ static void delete_schedule(struct node *node)
 static void delete_continue(struct node *node)
 {
     struct entry_header header;
-    open_entry(node, node->apply->delete_index, &header);
+    decode_entry(node, node->apply->delete_index, &header);
     struct request *request = requests_find(&node->requests, header.request_id);
     enum machine_err err =
         machine_continue_background_delete(node->machine, request ? &request->reply : NULL);
@@ -382,11 +382,11 @@ static uint64_t apply_batch(struct node *node)
     node->apply->has_more = false;
     node_read_ahead_start(node);
     uint64_t last = node_read_ahead_limit(node, node->apply->to_index);
-    if (!gate_admits(&node->gate, GATE_APPLY))
+    if (!work_may_start(&node->work, WORK_APPLY))
         return 0;
     uint64_t before = machine_newest(node->machine)->applied.index;
     bool deletes = delete_may_continue(node);
-    bool applies = before < last && !node->apply->is_held && !waits_for_flush(node);
+    bool applies = before < last && !node->apply->is_blocked && !waits_for_flush(node);
     if (!deletes && !applies)
         return 0;
     enum kv_err err = machine_batch_begin(node->machine);
@@ -419,7 +419,7 @@ static uint64_t apply_batch(struct node *node)
  * for apply, so a client must not be able to starve it by making turns long. When apply is behind,
  * it gets as much time as other work took since it last ran. A follower that stays behind cannot
  * slow the leader, so it gets several times that, up to a tenth of the election timeout. */
-static uint64_t share_us_of(const struct node *node, uint64_t now_us)
+static uint64_t apply_budget_us(const struct node *node, uint64_t now_us)
 {
     const struct node_apply *a = node->apply;
     uint64_t share_us = now_us - a->yielded_us, share_us_max = SHARE_US_MAX;
@@ -437,7 +437,7 @@ void node_apply_committed(struct node *node)
 {
     struct node_apply *a = node->apply;
     bool was_behind = a->has_more;
-    uint64_t share_us = was_behind ? share_us_of(node, node->io->ops->now_us(node->io)) : 0;
+    uint64_t share_us = was_behind ? apply_budget_us(node, node->io->ops->now_us(node->io)) : 0;
     uint64_t used_us = 0;
     do {
         used_us += apply_batch(node) + SLICE_US_MIN;
@@ -460,7 +460,7 @@ void node_apply_on_flushed(struct node *node)
         delete_end(node);
         return;
     }
-    struct slice payload = open_entry(node, index, &header);
+    struct slice payload = decode_entry(node, index, &header);
     notify_applied(node, &header, payload);
     notify_raft(node);
     node_want_turn(node);
@@ -468,7 +468,7 @@ void node_apply_on_flushed(struct node *node)
 
 /* ---- accessors ---- */
 
-struct time_share *node_apply_time_of(struct node *node, struct slice user)
+struct time_share *node_user_time(struct node *node, struct slice user)
 {
     return &node->apply->user_times[write_order_queue_of(user)];
 }

@@ -39,7 +39,7 @@ uint32_t node_apply_spill_memtables(const struct node *node);
 /* Returns the time that this member has spent on the user's writes: all of them on the leader, and
  * otherwise those that it responds to. Users with the same write_order_queue_of share one
  * account. */
-struct time_share *node_apply_time_of(struct node *node, struct slice user);
+struct time_share *node_user_time(struct node *node, struct slice user);
 
 /* Whether lease expiry is within its quarter of the leader's time. Users determine what expiries
  * cost, but they are the member's own requests, so they count against no user's share. */

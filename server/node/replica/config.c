@@ -95,8 +95,8 @@ static bool link_add(struct node *node, uint64_t id, const char *const *urls, si
 {
     struct node_config *c = node->config;
     uint32_t i = link_find(node, id);
-    bool is_alone = node->is_forced && !node_promoted_group(node);
-    if (is_alone || node_is_read_only(node) || i == NODE_LINKS_MAX)
+    bool is_sole_voter = node->new_cluster_due && !node_promoted_group(node);
+    if (is_sole_voter || node_is_read_only(node) || i == NODE_LINKS_MAX)
         return false;
     enum peer_err err = peer_net_add(node->peers, id, urls, url_count);
     if (err != PEER_OK) {
@@ -164,7 +164,7 @@ static void initial_members_load(struct node *node)
 
 void node_config_refresh(struct node *node)
 {
-    if (node->is_forced && node_promoted_group(node)) {
+    if (node->new_cluster_due && node_promoted_group(node)) {
         initial_members_load(node);
         links_refresh(node);
         return;
@@ -178,7 +178,7 @@ void node_config_refresh(struct node *node)
     links_refresh(node);
 }
 
-const struct membership *node_config_in_force(const struct node *node)
+const struct membership *node_config_current(const struct node *node)
 {
     return &node->config->in_force;
 }

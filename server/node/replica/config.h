@@ -10,7 +10,7 @@
 /* Call when the configuration in force has changed or has been committed. */
 void node_config_refresh(struct node *node);
 
-const struct membership *node_config_in_force(const struct node *node);
+const struct membership *node_config_current(const struct node *node);
 
 /* Whether the member is in the configuration in force or, until that is committed, in the previous
  * one. Links can also exist to unknown peers, which we know only from their Hello. */

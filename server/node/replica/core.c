@@ -13,7 +13,7 @@ enum {
     APPEND_BYTES_MAX = 1 << 20,
     APPENDS_INFLIGHT_MAX = 64,
     START_RETRY_MS = 150,
-    STARTS_MAX = 16,
+    START_TRIES_MAX = 16,
 };
 #define UNCOMMITTED_BYTES_MAX ((uint64_t)32 << 20)
 #define INFLIGHT_BYTES_MAX    ((uint64_t)16 << 20)
@@ -22,7 +22,7 @@ struct node_core {
     void *memory; /* for the Raft core */
     struct timer timer;
     struct timer start_timer; /* starts the first election without waiting for a timeout */
-    uint32_t starts;          /* rounds of the first election so far */
+    uint32_t start_tries;     /* rounds of the first election so far */
 };
 
 uint64_t node_uncommitted_bytes_max(const struct node *node)
@@ -65,9 +65,9 @@ static struct raft_options raft_options_of(const struct node *node)
  * new cluster, so none of their terms may be reused (epoch.h). */
 static void adjust_hard_state(const struct node *node, struct raft_hard_state *hard)
 {
-    if (node->is_forced || node_is_read_only(node))
+    if (node->new_cluster_due || node_is_read_only(node))
         hard->commit = 0;
-    if (!node->is_forced)
+    if (!node->new_cluster_due)
         return;
     uint64_t first = node_promoted_group(node)
                          ? node->options.start.promoted.first_term
@@ -80,7 +80,7 @@ static void adjust_hard_state(const struct node *node, struct raft_hard_state *h
  * alone, or with the initial members (force.c). */
 static void override_config(const struct node *node, struct raft_config *config)
 {
-    if (!node->is_forced)
+    if (!node->new_cluster_due)
         return;
     *config = (struct raft_config){ .member_count = 1 };
     config->members[0] = (struct raft_member){ node->identity.member_id, RAFT_VOTER };
@@ -213,8 +213,8 @@ static void on_ready(struct node *node, const struct raft_ready *ready)
  * by a snapshot. Such an event is dropped, as if it had been lost in transit. */
 static bool must_drop(const struct node *node, const struct raft_event *event)
 {
-    return node->has_failed || node->closing_parts > 0 ||
-           (gate_is_busy(&node->gate, GATE_INSTALL) && event->type != RAFT_EV_LINK);
+    return node->has_failed || node->closing_count > 0 ||
+           (work_is_active(&node->work, WORK_INSTALL) && event->type != RAFT_EV_LINK);
 }
 
 static enum raft_err step(struct node *node, struct raft_event *event)
@@ -246,9 +246,9 @@ static void on_start_timer(void *owner)
     struct raft_event started = { .type = RAFT_EV_STARTED };
     node_step(node, &started);
     /* Our log may have been too old, or the vote was split. Retry after a random delay. */
-    if (node->status.leader != 0 || node->core->starts == STARTS_MAX)
+    if (node->status.leader != 0 || node->core->start_tries == START_TRIES_MAX)
         return;
-    node->core->starts++;
+    node->core->start_tries++;
     uint64_t delay_ms = START_RETRY_MS + node->io->ops->random(node->io) % START_RETRY_MS;
     node_core_start_at(node, io_now_ms(node->io) + delay_ms);
 }

@@ -7,7 +7,7 @@
 #include "server/node/replica/flush.h"
 #include "server/node/replica/state.h"
 
-enum { HOLD_MS = 60000 }; /* initial hold, which the reader extends */
+enum { PIN_MS = 60000 }; /* how long the rows are pinned; the reader extends it */
 
 struct node_exports {
     struct list waiting; /* of struct node_export */
@@ -64,7 +64,7 @@ static struct export_space space_of(const struct node *node)
 
 enum export_pressure node_export_pressure(struct node *node, const struct node_export *x)
 {
-    if (x->kv != node->kv || gate_is_busy(&node->gate, GATE_INSTALL_WAITS))
+    if (x->kv != node->kv || work_is_active(&node->work, WORK_INSTALL_WAITS))
         return EXPORT_PRESSURE_REPLACED;
     const struct export_space space = space_of(node);
     return export_limit_check(&node->exports->limit, &space);
@@ -77,14 +77,14 @@ static enum snapshot_err source_open(struct node *node, struct node_export *x, u
     x->source_id = node->io->ops->random(node->io);
     const struct snapshot_source_options options = { .id = x->source_id,
                                                      .row_bytes_max = x->chunk_bytes,
-                                                     .hold_until_ms = until_ms };
+                                                     .pin_until_ms = until_ms };
     return snapshot_source_open(&x->source, node->store, &options);
 }
 
-/* Returns false if a flush is running, since its compaction would not respect this hold. */
+/* Returns false if a flush is running, since its compaction would not respect this pin. */
 static bool snapshot_open(struct node *node, struct node_export *x)
 {
-    uint64_t until_ms = io_now_ms(node->io) + HOLD_MS;
+    uint64_t until_ms = io_now_ms(node->io) + PIN_MS;
     x->state = machine_state_of(store_published(node->store));
     x->err = x->chunk_bytes > 0
                  ? source_open(node, x, until_ms)

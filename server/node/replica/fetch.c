@@ -21,7 +21,7 @@ static void read_done(struct io_job *job)
 {
     struct node_log_read *read = LIST_ENTRY(job, struct node_log_read, job);
     struct node *node = read->node;
-    gate_leave(&node->gate, GATE_LOG_READ);
+    work_end(&node->work, WORK_LOG_READ);
     if (read->err == STORE_E_CORRUPT)
         node_fail_damaged(node, "cannot read the log store", store_strerror(read->err));
     else if (read->err != STORE_OK && read->err != STORE_E_GONE)
@@ -36,7 +36,7 @@ static void read_done(struct io_job *job)
 
 static void read_begin(struct node *node, struct node_log_read *read)
 {
-    gate_enter(&node->gate, GATE_LOG_READ);
+    work_begin(&node->work, WORK_LOG_READ);
     read->node = node;
     read->count = 0;
     read->block = NULL;
@@ -46,9 +46,9 @@ static void read_begin(struct node *node, struct node_log_read *read)
 
 bool node_log_read(struct node *node, struct node_log_read *read)
 {
-    if (node->has_failed || node->is_closing || !gate_admits(&node->gate, GATE_LOG_READ) ||
-        gate_is_busy(&node->gate,
-                     GATE_INSTALL_WAITS)) /* or overlapping reads would starve the install */
+    if (node->has_failed || node->is_closing || !work_may_start(&node->work, WORK_LOG_READ) ||
+        work_is_active(&node->work,
+                       WORK_INSTALL_WAITS)) /* or overlapping reads would starve the install */
         return false;
     read_begin(node, read);
     return true;

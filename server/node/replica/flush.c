@@ -17,18 +17,18 @@
 enum {
     MEMBERSHIP_ENCODED_BYTES_MAX = 1 << 20,
     IDLE_MS = 15000,
-    HOLD_MS = 5000,  /* limit on waiting for the archive; usually 1-2 s */
-    HOLD_FILL = 500, /* permille of the threshold for the next flush */
+    DELAY_MS = 5000,  /* limit on waiting for the archive; usually 1-2 s */
+    DELAY_FILL = 500, /* permille of the threshold for the next flush */
     /* A long key goes to the log store, the key tree and the rev tree, and needs a tombstone. */
     COPIES_ON_DISK = 4,
-    IDLE_SHARE = 4, /* divisor: an idle node flushes above 1/4 of a memtable */
+    IDLE_DIVISOR = 4, /* divisor: an idle node flushes above 1/4 of a memtable */
     /* Retained for a working archive or member even on a full disk. Three times this (the limit,
      * its rounding, and the next flush) must fit between the low-disk threshold and the alarm
      * (server/daemon/disk_space.c). */
     LOG_KEPT_BYTES_MIN = 8 << 20,
 };
 
-/* At most one flush runs at a time, while GATE_FLUSH is busy. */
+/* At most one flush runs at a time, while WORK_FLUSH is busy. */
 struct node_flush {
     struct retention retention;      /* for lagging or unreachable members */
     struct retention recent;         /* for members that may fall behind; bytes only */
@@ -44,13 +44,13 @@ struct node_flush {
     struct arena membership;    /* encoded */
     uint32_t fill;              /* memory_fill when the flush started */
     uint64_t began_us;
-    bool is_held;           /* prepared, but waiting for the archive */
+    bool is_delayed;        /* prepared, but waiting for the archive */
     uint64_t archive_index; /* the index that the archive must reach */
     uint32_t progress;      /* last observed value, and when it changed */
     uint64_t progress_us;
 };
 
-static bool journal_is_short(const struct node *node)
+static bool journal_is_low(const struct node *node)
 {
     struct journal_usage usage = journal_usage(node->journal);
     return usage.segments_in_use * 2 > node->options.journal_segment_count_max ||
@@ -86,7 +86,7 @@ static uint64_t unflushed_bytes_max(const struct node *node)
 static uint32_t memory_fill(const struct node *node, uint64_t from_index)
 {
     uint64_t entries = machine_flush_pos(node->machine).index - from_index;
-    uint32_t fill = permille(kv_next_bytes(node->kv), node->options.memtable_bytes_max);
+    uint32_t fill = permille(kv_next_freeze_bytes(node->kv), node->options.memtable_bytes_max);
     fill = max_of(fill, permille(entries, node->options.window_entries_max / 4));
     return max_of(fill, permille(node_apply_unflushed_bytes(node), unflushed_bytes_max(node)));
 }
@@ -103,10 +103,10 @@ static bool memory_is_full(const struct node *node)
     return memory_fill(node, store_published(node->store)->applied.index) >= 1000;
 }
 
-static bool memory_is_due(const struct node *node, uint64_t unflushed)
+static bool memory_trim_due(const struct node *node, uint64_t unflushed)
 {
     return unflushed > 0 &&
-           (memory_is_full(node) || journal_is_short(node) || node_apply_is_slow_to_replay(node));
+           (memory_is_full(node) || journal_is_low(node) || node_apply_is_slow_to_replay(node));
 }
 
 bool node_flush_is_idle(const struct node *node)
@@ -116,13 +116,13 @@ bool node_flush_is_idle(const struct node *node)
 }
 
 /* Avoids keeping a burst's changes in memory until the next burst. */
-static bool memory_is_old(const struct node *node)
+static bool memtable_is_stale(const struct node *node)
 {
-    return kv_active_bytes(node->kv) > node->options.memtable_bytes_max / IDLE_SHARE &&
+    return kv_active_bytes(node->kv) > node->options.memtable_bytes_max / IDLE_DIVISOR &&
            node_flush_is_idle(node);
 }
 
-/* Whether a pending entry whose changes exceed memory needs a flush, to spill or to complete. */
+/* Whether an entry too large for memory needs a flush, to spill part of it or to complete it. */
 static bool pending_is_due(const struct node *node)
 {
     uint32_t fill = memory_fill(node, store_published(node->store)->applied.index);
@@ -133,7 +133,7 @@ static bool pending_is_due(const struct node *node)
 static bool writes_await_flush(const struct node *node)
 {
     return machine_has_partial_entry(node->machine) || machine_wants_flush(node->machine) ||
-           journal_is_short(node);
+           journal_is_low(node);
 }
 
 /* IO_POOL_BACKGROUND threads have a low priority and make little progress on a busy machine. A
@@ -163,7 +163,7 @@ static void flush_free(struct node_flush *f)
  * After a failover, the new cluster starts from the end of the archive. This member can follow it
  * only if its store contains nothing that the archive lacked; entries that are only in the journal
  * can be replaced (server/node/follow.h). Otherwise it needs a full copy. So, while memory allows,
- * a flush waits briefly until the archive has everything that it will publish. */
+ * a flush waits briefly until the archive has everything that it will make visible. */
 
 static bool has_slot(const struct node *node)
 {
@@ -188,10 +188,10 @@ static bool is_fully_archived(const struct node *node)
 static void archive_wait_end(struct node *node)
 {
     struct node_flush *f = node->flush;
-    f->is_held = false;
+    f->is_delayed = false;
     if (node->has_failed || (node->is_closing && !is_fully_archived(node))) {
         flush_free(f);
-        gate_leave(&node->gate, GATE_FLUSH);
+        work_end(&node->work, WORK_FLUSH);
         return;
     }
     f->began_us = node->io->ops->now_us(node->io);
@@ -199,7 +199,7 @@ static void archive_wait_end(struct node *node)
     store_flush_begin(node->store, &f->flush);
 }
 
-/* Holding a flush delays compaction while memory fills, and both count against the quota. */
+/* A delayed flush postpones compaction while memory fills, and both count against the quota. */
 static bool quota_is_near(const struct node *node)
 {
     enum { MARGIN_MEMTABLES = 4 };
@@ -216,38 +216,38 @@ static bool disk_alarm_is_near(const struct node *node)
 }
 
 /* Returns whether the flush is still waiting for its entries to be archived. */
-static bool archive_wait_update(struct node *node, bool is_awaited, uint32_t fill)
+static bool archive_wait_update(struct node *node, bool is_urgent, uint32_t fill)
 {
     const struct node_flush *f = node->flush;
-    uint64_t held_us = node->io->ops->now_us(node->io) - f->began_us;
-    if (!f->is_held)
+    uint64_t delay_us = node->io->ops->now_us(node->io) - f->began_us;
+    if (!f->is_delayed)
         return false;
     bool is_moved = machine_alarm_is_on(machine_alarms(node->machine), 0, MACHINE_ALARM_MOVED);
-    bool waits = is_moved
-                     ? has_slot(node) /* later entries exist only in this cluster */
-                     : held_us < (uint64_t)HOLD_MS * 1000 && !is_archived(node, f->archive_index) &&
-                           !quota_is_near(node) && !disk_alarm_is_near(node);
+    bool waits = is_moved ? has_slot(node) /* later entries exist only in this cluster */
+                          : delay_us < (uint64_t)DELAY_MS * 1000 &&
+                                !is_archived(node, f->archive_index) && !quota_is_near(node) &&
+                                !disk_alarm_is_near(node);
     /* Without capacity, even the entry that advances the replication slot cannot be proposed. */
-    bool lacks_capacity = fill >= HOLD_FILL || f->fill + fill >= FLUSH_CAPACITY_TOTAL ||
+    bool lacks_capacity = fill >= DELAY_FILL || f->fill + fill >= FLUSH_CAPACITY_TOTAL ||
                           (node->status.role == RAFT_LEADER && node_flush_capacity(node) == 0);
-    if (is_awaited || lacks_capacity || !waits) {
+    if (is_urgent || lacks_capacity || !waits) {
         archive_wait_end(node);
         return false;
     }
-    node_want_turn_in(node, HOLD_MS);
+    node_want_turn_in(node, DELAY_MS);
     return true;
 }
 
 void node_flush_pace(struct node *node)
 {
-    if (!gate_is_busy(&node->gate, GATE_FLUSH))
+    if (!work_is_active(&node->work, WORK_FLUSH))
         return;
-    bool is_awaited = node->is_closing || node->has_failed || writes_await_flush(node) ||
-                      gate_is_busy(&node->gate, GATE_INSTALL_WAITS) ||
-                      node_flush_has_reclaim_requests(node) || node_modules_await_flush(node);
+    bool is_urgent = node->is_closing || node->has_failed || writes_await_flush(node) ||
+                     work_is_active(&node->work, WORK_INSTALL_WAITS) ||
+                     node_flush_has_reclaim_requests(node) || node_modules_await_flush(node);
     uint32_t fill = memory_fill(node, node->flush->flush.state.applied.index);
-    if (!archive_wait_update(node, is_awaited, fill))
-        store_flush_demand(node->store, is_awaited ? 1000 : fill);
+    if (!archive_wait_update(node, is_urgent, fill))
+        store_flush_pressure(node->store, is_urgent ? 1000 : fill);
 }
 
 /* Returns the progress in permille. The store reports none while a transaction commits or after the
@@ -273,7 +273,7 @@ uint64_t node_flush_capacity(struct node *node)
     struct node_flush *f = node->flush;
     /* Memory used by a background delete does not throttle the writes that overtake it. They have
      * their own memtable, and wait when that is full. */
-    if (!gate_is_busy(&node->gate, GATE_FLUSH) || kv_has_older_memtable(node->kv))
+    if (!work_is_active(&node->work, WORK_FLUSH) || kv_has_older_memtable(node->kv))
         return UINT64_MAX;
     uint64_t flushing = f->flush.state.applied.index;
     return flush_capacity_entries(flush_capacity_limit(f->fill, flush_progress(node)),
@@ -358,7 +358,7 @@ static void on_flushed(struct store_flush *flush)
     bool had_memtable = node->flush->had_memtable;
     uint64_t began_us = node->flush->began_us;
     flush_free(node->flush);
-    gate_leave(&node->gate, GATE_FLUSH);
+    work_end(&node->work, WORK_FLUSH);
     if (err != STORE_OK) {
         if (err == STORE_E_CORRUPT)
             node_fail_damaged(node, "cannot write to the store", store_strerror(err));
@@ -464,9 +464,9 @@ static uint64_t log_keep_index(const struct node *node, uint64_t applied_index)
         sent = sent_floor;
     if (keep > sent)
         keep = sent;
-    uint64_t taken = slot_keep_index(node, applied_index);
-    if (keep > taken)
-        keep = taken;
+    uint64_t slot_index = slot_keep_index(node, applied_index);
+    if (keep > slot_index)
+        keep = slot_index;
     uint64_t behind = node->options.log_keep_entries;
     uint64_t recent = applied_index > behind ? applied_index - behind : 1;
     uint64_t recent_floor = retention_floor(&node->flush->recent, applied_index);
@@ -527,7 +527,7 @@ static bool flush_prepare(struct node *node, struct node_flush *f)
     f->flush.reclaim = reclaim_is_due(node);
     f->flush.done = on_flushed;
     f->flush.owner = node;
-    if (kv_next_bytes(node->kv) > 0) {
+    if (kv_next_freeze_bytes(node->kv) > 0) {
         f->had_memtable = kv_freeze(node->kv);
         ASSERT(f->had_memtable); /* one flush at a time, so none was frozen */
         f->flush.memtable = kv_frozen(node->kv);
@@ -545,10 +545,10 @@ static void flush_begin(struct node *node)
         return;
     }
     node_apply_on_flush_begun(node);
-    gate_enter(&node->gate, GATE_FLUSH);
+    work_begin(&node->work, WORK_FLUSH);
     f->began_us = node->io->ops->now_us(node->io);
     f->archive_index = node_log_progress(node).index;
-    f->is_held = true;
+    f->is_delayed = true;
     node_flush_pace(node);
 }
 
@@ -566,22 +566,22 @@ static void reclaim_journal_space(struct node *node)
 
 /* A partly flushed entry takes effect only after one more flush, so ordinary flushes wait until a
  * partly applied entry is complete. */
-static bool flush_is_held(const struct node *node)
+static bool flush_is_blocked(const struct node *node)
 {
-    return node->is_closing || !gate_admits(&node->gate, GATE_FLUSH) ||
+    return node->is_closing || !work_may_start(&node->work, WORK_FLUSH) ||
            (machine_has_partial_entry(node->machine) && !pending_is_due(node));
 }
 
 void node_flush_if_due(struct node *node)
 {
     node_flush_pace(node);
-    if (flush_is_held(node))
+    if (flush_is_blocked(node))
         return;
     uint64_t applied = machine_state(node->machine)->applied.index;
     uint64_t unflushed = applied - store_published(node->store)->applied.index;
     if (unflushed == 0)
         reclaim_journal_space(node);
-    if (!memory_is_due(node, unflushed) && !memory_is_old(node) && !pending_is_due(node) &&
+    if (!memory_trim_due(node, unflushed) && !memtable_is_stale(node) && !pending_is_due(node) &&
         !compaction_is_due(node) && list_is_empty(&node->flush->reclaims) &&
         !node_modules_want_flush(node))
         return;
@@ -600,7 +600,7 @@ static void log_journal_full(struct node *node, uint32_t segments_in_use)
 
 void node_flush_for_space(struct node *node)
 {
-    if (flush_is_held(node))
+    if (flush_is_blocked(node))
         return;
     uint64_t flushed = store_published(node->store)->applied.index;
     if (pending_is_due(node) || machine_state(node->machine)->applied.index > flushed) {
@@ -621,11 +621,11 @@ void node_flush_for_space(struct node *node)
         log_journal_full(node, in_use);
 }
 
-void node_flush_last(struct node *node)
+void node_flush_final(struct node *node)
 {
     uint64_t applied = machine_state(node->machine)->applied.index;
-    bool was_dropped = kv_frozen(node->kv) != NULL; /* a held flush; see archive_wait_end */
-    if (gate_admits(&node->gate, GATE_FLUSH) && is_fully_archived(node) && !was_dropped &&
+    bool was_dropped = kv_frozen(node->kv) != NULL; /* a delayed flush; see archive_wait_end */
+    if (work_may_start(&node->work, WORK_FLUSH) && is_fully_archived(node) && !was_dropped &&
         applied > store_published(node->store)->applied.index)
         flush_begin(node);
 }

@@ -26,7 +26,7 @@ bool node_flush_admits(const struct node *node, uint64_t unapplied_bytes);
 /* Starts the final flush of a clean shutdown, so that the next start has nothing to replay. With an
  * archive, it is skipped unless everything is archived, because a failover may start a new cluster
  * from the end of the archive while this node is down. */
-void node_flush_last(struct node *node);
+void node_flush_final(struct node *node);
 
 /* Reports the free disk space. The log retained for others may grow to that size, so it uses at
  * most half of what would be free without it. */

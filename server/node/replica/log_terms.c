@@ -1,11 +1,11 @@
-/* The terms of log entries, and the point in the log where a new epoch starts. */
+/* The terms of log entries, and where a new epoch (range of Raft terms) starts in the log. */
 #include "server/members/epoch.h"
 #include "server/node/node.h"
 #include "server/node/replica/state.h"
 
-enum { RUNS_MAX = 64 }; /* runs of one term; the fork is looked up soon after it happens */
+enum { RUNS_MAX = 64 }; /* runs of one term; the branch point is recent when looked up */
 
-const struct raft_entry *node_log_tail(const struct node *node, uint64_t index)
+const struct raft_entry *node_log_any_entry(const struct node *node, uint64_t index)
 {
     return raft_entry_at(node->raft, index);
 }

@@ -12,7 +12,7 @@
 
 /* Half of Raft's window, plus later leaders' first entries. */
 enum { REWRITE_ENTRIES_MAX = (1 << 17) + 4096 };
-enum { SLOWEST_KEPT_US = 5 * 1000 * 1000 };
+enum { SLOWEST_WINDOW_US = 5 * 1000 * 1000 };
 
 /* The slowest write of the last few seconds. */
 struct slowest_write {
@@ -72,7 +72,7 @@ static void record_latency(struct node *node)
     uint64_t now_us = node->io->ops->now_us(node->io);
     struct slowest_write write = { .ended_us = now_us, .took_us = now_us - p->began_us };
     histogram_add(&node->counters.journal_times, write.took_us);
-    if (write.took_us >= p->slowest.took_us || now_us - p->slowest.ended_us > SLOWEST_KEPT_US)
+    if (write.took_us >= p->slowest.took_us || now_us - p->slowest.ended_us > SLOWEST_WINDOW_US)
         p->slowest = write;
 }
 
@@ -80,7 +80,7 @@ uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us)
 {
     const struct node_persist *p = node->persist;
     uint64_t slowest_us = p->slowest.ended_us >= since_us ? p->slowest.took_us : 0;
-    bool is_writing = gate_is_busy(&node->gate, GATE_JOURNAL);
+    bool is_writing = work_is_active(&node->work, WORK_JOURNAL);
     uint64_t current_us = is_writing ? node->io->ops->now_us(node->io) - p->began_us : 0;
     return slowest_us > current_us ? slowest_us : current_us;
 }
@@ -95,7 +95,7 @@ static void on_written(void *owner, enum journal_err err)
         return;
     }
     record_latency(node);
-    gate_leave(&node->gate, GATE_JOURNAL);
+    work_end(&node->work, WORK_JOURNAL);
     p->has_logged_full = false;
     if (p->is_rewriting) {
         p->is_rewriting = false;
@@ -171,7 +171,7 @@ static bool tail_write(struct node *node)
         return false;
     if (journal_write(node->journal, &batch, on_written, node) != JOURNAL_OK)
         return false; /* the write of pending entries will hit and report this error */
-    gate_enter(&node->gate, GATE_JOURNAL);
+    work_begin(&node->work, WORK_JOURNAL);
     p->began_us = node->io->ops->now_us(node->io);
     p->is_rewriting = true;
     p->is_pending = false; /* the tail includes the pending entries */
@@ -182,8 +182,8 @@ static bool tail_write(struct node *node)
 bool node_persist_write(struct node *node)
 {
     struct node_persist *p = node->persist;
-    if (!gate_admits(&node->gate, GATE_JOURNAL))
-        return !gate_is_busy(&node->gate, GATE_JOURNAL) || !journal_usage(node->journal).is_stuck;
+    if (!work_may_start(&node->work, WORK_JOURNAL))
+        return !work_is_active(&node->work, WORK_JOURNAL) || !journal_usage(node->journal).is_stuck;
     bool is_written = tail_write(node);
     p->wants_rewrite = false; /* requested again while space is low */
     if (is_written || !p->is_pending)
@@ -196,7 +196,7 @@ bool node_persist_write(struct node *node)
         node_fail(node, EXIT_CODE_IO, "cannot write to the journal", journal_strerror(err));
         return true;
     }
-    gate_enter(&node->gate, GATE_JOURNAL);
+    work_begin(&node->work, WORK_JOURNAL);
     p->began_us = node->io->ops->now_us(node->io);
     p->range.first += batch.entry_count;
     p->is_pending = !range_is_empty(p->range);

@@ -56,7 +56,7 @@ struct forward_query {
 /* Usage by the users that share one queue (write_order.h). */
 struct user_usage {
     size_t forwarded_bytes;
-    uint32_t reading_writes; /* see reading_writes_count */
+    uint32_t reading_writes; /* writes in flight that also read values */
     uint64_t forward_not_before_ms;
 };
 
@@ -80,8 +80,8 @@ struct node_propose {
 };
 
 /* Proposes a single entry, whose commit is announced to the other members without delay. */
-static bool propose_alone(struct node *node, struct batch *b, enum raft_entry_type type,
-                          struct slice payload)
+static bool propose_single(struct node *node, struct batch *b, enum raft_entry_type type,
+                           struct slice payload)
 {
     batch_add(b, (struct entry_header){ .type = type }, payload);
     bool is_proposed = batch_propose(node, b);
@@ -93,7 +93,7 @@ static bool propose_alone(struct node *node, struct batch *b, enum raft_entry_ty
 static void propose_noop(struct node *node)
 {
     struct batch *b = batch_begin(node, &node->propose->noop_batch);
-    if (propose_alone(node, b, RAFT_ENTRY_NOOP, slice_of(NULL, 0)))
+    if (propose_single(node, b, RAFT_ENTRY_NOOP, slice_of(NULL, 0)))
         node->propose->noop_term = node->status.term;
 }
 
@@ -102,8 +102,8 @@ static bool propose_small(struct node *node, const Holdfastpb__Command *command)
     uint8_t payload[32];
     ASSERT(holdfastpb__command__get_packed_size(command) <= sizeof payload);
     size_t size = holdfastpb__command__pack(command, payload);
-    return propose_alone(node, batch_begin(node, &node->propose->batch), RAFT_ENTRY_COMMAND,
-                         slice_of(payload, size));
+    return propose_single(node, batch_begin(node, &node->propose->batch), RAFT_ENTRY_COMMAND,
+                          slice_of(payload, size));
 }
 
 bool node_propose_level(struct node *node, uint32_t level)
@@ -132,7 +132,7 @@ bool node_propose_config(struct node *node, const struct membership *next)
     bool is_proposed = false;
     if (membership_encode(next, &encoded, &payload)) {
         b->config.config = membership_to_raft_config(next);
-        is_proposed = propose_alone(node, b, RAFT_ENTRY_CONFIG, payload);
+        is_proposed = propose_single(node, b, RAFT_ENTRY_CONFIG, payload);
     }
     arena_done(&encoded);
     return is_proposed;
@@ -201,7 +201,7 @@ static void refuse_other_levels(struct node *node)
         struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
         at = at->next;
         if (machine_command_level(slice_of(f->bytes + f->user_bytes, f->command_bytes)) > level)
-            forwarded_refuse(node, f, PEER_REFUSED_LEVEL);
+            forwarded_refuse(node, f, PEER_REFUSED_FEATURE_LEVEL);
     }
     /* Unlink them first, because `done` may append new requests to the list. */
     struct list refused;
@@ -252,8 +252,8 @@ void node_on_forward(void *owner, uint64_t member, const struct peer_forward *fo
     size_t bytes_max = FORWARDED_BYTES_MAX + reserves * FORWARDED_RESERVE_BYTES;
     /* A user must leave as much free for others as it holds itself. */
     bool is_limited = priority == WRITE_PRIORITY_USER && forward->user.size > 0;
-    size_t left_bytes = is_limited ? usage->forwarded_bytes : 0;
-    bool has_capacity = node->propose->forwarded_bytes + bytes + left_bytes <= bytes_max &&
+    size_t reserve_bytes = is_limited ? usage->forwarded_bytes : 0;
+    bool has_capacity = node->propose->forwarded_bytes + bytes + reserve_bytes <= bytes_max &&
                         forward->command.size <= node->options.request_bytes_max + 1024u;
     if (leads && has_capacity)
         f = malloc(sizeof *f + forward->user.size + forward->command.size);
@@ -331,7 +331,7 @@ static bool batch_admit(struct node *node, const struct waiting_write *write,
 static bool has_time_left(struct node *node, const struct waiting_write *write, struct slice user)
 {
     if (write->priority != WRITE_PRIORITY_USER || user.size == 0 ||
-        time_share_admits(node_apply_time_of(node, user), io_now_ms(node->io) * 1000))
+        time_share_admits(node_user_time(node, user), io_now_ms(node->io) * 1000))
         return true;
     node_want_turn_in(node, SHARE_RETRY_MS);
     return false;
@@ -389,7 +389,7 @@ static bool gather_forwarded(struct node *node, const struct waiting_write *writ
         f->is_checked = command_is_valid(node, command, &f->cost);
         uint64_t now_us = node->io->ops->now_us(node->io);
         node->propose->checked_us += now_us - began_us;
-        time_share_spend(node_apply_time_of(node, header.user), now_us, now_us - began_us);
+        time_share_spend(node_user_time(node, header.user), now_us, now_us - began_us);
     }
     if (f->is_checked)
         return batch_admit(node, write, header, command, f->cost);
@@ -468,7 +468,7 @@ static void propose_as_leader(struct node *node)
     refuse_other_levels(node);
     refuse_expired(node);
     node->propose->checked_us = 0;
-    if (gate_is_busy(&node->gate, GATE_JOURNAL))
+    if (work_is_active(&node->work, WORK_JOURNAL))
         return;
     while (node->status.role == RAFT_LEADER && admits_proposals(node)) {
         uint64_t capacity = node_flush_capacity(node);
@@ -547,7 +547,7 @@ void node_on_forward_refused(void *owner, uint64_t member,
 {
     struct node *node = owner;
     (void)member;
-    if (refused->why == PEER_REFUSED_LEVEL) {
+    if (refused->why == PEER_REFUSED_FEATURE_LEVEL) {
         requests_on_failed(&node->requests, refused->request_id, refused->term, ETCD_E_NOT_CAPABLE);
         return;
     }
@@ -606,7 +606,7 @@ void node_propose_on_link_lost(struct node *node)
 
 /* ---- per-turn work ---- */
 
-bool node_propose_has_begun(struct node *node)
+bool node_propose_has_noop(struct node *node)
 {
     /* If the NOOP did not fit when the term started, propose it now, since it must come first. */
     if (node->propose->noop_term != node->status.term)
@@ -614,23 +614,23 @@ bool node_propose_has_begun(struct node *node)
     return node->propose->noop_term == node->status.term;
 }
 
-static void lead_proposals(struct node *node, bool is_held)
+static void lead_proposals(struct node *node, bool is_blocked)
 {
-    if (!node_propose_has_begun(node))
+    if (!node_propose_has_noop(node))
         return;
-    if (is_held)
+    if (is_blocked)
         forwarded_refuse_all(node, PEER_REFUSED_BUSY);
     else
         propose_as_leader(node);
     respond_to_queries(node);
 }
 
-void node_propose_gathered(struct node *node, bool is_held)
+void node_propose_queued(struct node *node, bool is_blocked)
 {
     requests_on_applied(&node->requests, machine_newest(node->machine)->applied.index);
     requests_alarms_first(&node->requests);
     if (node->status.role == RAFT_LEADER) {
-        lead_proposals(node, is_held);
+        lead_proposals(node, is_blocked);
         return;
     }
     node->propose->query_count = 0;

@@ -6,14 +6,14 @@
 #include "server/members/membership.h"
 #include "server/node/replica/module.h"
 
-/* Called once per turn. `is_held` means that a feature level or membership change must go first. */
-void node_propose_gathered(struct node *node, bool is_held);
+/* Called once per turn. `is_blocked`: a feature level or membership change must go first. */
+void node_propose_queued(struct node *node, bool is_blocked);
 
 /* Call after apply: releases what the applied entries had reserved (server/node/flow/backlog.h). */
 void node_propose_on_applied(struct node *node);
 
 /* Whether the first entry of our term is in the log, so that others may follow. */
-bool node_propose_has_begun(struct node *node);
+bool node_propose_has_noop(struct node *node);
 /* These return false if Raft does not accept the entry now. */
 bool node_propose_level(struct node *node, uint32_t level);
 bool node_propose_bump(struct node *node, uint64_t by); /* also starts a new auth range */

@@ -16,7 +16,7 @@ struct read_ahead_job {
     struct kv_view *view;
     struct raft_entry entries[READ_AHEAD_WINDOW_ENTRIES_MAX]; /* each with a block reference */
     uint32_t entry_count;
-    bool has_waited;
+    bool has_faulted;
 };
 
 struct node_read_ahead {
@@ -28,7 +28,7 @@ static void read_ahead_run(struct io_job *io_job)
 {
     struct read_ahead_job *job = LIST_ENTRY(io_job, struct read_ahead_job, job);
     struct io *io = job->node->io;
-    uint64_t waits = io->ops->page_faults(io);
+    uint64_t faults = io->ops->page_faults(io);
     struct arena scratch;
     arena_init(&scratch, SCRATCH_BYTES_MAX);
     for (uint32_t i = 0; i < job->entry_count; i++) {
@@ -36,7 +36,7 @@ static void read_ahead_run(struct io_job *io_job)
             keyspace_read_ahead(job->view, entry_payload(job->entries[i].bytes), &scratch);
     }
     arena_done(&scratch);
-    job->has_waited = io->ops->page_faults(io) != waits;
+    job->has_faulted = io->ops->page_faults(io) != faults;
 }
 
 static void read_ahead_done(struct io_job *io_job)
@@ -46,8 +46,8 @@ static void read_ahead_done(struct io_job *io_job)
     kv_view_close(job->view);
     for (uint32_t i = 0; i < job->entry_count; i++)
         block_unref(job->entries[i].block);
-    read_ahead_window_end(&t->window, (int)(job - t->jobs), job->has_waited);
-    gate_leave(&job->node->gate, GATE_JOB);
+    read_ahead_window_end(&t->window, (int)(job - t->jobs), job->has_faulted);
+    work_end(&job->node->work, WORK_JOB);
 }
 
 /* Takes ownership of the view. */
@@ -68,7 +68,7 @@ static void read_ahead_begin(struct node *node, int number, struct kv_view *view
     }
     list_init(&job->job.link);
     node->counters.entries_read_ahead += run->count;
-    gate_enter(&node->gate, GATE_JOB);
+    work_begin(&node->work, WORK_JOB);
     io_offload(node->io, &job->job);
 }
 

@@ -19,9 +19,9 @@ struct node_repair {
 };
 
 /* Whether this node is the only voter, so that no other member could restore its data. */
-static bool is_alone(const struct node *node)
+static bool is_sole_voter(const struct node *node)
 {
-    const struct membership *m = node_config_in_force(node);
+    const struct membership *m = node_config_current(node);
     uint32_t others = 0;
     for (uint32_t i = 0; i < m->member_count; i++)
         others += m->members[i].id != node->identity.member_id &&
@@ -40,7 +40,7 @@ static void job_begin(struct node *node, void (*run)(struct io_job *),
 static void job_end(struct node *node)
 {
     node->repairing->is_saving = false;
-    gate_leave(&node->gate, GATE_JOB);
+    work_end(&node->work, WORK_JOB);
 }
 
 /* ---- marking damage ---- */
@@ -65,7 +65,7 @@ static void fail_marked(struct node *node, enum repair_cause cause, const char *
 {
     if (node->has_failed)
         return;
-    if (is_alone(node)) {
+    if (is_sole_voter(node)) {
         node_fail(node, EXIT_CODE_CORRUPT, what, why);
         return;
     }
@@ -112,7 +112,7 @@ void node_fail_diverged(struct node *node)
  * vote. It must not continue alone, though, or the cluster would be empty. */
 bool node_repair_is_needed(const struct node *node)
 {
-    bool is_sole_member = node->is_forced && !node_promoted_group(node);
+    bool is_sole_member = node->new_cluster_due && !node_promoted_group(node);
     return node->repair.state != REPAIR_NONE &&
            (node->repair.cause != REPAIR_CAUSE_UNVERIFIED || is_sole_member);
 }
@@ -155,9 +155,10 @@ void node_repair_on_caught_up(struct node *node)
 static void repair_on_turn(struct node *node)
 {
     struct raft_event repaired = { .type = RAFT_EV_REPAIRED };
-    if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) && !node->is_forced &&
-        !node_is_read_only(node) && !node->repairing->is_saving && !node->has_failed &&
-        !node->is_draining && membership_by_id(&node->membership, node->identity.member_id))
+    if (node->repair.state == REPAIR_CATCH_UP && !node_repair_is_needed(node) &&
+        !node->new_cluster_due && !node_is_read_only(node) && !node->repairing->is_saving &&
+        !node->has_failed && !node->is_draining &&
+        membership_by_id(&node->membership, node->identity.member_id))
         node_repair_on_caught_up(node); /* it has applied the new cluster's first configuration */
     if (!node->repairing->is_finished || !node_step(node, &repaired))
         return;

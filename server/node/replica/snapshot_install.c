@@ -17,7 +17,7 @@
 #include "server/node/replica/state.h"
 #include "storage/snapshot/switch.h"
 
-/* The old store, kept until its last read finishes (while GATE_OLD_STORE is busy). */
+/* The old store, kept until its last read finishes (while WORK_OLD_STORE is busy). */
 struct retired {
     struct node *node;
     struct store *store;
@@ -52,14 +52,14 @@ static void retired_done(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct retired, job)->node;
     node->snapshot_install->retired = (struct retired){ .node = node };
-    gate_leave(&node->gate, GATE_OLD_STORE);
-    gate_leave(&node->gate, GATE_JOB);
+    work_end(&node->work, WORK_OLD_STORE);
+    work_end(&node->work, WORK_JOB);
 }
 
 static void retired_close(struct node *node)
 {
     struct retired *retired = &node->snapshot_install->retired;
-    if (!retired->store || retired->is_closing || kv_views_open(retired->kv) > 0)
+    if (!retired->store || retired->is_closing || kv_reader_count(retired->kv) > 0)
         return;
     retired->is_closing = true;
     node_job_begin(node, &retired->job, retired_run, retired_done);
@@ -68,7 +68,7 @@ static void retired_close(struct node *node)
 bool node_snapshot_old_store_is_read(const struct node *node)
 {
     const struct retired *retired = &node->snapshot_install->retired;
-    return retired->kv && !retired->is_closing && kv_views_open(retired->kv) > 0;
+    return retired->kv && !retired->is_closing && kv_reader_count(retired->kv) > 0;
 }
 
 /* ---- waiting to install ---- */
@@ -78,7 +78,7 @@ static void install_drop(struct node *node, enum peer_snapshot_status status)
     struct node_received received = node_snapshot_received(node);
     struct peer_snapshot_ack ack = { .snapshot_id = received.id, .status = status };
     peer_net_send_snapshot_ack(node->peers, received.member, &ack);
-    gate_leave(&node->gate, GATE_INSTALL_WAITS);
+    work_end(&node->work, WORK_INSTALL_WAITS);
     node_snapshot_receive_end(node, false);
     node_want_turn(node);
 }
@@ -108,8 +108,8 @@ static void reset_begin(struct node *node)
         node_fail(node, EXIT_CODE_IO, "cannot write to the journal", journal_strerror(err));
         return;
     }
-    gate_leave(&node->gate, GATE_INSTALL_WAITS);
-    gate_enter(&node->gate, GATE_INSTALL);
+    work_end(&node->work, WORK_INSTALL_WAITS);
+    work_begin(&node->work, WORK_INSTALL);
 }
 
 /* Must be checked before the journal reset, after which the core has to accept the snapshot. */
@@ -132,11 +132,11 @@ static void install_advance(struct node *node)
         install_drop(node, PEER_SNAPSHOT_INSTALLED);
         return;
     }
-    if (gate_is_busy(&node->gate, GATE_JOURNAL) && journal_usage(node->journal).is_stuck) {
+    if (work_is_active(&node->work, WORK_JOURNAL) && journal_usage(node->journal).is_stuck) {
         install_drop(node, PEER_SNAPSHOT_FAILED); /* waits for a flush, which this blocks */
         return;
     }
-    if (!gate_admits(&node->gate, GATE_INSTALL))
+    if (!work_may_start(&node->work, WORK_INSTALL))
         return; /* the blocking activity triggers a turn when it ends */
     if (!is_installable(node, &received)) {
         LOG_WARNF("cannot install a snapshot: it contradicts the log",
@@ -183,7 +183,7 @@ static bool machine_replace(struct node *node)
         machine_reopen(node->machine, install->kv, &state) != MACHINE_OK)
         return false;
     install->retired = (struct retired){ .node = node, .store = node->store, .kv = node->kv };
-    gate_enter(&node->gate, GATE_OLD_STORE);
+    work_begin(&node->work, WORK_OLD_STORE);
     node->store = install->store;
     node->kv = install->kv;
     install->store = NULL;
@@ -240,8 +240,8 @@ static void switch_done(struct io_job *job)
     struct node_snapshot_install *install = LIST_ENTRY(job, struct node_snapshot_install, job);
     struct node *node = install->node;
     install->is_switching = false;
-    gate_leave(&node->gate, GATE_INSTALL);
-    gate_leave(&node->gate, GATE_JOB);
+    work_end(&node->work, WORK_INSTALL);
+    work_end(&node->work, WORK_JOB);
     if (node->has_failed || node->is_closing) {
         opened_close(install); /* the snapshot is on disk; the next start opens it */
         return;
@@ -274,7 +274,7 @@ bool node_snapshot_is_switching(const struct node *node)
 
 static void install_on_turn(struct node *node)
 {
-    if (gate_is_busy(&node->gate, GATE_INSTALL_WAITS))
+    if (work_is_active(&node->work, WORK_INSTALL_WAITS))
         install_advance(node);
     retired_close(node);
 }

@@ -71,7 +71,7 @@ static void on_ended(void *owner)
     struct node *node = owner;
     node->snapshot_receive->state = RECEIVE_NONE;
     node->snapshot_receive->sink = NULL;
-    gate_leave(&node->gate, GATE_JOB);
+    work_end(&node->work, WORK_JOB);
 }
 
 /* `keep` leaves a complete environment on disk, since the journal may refer to it. */
@@ -81,7 +81,7 @@ static void sink_end(struct node *node, bool keep)
     ASSERT(!r->is_adding);
     chunks_free(r);
     r->state = RECEIVE_CLOSING;
-    gate_enter(&node->gate, GATE_JOB);
+    work_begin(&node->work, WORK_JOB);
     snapshot_sink_end(r->sink, keep, on_ended, node);
 }
 
@@ -143,7 +143,7 @@ static void on_complete(struct node *node)
         return;
     }
     node->snapshot_receive->state = RECEIVE_INSTALLING;
-    gate_enter(&node->gate, GATE_INSTALL_WAITS);
+    work_begin(&node->work, WORK_INSTALL_WAITS);
     node_want_turn(node);
 }
 
@@ -160,7 +160,7 @@ static void on_added(struct snapshot_add *add)
     struct node *node = add->owner;
     struct node_snapshot_receive *r = node->snapshot_receive;
     r->is_adding = false;
-    gate_leave(&node->gate, GATE_JOB);
+    work_end(&node->work, WORK_JOB);
     block_unref(r->chunks[0].block);
     r->chunk_count--;
     memmove(&r->chunks[0], &r->chunks[1], r->chunk_count * sizeof r->chunks[0]);
@@ -186,7 +186,7 @@ static void receive_pump(struct node *node)
     if (r->state != RECEIVE_RUNNING || r->is_adding || r->chunk_count == 0)
         return;
     r->is_adding = true;
-    gate_enter(&node->gate, GATE_JOB);
+    work_begin(&node->work, WORK_JOB);
     r->add = (struct snapshot_add){
         .chunk = r->chunks[0].bytes,
         .done = on_added,
@@ -258,7 +258,7 @@ bool node_snapshot_is_obsolete(const struct node *node, struct raft_pos pos)
            raft_term_at(node->raft, pos.index) == pos.term;
 }
 
-static void on_other(struct node *node, uint64_t member, const struct peer_snapshot_chunk *chunk)
+static void on_unknown(struct node *node, uint64_t member, const struct peer_snapshot_chunk *chunk)
 {
     struct node_snapshot_receive *r = node->snapshot_receive;
     bool is_idle = r->state == RECEIVE_NONE;
@@ -295,7 +295,7 @@ void node_on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snap
     else if (node_snapshot_is_obsolete(node, chunk->pos))
         send_ack(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_INSTALLED);
     else
-        on_other(node, member, chunk);
+        on_unknown(node, member, chunk);
 }
 
 static void on_timer(void *owner)

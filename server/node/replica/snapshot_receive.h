@@ -1,5 +1,5 @@
 /* snapshot_receive.h: receives one snapshot at a time from the leader, into a new LMDB environment
- * next to the store. Once complete, it is passed to snapshot_install.h (GATE_INSTALL_WAITS). */
+ * next to the store. Once complete, it is passed to snapshot_install.h (WORK_INSTALL_WAITS). */
 #ifndef SERVER_NODE_REPLICA_SNAPSHOT_RECEIVE_H
 #define SERVER_NODE_REPLICA_SNAPSHOT_RECEIVE_H
 
@@ -16,7 +16,7 @@ struct node_received {
 
 void node_on_snapshot_chunk(void *owner, uint64_t member, const struct peer_snapshot_chunk *chunk);
 
-/* Valid while GATE_INSTALL_WAITS or GATE_INSTALL is busy. */
+/* Valid while WORK_INSTALL_WAITS or WORK_INSTALL is busy. */
 struct node_received node_snapshot_received(const struct node *node);
 /* `keep` leaves a complete snapshot on disk, since the journal may refer to it. */
 void node_snapshot_receive_end(struct node *node, bool keep);

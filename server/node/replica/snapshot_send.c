@@ -14,7 +14,7 @@ enum {
     SENDS_MAX = 2,
     RETRY_MS = 1000,    /* chunks are resent after this long without an ack */
     GIVE_UP_MS = 30000, /* a session fails after this long without progress */
-    HOLD_MS = 60000,    /* hold on the store's rows; must outlast GIVE_UP_MS */
+    PIN_MS = 60000,     /* pins the store's rows; must outlast GIVE_UP_MS */
 };
 
 enum send_state {
@@ -34,7 +34,7 @@ struct node_snapshot_send {
     struct raft_pos pos;
     struct snapshot_source *source;
     struct snapshot_read read;
-    bool is_reading; /* counted in GATE_SNAPSHOT_READ */
+    bool is_reading; /* counted in WORK_SNAPSHOT_READ */
     bool has_last;   /* last_seq is known */
     uint64_t last_seq;
     uint64_t next_seq;  /* the next chunk to read and send */
@@ -159,7 +159,7 @@ static void on_read(struct snapshot_read *read)
     struct node_snapshot_send *s = read->owner;
     struct node *node = s->node;
     s->is_reading = false;
-    gate_leave(&node->gate, GATE_SNAPSHOT_READ);
+    work_end(&node->work, WORK_SNAPSHOT_READ);
     if (s->state == SEND_CLOSING || node->has_failed || node->is_closing) {
         if (read->err == SNAPSHOT_OK)
             block_unref(read->block);
@@ -220,7 +220,7 @@ static void send_pump(struct node_snapshot_send *s)
     }
     timer_set(s, now_ms + RETRY_MS);
     s->is_reading = true;
-    gate_enter(&s->node->gate, GATE_SNAPSHOT_READ);
+    work_begin(&s->node->work, WORK_SNAPSHOT_READ);
     s->read = (struct snapshot_read){ .seq = s->next_seq, .done = on_read, .owner = s };
     snapshot_source_read(s->source, &s->read);
 }
@@ -276,7 +276,7 @@ static void on_acked(struct node_snapshot_send *s, uint64_t next_seq)
         if (s->next_seq < next_seq)
             s->next_seq = next_seq;
         s->progress_ms = now_ms;
-        if (!snapshot_source_hold(s->source, now_ms + HOLD_MS)) {
+        if (!snapshot_source_renew(s->source, now_ms + PIN_MS)) {
             send_end(s, "the snapshot was held open for too long");
             return;
         }
@@ -335,7 +335,7 @@ static void send_start(struct node_snapshot_send *s)
     struct snapshot_source_options options = {
         .id = node->io->ops->random(node->io),
         .row_bytes_max = node->options.snapshot_chunk_bytes,
-        .hold_until_ms = now_ms + HOLD_MS,
+        .pin_until_ms = now_ms + PIN_MS,
     };
     enum snapshot_err err = SNAPSHOT_E_EXPIRED; /* nothing has been flushed yet */
     if (store_published(node->store)->applied.index > 0)
@@ -443,7 +443,7 @@ void node_snapshot_send(struct node *node, uint64_t member)
 static bool is_obsolete(const struct node *node, const struct node_snapshot_send *s)
 {
     return node->has_failed || node->is_closing || node->status.role != RAFT_LEADER ||
-           node->status.term != s->term || !membership_by_id(node_config_in_force(node), s->member);
+           node->status.term != s->term || !membership_by_id(node_config_current(node), s->member);
 }
 
 static void drop_obsolete(struct node *node)

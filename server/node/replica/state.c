@@ -28,7 +28,7 @@ void node_want_turn(struct node *node)
 void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io_job *),
                     void (*done)(struct io_job *))
 {
-    gate_enter(&node->gate, GATE_JOB);
+    work_begin(&node->work, WORK_JOB);
     /* The node waits for these jobs, and IO_POOL_BACKGROUND makes little progress on a busy
      * machine. */
     io_job_start(node->io, job, IO_POOL_DISK, run, done);

@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "server/machine/machine.h"
-#include "server/node/flow/gate.h"
+#include "server/node/flow/work.h"
 #include "server/node/node.h"
 #include "storage/disk/cipher.h"
 #include "storage/disk/identity.h"
@@ -53,7 +53,7 @@ struct node {
     struct requests requests;
     struct reads reads;
 
-    struct gate gate;
+    struct work_tracker work;
     const struct core_effects *effects; /* callbacks for the core's effects */
     /* NULL-terminated lists of the modules that have a per-turn hook. */
     const struct node_module *proposal_hooks[NODE_TURN_HOOKS_MAX];
@@ -90,7 +90,7 @@ struct node {
     struct node_lease_rpcs *lease_rpcs;
 
     bool may_vote;
-    bool is_forced; /* --force-new-cluster is in progress */
+    bool new_cluster_due; /* --force-new-cluster or a promotion is in progress */
     bool is_serving;
     bool is_announced; /* on_serving has been called */
     bool is_corrupt;   /* a state hash differed from another member's (I5) */
@@ -100,7 +100,7 @@ struct node {
     struct timer close_timer;
     void (*closed)(void *owner);
     void *closed_owner;
-    int closing_parts; /* components that have not finished closing */
+    int closing_count; /* components that have not finished closing */
     struct node_counters counters;
 };
 
@@ -130,8 +130,8 @@ struct store_options node_store_options(const struct node *node);
 /* Returns the data directory's encryption keys, or NULL if it is not encrypted. */
 const struct cipher_keys *node_keys(const struct node *node);
 
-/* Starts a job that has no activity of its own in gate.h. Its `done` must call
- * gate_leave(GATE_JOB). */
+/* Starts a job that has no work_kind of its own in work.h. Its `done` must call
+ * work_end(WORK_JOB). */
 void node_job_begin(struct node *node, struct io_job *job, void (*run)(struct io_job *),
                     void (*done)(struct io_job *));
 

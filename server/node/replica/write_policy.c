@@ -27,7 +27,7 @@ enum write_priority node_write_priority(struct node *node, struct write_priority
     return cache->is_root ? WRITE_PRIORITY_ROOT : WRITE_PRIORITY_USER;
 }
 
-static bool space_is_short(const struct node *node)
+static bool space_is_low(const struct node *node)
 {
     const struct machine_alarms *alarms = node_alarms(node);
     const struct membership *m = &node->membership;
@@ -77,7 +77,7 @@ static bool voter_is_awaited(struct node *node, uint64_t id, struct voter_progre
 void node_throttle_update(struct node *node, struct write_throttle *t)
 {
     const struct membership *m = &node->membership;
-    t->is_paced = space_is_short(node);
+    t->is_paced = space_is_low(node);
     t->awaits_voter = false;
     if (!t->is_paced && node_flush_disk_space(node) >= node->options.log_retain_bytes_max)
         return;

@@ -261,7 +261,7 @@ static void backlog_deliver(enum harness_side side, int fd)
         struct slice chunk =
             slice_of(b->bytes + b->delivered, left < RECV_BYTES ? left : RECV_BYTES);
         b->delivered += chunk.size;
-        ASSERT(fake_net_bytes(&harness.nets[side], fd, chunk));
+        ASSERT(fake_net_deliver(&harness.nets[side], fd, chunk));
     }
     if (b->delivered == b->size)
         backlog_drop(b);
@@ -295,7 +295,7 @@ void harness_stall_clients(bool is_stalled)
 void harness_hang_up(enum harness_side side, int fd)
 {
     if (fd >= 0)
-        fake_net_end(&harness.nets[side], fd);
+        fake_net_eof(&harness.nets[side], fd);
 }
 
 void harness_turn(void)
@@ -328,9 +328,9 @@ void harness_settle(void)
 {
     for (int i = 0, quiet = 0; i < TURNS_MAX && quiet < QUIET_TURNS; i++) {
         uint64_t before = net_operations();
-        bool was_waiting = fake_io_waiting(harness.io) > 0;
+        bool was_waiting = fake_io_pending(harness.io) > 0;
         harness_turn();
-        bool is_busy = was_waiting || fake_io_waiting(harness.io) > 0 || net_operations() != before;
+        bool is_busy = was_waiting || fake_io_pending(harness.io) > 0 || net_operations() != before;
         quiet = is_busy ? 0 : quiet + 1;
     }
 }

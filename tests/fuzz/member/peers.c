@@ -50,7 +50,7 @@ static void hello_send(enum harness_side side, int fd)
                                 .member_id = LEARNER_ID,
                                 .to_member_id = status.member_id,
                                 .incarnation = { 1 },
-                                .process = { 1 },
+                                .run_id = { 1 },
                                 .feature_level_max = machine_level_max(),
                                 .server_version = slice_of_text(HOLDFAST_VERSION) };
     out_send(side, fd, peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY));

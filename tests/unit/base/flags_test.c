@@ -164,12 +164,12 @@ Test(flags, lists_keep_empty_items_except_the_last)
 Test(flags, variables_map_to_flags_and_back)
 {
     char name[2 * FLAG_NAME_BYTES_MAX] = "";
-    flag_variable(flags[0], name);
+    flag_env_name(flags[0], name);
     cr_assert_str_eq(name, "WRITE_OUT");
-    cr_assert_eq(flags_find_variable(&set, slice_of_text(name)), flags[0]);
-    cr_assert_eq(flags_find_variable(&set, slice_of_text("OLD_WRITE_OUT")), flags[0]);
-    cr_assert_null(flags_find_variable(&set, slice_of_text("WRITE")));
-    cr_assert_null(flags_find_variable(&set, slice_of(name, sizeof name)));
+    cr_assert_eq(flags_find_env(&set, slice_of_text(name)), flags[0]);
+    cr_assert_eq(flags_find_env(&set, slice_of_text("OLD_WRITE_OUT")), flags[0]);
+    cr_assert_null(flags_find_env(&set, slice_of_text("WRITE")));
+    cr_assert_null(flags_find_env(&set, slice_of(name, sizeof name)));
 }
 
 static unsigned distance(const char *a, const char *b)

@@ -47,8 +47,8 @@ Test(watch_response, concatenated_parts_match_protobuf_c)
         response.events = list;
         response.n_events = prng_below(&p, EVENTS_MAX + 1);
         uint8_t parts[BYTES_MAX];
-        size_t size = watch_head_pack(&response, parts);
-        cr_assert_eq(size, watch_head_size(&response));
+        size_t size = watch_preamble_pack(&response, parts);
+        cr_assert_eq(size, watch_preamble_size(&response));
         for (size_t i = 0; i < response.n_events; i++) {
             mvccpb__event__init(&events[i]);
             kvs[2 * i] = any_kv(&p);

@@ -74,11 +74,11 @@ Test(raft_fetch, a_member_past_the_log_store_needs_a_snapshot)
     cr_assert_null(rig_append_to(&rig, 2));
     cr_assert(rig.ready.snapshot_count == 1 && rig.ready.snapshots[0].member == 2);
     rig.now_ms += 99;
-    rig_alive(&rig, 2, 1);
+    rig_heartbeat_ack(&rig, 2, 1);
     cr_assert_null(rig_append_to(&rig, 2));
     cr_assert_eq(rig.ready.snapshot_count, 0, "requested only once");
     rig.now_ms += 1;
-    rig_alive(&rig, 2, 1);
+    rig_heartbeat_ack(&rig, 2, 1);
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 9, "probes in case the member was restored");
     rig_accept(&rig, 2, 9);
     cr_assert_eq(rig_append_to(&rig, 2)->prev.index, 9, "replication resumes");

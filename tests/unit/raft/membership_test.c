@@ -200,23 +200,23 @@ Test(raft_membership, a_joint_configuration_needs_both_majorities)
 
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_READ, .read = { 7 } });
     uint64_t round = rig_message(&rig, RAFT_MSG_HEARTBEAT, 2)->heartbeat.round;
-    rig_alive(&rig, 2, round);
-    rig_alive(&rig, 3, round);
+    rig_heartbeat_ack(&rig, 2, round);
+    rig_heartbeat_ack(&rig, 3, round);
     cr_assert_eq(rig.ready.read_count, 0, "the old half alone");
-    rig_alive(&rig, 5, round);
+    rig_heartbeat_ack(&rig, 5, round);
     cr_assert_eq(rig.ready.read_count, 1);
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_READ, .read = { 8 } });
     round = rig_message(&rig, RAFT_MSG_HEARTBEAT, 4)->heartbeat.round;
-    rig_alive(&rig, 4, round);
-    rig_alive(&rig, 5, round);
+    rig_heartbeat_ack(&rig, 4, round);
+    rig_heartbeat_ack(&rig, 5, round);
     cr_assert_eq(rig.ready.read_count, 0, "the new half alone");
-    rig_alive(&rig, 3, round);
+    rig_heartbeat_ack(&rig, 3, round);
     cr_assert_eq(rig.ready.read_count, 1);
 
     for (int i = 0; i < 8; i++) {
         rig_tick(&rig, 20);
-        rig_alive(&rig, 4, round);
-        rig_alive(&rig, 5, round);
+        rig_heartbeat_ack(&rig, 4, round);
+        rig_heartbeat_ack(&rig, 5, round);
     }
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "without contact to the old half");
     cr_assert_not(rig.ready.leave_joint_due);
@@ -276,8 +276,8 @@ Test(raft_membership, a_removed_leader_steps_down_after_a_timeout)
     for (int i = 0; i < 5; i++) {
         cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
         rig_tick(&rig, 20);
-        rig_alive(&rig, 2, ++round);
-        rig_alive(&rig, 3, round);
+        rig_heartbeat_ack(&rig, 2, ++round);
+        rig_heartbeat_ack(&rig, 3, round);
     }
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "an election timeout has passed");
     rig_close(&rig);

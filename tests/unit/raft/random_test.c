@@ -75,14 +75,14 @@ static void random_partition(struct cluster *c)
     uint64_t a = pick_node(c);
     switch (prng_below(&c->prng, 4)) {
     case 0:
-        cluster_cut_off(c, a, true);
+        cluster_isolate(c, a, true);
         return;
     case 1:
         cluster_cut(c, a, pick_node(c), true);
         return;
     default:
         for (uint64_t i = 1; i <= c->options.node_count; i++)
-            cluster_cut_off(c, i, false);
+            cluster_isolate(c, i, false);
         return;
     }
 }
@@ -189,8 +189,8 @@ static void damage(struct cluster *c, uint64_t id)
     if (cluster_node(c, id)->is_up)
         cluster_crash(c, id);
     uint64_t last = cluster_node(c, id)->disk.last;
-    cluster_lose(c, id, last - prng_below(&c->prng, last < 12 ? last + 1 : 12),
-                 prng_below(&c->prng, 3) == 0);
+    cluster_lose_entries(c, id, last - prng_below(&c->prng, last < 12 ? last + 1 : 12),
+                         prng_below(&c->prng, 3) == 0);
     cluster_start(c, id);
 }
 
@@ -285,7 +285,7 @@ static bool all_applied(struct cluster *c, uint64_t index)
 static void heal_and_demand_progress(struct cluster *c)
 {
     for (uint64_t id = 1; id <= c->options.node_count; id++)
-        cluster_cut_off(c, id, false);
+        cluster_isolate(c, id, false);
     c->options.drop_permille = 0;
     c->options.late_permille = 0;
     c->options.flush_permille = 1000;

@@ -233,7 +233,7 @@ Test(raft_repair, node_does_not_confirm_reads)
     uint64_t round = rig_message(&rig, RAFT_MSG_HEARTBEAT, 2)->heartbeat.round;
     alive_repairing(&rig, round, 5);
     cr_assert_eq(rig.ready.read_count, 0);
-    rig_alive(&rig, 2, round);
+    rig_heartbeat_ack(&rig, 2, round);
     cr_assert_eq(rig.ready.read_count, 1);
     rig_close(&rig);
 }

@@ -46,7 +46,7 @@ Test(raft_snapshot, a_member_before_the_log_start_needs_one)
     rig_reject(&rig, 2, 9, (struct raft_pos){ 1, 2 });
     cr_assert_eq(rig.ready.snapshot_count, 0, "requested only once");
     rig_apply(&rig);
-    rig_alive(&rig, 2, 1);
+    rig_heartbeat_ack(&rig, 2, 1);
     sent(&rig, (struct raft_pos){ 3, 9 }, true);
     const struct raft_msg *m = rig_message(&rig, RAFT_MSG_APPEND, 2);
     cr_assert(m && m->append.prev.index == 9 && m->append.entry_count == 1,
@@ -69,9 +69,9 @@ Test(raft_snapshot, a_failure_is_retried_with_backoff)
             rig_tick(&rig, 10);
             uint64_t round = rig.raft->round;
             if (rig.ready.snapshot_count == 0)
-                rig_alive(&rig, 2, round);
+                rig_heartbeat_ack(&rig, 2, round);
             if (rig.ready.snapshot_count == 0)
-                rig_alive(&rig, 3, round);
+                rig_heartbeat_ack(&rig, 3, round);
         }
         waits_ms[i] = rig.now_ms - from_ms;
     }
@@ -94,9 +94,9 @@ Test(raft_snapshot, a_member_that_needs_another_waits)
     cr_assert_eq(rig.ready.snapshot_count, 0);
     uint64_t from_ms = rig.now_ms;
     while (rig.ready.snapshot_count == 0) {
-        rig_alive(&rig, 2, rig.raft->round);
+        rig_heartbeat_ack(&rig, 2, rig.raft->round);
         if (rig.ready.snapshot_count == 0)
-            rig_alive(&rig, 3, rig.raft->round);
+            rig_heartbeat_ack(&rig, 3, rig.raft->round);
         if (rig.ready.snapshot_count == 0)
             rig_tick(&rig, 10);
         cr_assert_lt(rig.now_ms, from_ms + 1000);
@@ -113,10 +113,10 @@ Test(raft_snapshot, an_inactive_member_gets_no_snapshot)
     sent(&rig, (struct raft_pos){ 0 }, false);
     for (int i = 0; i < 30; i++) {
         rig_tick(&rig, 10);
-        rig_alive(&rig, 3, rig.raft->round);
+        rig_heartbeat_ack(&rig, 3, rig.raft->round);
         cr_assert_eq(rig.ready.snapshot_count, 0);
     }
-    rig_alive(&rig, 2, 1);
+    rig_heartbeat_ack(&rig, 2, 1);
     cr_assert_eq(rig.ready.snapshot_count, 1);
     rig_close(&rig);
 }
@@ -137,13 +137,13 @@ Test(raft_snapshot, a_member_may_be_restored_by_other_means)
                                                             .rejected_prev = 4,
                                                             .hint = { 1, 4 } } });
     rig.now_ms += 100;
-    rig_alive(&rig, 2, 1);
+    rig_heartbeat_ack(&rig, 2, 1);
     const struct raft_msg *m = rig_message(&rig, RAFT_MSG_APPEND, 2);
     cr_assert(m && m->append.prev.index == 9 && m->append.entry_count == 0);
     rig_reject(&rig, 2, 9, (struct raft_pos){ 3, 8 });
     cr_assert_null(rig_message(&rig, RAFT_MSG_APPEND, 2), "no");
     rig.now_ms += 100;
-    rig_alive(&rig, 2, 1);
+    rig_heartbeat_ack(&rig, 2, 1);
     cr_assert_not_null(rig_message(&rig, RAFT_MSG_APPEND, 2));
     rig_accept(&rig, 2, 9);
     m = rig_message(&rig, RAFT_MSG_APPEND, 2);

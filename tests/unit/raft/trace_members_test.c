@@ -149,7 +149,7 @@ Test(raft_trace_members, joint_change_reverts_when_its_leader_dies)
     options.spare_count = 2;
     struct cluster *c = golden_started(options);
     cr_assert_eq(cluster_leader(c), 1);
-    cluster_cut_off(c, 1, true);
+    cluster_isolate(c, 1, true);
     cluster_trace_begin(c);
     propose(c, "45 B1 O23");
     cluster_run(c, 2);
@@ -157,7 +157,7 @@ Test(raft_trace_members, joint_change_reverts_when_its_leader_dies)
     cluster_leader_dead(c, 2);
     golden_run_until_leader(c);
     cluster_run(c, 10);
-    cluster_cut_off(c, 1, false);
+    cluster_isolate(c, 1, false);
     cluster_start(c, 1);
     cluster_run(c, 40);
     golden_expect(c, trace_joint_change_reverts_when_its_leader_dies);
@@ -293,7 +293,7 @@ Test(raft_trace_members, a_configuration_is_in_force_when_it_is_in_the_log)
     options.spare_count = 2;
     struct cluster *c = golden_started(options);
     cr_assert_eq(cluster_leader(c), 1);
-    cluster_cut_off(c, 3, true);
+    cluster_isolate(c, 3, true);
     cluster_trace_begin(c);
     propose(c, "1234");
     cluster_run(c, 12);
@@ -302,7 +302,7 @@ Test(raft_trace_members, a_configuration_is_in_force_when_it_is_in_the_log)
     cluster_crash(c, 1);
     cluster_cut(c, 2, 4, true);
     cluster_cut(c, 2, 5, true);
-    cluster_cut_off(c, 3, false);
+    cluster_isolate(c, 3, false);
     cluster_leader_dead(c, 2);
     cluster_run(c, 60);
     cr_assert_eq(cluster_leader(c), 0, "two are not enough");
@@ -499,12 +499,12 @@ Test(raft_trace_members, a_removed_member_may_still_be_needed)
 {
     struct cluster *c = golden_started(cluster_defaults(2, 3));
     uint64_t leader = cluster_leader(c);
-    cluster_cut_off(c, leader, true);
+    cluster_isolate(c, leader, true);
     cluster_trace_begin(c);
     propose(c, leader == 1 ? "2" : "1");
     cluster_run(c, 3);
     cluster_crash(c, leader);
-    cluster_cut_off(c, leader, false);
+    cluster_isolate(c, leader, false);
     cluster_start(c, leader);
     cluster_run(c, 300);
     golden_expect(c, trace_a_removed_member_may_still_be_needed);

@@ -85,7 +85,7 @@ Test(raft_trace_read, stale_reads_at_a_deposed_leader)
     options.core.election_timeout_ms = 200; /* so that the old leader steps down late */
     struct cluster *c = golden_started(options);
     uint64_t old = cluster_leader(c);
-    cluster_cut_off(c, old, true);
+    cluster_isolate(c, old, true);
     for (uint64_t id = 1; id <= 3; id++)
         if (id != old)
             cluster_leader_dead(c, id); /* so that they elect quickly */
@@ -101,7 +101,7 @@ Test(raft_trace_read, stale_reads_at_a_deposed_leader)
     cluster_read(c, old);
     cluster_read(c, new);
     cluster_run(c, 200);
-    cluster_cut_off(c, old, false);
+    cluster_isolate(c, old, false);
     cluster_run(c, 45);
     golden_expect(c, trace_stale_reads_at_a_deposed_leader);
     cluster_free(c);

@@ -116,7 +116,7 @@ Test(raft_trace_snapshot, repair_of_a_lost_tail)
     cr_assert_eq(cluster_leader(c), 1);
     propose(c, 5);
     cluster_crash(c, 3);
-    cluster_lose(c, 3, 3, false);
+    cluster_lose_entries(c, 3, 3, false);
     cluster_run(c, 30);
     cluster_crash(c, 2);
     cluster_trace_begin(c);
@@ -197,13 +197,13 @@ Test(raft_trace_snapshot, a_node_that_lost_its_tail_does_not_vote)
     struct cluster *c = golden_started(options);
     cr_assert_eq(cluster_leader(c), 1);
     propose(c, 3);
-    cluster_cut_off(c, 2, true);
+    cluster_isolate(c, 2, true);
     propose(c, 2);
     cr_assert_eq(raft_commit_index(cluster_node(c, 1)->raft), 6);
     cluster_crash(c, 1);
     cluster_crash(c, 3);
-    cluster_lose(c, 3, 4, false);
-    cluster_cut_off(c, 2, false);
+    cluster_lose_entries(c, 3, 4, false);
+    cluster_isolate(c, 2, false);
     cluster_trace_begin(c);
     cluster_start(c, 3);
     cluster_run(c, 250);

@@ -105,9 +105,9 @@ Test(raft_trace, partitioned_node_is_not_disruptive)
     uint64_t leader = cluster_leader(c);
     uint64_t partitioned = leader == 1 ? 2 : 1;
     cluster_trace_begin(c);
-    cluster_cut_off(c, partitioned, true);
+    cluster_isolate(c, partitioned, true);
     cluster_run(c, 400);
-    cluster_cut_off(c, partitioned, false);
+    cluster_isolate(c, partitioned, false);
     cluster_run(c, 100);
     cr_assert_eq(cluster_leader(c), leader);
     golden_expect(c, trace_partitioned_node_is_not_disruptive);

@@ -104,7 +104,7 @@ Test(raft_trace_transfer, transfer_times_out)
 {
     struct cluster *c = golden_started(cluster_defaults(3, 1));
     cr_assert_eq(cluster_leader(c), 1);
-    cluster_cut_off(c, 3, true);
+    cluster_isolate(c, 3, true);
     cluster_trace_begin(c);
     IGNORE(cluster_propose(c, 1, 8), "accepted");
     cr_assert_eq(cluster_transfer(c, 1, 3), RAFT_OK);

@@ -78,7 +78,7 @@ Test(raft_transfer, gives_up_after_an_election_timeout)
     uint64_t round = 1;
     for (int i = 0; i < 4; i++) {
         rig_tick(&rig, 20);
-        rig_alive(&rig, 3, ++round);
+        rig_heartbeat_ack(&rig, 3, ++round);
         rig_durable(&rig);
         cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_E_FULL);
     }
@@ -141,7 +141,7 @@ Test(raft_transfer, rejects_ineligible_targets)
     cr_assert_eq(raft_transferee(rig.raft), 0);
     rig_accept(&rig, 2, 1);
     rig.now_ms += 90;
-    rig_alive(&rig, 2, 1);
+    rig_heartbeat_ack(&rig, 2, 1);
     cr_assert_eq(transfer(&rig, 0), RAFT_OK);
     rig_close(&rig);
     rig = rig_defaults();
@@ -252,8 +252,8 @@ static void exchange_heartbeats(struct rig *rig, uint64_t for_ms)
         if (!m || raft_status(rig->raft).role != RAFT_LEADER)
             continue;
         uint64_t round = m->heartbeat.round;
-        rig_alive(rig, 2, round);
-        rig_alive(rig, 3, round);
+        rig_heartbeat_ack(rig, 2, round);
+        rig_heartbeat_ack(rig, 3, round);
     }
 }
 

@@ -246,7 +246,7 @@ Test(sim_client, server_shutdown)
     begin(&unary, "/test.Echo/Unary", slice_of_text("x"), 5000);
     begin(&held, "/test.Echo/Hold", slice_of_text("x"), 5000);
     await(1);
-    grpc_fixture_shut(server, 0);
+    grpc_fixture_shutdown(server, 0);
     await(2);
     cr_assert_neq(held.outcome, SIM_NOT_SENT);
     begin(&unary, "/test.Echo/Unary", slice_of_text("x"), 5000);

@@ -163,7 +163,7 @@ Test(workload, slow_every_bug_is_detected)
         struct check_report report;
         run_open(&r, (struct etcd_fake_options){ .seed = 7, .bug = bug }, 1500);
         loop_fixture_run(r.loop);
-        cr_assert_gt(etcd_fake_bugs_shown(r.fake), 0, "bug %d", bug);
+        cr_assert_gt(etcd_fake_bugs_triggered(r.fake), 0, "bug %d", bug);
         cr_assert_eq(check_recorded(&r, &report), CHECK_INVALID, "bug %d", bug);
         run_close(&r);
     }

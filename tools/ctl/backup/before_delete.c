@@ -34,7 +34,7 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
     const struct catalog *c = &s->catalog;
     for (size_t i = c->base_count; i > 0 && search->revision == 0; i--) {
         if (!recovery_target_follows(&until, &c->bases[i - 1]))
-            continue; /* taken after the fork */
+            continue; /* taken after the child timeline branched off */
         const struct plan plan = { .recovery_target = until, .base = &c->bases[i - 1] };
         struct replay *replay;
         s->replayed.is_broken = false;

@@ -65,7 +65,7 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
     ctl_progress_end(&s->progress);
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
-    if (!drill_try(s->ctl, data_dir, ret_error))
+    if (!drill_probe(s->ctl, data_dir, ret_error))
         return false;
     took.responded_ms = clock_now_ms() - start_ms;
     result_print(s, &result, took);

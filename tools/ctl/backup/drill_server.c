@@ -63,10 +63,10 @@ static bool wait_until_serving(const struct ctl *ctl, int pid)
     return true;
 }
 
-static bool server_try(const struct ctl *ctl, const char *data_dir, const char *sockets,
-                       struct ctl_error *ret_error)
+static bool server_probe(const struct ctl *ctl, const char *data_dir, const char *sockets,
+                         struct ctl_error *ret_error)
 {
-    static struct ctl own; /* large */
+    static struct ctl local; /* large */
     char program[PATH_MAX], dir[PATH_MAX + 16], client[128], control[128], peer[128];
     program_find(program);
     snprintf(dir, sizeof dir, "--data-dir=%s", data_dir);
@@ -87,15 +87,15 @@ static bool server_try(const struct ctl *ctl, const char *data_dir, const char *
                       (char[]){ "--log-level=error" },
                       NULL };
     int pid;
-    own = *ctl;
-    ctl_flag_override(&own.args, &ctl_dial_timeout_flag)->ms = 4 * POLL_MS;
-    snprintf(own.control, sizeof own.control, "unix://%s/control", sockets);
-    own.args.endpoints[0] = slice_of_text(own.control); /* needs no password */
-    own.args.endpoint_count = 1;
+    local = *ctl;
+    ctl_flag_override(&local.args, &ctl_dial_timeout_flag)->ms = 4 * POLL_MS;
+    snprintf(local.control, sizeof local.control, "unix://%s/control", sockets);
+    local.args.endpoints[0] = slice_of_text(local.control); /* needs no password */
+    local.args.endpoint_count = 1;
     signals_handle();
     if (!ctl_program_start(words, &pid))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot start %s", program);
-    bool ok = wait_until_serving(&own, pid);
+    bool ok = wait_until_serving(&local, pid);
     ctl_program_kill(pid);
     if (is_interrupted)
         return ctl_fail(ret_error, CTL_EXIT_INTERRUPTED, "interrupted");
@@ -106,13 +106,13 @@ static bool server_try(const struct ctl *ctl, const char *data_dir, const char *
 }
 
 /* The sockets get their own directory, because their paths are limited to 107 bytes. */
-bool drill_try(const struct ctl *ctl, const char *data_dir, struct ctl_error *ret_error)
+bool drill_probe(const struct ctl *ctl, const char *data_dir, struct ctl_error *ret_error)
 {
     char sockets[] = "/tmp/holdfast-XXXXXX";
     if (mkdtemp(sockets) == NULL)
         return ctl_fail(ret_error, CTL_EXIT_IO, "cannot create a directory in /tmp: %s",
                         strerror(errno));
-    bool ok = server_try(ctl, data_dir, sockets, ret_error);
+    bool ok = server_probe(ctl, data_dir, sockets, ret_error);
     directory_remove(sockets);
     return ok;
 }

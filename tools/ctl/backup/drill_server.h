@@ -12,6 +12,6 @@
 /* `data_dir` must belong to a single-member cluster named DRILL_NAME. The server is always stopped
  * before this returns. To ensure that, it installs handlers for SIGINT, SIGTERM and SIGHUP, which
  * then no longer terminate the program. */
-bool drill_try(const struct ctl *ctl, const char *data_dir, struct ctl_error *ret_error) MUST_USE;
+bool drill_probe(const struct ctl *ctl, const char *data_dir, struct ctl_error *ret_error) MUST_USE;
 
 #endif

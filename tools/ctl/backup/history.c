@@ -51,15 +51,15 @@ static void missing_warn(struct history *h, const char *why)
     h->is_incomplete = true;
 }
 
-static bool is_wanted(const struct history *h, struct slice key)
+static bool key_matches(const struct history *h, struct slice key)
 {
     if (!h->is_prefix)
         return slice_equal(key, h->key);
     return slice_has_prefix(key, h->key);
 }
 
-static bool change_keep(struct history *h, const struct kv_record *record,
-                        const struct entry_header *entry)
+static bool change_add(struct history *h, const struct kv_record *record,
+                       const struct entry_header *entry)
 {
     if (!ARRAY_RESERVE(h->changes, h->capacity, h->count + 1))
         return false;
@@ -83,8 +83,8 @@ static bool on_change(void *owner, const struct kv_record *record, const struct 
     struct history *h = owner;
     if (entry->pos.index > h->last_index)
         return false;
-    if (entry->pos.index > h->first_index && is_wanted(h, record->key))
-        h->is_full = !change_keep(h, record, entry);
+    if (entry->pos.index > h->first_index && key_matches(h, record->key))
+        h->is_full = !change_add(h, record, entry);
     return !h->is_full;
 }
 
@@ -138,7 +138,7 @@ static bool timeline_gather(struct history *h, struct source *s,
                                    "out of memory: too many changes; specify a later --since");
 }
 
-/* Collects each timeline's changes up to its child's fork point. Later changes were undone. */
+/* Collects each timeline's changes up to where its child branches off; the rest were undone. */
 static bool changes_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
     struct recovery_target since = { .kind = RECOVERY_TARGET_TIME };
@@ -164,7 +164,7 @@ static bool changes_gather(struct history *h, struct source *s, struct ctl_error
     return true;
 }
 
-/* Moves the catalog to the timeline from which the current incarnation was promoted. */
+/* Moves the catalog to the timeline from which the current cluster was promoted. */
 static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
 {
     struct timeline_record timeline = { .continues = true };
@@ -204,7 +204,7 @@ static void continuations_warn(struct history *h, struct source *s)
     timelines_done(&all);
 }
 
-/* Collects the changes that the old cluster appended to its timeline after the fork point. */
+/* Collects the changes that the old cluster appended to its timeline after the promotion. */
 static bool lost_gather(struct history *h, struct source *s, struct ctl_error *ret_error)
 {
     if (!promotion_find(&s->catalog, &h->first_index))
@@ -214,7 +214,7 @@ static bool lost_gather(struct history *h, struct source *s, struct ctl_error *r
     if (!recovery_target_follows(&fork, &s->catalog.bases[0]))
         missing_warn(h, "the old cluster's first base backup is newer than the promotion");
     h->last_index = UINT64_MAX;
-    s->includes_tails = true;
+    s->with_uncommitted = true;
     if (!timeline_gather(h, s, &fork, ret_error))
         return false;
     if (h->auth_index > h->first_index)

@@ -35,7 +35,7 @@ static bool repository_test(const struct ctl *ctl, struct ctl_error *ret_error)
     enum repository_err err = probe_run(repository, &error);
     if (err == REPOSITORY_OK) {
         fprintf(ctl->out, "The repository passed the read and write test.\n");
-        lock_print(repository, ctl->out);
+        object_lock_print(repository, ctl->out);
         fputc('\n', ctl->out);
     }
     repository_close(repository);
@@ -101,8 +101,8 @@ static bool recipients_parse(const struct ctl *ctl, const char *signer_text,
 
 /* ---- the members' keys ---- */
 
-/* Writes a key file. `own` is the standbys' decryption key, or NULL in the members' file. */
-static bool file_write(const struct backup_keys *keys, const struct age_identity *own,
+/* Writes a key file. `standby` is the standbys' decryption key, or NULL in the members' file. */
+static bool file_write(const struct backup_keys *keys, const struct age_identity *standby,
                        const char *path, struct ctl_error *ret_error)
 {
     char text[KEYS_TEXT_BYTES];
@@ -122,8 +122,8 @@ static bool file_write(const struct backup_keys *keys, const struct age_identity
         age_recipient_format(&keys->recipients[i], text);
         fprintf(file, "%s\n", text);
     }
-    if (own != NULL) {
-        age_identity_format(own, text);
+    if (standby != NULL) {
+        age_identity_format(standby, text);
         fprintf(file, "# Decryption key for standbys.\n%s\n", text);
         explicit_bzero(text, sizeof text);
     }
@@ -138,15 +138,15 @@ static bool file_write(const struct backup_keys *keys, const struct age_identity
 static bool files_write(struct backup_keys *keys, const char *path, const char *standby_path,
                         struct ctl_error *ret_error)
 {
-    struct age_identity *own = &keys->identities[0];
+    struct age_identity *standby = &keys->identities[0];
     if (standby_path[0] == '\0')
         return file_write(keys, NULL, path, ret_error);
     if (keys->recipient_count == CONTAINER_RECIPIENTS_MAX)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many keys in --recipient");
-    if (!age_identity_make(own) ||
-        !age_identity_recipient(own, &keys->recipients[keys->recipient_count++]))
+    if (!age_identity_make(standby) ||
+        !age_identity_recipient(standby, &keys->recipients[keys->recipient_count++]))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
-    if (!file_write(keys, own, standby_path, ret_error))
+    if (!file_write(keys, standby, standby_path, ret_error))
         return false;
     bool ok = file_write(keys, NULL, path, ret_error);
     if (!ok)
@@ -177,8 +177,8 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
     if (!signing_key_make(&keys->signing_key) || !signing_key_signer(&keys->signing_key, &signer))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
     signer_format(&signer, signer_text);
-    bool has_own = ctl_flag_text(&ctl->args, &recipient_flag)[0] != '\0';
-    if (!(has_own ? recipients_parse : recovery_key_generate)(ctl, signer_text, keys, ret_error) ||
+    bool is_given = ctl_flag_text(&ctl->args, &recipient_flag)[0] != '\0';
+    if (!(is_given ? recipients_parse : recovery_key_generate)(ctl, signer_text, keys, ret_error) ||
         !files_write(keys, path, standby_path, ret_error))
         return false;
     fprintf(ctl->out,

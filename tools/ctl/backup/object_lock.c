@@ -4,7 +4,7 @@
 
 #include "server/backup/repository/repository.h"
 
-void lock_print(struct repository *repository, FILE *out)
+void object_lock_print(struct repository *repository, FILE *out)
 {
     uint32_t days;
     if (repository_lock_days(repository, &days) != REPOSITORY_OK)

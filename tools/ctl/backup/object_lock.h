@@ -6,6 +6,6 @@
 
 struct repository;
 
-void lock_print(struct repository *repository, FILE *out);
+void object_lock_print(struct repository *repository, FILE *out);
 
 #endif

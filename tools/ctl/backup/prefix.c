@@ -160,7 +160,7 @@ static bool batch_compare(struct prefix *p, struct ctl_error *ret_error)
     return true;
 }
 
-static bool is_wanted(const struct prefix *p, const struct item *item)
+static bool needs_put(const struct prefix *p, const struct item *item)
 {
     return item->mod_revision == 0 || (!item->is_same && p->overwrites);
 }
@@ -190,7 +190,7 @@ static Etcdserverpb__RequestOp *put_make(struct prefix *p, const struct item *it
     return op;
 }
 
-/* Puts the wanted keys of items[from, to) if none of them has changed since it was compared. */
+/* Puts the selected keys of items[from, to) if none of them has changed since it was compared. */
 static bool items_put(struct prefix *p, size_t from, size_t to, bool *ret_done,
                       struct ctl_error *ret_error)
 {
@@ -201,7 +201,7 @@ static bool items_put(struct prefix *p, size_t from, size_t to, bool *ret_done,
     size_t count = 0;
     *ret_done = true;
     for (size_t i = from; i < to; i++) {
-        if (!is_wanted(p, &p->items[i]))
+        if (!needs_put(p, &p->items[i]))
             continue;
         compares[count] = compare_make(p, &p->items[i]);
         puts[count++] = put_make(p, &p->items[i]);

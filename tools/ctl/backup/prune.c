@@ -93,13 +93,13 @@ static enum ctl_exit backup_prune_run(struct ctl *ctl)
     struct ctl_error error;
     struct source s = { 0 };
     struct retention_rules rules;
-    struct prune_result result = { .is_held = false };
+    struct prune_result result = { .has_alarm = false };
     struct merge_result merged = { .files = 0 };
     bool ok = rules_read(ctl, &rules, &error) && source_open(&s, ctl, &error) &&
               prune(&s, &rules, &result, &error);
     if (ok)
         result_print(ctl, &result);
-    if (ok || result.is_held) /* merging discards no data */
+    if (ok || result.has_alarm) /* merging discards no data */
         ok = merge(&s, &merged, &error) && ok;
     if (merged.files > 0)
         fprintf(ctl->out, "Merged    %zu log segments into %zu bundles\n", merged.segments,

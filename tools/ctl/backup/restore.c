@@ -124,7 +124,7 @@ static bool name_check(const struct source *s, struct ctl_error *ret_error)
 {
     const char *name = ctl_flag_text(&s->ctl->args, &new_member_name_flag);
     if (!ctl_flag_is_given(&s->ctl->args, &new_member_name_flag) || target_is_given(s->ctl) ||
-        !restore_point_is_known(s->repository, &s->catalog.timeline.id, name))
+        !restore_point_exists(s->repository, &s->catalog.timeline.id, name))
         return true;
     return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                     "--name sets the new member's name, but %s is also a restore point: add --mark "

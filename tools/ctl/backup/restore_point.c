@@ -67,9 +67,8 @@ static bool fail_exists(const struct restore_point *restore_point, struct ctl_er
 
 /* Backs up the other services. Fails first if the name is in use, since their commands would
  * overwrite the backups that belong to the existing restore point. */
-static bool services_restore_point(const struct source *s,
-                                   const struct restore_point *restore_point,
-                                   struct ctl_error *ret_error)
+static bool services_back_up(const struct source *s, const struct restore_point *restore_point,
+                             struct ctl_error *ret_error)
 {
     static struct services services; /* large */
     uint8_t byte;
@@ -97,8 +96,8 @@ static bool position_choose(const struct source *s, struct restore_point *restor
     return restore_point->revision > 0 || position_fetch(s, restore_point, ret_error);
 }
 
-static bool restore_point(struct source *s, const struct restore_point *restore_point,
-                          struct ctl_error *ret_error)
+static bool record_write(struct source *s, const struct restore_point *restore_point,
+                         struct ctl_error *ret_error)
 {
     struct error error;
     enum fetch_err err =
@@ -114,8 +113,8 @@ static enum ctl_exit backup_restore_point_run(struct ctl *ctl)
     struct source s = { 0 };
     struct restore_point created;
     bool ok = name_parse(ctl, &created, &error) && source_open(&s, ctl, &error) &&
-              timeline_check(&s, &error) && services_restore_point(&s, &created, &error) &&
-              position_choose(&s, &created, &error) && restore_point(&s, &created, &error);
+              timeline_check(&s, &error) && services_back_up(&s, &created, &error) &&
+              position_choose(&s, &created, &error) && record_write(&s, &created, &error);
     source_close(&s);
     if (ok)
         fprintf(ctl->out, "Created a restore point at revision %" PRId64 ": %s\n", created.revision,

@@ -228,7 +228,7 @@ bool source_replay_continue(struct source *s, struct replay *replay,
 {
     struct listener listener = { s, listen, owner };
     const struct redo_options options = {
-        .includes_tails = s->includes_tails,
+        .with_uncommitted = s->with_uncommitted,
         .catalog = &s->catalog,
         .handles = s->handles,
         .handle_count = REDO_HANDLES_MAX,
@@ -254,7 +254,7 @@ bool source_replay(struct source *s, const struct plan *plan, redo_change_fn *li
         .repository = s->repository,
         .dir = s->scratch,
         .base = plan->base,
-        .leaves_space = true,
+        .reserves_space = true,
         .progress = source_on_base_progress,
         .owner = s,
     };

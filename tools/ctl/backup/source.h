@@ -1,7 +1,7 @@
 /* source.h: the archive that a command reads, as specified by its flags.
  *
- * Owner:    the command (embedded). source_close frees everything and removes the scratch
- * directory. Thread:   one. Errors:   struct ctl_error. */
+ * Owner:    the command (embedded). source_close frees it and removes the scratch directory.
+ * Thread:   one. Errors: struct ctl_error. */
 #ifndef TOOLS_CTL_BACKUP_SOURCE_H
 #define TOOLS_CTL_BACKUP_SOURCE_H
 
@@ -30,7 +30,7 @@ struct source {
     struct backup_keys keys;
     struct catalog catalog;
     struct ctl_progress progress;
-    bool includes_tails;             /* see struct redo_options */
+    bool with_uncommitted;           /* also replay uncommitted log tails */
     uint64_t log_bytes;              /* total for the progress display */
     struct redo_result replayed;     /* result of the last replay */
     uint64_t replayed_index;         /* last entry that it applied */
@@ -56,7 +56,7 @@ void source_close(struct source *s);
 
 /* Switches to the parent timeline. *ret_index is the last entry that both timelines share.
  * *ret_found is false if there is no parent, or if --timeline was given. No replay covers the
- * entries between the fork and the child's first base backup: if they may have changed keys, s->gap
+ * entries between that one and the child's first base backup: if they may have changed keys, s->gap
  * describes them, and the caller must fail or warn. */
 bool source_open_parent(struct source *s, uint64_t *ret_index, bool *ret_found,
                         struct ctl_error *ret_error) MUST_USE;

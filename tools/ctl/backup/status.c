@@ -118,7 +118,7 @@ static bool alarm_print(struct source *s, struct ctl_error *ret_error)
                 alarm.restore_point.name, alarm.restore_point.reason);
     if (alarm.count > 1)
         fprintf(s->ctl->out,
-                "          That also acknowledges earlier alarms: %u (see the restore points)\n",
+                "          That also acknowledges %u earlier alarm(s); see the restore points\n",
                 (unsigned)alarm.count - 1);
     return true;
 }
@@ -130,7 +130,7 @@ static enum ctl_exit backup_status_run(struct ctl *ctl)
     bool ok = source_open(&s, ctl, &error);
     if (ok) {
         totals_print(&s);
-        lock_print(s.repository, ctl->out);
+        object_lock_print(s.repository, ctl->out);
         ok = restorable_print(&s, &error) && verification_print(&s, &error) &&
              restore_points_print(&s, &error) && alarm_print(&s, &error);
     }

@@ -71,7 +71,7 @@ static void result_print(FILE *out, const struct synthetic_result *result)
             time_spec_format(base->wall_ms, time), base->revision, base->row_count, size);
 }
 
-static void others_print(FILE *out, const struct profile_findings *others)
+static void findings_print(FILE *out, const struct profile_findings *others)
 {
     for (size_t i = 0; i < others->count; i++) {
         char what[RESTORE_POINT_REASON_BYTES];
@@ -117,7 +117,7 @@ static bool synthetic(struct source *s, struct ctl_error *ret_error)
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     result_print(s->ctl->out, &result);
-    others_print(s->ctl->out, &result.others);
+    findings_print(s->ctl->out, &result.others);
     return finding_check(&result.finding, ret_error);
 }
 

@@ -6,7 +6,7 @@
 
 #include "tools/ctl/cli/global_flags.h"
 
-enum { NEAR_DISTANCE_MAX = 2, FLAG_COUNT_MAX = 512 /* the sum over all commands */ };
+enum { TYPO_DISTANCE_MAX = 2, FLAG_COUNT_MAX = 512 /* the sum over all commands */ };
 
 /* ---- reading values ---- */
 
@@ -90,7 +90,7 @@ void ctl_flag_copy(struct ctl_args *args, const struct flag *to, const struct fl
 }
 
 /* Prepends pflag's prefix to the reason already in *error. */
-static bool value_refuse(const struct flag *flag, const char *text, struct ctl_error *error)
+static bool value_reject(const struct flag *flag, const char *text, struct ctl_error *error)
 {
     const char letter[] = { '-', flag->letter, ',', ' ', '\0' };
     error->code = CTL_EXIT_ERROR;
@@ -110,7 +110,7 @@ static bool endpoints_add(struct ctl_args *args, struct slice list, struct ctl_e
             item.size--;
         if (args->endpoint_count == CTL_ENDPOINT_COUNT_MAX) {
             error_set(&ret_error->cause, "too many endpoints");
-            return value_refuse(&ctl_endpoints_flag, "...", ret_error);
+            return value_reject(&ctl_endpoints_flag, "...", ret_error);
         }
         args->endpoints[args->endpoint_count++] = item;
     }
@@ -129,7 +129,7 @@ static bool value_set(struct ctl_args *args, const struct flag *flag, struct sli
         else
             error_set(&ret_error->cause, "strconv.%s: parsing \"%.64s\": %s",
                       flag->type == FLAG_BOOL ? "ParseBool" : "ParseInt", text, why);
-        return value_refuse(flag, text, ret_error);
+        return value_reject(flag, text, ret_error);
     }
     if (flag == &ctl_endpoints_flag && !endpoints_add(args, word, ret_error))
         return false;
@@ -141,7 +141,7 @@ static bool value_set(struct ctl_args *args, const struct flag *flag, struct sli
 
 static bool flag_unknown(const struct flag_set *set, struct slice name, struct ctl_error *ret_error)
 {
-    const struct flag *nearest = flags_nearest(set, name, NEAR_DISTANCE_MAX);
+    const struct flag *nearest = flags_nearest(set, name, TYPO_DISTANCE_MAX);
     int size = name.size < FLAG_NAME_BYTES_MAX ? (int)name.size : FLAG_NAME_BYTES_MAX;
     return ctl_fail(ret_error, CTL_EXIT_ERROR, "unknown flag: --%.*s%s%s", size,
                     (const char *)name.data, nearest == NULL ? "" : "\n\nDid you mean this?\n\t--",
@@ -182,7 +182,7 @@ static bool command_unknown(const struct ctl_command *const *commands, struct sl
                             struct ctl_error *ret_error)
 {
     const char *nearest = NULL;
-    unsigned best = NEAR_DISTANCE_MAX + 1;
+    unsigned best = TYPO_DISTANCE_MAX + 1;
     char typed[FLAG_NAME_BYTES_MAX];
     IGNORE(snprintf(typed, sizeof typed, "%.60s", (const char *)word.data) < 0, "display only");
     for (; *commands != NULL; commands++) {
@@ -243,23 +243,23 @@ struct pass {
     struct slice unknown; /* the first flag that no command has; data is NULL: none */
 };
 
-static void pass_accept(struct pass *p, const struct flag *flag)
+static void pass_add_flag(struct pass *p, const struct flag *flag)
 {
     ASSERT(p->set.count < FLAG_COUNT_MAX);
     p->flags[p->set.count++] = flag;
 }
 
-static void pass_accept_command(struct pass *p, const struct ctl_command *command)
+static void pass_add_flags_of(struct pass *p, const struct ctl_command *command)
 {
     for (size_t i = 0; command != NULL && command->flags != NULL && command->flags[i] != NULL; i++)
-        pass_accept(p, command->flags[i]);
+        pass_add_flag(p, command->flags[i]);
 }
 
 static void pass_init(struct pass *p, struct ctl_args *args)
 {
     *p = (struct pass){ .args = args, .set.flags = p->flags, .dashes_at = SIZE_MAX };
     for (size_t i = 0; i < ctl_global_flags.count; i++)
-        pass_accept(p, ctl_global_flags.flags[i]);
+        pass_add_flag(p, ctl_global_flags.flags[i]);
 }
 
 static bool pass_consume(struct pass *p, const struct flag_token *token,
@@ -316,7 +316,7 @@ bool ctl_parse(struct ctl_args *ret_args, const struct ctl_command *const *comma
      * commands. Where names collide, the first command decides whether the flag takes a value. */
     pass_init(&p, NULL);
     for (size_t i = 0; commands[i] != NULL; i++)
-        pass_accept_command(&p, commands[i]);
+        pass_add_flags_of(&p, commands[i]);
     if (!pass_run(&p, words, word_count, ret_error))
         return false;
     if (!command_find(ret_args, commands, p.positionals, p.positional_count, &used, ret_error))
@@ -324,7 +324,7 @@ bool ctl_parse(struct ctl_args *ret_args, const struct ctl_command *const *comma
         return p.unknown.data != NULL && flag_unknown(&ctl_global_flags, p.unknown, ret_error);
 
     pass_init(&p, ret_args);
-    pass_accept_command(&p, ret_args->command);
+    pass_add_flags_of(&p, ret_args->command);
     if (!pass_run(&p, words, word_count, ret_error))
         return false;
     for (size_t i = used; i < p.positional_count; i++)
@@ -358,7 +358,7 @@ static bool variable_is_known(const char *name)
         return true; /* etcdctl used ETCDCTL_API to select the API version */
     for (size_t at = 0; at < ctl_global_flags.count; at++) {
         const struct flag *flag = ctl_global_flags.flags[at];
-        flag_variable(flag, known);
+        flag_env_name(flag, known);
         if (strlen(known) == size && strncmp(name, known, size) == 0)
             return true;
     }
@@ -377,7 +377,7 @@ bool ctl_parse_environment(struct ctl_args *args, char *const *environment,
         if (has_server && (flag == &ctl_endpoints_flag || flag == &ctl_socket_flag))
             continue;
         char name[FLAG_NAME_BYTES_MAX + 1];
-        flag_variable(flag, name);
+        flag_env_name(flag, name);
         for (size_t i = 0; i < 2 && !ctl_flag_is_given(args, flag); i++) {
             const char *value = variable_find(environment, prefixes[i], name);
             if (value == NULL || *value == '\0')

@@ -20,8 +20,8 @@ static void show_success_text(const struct ctl *ctl, const void *result)
     fputc('\n', ctl->out);
 }
 
-const struct ctl_form ctl_form_success =
-    CTL_MESSAGE_FORM(show_success_text, ctl_show_fields_header);
+const struct ctl_printer ctl_printer_success =
+    CTL_MESSAGE_PRINTER(show_success_text, ctl_show_fields_header);
 
 static bool error_decorate(const struct ctl_call *call, struct ctl_error *error)
 {
@@ -45,7 +45,7 @@ enum ctl_exit ctl_call_run(struct ctl *ctl)
     if (ok)
         protobuf_c_message_init(call->method->request, request);
     ok = ok && (call->fill == NULL || call->fill(ctl, request, &error)) &&
-         ctl_form_check(ctl, call->form, &error);
+         ctl_printer_check(ctl, call->printer, &error);
     bool has_failed = ok && !ctl_call(ctl, call->method, request, &response, &error);
     if (has_failed)
         ok = error_decorate(call, &error);
@@ -55,7 +55,7 @@ enum ctl_exit ctl_call_run(struct ctl *ctl)
     free(request);
     if (!ok)
         return code;
-    ctl_show(ctl, call->form, response);
+    ctl_show(ctl, call->printer, response);
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }

@@ -8,7 +8,7 @@
 
 struct ctl_call {
     const struct client_method *method;
-    const struct ctl_form *form;
+    const struct ctl_printer *printer;
     size_t argument_min;
     size_t argument_max;
     const char *usage_error; /* the error for too few or too many arguments */
@@ -19,13 +19,13 @@ struct ctl_call {
     /* Prints a hint after the error of a failed call. NULL: none. */
     void (*explain)(const struct ctl *ctl, const void *request, const struct ctl_error *error);
 
-    const char *success_text;   /* for the forms below; %1 and %2 are the arguments */
+    const char *success_text;   /* for the printers below; %1 and %2 are the arguments */
     const char *failure;        /* prefix for a failed call's error; NULL: none */
     enum ctl_exit failure_code; /* 0: CTL_EXIT_ERROR */
 };
 
 /* -w simple prints `success_text`; -w fields prints the response header. */
-extern const struct ctl_form ctl_form_success;
+extern const struct ctl_printer ctl_printer_success;
 
 /* Runs args.command->call. */
 enum ctl_exit ctl_call_run(struct ctl *ctl);

@@ -19,7 +19,7 @@ struct keeper {
     struct client_stream *stream; /* NULL: must be opened */
     int64_t id;
     int stop_fd;
-    uint64_t lost_ms; /* when the lease expires, as far as the client knows */
+    uint64_t expiry_ms; /* when the lease expires, as far as the client knows */
 };
 
 /* Waits until deadline_ms. Returns true early when stop_fd becomes readable. */
@@ -49,17 +49,17 @@ static ProtobufCMessage *keep_alive_renew(struct keeper *k, struct client_error 
     return NULL;
 }
 
-enum ctl_keep_end ctl_keep_alive(const struct ctl *ctl, int64_t id, int stop_fd,
-                                 bool (*on_renewed)(void *owner,
-                                                    const Etcdserverpb__LeaseKeepAliveResponse *r),
-                                 void *owner, struct ctl_error *ret_error)
+enum ctl_renew_end ctl_keep_alive(const struct ctl *ctl, int64_t id, int stop_fd,
+                                  bool (*on_renewed)(void *owner,
+                                                     const Etcdserverpb__LeaseKeepAliveResponse *r),
+                                  void *owner, struct ctl_error *ret_error)
 {
     struct keeper k = { .ctl = ctl, .id = id, .stop_fd = stop_fd };
     struct client_error why = { 0 };
-    enum ctl_keep_end end = CTL_KEEP_FAILED;
+    enum ctl_renew_end end = CTL_RENEW_FAILED;
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &k.client, ret_error))
-        return CTL_KEEP_FAILED;
-    k.lost_ms = clock_now_ms() + (uint64_t)FIRST_TTL_S * 1000;
+        return CTL_RENEW_FAILED;
+    k.expiry_ms = clock_now_ms() + (uint64_t)FIRST_TTL_S * 1000;
     for (;;) {
         ProtobufCMessage *message = keep_alive_renew(&k, &why);
         uint64_t next_ms = clock_now_ms() + RETRY_MS;
@@ -68,23 +68,23 @@ enum ctl_keep_end ctl_keep_alive(const struct ctl *ctl, int64_t id, int stop_fd,
             uint64_t ttl_ms = r->ttl > 0 ? (uint64_t)r->ttl * 1000 : 0;
             bool continues = ttl_ms > 0 && on_renewed(owner, r);
             protobuf_c_message_free_unpacked(message, NULL);
-            end = ttl_ms > 0 ? CTL_KEEP_STOPPED : CTL_KEEP_LOST;
+            end = ttl_ms > 0 ? CTL_RENEW_STOPPED : CTL_RENEW_LOST;
             if (!continues)
                 break;
             next_ms = clock_now_ms() + ttl_ms / 3;
-            k.lost_ms = clock_now_ms() + ttl_ms;
-        } else if (clock_now_ms() >= k.lost_ms) {
-            end = end == CTL_KEEP_FAILED ? CTL_KEEP_FAILED : CTL_KEEP_LOST;
+            k.expiry_ms = clock_now_ms() + ttl_ms;
+        } else if (clock_now_ms() >= k.expiry_ms) {
+            end = end == CTL_RENEW_FAILED ? CTL_RENEW_FAILED : CTL_RENEW_LOST;
             break;
         }
         if (stops_before(stop_fd, next_ms)) {
-            end = CTL_KEEP_STOPPED;
+            end = CTL_RENEW_STOPPED;
             break;
         }
     }
-    if (end == CTL_KEEP_FAILED)
+    if (end == CTL_RENEW_FAILED)
         ctl_error_of_call(&why, ret_error);
-    else if (end == CTL_KEEP_LOST)
+    else if (end == CTL_RENEW_LOST)
         ctl_fail(ret_error, CTL_EXIT_ERROR, "etcdserver: requested lease not found");
     client_stream_close(k.stream);
     client_close(k.client);
@@ -122,7 +122,7 @@ static void *session_run(void *argument)
     struct ctl_session *s = argument;
     struct ctl_error error;
     if (ctl_keep_alive(s->ctl, s->lease, s->stop_fd, session_on_renewed, s, &error) !=
-        CTL_KEEP_STOPPED)
+        CTL_RENEW_STOPPED)
         event_set(s->lost_fd);
     return NULL;
 }

@@ -11,18 +11,18 @@
 
 #include "lease.pb-c.h"
 
-enum ctl_keep_end {
-    CTL_KEEP_STOPPED, /* on_renewed returned false, or stop_fd became readable */
-    CTL_KEEP_LOST,
-    CTL_KEEP_FAILED, /* the lease was never renewed; see *ret_error */
+enum ctl_renew_end {
+    CTL_RENEW_STOPPED, /* on_renewed returned false, or stop_fd became readable */
+    CTL_RENEW_LOST,
+    CTL_RENEW_FAILED, /* the lease was never renewed; see *ret_error */
 };
 
 /* Renews the lease three times per TTL, until on_renewed returns false or stop_fd (-1: none)
  * becomes readable. */
-enum ctl_keep_end ctl_keep_alive(const struct ctl *ctl, int64_t id, int stop_fd,
-                                 bool (*on_renewed)(void *owner,
-                                                    const Etcdserverpb__LeaseKeepAliveResponse *r),
-                                 void *owner, struct ctl_error *ret_error);
+enum ctl_renew_end ctl_keep_alive(const struct ctl *ctl, int64_t id, int stop_fd,
+                                  bool (*on_renewed)(void *owner,
+                                                     const Etcdserverpb__LeaseKeepAliveResponse *r),
+                                  void *owner, struct ctl_error *ret_error);
 
 struct ctl_session;
 

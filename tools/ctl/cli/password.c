@@ -35,7 +35,7 @@ bool ctl_password_prompt(const char *prompt, char *ret_password, struct ctl_erro
     return true;
 }
 
-bool ctl_password_choose(const char *user, char *ret_password, struct ctl_error *ret_error)
+bool ctl_password_new(const char *user, char *ret_password, struct ctl_error *ret_error)
 {
     char prompt[256];
     char again[CTL_PASSWORD_BYTES_MAX];

@@ -11,8 +11,7 @@ bool ctl_password_prompt(const char *prompt, char *ret_password, struct ctl_erro
     MUST_USE;
 
 /* Prompts twice for the user's new password. */
-bool ctl_password_choose(const char *user, char *ret_password, struct ctl_error *ret_error)
-    MUST_USE;
+bool ctl_password_new(const char *user, char *ret_password, struct ctl_error *ret_error) MUST_USE;
 
 /* Sets ctl->user and ctl->password. The password comes from --password, from --user
  * "name:password", or from the terminal. */

@@ -52,14 +52,14 @@ static void *probe_run(void *argument)
 }
 
 struct ctl_probes ctl_probes_run(const struct ctl *ctl, const struct slice *endpoints, size_t count,
-                                 const struct ctl_probe *shape)
+                                 const struct ctl_probe *spec)
 {
     struct ctl_probes probes = { .items = calloc(count + 1, sizeof *probes.items), .count = count };
     if (probes.items == NULL)
         return (struct ctl_probes){ 0 };
     for (size_t i = 0; i < count; i++) {
         struct ctl_probe *p = &probes.items[i];
-        *p = *shape;
+        *p = *spec;
         p->ctl = ctl;
         p->endpoint = endpoints[i];
         size_t size = endpoints[i].size < sizeof p->name ? endpoints[i].size : sizeof p->name - 1;

@@ -33,7 +33,7 @@ struct ctl_probes {
 };
 
 struct ctl_probes ctl_probes_run(const struct ctl *ctl, const struct slice *endpoints, size_t count,
-                                 const struct ctl_probe *shape);
+                                 const struct ctl_probe *spec);
 void ctl_probes_done(struct ctl_probes *probes);
 
 #endif

@@ -16,17 +16,17 @@ void ctl_progress_init(struct ctl_progress *progress)
 static void draw(const struct ctl_progress *progress, uint64_t bytes, uint64_t total)
 {
     static const char full[BAR_WIDTH + 1] = "##############################";
-    char is[NUMBER_SIZE_TEXT_BYTES];
-    char of[NUMBER_SIZE_TEXT_BYTES];
+    char done[NUMBER_SIZE_TEXT_BYTES];
+    char all[NUMBER_SIZE_TEXT_BYTES];
     char rate[NUMBER_SIZE_TEXT_BYTES];
     uint64_t took_ms = clock_now_ms() - progress->start_ms;
     uint64_t since = bytes > progress->start_bytes ? bytes - progress->start_bytes : 0;
-    number_format_size(is, bytes);
-    number_format_size(of, total);
+    number_format_size(done, bytes);
+    number_format_size(all, total);
     number_format_size(rate, took_ms == 0 ? 0 : since * 1000 / took_ms);
     double fraction = total == 0 || bytes >= total ? 1 : (double)bytes / (double)total;
     fprintf(stderr, "\r%-11s [%-*.*s] %3d%%  %s of %s, %s/s \x1b[K", progress->what, BAR_WIDTH,
-            (int)(fraction * BAR_WIDTH), full, (int)(fraction * 100), is, of, rate);
+            (int)(fraction * BAR_WIDTH), full, (int)(fraction * 100), done, all, rate);
     fflush(stderr);
 }
 

@@ -22,6 +22,7 @@ enum { CTL_INPUT_BYTES_MAX = 64 << 20, CTL_USER_BYTES_MAX = 1024 };
 
 /* The output formats of -w. */
 enum ctl_format { CTL_SIMPLE, CTL_JSON, CTL_FIELDS, CTL_TABLE, CTL_PROTOBUF, CTL_FORMAT_COUNT };
+extern const char *const ctl_format_names[CTL_FORMAT_COUNT];
 
 struct ctl {
     struct ctl_args args;

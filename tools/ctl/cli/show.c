@@ -6,20 +6,21 @@
 #include "base/assert.h"
 #include "tools/ctl/cli/text.h"
 
-static const char *const format_names[CTL_FORMAT_COUNT] = { "simple", "json", "fields", "table",
-                                                            "protobuf" };
+const char *const ctl_format_names[CTL_FORMAT_COUNT] = { "simple", "json", "fields", "table",
+                                                         "protobuf" };
 
-bool ctl_form_check(const struct ctl *ctl, const struct ctl_form *form, struct ctl_error *ret_error)
+bool ctl_printer_check(const struct ctl *ctl, const struct ctl_printer *printer,
+                       struct ctl_error *ret_error)
 {
-    return form->formats[ctl->format] != NULL ||
+    return printer->formats[ctl->format] != NULL ||
            ctl_fail(ret_error, CTL_EXIT_BAD_FEATURE, "%s not supported as output format",
-                    format_names[ctl->format]);
+                    ctl_format_names[ctl->format]);
 }
 
-void ctl_show(const struct ctl *ctl, const struct ctl_form *form, const void *result)
+void ctl_show(const struct ctl *ctl, const struct ctl_printer *printer, const void *result)
 {
-    ASSERT(form->formats[ctl->format] != NULL);
-    form->formats[ctl->format](ctl, result);
+    ASSERT(printer->formats[ctl->format] != NULL);
+    printer->formats[ctl->format](ctl, result);
 }
 
 void ctl_show_protobuf(const struct ctl *ctl, const void *message)

@@ -10,22 +10,22 @@
 
 #include "tools/ctl/cli/run.h"
 
-/* `result` is the response message, unless the form documents another type. */
+/* `result` is the response message, unless the printer documents another type. */
 typedef void ctl_show_fn(const struct ctl *ctl, const void *result);
 
 /* The print functions for one kind of result, by format. NULL: the format is not supported. */
-struct ctl_form {
+struct ctl_printer {
     ctl_show_fn *formats[CTL_FORMAT_COUNT];
 };
 
 /* Checks that the format is supported. Call it before a write, so that the command does not make a
  * change and then fail to print the result. */
-bool ctl_form_check(const struct ctl *ctl, const struct ctl_form *form, struct ctl_error *ret_error)
-    MUST_USE;
+bool ctl_printer_check(const struct ctl *ctl, const struct ctl_printer *printer,
+                       struct ctl_error *ret_error) MUST_USE;
 
-void ctl_show(const struct ctl *ctl, const struct ctl_form *form, const void *result);
+void ctl_show(const struct ctl *ctl, const struct ctl_printer *printer, const void *result);
 
-/* ---- building blocks for forms ---- */
+/* ---- building blocks for printers ---- */
 
 /* Prints the message as Go's encoding/json does: field names from the .proto file, zero values
  * omitted. */
@@ -36,8 +36,8 @@ void ctl_show_json_ids(const struct ctl *ctl, const void *message);
 
 void ctl_show_protobuf(const struct ctl *ctl, const void *message);
 
-/* The form of a protobuf response, which prints itself for -w json and -w protobuf. */
-#define CTL_MESSAGE_FORM(simple, fields)                                            \
+/* A printer for a protobuf response; -w json and -w protobuf use its descriptor. */
+#define CTL_MESSAGE_PRINTER(simple, fields)                                         \
     {                                                                               \
         .formats[CTL_SIMPLE] = (simple), .formats[CTL_JSON] = ctl_show_json,        \
         .formats[CTL_FIELDS] = (fields), .formats[CTL_PROTOBUF] = ctl_show_protobuf \

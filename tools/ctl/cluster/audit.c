@@ -64,7 +64,7 @@ static bool bad_line(const struct log_file *f, struct ctl_error *ret_error, cons
 
 /* Starts a new hash chain if this line begins one. A restarted member does that when it cannot read
  * its previous line, as with syslog and journald. */
-static void begin_if_new(struct verification *v, const struct log_file *f)
+static void chain_start_if_new(struct verification *v, const struct log_file *f)
 {
     static const uint8_t none[AUDIT_HASH_BYTES];
     struct audit_chain after;
@@ -85,7 +85,7 @@ static bool check_line(struct verification *v, const struct log_file *f,
 {
     uint64_t number = 0;
     char why[160];
-    begin_if_new(v, f);
+    chain_start_if_new(v, f);
     if (!v->has_begun)
         return bad_line(f, ret_error, "the first line is missing, or this is not an audit log");
     switch (audit_chain_check(&v->chain, f->event, &number)) {

@@ -50,23 +50,24 @@ static size_t events_count(const struct correlation *t, size_t a, size_t b)
 }
 
 /* Latencies vary by orders of magnitude, so their logarithms are compared. */
-static double level_of(uint32_t us)
+static double log_of(uint32_t us)
 {
     return log((double)us);
 }
 
-/* Computes the mean level of the other members. Returns false if any member's sample is missing. */
+/* Computes the mean log latency of the other members. Returns false if any member's sample is
+ * missing. */
 static bool others_mean(const struct correlation *t, size_t a, size_t b, size_t step,
-                        double *ret_rest)
+                        double *ret_mean)
 {
     double sum = 0;
     for (size_t i = 0; i < t->member_count; i++) {
         if (t->us[i][step] == 0)
             return false;
         if (i != a && i != b)
-            sum += level_of(t->us[i][step]);
+            sum += log_of(t->us[i][step]);
     }
-    *ret_rest = t->member_count > 2 ? sum / (double)(t->member_count - 2) : 0;
+    *ret_mean = t->member_count > 2 ? sum / (double)(t->member_count - 2) : 0;
     return true;
 }
 
@@ -94,20 +95,20 @@ static double pearson(const struct sums *s)
 
 double correlation_of(const struct correlation *t, size_t a, size_t b)
 {
-    struct sums ab = { 0 }, a_rest = { 0 }, b_rest = { 0 };
+    struct sums ab = { 0 }, a_others = { 0 }, b_others = { 0 };
     for (size_t step = 0; step < CORRELATION_STEPS; step++) {
-        double rest;
-        if (!others_mean(t, a, b, step, &rest))
+        double others;
+        if (!others_mean(t, a, b, step, &others))
             continue;
-        double x = level_of(t->us[a][step]), y = level_of(t->us[b][step]);
+        double x = log_of(t->us[a][step]), y = log_of(t->us[b][step]);
         sums_add(&ab, x, y);
-        sums_add(&a_rest, x, rest);
-        sums_add(&b_rest, y, rest);
+        sums_add(&a_others, x, others);
+        sums_add(&b_others, y, others);
     }
     bool is_rare = t->signal == CORRELATION_PAUSE || t->signal == CORRELATION_LOSS;
     if (ab.n < CORRELATION_STEPS_MIN || (is_rare && events_count(t, a, b) < CORRELATION_EVENTS_MIN))
         return 0;
-    double with_a = pearson(&a_rest), with_b = pearson(&b_rest);
+    double with_a = pearson(&a_others), with_b = pearson(&b_others);
     double left = (1 - with_a * with_a) * (1 - with_b * with_b);
     return left > 1e-9 ? (pearson(&ab) - with_a * with_b) / sqrt(left) : 0;
 }

@@ -7,7 +7,7 @@
 #include "tools/ctl/cli/probe.h"
 #include "tools/ctl/migrate/source.h"
 
-enum { SOURCE_MS_MAX = 5000 };
+enum { PROBE_MS_MAX = 5000 };
 
 Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
                                                       struct ctl_error *ret_error)
@@ -20,38 +20,37 @@ Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
 }
 
 /* Requests each member's status. They are most likely all down, so the timeout is capped. */
-static struct ctl_probes source_probe(const struct ctl *ctl,
-                                      const Etcdserverpb__MemberListResponse *list)
+static struct ctl_probes members_probe(const struct ctl *ctl,
+                                       const Etcdserverpb__MemberListResponse *list)
 {
     static struct ctl short_timeout; /* large */
     static const Etcdserverpb__StatusRequest status = ETCDSERVERPB__STATUS_REQUEST__INIT;
     short_timeout = *ctl;
     struct flag_value *timeout = ctl_flag_override(&short_timeout.args, &ctl_command_timeout_flag);
-    timeout->ms = timeout->ms > SOURCE_MS_MAX ? SOURCE_MS_MAX : timeout->ms;
-    const struct ctl_probe shape = { .method = &client_maintenance_status,
-                                     .request = &status.base };
+    timeout->ms = timeout->ms > PROBE_MS_MAX ? PROBE_MS_MAX : timeout->ms;
+    const struct ctl_probe spec = { .method = &client_maintenance_status, .request = &status.base };
     struct slice urls[CTL_ENDPOINT_COUNT_MAX];
     size_t count = 0;
     for (size_t i = 0; i < list->n_members; i++)
         for (size_t k = 0; k < list->members[i]->n_clienturls && count < CTL_ENDPOINT_COUNT_MAX;
              k++)
             urls[count++] = slice_of_text(list->members[i]->clienturls[k]);
-    return ctl_probes_run(&short_timeout, urls, count, &shape);
+    return ctl_probes_run(&short_timeout, urls, count, &spec);
 }
 
-bool old_cluster_is_gone(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
+bool old_cluster_is_down(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
                          struct ctl_error *ret_error)
 {
-    struct ctl_probes probes = source_probe(ctl, list);
-    bool is_gone = true;
-    for (size_t i = 0; i < probes.count && probes.items && is_gone; i++)
-        is_gone = probes.items[i].response == NULL ||
+    struct ctl_probes probes = members_probe(ctl, list);
+    bool is_down = true;
+    for (size_t i = 0; i < probes.count && probes.items && is_down; i++)
+        is_down = probes.items[i].response == NULL ||
                   ctl_fail(ret_error, CTL_EXIT_ERROR,
                            "the old cluster still responds at %s, so promoting would cause split "
                            "brain; stop it first, or add --force",
                            probes.items[i].name);
     ctl_probes_done(&probes);
-    return is_gone;
+    return is_down;
 }
 
 static bool is_member_of(const struct ctl_probe *probe,
@@ -64,7 +63,7 @@ static bool is_member_of(const struct ctl_probe *probe,
     return false;
 }
 
-static bool writes_stop_at(const struct ctl_probe *probe)
+static bool fence_through(const struct ctl_probe *probe)
 {
     int64_t revision;
     struct client *client = NULL;
@@ -85,7 +84,7 @@ static bool writes_stop_at(const struct ctl_probe *probe)
 /* The old members could take up to a minute to learn of the new cluster from the repository. Each
  * responder's identity is checked, because an address may have moved to the new cluster, and
  * because a standby that is promoted late joins the very cluster that it was following. */
-void old_cluster_stop(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old)
+void old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old)
 {
     struct ctl_error error;
     Etcdserverpb__MemberListResponse *now = old ? old_cluster_members(ctl, &error) : NULL;
@@ -93,11 +92,11 @@ void old_cluster_stop(const struct ctl *ctl, const Etcdserverpb__MemberListRespo
         fputs("Warning: the old members were not fenced: stop them\n", ctl->errors);
         return;
     }
-    struct ctl_probes probes = source_probe(ctl, old);
-    bool is_stopped = false;
-    for (size_t i = 0; i < probes.count && probes.items && !is_stopped; i++)
-        is_stopped = is_member_of(&probes.items[i], old) && !is_member_of(&probes.items[i], now) &&
-                     writes_stop_at(&probes.items[i]);
+    struct ctl_probes probes = members_probe(ctl, old);
+    bool is_fenced = false;
+    for (size_t i = 0; i < probes.count && probes.items && !is_fenced; i++)
+        is_fenced = is_member_of(&probes.items[i], old) && !is_member_of(&probes.items[i], now) &&
+                    fence_through(&probes.items[i]);
     ctl_probes_done(&probes);
     protobuf_c_message_free_unpacked(&now->base, NULL);
 }

@@ -14,11 +14,11 @@ Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
                                                       struct ctl_error *ret_error);
 
 /* Returns false, naming the member in the error, if any of these members still responds. */
-bool old_cluster_is_gone(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
+bool old_cluster_is_down(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
                          struct ctl_error *ret_error);
 
 /* After the promotion, raises the MOVED alarm through any old member that responds. Prints a
  * warning if `old` is NULL or a member does not confirm. */
-void old_cluster_stop(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old);
+void old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old);
 
 #endif

@@ -7,7 +7,7 @@
 
 struct restart_check restart_check_of(const Holdfastpb__ClusterStateResponse *state)
 {
-    struct restart_check restart_check = { .type = RESTART_CHECK_NOTHING };
+    struct restart_check restart_check = { .type = RESTART_CHECK_OK };
     for (size_t i = 0; i < state->n_members && restart_check.type != RESTART_CHECK_DOWN; i++) {
         const Holdfastpb__MemberState *m = state->members[i];
         if (!m->votes || ctl_state_is_healthy(m))

@@ -7,7 +7,7 @@
 #include "operations.pb-c.h"
 
 enum restart_check_type {
-    RESTART_CHECK_NOTHING,
+    RESTART_CHECK_OK,
     RESTART_CHECK_BEHIND, /* transient */
     RESTART_CHECK_DOWN,   /* no contact with the leader; also briefly true after a start */
 };

@@ -87,12 +87,12 @@ static bool wait_until_healthy(const struct ctl *ctl, struct ctl_error *ret_erro
     };
     uint64_t start_ms = clock_now_ms();
     struct restart_check restart_check;
-    for (enum restart_check_type reported = RESTART_CHECK_NOTHING;; reported = restart_check.type) {
+    for (enum restart_check_type reported = RESTART_CHECK_OK;; reported = restart_check.type) {
         if (!cluster_check(ctl, NULL, &restart_check, ret_error))
             return false;
         if (is_interrupted)
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "interrupted");
-        if (restart_check.type == RESTART_CHECK_NOTHING)
+        if (restart_check.type == RESTART_CHECK_OK)
             return true;
         if (clock_now_ms() - start_ms >= rules[restart_check.type].timeout_ms)
             return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s; %s", restart_check.text,
@@ -112,7 +112,7 @@ static bool wait_for_restart(const struct ctl *ctl, struct restarted *r,
     for (;;) {
         struct restart_check restart_check;
         if (cluster_check(ctl, r, &restart_check, ret_error)) {
-            if (restart_check.type != RESTART_CHECK_NOTHING)
+            if (restart_check.type != RESTART_CHECK_OK)
                 ctl_fail(ret_error, CTL_EXIT_ERROR, "%s; not restarting the remaining members",
                          restart_check.text);
             else if (!has_restarted(ctl, r))

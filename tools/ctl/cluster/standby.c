@@ -25,7 +25,7 @@ static const struct flag instead_of_flag =
          "take over from this standby, which was promoted earlier and then lost");
 
 enum {
-    QUIET_MS_MAX = 5000,
+    LAG_MS_MAX = 5000,
     POLL_MS = 50,
     TIMEOUT_MS = 60000,
     EXPLAIN_MS = 5000,
@@ -38,23 +38,23 @@ static const struct client_method standby = {
     .reads_only = true, /* idempotent */
 };
 
-static const char text_of_waiting[] =
+static const char waiting_message[] =
     "the standby was promoted and is waiting for a majority of its group: start the other standbys "
     "in its --initial-cluster";
 
-static const char text_of_no_auth[] =
+static const char no_auth_message[] =
     "the standby serves no clients while authentication is disabled: enable authentication on the "
     "cluster, or restart the standby with --standby-allow-no-auth";
 
-static const char *text_of_member(const Holdfastpb__StandbyResponse *r)
+static const char *member_message(const Holdfastpb__StandbyResponse *r)
 {
-    return r->awaits_group ? text_of_waiting : "this node is a cluster member, not a standby";
+    return r->awaits_group ? waiting_message : "this node is a cluster member, not a standby";
 }
 
 enum standby_action {
     STANDBY_QUERY,
     STANDBY_PROMOTE,
-    STANDBY_PROMOTE_AS_IS,
+    STANDBY_PROMOTE_NO_BUMP,
     STANDBY_CHECK,
     STANDBY_SWITCH, /* keeps revisions; never retried, since a retry could outlive a cancellation */
     STANDBY_CANCEL,
@@ -68,7 +68,7 @@ static bool standby_call_fenced(const struct ctl *ctl, enum standby_action actio
     ProtobufCMessage *response = NULL;
     struct client_method method = standby;
     method.reads_only = action != STANDBY_SWITCH;
-    request.keeps_revisions = action == STANDBY_PROMOTE_AS_IS || action == STANDBY_SWITCH;
+    request.keeps_revisions = action == STANDBY_PROMOTE_NO_BUMP || action == STANDBY_SWITCH;
     request.promotes = action == STANDBY_PROMOTE || request.keeps_revisions;
     request.fence_index = fence.index;
     request.fence_term = fence.term;
@@ -81,7 +81,7 @@ static bool standby_call_fenced(const struct ctl *ctl, enum standby_action actio
     *ret_response = (Holdfastpb__StandbyResponse *)response;
     if ((*ret_response)->is_standby)
         return true;
-    ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_member(*ret_response));
+    ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", member_message(*ret_response));
     protobuf_c_message_free_unpacked(response, NULL);
     return false;
 }
@@ -129,12 +129,12 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
                r->archive_error);
     else if (!r->has_caught_up)
         puts("still catching up");
-    else if (r->lag_ms > QUIET_MS_MAX)
+    else if (r->lag_ms > LAG_MS_MAX)
         printf("last caught up %" PRIu64 " s ago\n", r->lag_ms / 1000);
     else
         printf("caught up with %s\n", r->member[0] != '\0' ? "this member" : "the archive");
     if (r->lacks_auth)
-        puts(text_of_no_auth);
+        puts(no_auth_message);
     if (r->refusal[0] != '\0')
         printf("promotion refused: %s\n", r->refusal);
 }
@@ -153,16 +153,16 @@ static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
     if (r->is_standby)
         print_state(r);
     else
-        puts(text_of_member(r));
+        puts(member_message(r));
     return r->is_standby && r->archive_error[0] == '\0' ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 
 static enum ctl_exit standby_status_run(struct ctl *ctl)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
-    const struct ctl_probe shape = { .method = &standby, .request = &request.base };
+    const struct ctl_probe spec = { .method = &standby, .request = &request.base };
     struct ctl_probes probes =
-        ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &shape);
+        ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &spec);
     enum ctl_exit worst = probes.items != NULL ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
     for (size_t i = 0; i < probes.count && probes.items != NULL; i++) {
         enum ctl_exit exit = probe_print(ctl, &probes.items[i], probes.count > 1);
@@ -206,7 +206,7 @@ static bool is_promotion_complete(const struct ctl *ctl, bool *ret_has_auth,
     bool waits = r->awaits_group || r->is_standby;
     *ret_has_auth = r->has_auth;
     protobuf_c_message_free_unpacked(response, NULL);
-    return !waits || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
+    return !waits || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", waiting_message);
 }
 
 /* Prints, once, the reason for a wait with deadline end_ms after it has lasted EXPLAIN_MS. */
@@ -229,7 +229,7 @@ static bool wait_for_cluster(const struct ctl *ctl, struct outcome *ret_outcome,
     bool is_explained = false;
     while (!is_promotion_complete(ctl, &ret_outcome->has_auth, ret_error) ||
            !revision_get(ctl, &ret_outcome->revision, ret_error)) {
-        wait_explain(end_ms, text_of_waiting, "The old cluster must stay stopped.", &is_explained);
+        wait_explain(end_ms, waiting_message, "The old cluster must stay stopped.", &is_explained);
         if (clock_now_ms() > end_ms)
             return false;
         clock_sleep_ms(POLL_MS);
@@ -237,8 +237,8 @@ static bool wait_for_cluster(const struct ctl *ctl, struct outcome *ret_outcome,
     return true;
 }
 
-/* Waits until the standby restarts as a member or its promotion is refused. Any other restart
- * discards the pending promotion. Updates `last` as the standby receives more changes. */
+/* Waits until the standby claims the promotion in the repository and restarts as a member, or is
+ * refused. Any other restart discards the promotion. Updates `last` as more changes arrive. */
 static bool wait_for_claim(const struct ctl *ctl, struct received *last,
                            struct ctl_error *ret_error)
 {
@@ -288,7 +288,7 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
     struct outcome outcome;
     Holdfastpb__StandbyResponse *response;
     bool keeps = ctl_flag_bool(&ctl->args, &keep_revisions_flag);
-    if (!standby_call(ctl, keeps ? STANDBY_PROMOTE_AS_IS : STANDBY_PROMOTE, &response, ret_error))
+    if (!standby_call(ctl, keeps ? STANDBY_PROMOTE_NO_BUMP : STANDBY_PROMOTE, &response, ret_error))
         return false;
     struct received last = received_of(response);
     if (response->archive_error[0] != '\0')
@@ -305,7 +305,7 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
         return false;
     if (!wait_for_cluster(ctl, &outcome, ret_error))
         return wait_for_claim(ctl, &last, ret_error) &&
-               ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", text_of_waiting);
+               ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", waiting_message);
     if (expects_auth && !outcome.has_auth)
         fputs("Warning: authentication is disabled in the new cluster, which will serve anonymous "
               "clients. If it was enabled in the old cluster, the backup was rolled back.\n",
@@ -327,9 +327,9 @@ static enum ctl_exit standby_promote_run(struct ctl *ctl)
     struct ctl_error error;
     bool is_forced = ctl_flag_bool(&ctl->args, &force_flag);
     Etcdserverpb__MemberListResponse *old = old_cluster_members(ctl, &error);
-    bool ok = (is_forced || (old && old_cluster_is_gone(ctl, old, &error))) && promote(ctl, &error);
+    bool ok = (is_forced || (old && old_cluster_is_down(ctl, old, &error))) && promote(ctl, &error);
     if (ok && is_forced)
-        old_cluster_stop(ctl, old);
+        old_cluster_fence(ctl, old);
     etcdserverpb__member_list_response__free_unpacked(old, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
@@ -370,7 +370,7 @@ static bool wait_for_catch_up(const struct ctl *ctl, struct ctl_error *ret_error
         Holdfastpb__StandbyResponse *response;
         if (!standby_call(ctl, STANDBY_QUERY, &response, ret_error))
             return false;
-        is_caught_up = response->has_caught_up && response->lag_ms <= QUIET_MS_MAX;
+        is_caught_up = response->has_caught_up && response->lag_ms <= LAG_MS_MAX;
         if (response->archive_error[0] != '\0')
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
                           "switchover not started: the standby cannot replicate: %s",
@@ -406,7 +406,7 @@ static bool auth_check(const struct ctl *ctl, struct client *source, struct ctl_
     bool is_enabled = ((const Etcdserverpb__AuthStatusResponse *)status)->enabled;
     protobuf_c_message_free_unpacked(status, NULL);
     return is_enabled ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR, "switchover not started: %s", text_of_no_auth);
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "switchover not started: %s", no_auth_message);
 }
 
 static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
@@ -431,8 +431,8 @@ static bool promotion_check(const struct ctl *ctl, struct ctl_error *ret_error)
     return ok;
 }
 
-/* Reads the log position at which this command stopped writes. A revision would not cover users,
- * roles and leases, and the alarm on a standby may be from an earlier switchover. */
+/* Reads the fence: the log position at which this command stopped writes. A revision would not
+ * cover users, roles and leases, and the alarm on a standby may be from an earlier switchover. */
 static bool fence_get(struct client *source, struct raft_pos *ret_fence,
                       struct ctl_error *ret_error)
 {
@@ -455,13 +455,13 @@ static bool wait_for_fence(const struct ctl *ctl, struct raft_pos fence,
                            struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
-    const struct ctl_probe shape = { .method = &standby, .request = &request.base };
+    const struct ctl_probe spec = { .method = &standby, .request = &request.base };
     uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     request.fence_index = fence.index;
     request.fence_term = fence.term;
     for (; clock_now_ms() <= end_ms; clock_sleep_ms(POLL_MS)) {
         struct ctl_probes probes =
-            ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &shape);
+            ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &spec);
         size_t standbys = 0;
         size_t fenced = 0;
         for (size_t i = 0; i < probes.count && probes.items; i++) {

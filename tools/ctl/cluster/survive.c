@@ -1,14 +1,14 @@
 /* survive: shows whether quorum would survive the loss of each member, zone and pair of members. */
 #include <stdio.h>
 
-#include "server/members/survival.h"
+#include "server/members/quorum.h"
 #include "tools/ctl/cluster/correlation.h"
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"
 
 struct cluster {
     const Holdfastpb__ClusterStateResponse *state;
-    struct survival_member members[SURVIVAL_MEMBERS_MAX];
+    struct quorum_member members[QUORUM_MEMBERS_MAX];
     size_t count;
     bool tolerates_any_member;
 };
@@ -31,7 +31,7 @@ static size_t voter_count(const struct cluster *c)
 
 static bool print_loss(const struct cluster *c, const char *what, uint32_t lost)
 {
-    bool holds = survival_holds(c->members, c->count, lost);
+    bool holds = quorum_remains(c->members, c->count, lost);
     size_t voters = voter_count(c);
     printf("%-32s ", what);
     if (holds)
@@ -53,7 +53,7 @@ static void print_zones(const struct cluster *c)
 {
     char what[128];
     for (size_t i = 0; i < c->count; i++) {
-        uint32_t zone = survival_zone_of(c->members, c->count, i);
+        uint32_t zone = quorum_zone_mask(c->members, c->count, i);
         bool is_first = (zone & ((1u << i) - 1)) == 0;
         if (c->members[i].zone[0] == '\0' || !is_first)
             continue;
@@ -127,7 +127,7 @@ static void print_correlated(const struct cluster *c, const struct correlation *
         for (size_t k = i + 1; k < c->count; k++) {
             int percent = (int)(100 * correlation_of(t, i, k));
             if (percent >= CORRELATION_PERCENT &&
-                !(survival_zone_of(c->members, c->count, i) >> k & 1))
+                !(quorum_zone_mask(c->members, c->count, i) >> k & 1))
                 printf("\n"
                        "%s and %s %s at the same times in the last hour (correlation 0.%02d).\n"
                        "They may share hardware and fail together.\n",
@@ -153,9 +153,9 @@ static enum ctl_exit survive_run(struct ctl *ctl)
     if (!ctl_state_get(ctl, &state, &error))
         return ctl_report(ctl, &error);
     struct cluster c = { .state = state };
-    for (; c.count < state->n_members && c.count < SURVIVAL_MEMBERS_MAX; c.count++) {
+    for (; c.count < state->n_members && c.count < QUORUM_MEMBERS_MAX; c.count++) {
         const Holdfastpb__MemberState *m = state->members[c.count];
-        c.members[c.count] = (struct survival_member){ m->zone, m->votes, ctl_state_is_healthy(m) };
+        c.members[c.count] = (struct quorum_member){ m->zone, m->votes, ctl_state_is_healthy(m) };
     }
     printf("%zu of %zu voters are healthy; quorum is %zu\n", voters_left(&c, 0), voter_count(&c),
            voter_count(&c) / 2 + 1);

@@ -4,12 +4,12 @@
  *
  * Owner:    the caller zeroes `struct top` and sets its client; top_done frees everything but the
  *           client.
- * Bounds:   SURVIVAL_MEMBERS_MAX members.
+ * Bounds:   QUORUM_MEMBERS_MAX members.
  * Errors:   top_read fails if no endpoint responds, and keeps the previous data. */
 #ifndef TOOLS_CTL_CLUSTER_TOP_H
 #define TOOLS_CTL_CLUSTER_TOP_H
 
-#include "server/members/survival.h"
+#include "server/members/quorum.h"
 #include "tools/ctl/cli/run.h"
 
 #include "operations.pb-c.h"
@@ -32,7 +32,7 @@ struct top_member {
 
 struct top {
     struct client *client;
-    struct top_member members[SURVIVAL_MEMBERS_MAX]; /* sorted by name */
+    struct top_member members[QUORUM_MEMBERS_MAX]; /* sorted by name */
     size_t count;
     uint64_t leader; /* 0: no known leader */
     uint64_t term;

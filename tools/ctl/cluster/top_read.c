@@ -30,7 +30,7 @@ static Holdfastpb__MemberStatsResponse *stats_fetch(struct top *t, uint64_t id, 
 /* ---- membership ---- */
 
 /* Moves the member with this ID to position i, keeping its earlier responses, or adds it there. */
-static struct top_member *member_place(struct top *t, size_t i, uint64_t id)
+static struct top_member *member_move(struct top *t, size_t i, uint64_t id)
 {
     size_t at = i;
     while (at < t->count && t->members[at].id != id)
@@ -45,7 +45,7 @@ static struct top_member *member_place(struct top *t, size_t i, uint64_t id)
     return &t->members[i];
 }
 
-static void drop_from(struct top *t, size_t count)
+static void members_truncate(struct top *t, size_t count)
 {
     while (t->count > count) {
         struct top_member *m = &t->members[--t->count];
@@ -67,11 +67,11 @@ static void update_state(struct top *t, const Holdfastpb__ClusterStateResponse *
 {
     size_t count = 0;
     t->leader = state->leader;
-    for (; count < state->n_members && count < SURVIVAL_MEMBERS_MAX; count++) {
+    for (; count < state->n_members && count < QUORUM_MEMBERS_MAX; count++) {
         const Holdfastpb__MemberState *from = state->members[count];
-        if (t->count == SURVIVAL_MEMBERS_MAX)
-            drop_from(t, count);
-        struct top_member *m = member_place(t, count, from->id);
+        if (t->count == QUORUM_MEMBERS_MAX)
+            members_truncate(t, count);
+        struct top_member *m = member_move(t, count, from->id);
         copy_name(m->name, ctl_state_name(from));
         copy_name(m->zone, from->zone);
         m->votes = from->votes;
@@ -81,7 +81,7 @@ static void update_state(struct top *t, const Holdfastpb__ClusterStateResponse *
         m->is_in_maintenance = from->is_in_maintenance;
         m->entries_behind = from->entries_behind;
     }
-    drop_from(t, count);
+    members_truncate(t, count);
 }
 
 static const char *name_in_list(const Etcdserverpb__Member *m)
@@ -109,17 +109,17 @@ static bool read_list(struct top *t, struct client_error *ret_error)
     if (list->n_members > 0)
         qsort(list->members, list->n_members, sizeof *list->members, compare_in_list);
     t->leader = 0;
-    for (; count < list->n_members && count < SURVIVAL_MEMBERS_MAX; count++) {
+    for (; count < list->n_members && count < QUORUM_MEMBERS_MAX; count++) {
         const Etcdserverpb__Member *from = list->members[count];
-        if (t->count == SURVIVAL_MEMBERS_MAX)
-            drop_from(t, count);
-        struct top_member *m = member_place(t, count, from->id);
+        if (t->count == QUORUM_MEMBERS_MAX)
+            members_truncate(t, count);
+        struct top_member *m = member_move(t, count, from->id);
         copy_name(m->name, name_in_list(from));
         m->votes = !from->islearner;
         m->is_started = true;
         m->entries_behind = 0;
     }
-    drop_from(t, count);
+    members_truncate(t, count);
     protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
@@ -153,16 +153,16 @@ bool top_read(struct top *t, struct ctl_error *ret_error)
 {
     struct client_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
-    Holdfastpb__MemberStatsResponse *own = stats_fetch(t, 0, UINT64_MAX, &error);
-    if (!own) {
+    Holdfastpb__MemberStatsResponse *local = stats_fetch(t, 0, UINT64_MAX, &error);
+    if (!local) {
         ctl_error_of_call(&error, ret_error);
         return false;
     }
-    t->term = own->header->raft_term;
-    t->revision = (uint64_t)own->header->revision;
-    bool has_leader =
-        own->n_leader_changes > 0 && own->leader_changes[own->n_leader_changes - 1]->leader != 0;
-    free_stats(own);
+    t->term = local->header->raft_term;
+    t->revision = (uint64_t)local->header->revision;
+    bool has_leader = local->n_leader_changes > 0 &&
+                      local->leader_changes[local->n_leader_changes - 1]->leader != 0;
+    free_stats(local);
     if (has_leader && ctl_state_read(t->client, &state, &error)) {
         update_state(t, state);
         protobuf_c_message_free_unpacked(&state->base, NULL);
@@ -176,5 +176,5 @@ bool top_read(struct top *t, struct ctl_error *ret_error)
 
 void top_done(struct top *t)
 {
-    drop_from(t, 0);
+    members_truncate(t, 0);
 }

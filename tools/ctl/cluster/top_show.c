@@ -11,23 +11,23 @@
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/cluster/top.h"
 
-enum { METHODS_MAX = 64, METHODS_SHOWN = 8, SLOWEST_SHOWN = 8, STRIP_WIDTH = 40 };
-enum { STRIP_BYTES = STRIP_WIDTH * 3 + 1 };
+enum { METHODS_MAX = 64, METHODS_SHOWN = 8, SLOWEST_SHOWN = 8, SPARKLINE_WIDTH = 40 };
+enum { SPARKLINE_BYTES = SPARKLINE_WIDTH * 3 + 1 };
 
 /* ---- per-member statistics ---- */
 
-static void add_times(struct histogram *to, const Holdfastpb__Histogram *from)
+static void add_buckets(struct histogram *to, const Holdfastpb__Histogram *from)
 {
     for (size_t i = 0; from && i < from->n_counts && i <= HISTOGRAM_BOUNDS; i++)
         to->counts[i] += from->counts[i];
 }
 
-static struct histogram times_of(const Holdfastpb__MemberStatsResponse *r, const char *name)
+static struct histogram buckets_of(const Holdfastpb__MemberStatsResponse *r, const char *name)
 {
     struct histogram h = { 0 };
     for (size_t i = 0; i < r->n_times; i++) {
         if (strcmp(r->times[i]->name, name) == 0)
-            add_times(&h, r->times[i]);
+            add_buckets(&h, r->times[i]);
     }
     return h;
 }
@@ -56,7 +56,7 @@ struct method {
 };
 
 /* Returns true for the requests that this command sends. */
-static bool is_own(const char *path)
+static bool is_internal(const char *path)
 {
     return text_has_prefix(path, "/holdfastpb.");
 }
@@ -77,8 +77,8 @@ static void add_method(struct method *to, const struct top_member *m,
     const Holdfastpb__MethodStats *before = method_of(m->before, now->path);
     to->rate += (double)(now->started - (before ? before->started : 0)) / seconds_of(m);
     to->failed += (double)(now->failed - (before ? before->failed : 0)) / seconds_of(m);
-    add_times(&to->now, now->times);
-    add_times(&to->before, before ? before->times : NULL);
+    add_buckets(&to->now, now->times);
+    add_buckets(&to->before, before ? before->times : NULL);
 }
 
 static size_t sum_methods(const struct top *t, struct method *ret_methods)
@@ -91,7 +91,7 @@ static size_t sum_methods(const struct top *t, struct method *ret_methods)
             size_t at = 0;
             while (at < count && strcmp(ret_methods[at].path, one->path) != 0)
                 at++;
-            if (is_own(one->path) || at == METHODS_MAX)
+            if (is_internal(one->path) || at == METHODS_MAX)
                 continue;
             if (at == count)
                 ret_methods[count++] = (struct method){ .path = one->path };
@@ -133,7 +133,7 @@ static struct cell bytes_cell(uint64_t bytes)
     return c;
 }
 
-static struct cell local_cell(uint64_t unix_ms, const char *format)
+static struct cell clock_cell(uint64_t unix_ms, const char *format)
 {
     struct cell c;
     time_t seconds = (time_t)(unix_ms / 1000);
@@ -146,7 +146,7 @@ static struct cell local_cell(uint64_t unix_ms, const char *format)
 /* Formats a time as `restore --time` accepts it. */
 static struct cell timestamp_cell(uint64_t unix_ms)
 {
-    return local_cell(unix_ms, "%Y-%m-%d %H:%M:%S");
+    return clock_cell(unix_ms, "%Y-%m-%d %H:%M:%S");
 }
 
 static const char *method_name(const char *path)
@@ -169,20 +169,20 @@ static size_t voters_of(const struct top *t, bool only_healthy)
 
 static void print_zones(FILE *out, const struct top *t)
 {
-    struct survival_member members[SURVIVAL_MEMBERS_MAX];
+    struct quorum_member members[QUORUM_MEMBERS_MAX];
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
-        members[i] = (struct survival_member){ m->zone, m->votes, m->is_up && m->is_caught_up };
+        members[i] = (struct quorum_member){ m->zone, m->votes, m->is_up && m->is_caught_up };
     }
     for (size_t i = 0; i < t->count; i++) {
-        uint32_t zone = survival_zone_of(members, t->count, i);
+        uint32_t zone = quorum_zone_mask(members, t->count, i);
         bool is_first = (zone & ((1u << i) - 1)) == 0;
-        if (members[i].zone[0] != '\0' && is_first && !survival_holds(members, t->count, zone))
+        if (members[i].zone[0] != '\0' && is_first && !quorum_remains(members, t->count, zone))
             fprintf(out, " Losing zone %s loses quorum.", members[i].zone);
     }
 }
 
-static void show_verdict(FILE *out, const struct top *t, bool is_colored)
+static void show_health(FILE *out, const struct top *t, bool is_colored)
 {
     enum { GREEN = 32, YELLOW = 33, RED = 31 };
     size_t voters = voters_of(t, false);
@@ -236,8 +236,7 @@ static void show_alarms(FILE *out, const struct top *t)
 
 /* ---- backups ---- */
 
-/* Returns the archive status from the leader or else from any member, or NULL if none has an
- * archive. */
+/* Returns the leader's archive status, or else any member's, or NULL if none has an archive. */
 static const Holdfastpb__BackupStats *backup_of(const struct top *t)
 {
     const Holdfastpb__BackupStats *found = NULL;
@@ -294,11 +293,11 @@ static void set_rates(struct ctl_rows *rows, size_t row, const struct top_member
         if (text_has_prefix(m->now->methods[k]->path, "/etcdserverpb.KV/"))
             add_method(&keys, m, m->now->methods[k]);
     }
-    struct histogram now = times_of(m->now, journal);
-    struct histogram before = times_of(m->before, journal);
+    struct histogram now = buckets_of(m->now, journal);
+    struct histogram before = buckets_of(m->before, journal);
     uint64_t journal_us = histogram_quantile_us(&now, &before, 0.99);
-    now = times_of(m->now, peers);
-    before = times_of(m->before, peers);
+    now = buckets_of(m->now, peers);
+    before = buckets_of(m->before, peers);
     uint64_t peers_us = histogram_quantile_us(&now, &before, 0.99);
     double cpu_us = (double)(ctl_state_statistic(m->now, "process_cpu_seconds_total") -
                              ctl_state_statistic(m->before, "process_cpu_seconds_total"));
@@ -392,13 +391,13 @@ static void show_slowest(FILE *out, const struct top *t)
 {
     static const char *const headings[] = { "SLOWEST (5 MIN)", "MEMBER", "TIME", "DURATION",
                                             "RAFT WAIT" };
-    struct slow calls[SURVIVAL_MEMBERS_MAX * SLOWEST_SHOWN];
+    struct slow calls[QUORUM_MEMBERS_MAX * SLOWEST_SHOWN];
     size_t count = 0;
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
         size_t taken = 0;
         for (size_t k = 0; m->now && k < m->now->n_slowest && taken < SLOWEST_SHOWN; k++) {
-            if (is_own(m->now->slowest[k]->method))
+            if (is_internal(m->now->slowest[k]->method))
                 continue;
             calls[count++] = (struct slow){ m, m->now->slowest[k] };
             taken++;
@@ -411,7 +410,7 @@ static void show_slowest(FILE *out, const struct top *t)
         const Holdfastpb__SlowRequest *call = calls[i].call;
         ctl_rows_set(&rows, i, 0, "%s", method_name(call->method));
         ctl_rows_set(&rows, i, 1, "%s", calls[i].member->name);
-        ctl_rows_set(&rows, i, 2, "%s", local_cell(call->unix_ms, "%H:%M:%S").text);
+        ctl_rows_set(&rows, i, 2, "%s", clock_cell(call->unix_ms, "%H:%M:%S").text);
         ctl_rows_set(&rows, i, 3, "%s", time_cell(call->took_us).text);
         ctl_rows_set(&rows, i, 4, "%s", time_cell(call->waited_ms * 1000).text);
     }
@@ -431,47 +430,47 @@ static uint32_t p99_at(const Holdfastpb__Sample *s)
 }
 
 /* Draws the most recent samples as a sparkline, scaled to their maximum. */
-static void draw_strip(char to[STRIP_BYTES], const Holdfastpb__MemberStatsResponse *r,
-                       uint32_t (*value)(const Holdfastpb__Sample *s))
+static void draw_sparkline(char to[SPARKLINE_BYTES], const Holdfastpb__MemberStatsResponse *r,
+                           uint32_t (*value)(const Holdfastpb__Sample *s))
 {
     static const char bars[][4] = { "▁", "▂", "▃", "▄", "▅", "▆", "▇", "█" };
-    size_t first = r->n_samples > STRIP_WIDTH ? r->n_samples - STRIP_WIDTH : 0;
-    struct buffer strip = buffer_text(to, STRIP_BYTES);
+    size_t first = r->n_samples > SPARKLINE_WIDTH ? r->n_samples - SPARKLINE_WIDTH : 0;
+    struct buffer sparkline = buffer_text(to, SPARKLINE_BYTES);
     uint64_t top = 1;
     for (size_t i = first; i < r->n_samples; i++)
         top = value(r->samples[i]) > top ? value(r->samples[i]) : top;
     for (size_t i = first; i < r->n_samples; i++)
-        buffer_add_text(&strip, bars[value(r->samples[i]) * 7ull / top]);
+        buffer_add_text(&sparkline, bars[value(r->samples[i]) * 7ull / top]);
 }
 
-static void show_strips(FILE *out, const struct top *t)
+static void show_sparklines(FILE *out, const struct top *t)
 {
     static const char *const headings[] = { "HISTORY", "REQUESTS", "P99" };
-    char strip[STRIP_BYTES];
+    char sparkline[SPARKLINE_BYTES];
     struct ctl_rows rows = ctl_rows_make(headings, 3, t->count);
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
         ctl_rows_set(&rows, i, 0, "%s", m->name);
-        strip[0] = '\0';
+        sparkline[0] = '\0';
         if (m->now)
-            draw_strip(strip, m->now, calls_at);
-        ctl_rows_set(&rows, i, 1, "%s", strip);
+            draw_sparkline(sparkline, m->now, calls_at);
+        ctl_rows_set(&rows, i, 1, "%s", sparkline);
         if (m->now)
-            draw_strip(strip, m->now, p99_at);
-        ctl_rows_set(&rows, i, 2, "%s", strip);
+            draw_sparkline(sparkline, m->now, p99_at);
+        ctl_rows_set(&rows, i, 2, "%s", sparkline);
     }
     ctl_rows_print_columns(out, rows, 3);
 }
 
 void top_show(FILE *out, const struct top *t, bool is_colored)
 {
-    show_verdict(out, t, is_colored);
+    show_health(out, t, is_colored);
     show_alarms(out, t);
     show_backup(out, t);
     fputc('\n', out);
     show_members(out, t);
     fputc('\n', out);
-    show_strips(out, t);
+    show_sparklines(out, t);
     fputc('\n', out);
     show_methods(out, t);
     fputc('\n', out);

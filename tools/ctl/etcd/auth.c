@@ -15,11 +15,11 @@ static void status_simple(const struct ctl *ctl, const void *result)
             r->enabled ? "true" : "false", r->authrevision);
 }
 
-static const struct ctl_form status_form = CTL_MESSAGE_FORM(status_simple, NULL);
+static const struct ctl_printer status_printer = CTL_MESSAGE_PRINTER(status_simple, NULL);
 
 static const struct ctl_call status = {
     .method = &client_auth_status,
-    .form = &status_form,
+    .printer = &status_printer,
     .usage_error = "auth status command does not accept any arguments",
 };
 

@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/etcd/kv_form.h"
+#include "tools/ctl/etcd/kv_printer.h"
 #include "tools/ctl/etcd/requests.h"
 
 static const struct flag prefix_flag =
@@ -62,7 +62,8 @@ static enum ctl_exit del_run(struct ctl *ctl)
     struct ctl_error error;
     struct ctl_del_request del = { 0 };
     ProtobufCMessage *response = NULL;
-    bool ok = ctl_del_parse(&ctl->args, &del, &error) && ctl_form_check(ctl, &ctl_form_del, &error);
+    bool ok =
+        ctl_del_parse(&ctl->args, &del, &error) && ctl_printer_check(ctl, &ctl_printer_del, &error);
     if (ok) {
         range_warn(ctl);
         ok = ctl_call(ctl, &client_kv_delete_range, &del.request.base, &response, &error);
@@ -70,7 +71,7 @@ static enum ctl_exit del_run(struct ctl *ctl)
     free(del.range_end);
     if (!ok)
         return ctl_report(ctl, &error);
-    ctl_show(ctl, &ctl_form_del, response);
+    ctl_show(ctl, &ctl_printer_del, response);
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }

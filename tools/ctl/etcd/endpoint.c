@@ -22,14 +22,14 @@ struct result {
     uint64_t took_ns;
 };
 
-/* The input of the forms below. */
+/* The input of the printers below. */
 struct results {
     struct result items[CTL_ENDPOINT_COUNT_MAX];
     size_t count;
 };
 
 /* Where to report a failed endpoint: separately on stderr, or among the results, as health does. */
-enum failures { FAILURES_APART, FAILURES_SHOWN };
+enum failures { FAILURES_STDERR, FAILURES_INLINE };
 
 /* Collects the results. *ret_failed is the last failure, or NULL. */
 static void probes_collect(const struct ctl *ctl, const struct ctl_probes *probes,
@@ -43,7 +43,7 @@ static void probes_collect(const struct ctl *ctl, const struct ctl_probes *probe
         bool failed = p->error.code != CTL_EXIT_SUCCESS;
         if (failed)
             *ret_failed = &p->error;
-        if (failed && failures == FAILURES_APART) {
+        if (failed && failures == FAILURES_STDERR) {
             fprintf(ctl->errors, "Failed to get the %s of endpoint %s (%s)\n", what, p->name,
                     p->error.cause.message);
             continue;
@@ -57,8 +57,8 @@ static void probes_collect(const struct ctl *ctl, const struct ctl_probes *probe
     }
 }
 
-static enum ctl_exit endpoint_run(struct ctl *ctl, const struct ctl_probe *shape,
-                                  const struct ctl_form *form, enum failures failures,
+static enum ctl_exit endpoint_run(struct ctl *ctl, const struct ctl_probe *spec,
+                                  const struct ctl_printer *printer, enum failures failures,
                                   const char *what, const struct ctl_error **ret_failed)
 {
     static struct ctl_error error;
@@ -68,15 +68,15 @@ static enum ctl_exit endpoint_run(struct ctl *ctl, const struct ctl_probe *shape
     ProtobufCMessage *members = NULL;
     struct ctl_probes probes = { 0 };
     const struct ctl_error *failed = NULL;
-    bool ok = ctl_form_check(ctl, form, &error) &&
+    bool ok = ctl_printer_check(ctl, printer, &error) &&
               ctl_endpoints_choose(ctl, endpoints, &count, &members, &error);
     if (ok) {
-        probes = ctl_probes_run(ctl, endpoints, count, shape);
+        probes = ctl_probes_run(ctl, endpoints, count, spec);
         ok = probes.items != NULL || ctl_fail(&error, CTL_EXIT_ERROR, "out of memory");
     }
     if (ok) {
         probes_collect(ctl, &probes, failures, what, &results, &failed);
-        ctl_show(ctl, form, &results);
+        ctl_show(ctl, printer, &results);
     }
     if (failed != NULL)
         error = *failed; /* *failed is freed with the probes */
@@ -170,7 +170,7 @@ static void health_table(const struct ctl *ctl, const void *result)
     ctl_rows_print_table(ctl->out, rows);
 }
 
-static const struct ctl_form health_form = { {
+static const struct ctl_printer health_printer = { {
     [CTL_SIMPLE] = health_simple,
     [CTL_JSON] = health_json,
     [CTL_FIELDS] = health_fields,
@@ -183,12 +183,13 @@ static enum ctl_exit health_run(struct ctl *ctl)
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = pb_of_text("health");
     const struct ctl_error *failed = NULL;
-    const struct ctl_probe shape = {
+    const struct ctl_probe spec = {
         .method = &client_kv_range,
         .request = &request.base,
         .checks_alarms = true,
     };
-    enum ctl_exit code = endpoint_run(ctl, &shape, &health_form, FAILURES_SHOWN, "health", &failed);
+    enum ctl_exit code =
+        endpoint_run(ctl, &spec, &health_printer, FAILURES_INLINE, "health", &failed);
     if (failed == NULL)
         return code;
     return ctl_report_format(ctl, CTL_EXIT_ERROR, "unhealthy cluster");
@@ -257,7 +258,7 @@ static bool is_same_minor(const char *a, const char *b)
 }
 
 /* The storage version lags the server version until an upgrade is finished. */
-static void hint_at_upgrade(const struct ctl *ctl, const struct results *results)
+static void print_upgrade_hint(const struct ctl *ctl, const struct results *results)
 {
     for (size_t i = 0; i < results->count; i++) {
         const Etcdserverpb__StatusResponse *s = (const void *)results->items[i].response;
@@ -272,13 +273,13 @@ static void hint_at_upgrade(const struct ctl *ctl, const struct results *results
 static void status_simple(const struct ctl *ctl, const void *result)
 {
     ctl_rows_print_simple(ctl->out, status_rows(result));
-    hint_at_upgrade(ctl, result);
+    print_upgrade_hint(ctl, result);
 }
 
 static void status_table(const struct ctl *ctl, const void *result)
 {
     ctl_rows_print_table(ctl->out, status_rows(result));
-    hint_at_upgrade(ctl, result);
+    print_upgrade_hint(ctl, result);
 }
 
 static void status_json(const struct ctl *ctl, const void *result)
@@ -315,7 +316,7 @@ static void status_fields(const struct ctl *ctl, const void *result)
     }
 }
 
-static const struct ctl_form status_form = { {
+static const struct ctl_printer status_printer = { {
     [CTL_SIMPLE] = status_simple,
     [CTL_JSON] = status_json,
     [CTL_FIELDS] = status_fields,
@@ -326,9 +327,10 @@ static enum ctl_exit status_run(struct ctl *ctl)
 {
     const struct ctl_error *failed = NULL;
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    const struct ctl_probe shape = { .method = &client_maintenance_status,
-                                     .request = &request.base };
-    enum ctl_exit code = endpoint_run(ctl, &shape, &status_form, FAILURES_APART, "status", &failed);
+    const struct ctl_probe spec = { .method = &client_maintenance_status,
+                                    .request = &request.base };
+    enum ctl_exit code =
+        endpoint_run(ctl, &spec, &status_printer, FAILURES_STDERR, "status", &failed);
     return failed == NULL ? code : CTL_EXIT_ERROR;
 }
 
@@ -375,7 +377,7 @@ static void hash_fields(const struct ctl *ctl, const void *result)
     }
 }
 
-static const struct ctl_form hash_form = { {
+static const struct ctl_printer hash_printer = { {
     [CTL_SIMPLE] = hash_simple,
     [CTL_JSON] = hash_json,
     [CTL_FIELDS] = hash_fields,
@@ -387,9 +389,9 @@ static enum ctl_exit hash_run(struct ctl *ctl)
     const struct ctl_error *failed = NULL;
     Etcdserverpb__HashKVRequest request = ETCDSERVERPB__HASH_KVREQUEST__INIT;
     request.revision = ctl_flag_int(&ctl->args, &rev_flag);
-    const struct ctl_probe shape = { .method = &client_maintenance_hash_kv,
-                                     .request = &request.base };
-    enum ctl_exit code = endpoint_run(ctl, &shape, &hash_form, FAILURES_APART, "hash", &failed);
+    const struct ctl_probe spec = { .method = &client_maintenance_hash_kv,
+                                    .request = &request.base };
+    enum ctl_exit code = endpoint_run(ctl, &spec, &hash_printer, FAILURES_STDERR, "hash", &failed);
     return failed == NULL ? code : ctl_report(ctl, failed);
 }
 

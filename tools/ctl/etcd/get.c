@@ -6,7 +6,7 @@
 #include "base/buffer.h"
 #include "tools/client/stream.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/etcd/kv_form.h"
+#include "tools/ctl/etcd/kv_printer.h"
 #include "tools/ctl/etcd/requests.h"
 
 static const struct flag consistency_flag =
@@ -148,7 +148,7 @@ bool ctl_get_parse(const struct ctl_args *args, struct ctl_get_request *ret_get,
 static bool format_check(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &ctl->args;
-    if (!ctl_form_check(ctl, &ctl_form_get, ret_error))
+    if (!ctl_printer_check(ctl, &ctl_printer_get, ret_error))
         return false;
     if (ctl_flag_bool(args, &count_only_flag) && ctl->format != CTL_FIELDS)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
@@ -222,7 +222,7 @@ static enum ctl_exit get_run(struct ctl *ctl)
     if (!ok)
         return ctl_report(ctl, &error);
     ctl->values_only = ctl_flag_bool(&ctl->args, &print_value_only_flag);
-    ctl_show(ctl, &ctl_form_get, response);
+    ctl_show(ctl, &ctl_printer_get, response);
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }

@@ -65,7 +65,7 @@ static void grant_fields(const struct ctl *ctl, const void *result)
     ctl_field_i64(ctl, "TTL", r->ttl);
 }
 
-static const struct ctl_form grant_form = { {
+static const struct ctl_printer grant_printer = { {
     [CTL_SIMPLE] = grant_simple,
     [CTL_JSON] = grant_json,
     [CTL_FIELDS] = grant_fields,
@@ -74,7 +74,7 @@ static const struct ctl_form grant_form = { {
 
 static const struct ctl_call grant = {
     .method = &client_lease_grant,
-    .form = &grant_form,
+    .printer = &grant_printer,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "lease grant command needs TTL argument",
@@ -99,11 +99,12 @@ static void revoke_simple(const struct ctl *ctl, const void *result)
         fprintf(ctl->out, "lease %016" PRIx64 " revoked\n", id);
 }
 
-static const struct ctl_form revoke_form = CTL_MESSAGE_FORM(revoke_simple, ctl_show_fields_header);
+static const struct ctl_printer revoke_printer =
+    CTL_MESSAGE_PRINTER(revoke_simple, ctl_show_fields_header);
 
 static const struct ctl_call revoke = {
     .method = &client_lease_revoke,
-    .form = &revoke_form,
+    .printer = &revoke_printer,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "lease revoke command needs 1 argument",
@@ -167,7 +168,7 @@ static void ttl_fields(const struct ctl *ctl, const void *result)
         ctl_field_quoted(ctl, "Key", slice_of_pb(r->keys[i]));
 }
 
-static const struct ctl_form ttl_form = { {
+static const struct ctl_printer ttl_printer = { {
     [CTL_SIMPLE] = ttl_simple,
     [CTL_JSON] = ttl_json,
     [CTL_FIELDS] = ttl_fields,
@@ -176,7 +177,7 @@ static const struct ctl_form ttl_form = { {
 
 static const struct ctl_call time_to_live = {
     .method = &client_lease_time_to_live,
-    .form = &ttl_form,
+    .printer = &ttl_printer,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "lease timetolive command needs lease ID as argument",
@@ -212,7 +213,7 @@ static void list_fields(const struct ctl *ctl, const void *result)
         ctl_field_lease(ctl, "ID", r->leases[i]->id);
 }
 
-static const struct ctl_form list_form = { {
+static const struct ctl_printer list_printer = { {
     [CTL_SIMPLE] = list_simple,
     [CTL_JSON] = list_json,
     [CTL_FIELDS] = list_fields,
@@ -221,27 +222,27 @@ static const struct ctl_form list_form = { {
 
 static const struct ctl_call list = {
     .method = &client_lease_leases,
-    .form = &list_form,
+    .printer = &list_printer,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
     .failure_code = CTL_EXIT_BAD_CONNECTION,
 };
 
 /* ---- keep-alive ---- */
 
-static void keep_simple(const struct ctl *ctl, const void *result)
+static void keep_alive_simple(const struct ctl *ctl, const void *result)
 {
     const Etcdserverpb__LeaseKeepAliveResponse *r = result;
     fprintf(ctl->out, "lease %016" PRIx64 " keepalived with TTL(%" PRId64 ")\n", r->id, r->ttl);
 }
 
-static void keep_json(const struct ctl *ctl, const void *result)
+static void keep_alive_json(const struct ctl *ctl, const void *result)
 {
     const Etcdserverpb__LeaseKeepAliveResponse *r = result;
     json_begin(ctl, r->header);
     fprintf(ctl->out, "\"ID\":%" PRId64 ",\"TTL\":%" PRId64 "}\n", r->id, r->ttl);
 }
 
-static void keep_fields(const struct ctl *ctl, const void *result)
+static void keep_alive_fields(const struct ctl *ctl, const void *result)
 {
     const Etcdserverpb__LeaseKeepAliveResponse *r = result;
     ctl_field_header(ctl, r->header);
@@ -249,17 +250,17 @@ static void keep_fields(const struct ctl *ctl, const void *result)
     ctl_field_i64(ctl, "TTL", r->ttl);
 }
 
-static const struct ctl_form keep_form = { {
-    [CTL_SIMPLE] = keep_simple,
-    [CTL_JSON] = keep_json,
-    [CTL_FIELDS] = keep_fields,
+static const struct ctl_printer keep_alive_printer = { {
+    [CTL_SIMPLE] = keep_alive_simple,
+    [CTL_JSON] = keep_alive_json,
+    [CTL_FIELDS] = keep_alive_fields,
     [CTL_PROTOBUF] = show_protobuf_header,
 } };
 
 static bool on_renewed(void *owner, const Etcdserverpb__LeaseKeepAliveResponse *response)
 {
     const struct ctl *ctl = owner;
-    ctl_show(ctl, &keep_form, response);
+    ctl_show(ctl, &keep_alive_printer, response);
     fflush(ctl->out);
     return !ctl_flag_bool(&ctl->args, &once_flag);
 }
@@ -272,15 +273,16 @@ static enum ctl_exit keep_alive_run(struct ctl *ctl)
         ctl->args.argument_count == 1 ||
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "lease keep-alive command needs lease ID as argument");
     ok = ok && ctl_lease_parse(ctl_argument(ctl, 0), &id, &error) &&
-         ctl_form_check(ctl, &keep_form, &error);
+         ctl_printer_check(ctl, &keep_alive_printer, &error);
     if (!ok)
         return ctl_report(ctl, &error);
-    enum ctl_keep_end end = ctl_keep_alive(ctl, id, -1, on_renewed, ctl, &error);
-    if (end == CTL_KEEP_FAILED || (end == CTL_KEEP_LOST && ctl_flag_bool(&ctl->args, &once_flag))) {
+    enum ctl_renew_end end = ctl_keep_alive(ctl, id, -1, on_renewed, ctl, &error);
+    if (end == CTL_RENEW_FAILED ||
+        (end == CTL_RENEW_LOST && ctl_flag_bool(&ctl->args, &once_flag))) {
         error.code = CTL_EXIT_BAD_CONNECTION;
         return ctl_report(ctl, &error);
     }
-    if (end == CTL_KEEP_LOST && ctl->format == CTL_SIMPLE)
+    if (end == CTL_RENEW_LOST && ctl->format == CTL_SIMPLE)
         fprintf(ctl->out, "lease %016" PRIx64 " expired or revoked.\n", id);
     return CTL_EXIT_SUCCESS;
 }

@@ -9,7 +9,7 @@
 #include "tools/ctl/cli/keep_alive.h"
 #include "tools/ctl/cli/program.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/etcd/kv_form.h"
+#include "tools/ctl/etcd/kv_printer.h"
 
 #include "election.pb-c.h"
 #include "lock.pb-c.h"
@@ -31,7 +31,7 @@ static bool key_show(struct ctl *ctl, ProtobufCBinaryData key, struct ctl_error 
         return false;
     bool exists = ((const Etcdserverpb__RangeResponse *)(const void *)response)->n_kvs > 0;
     if (exists)
-        ctl_show(ctl, &ctl_form_get, response);
+        ctl_show(ctl, &ctl_printer_get, response);
     protobuf_c_message_free_unpacked(response, NULL);
     fflush(ctl->out);
     return exists || ctl_fail(ret_error, CTL_EXIT_ERROR, "lock lost on init");
@@ -89,7 +89,7 @@ static enum ctl_exit lock_run(struct ctl *ctl)
     bool ok = ctl->args.argument_count > 0 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
                        "lock takes a lock name argument and an optional command to execute");
-    ok = ok && ctl_form_check(ctl, &ctl_form_get, &error) &&
+    ok = ok && ctl_printer_check(ctl, &ctl_printer_get, &error) &&
          ctl_session_open(ctl, ctl_flag_int(&ctl->args, &ttl_flag), &session, &error);
     if (ok) {
         request.name = pb_of_slice(ctl->args.arguments[0]);
@@ -167,7 +167,7 @@ static bool observe(struct ctl *ctl, struct ctl_error *ret_error)
         shown.header = leader->header;
         shown.kvs = &leader->kv;
         shown.n_kvs = 1;
-        ctl_show(ctl, &ctl_form_get, &shown);
+        ctl_show(ctl, &ctl_printer_get, &shown);
         fflush(ctl->out);
         protobuf_c_message_free_unpacked(response, NULL);
     }
@@ -189,7 +189,7 @@ static enum ctl_exit elect_run(struct ctl *ctl)
     else if (count == 2 && listens)
         usage_error = "proposal given but -l is set";
     bool ok = usage_error == NULL || ctl_fail(&error, CTL_EXIT_BAD_ARGS, "%s", usage_error);
-    ok = ok && ctl_form_check(ctl, &ctl_form_get, &error) &&
+    ok = ok && ctl_printer_check(ctl, &ctl_printer_get, &error) &&
          (listens ? observe(ctl, &error) : campaign(ctl, &error));
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }

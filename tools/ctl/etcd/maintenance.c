@@ -44,11 +44,11 @@ static void alarm_fields(const struct ctl *ctl, const void *result)
     }
 }
 
-static const struct ctl_form alarm_form = CTL_MESSAGE_FORM(alarm_simple, alarm_fields);
+static const struct ctl_printer alarm_printer = CTL_MESSAGE_PRINTER(alarm_simple, alarm_fields);
 
 static const struct ctl_call alarm_list = {
     .method = &client_maintenance_alarm,
-    .form = &alarm_form,
+    .printer = &alarm_printer,
     .usage_error = "alarm list command accepts no arguments",
 };
 
@@ -61,24 +61,21 @@ static enum ctl_exit alarm_disarm_run(struct ctl *ctl)
     Etcdserverpb__AlarmResponse disarmed = ETCDSERVERPB__ALARM_RESPONSE__INIT;
     bool ok = ctl->args.argument_count == 0 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS, "alarm disarm command accepts no arguments");
-    ok = ok && ctl_form_check(ctl, &alarm_form, &error) &&
+    ok = ok && ctl_printer_check(ctl, &alarm_printer, &error) &&
          ctl_call(ctl, &client_maintenance_alarm, &request.base, &listed, &error);
     if (!ok)
         return ctl_report(ctl, &error);
     const Etcdserverpb__AlarmResponse *alarms = (const void *)listed;
     for (size_t i = 0; i < alarms->n_alarms && ok; i++) {
-        ProtobufCMessage *response = NULL;
         request.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
         request.memberid = alarms->alarms[i]->memberid;
         request.alarm = alarms->alarms[i]->alarm;
-        ok = ctl_call(ctl, &client_maintenance_alarm, &request.base, &response, &error);
-        if (ok)
-            protobuf_c_message_free_unpacked(response, NULL);
+        ok = ctl_call(ctl, &client_maintenance_alarm, &request.base, NULL, &error);
     }
     disarmed.alarms = alarms->alarms;
     disarmed.n_alarms = alarms->n_alarms;
     if (ok)
-        ctl_show(ctl, &alarm_form, &disarmed);
+        ctl_show(ctl, &alarm_printer, &disarmed);
     protobuf_c_message_free_unpacked(listed, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
@@ -143,7 +140,7 @@ static void downgrade_simple(const struct ctl *ctl, const void *result)
             ctl->args.command->name + sizeof "downgrade", r->version);
 }
 
-static const struct ctl_form downgrade_form = CTL_MESSAGE_FORM(downgrade_simple, NULL);
+static const struct ctl_printer downgrade_printer = CTL_MESSAGE_PRINTER(downgrade_simple, NULL);
 
 static bool target_fill(const struct ctl *ctl, Etcdserverpb__DowngradeRequest *request,
                         struct ctl_error *ret_error)
@@ -179,7 +176,7 @@ static bool cancel_fill(const struct ctl *ctl, void *request, struct ctl_error *
 
 static const struct ctl_call downgrade_validate = {
     .method = &client_maintenance_downgrade,
-    .form = &downgrade_form,
+    .printer = &downgrade_printer,
     .argument_min = 1,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
     .usage_error = "TARGET_VERSION not provided",
@@ -188,7 +185,7 @@ static const struct ctl_call downgrade_validate = {
 
 static const struct ctl_call downgrade_enable = {
     .method = &client_maintenance_downgrade,
-    .form = &downgrade_form,
+    .printer = &downgrade_printer,
     .argument_min = 1,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
     .usage_error = "TARGET_VERSION not provided",
@@ -197,7 +194,7 @@ static const struct ctl_call downgrade_enable = {
 
 static const struct ctl_call downgrade_cancel = {
     .method = &client_maintenance_downgrade,
-    .form = &downgrade_form,
+    .printer = &downgrade_printer,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
     .fill = cancel_fill,
 };

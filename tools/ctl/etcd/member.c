@@ -71,7 +71,7 @@ static void list_fields(const struct ctl *ctl, const void *result)
     }
 }
 
-static const struct ctl_form list_form = { {
+static const struct ctl_printer list_printer = { {
     [CTL_SIMPLE] = list_simple,
     [CTL_JSON] = ctl_show_json_ids,
     [CTL_FIELDS] = list_fields,
@@ -92,12 +92,18 @@ static bool list_fill(const struct ctl *ctl, void *request, struct ctl_error *re
 
 static const struct ctl_call list = {
     .method = &client_cluster_member_list,
-    .form = &list_form,
+    .printer = &list_printer,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
     .fill = list_fill,
 };
 
 /* ---- changes ---- */
+
+#define CHANGE_PRINTER(simple)                                                   \
+    {                                                                            \
+        .formats[CTL_SIMPLE] = (simple), .formats[CTL_JSON] = ctl_show_json_ids, \
+        .formats[CTL_PROTOBUF] = ctl_show_protobuf                               \
+    }
 
 /* Splits --peer-urls into a list, which points into static memory. */
 static bool peer_urls_parse(const struct ctl *ctl, char ***ret_urls, size_t *ret_count,
@@ -170,15 +176,11 @@ static void add_simple(const struct ctl *ctl, const void *result)
     fputs("\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n", ctl->out);
 }
 
-static const struct ctl_form add_form = { {
-    [CTL_SIMPLE] = add_simple,
-    [CTL_JSON] = ctl_show_json_ids,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_printer add_printer = CHANGE_PRINTER(add_simple);
 
 static const struct ctl_call add = {
     .method = &client_cluster_member_add,
-    .form = &add_form,
+    .printer = &add_printer,
     .argument_min = 1,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
     .usage_error = "member name not provided",
@@ -190,8 +192,8 @@ static const struct ctl_call add = {
 enum { NAME_LIKE_DIGITS_MAX = 12 };
 
 /* Parses a member ID as etcdctl does, but also accepts a member's name. */
-bool ctl_member_read(const struct ctl *ctl, const char *text, uint64_t *ret_id,
-                     struct ctl_error *ret_error)
+bool ctl_member_resolve(const struct ctl *ctl, const char *text, uint64_t *ret_id,
+                        struct ctl_error *ret_error)
 {
     bool is_id = ctl_member_parse(text, ret_id, ret_error);
     if (is_id && strlen(text) > NAME_LIKE_DIGITS_MAX)
@@ -201,9 +203,9 @@ bool ctl_member_read(const struct ctl *ctl, const char *text, uint64_t *ret_id,
 
 static uint64_t changed_id; /* the member being changed */
 
-static bool member_read(const struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_error)
+static bool member_resolve(const struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_error)
 {
-    bool is_known = ctl_member_read(ctl, ctl_argument(ctl, 0), &changed_id, ret_error);
+    bool is_known = ctl_member_resolve(ctl, ctl_argument(ctl, 0), &changed_id, ret_error);
     *ret_id = changed_id;
     return is_known;
 }
@@ -218,7 +220,7 @@ static void print_changed(const struct ctl *ctl, const char *change,
 static bool remove_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     Etcdserverpb__MemberRemoveRequest *r = request;
-    return member_read(ctl, &r->id, ret_error);
+    return member_resolve(ctl, &r->id, ret_error);
 }
 
 static void remove_simple(const struct ctl *ctl, const void *result)
@@ -227,15 +229,11 @@ static void remove_simple(const struct ctl *ctl, const void *result)
                   ((const Etcdserverpb__MemberRemoveResponse *)result)->header);
 }
 
-static const struct ctl_form remove_form = { {
-    [CTL_SIMPLE] = remove_simple,
-    [CTL_JSON] = ctl_show_json_ids,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_printer remove_printer = CHANGE_PRINTER(remove_simple);
 
 static const struct ctl_call removal = {
     .method = &client_cluster_member_remove,
-    .form = &remove_form,
+    .printer = &remove_printer,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "member ID is not provided",
@@ -246,7 +244,7 @@ static const struct ctl_call removal = {
 static bool update_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     Etcdserverpb__MemberUpdateRequest *r = request;
-    return member_read(ctl, &r->id, ret_error) &&
+    return member_resolve(ctl, &r->id, ret_error) &&
            peer_urls_parse(ctl, &r->peerurls, &r->n_peerurls, ret_error);
 }
 
@@ -255,15 +253,11 @@ static void update_simple(const struct ctl *ctl, const void *result)
     print_changed(ctl, "updated in", ((const Etcdserverpb__MemberUpdateResponse *)result)->header);
 }
 
-static const struct ctl_form update_form = { {
-    [CTL_SIMPLE] = update_simple,
-    [CTL_JSON] = ctl_show_json_ids,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_printer update_printer = CHANGE_PRINTER(update_simple);
 
 static const struct ctl_call update = {
     .method = &client_cluster_member_update,
-    .form = &update_form,
+    .printer = &update_printer,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "member ID is not provided",
@@ -274,7 +268,7 @@ static const struct ctl_call update = {
 static bool promote_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
     Etcdserverpb__MemberPromoteRequest *r = request;
-    return member_read(ctl, &r->id, ret_error);
+    return member_resolve(ctl, &r->id, ret_error);
 }
 
 static void promote_simple(const struct ctl *ctl, const void *result)
@@ -283,15 +277,11 @@ static void promote_simple(const struct ctl *ctl, const void *result)
                   ((const Etcdserverpb__MemberPromoteResponse *)result)->header);
 }
 
-static const struct ctl_form promote_form = { {
-    [CTL_SIMPLE] = promote_simple,
-    [CTL_JSON] = ctl_show_json_ids,
-    [CTL_PROTOBUF] = ctl_show_protobuf,
-} };
+static const struct ctl_printer promote_printer = CHANGE_PRINTER(promote_simple);
 
 static const struct ctl_call promote = {
     .method = &client_cluster_member_promote,
-    .form = &promote_form,
+    .printer = &promote_printer,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "member ID is not provided",

@@ -247,17 +247,17 @@ static bool mirror_open(struct mirror *m, struct ctl_error *ret_error)
     int64_t op_max = ctl_flag_int(args, &max_txn_ops_flag);
     m->prefix = ctl_flag_slice(args, &prefix_flag);
     m->to_prefix = ctl_flag_slice(args, &dest_prefix_flag);
-    bool is_bare = ctl_flag_bool(args, &no_dest_prefix_flag);
+    bool strips_prefix = ctl_flag_bool(args, &no_dest_prefix_flag);
     if (ctl->args.argument_count != 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "make-mirror takes one destination argument");
-    if (is_bare && m->to_prefix.size > 0)
+    if (strips_prefix && m->to_prefix.size > 0)
         return ctl_fail(
             ret_error, CTL_EXIT_BAD_ARGS,
             "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one");
     if (op_max < 1 || op_max > MAX_OPS_LIMIT)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--max-txn-ops must be between 1 and %d",
                         MAX_OPS_LIMIT);
-    if (!is_bare && m->to_prefix.size == 0)
+    if (!strips_prefix && m->to_prefix.size == 0)
         m->to_prefix = m->prefix;
     m->op_max = (size_t)op_max;
     m->ops = calloc(m->op_max, sizeof *m->ops);

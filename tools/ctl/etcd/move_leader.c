@@ -14,7 +14,7 @@ static bool id_read(struct ctl *ctl, uint64_t *ret_id, struct ctl_error *ret_err
     if (ctl->args.argument_count != 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "move-leader command needs 1 argument");
     const char *text = ctl_argument(ctl, 0);
-    return ctl_member_read(ctl, text, ret_id, &ignored) ||
+    return ctl_member_resolve(ctl, text, ret_id, &ignored) ||
            number_parse_uint(text, 16, ret_id, &why) ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "strconv.ParseUint: parsing \"%s\": %s", text,
                     why);
@@ -67,7 +67,7 @@ static void moved_protobuf(const struct ctl *ctl, const void *result)
     ctl_show_protobuf(ctl, ((const struct moved *)result)->response);
 }
 
-static const struct ctl_form moved_form = { {
+static const struct ctl_printer moved_printer = { {
     [CTL_SIMPLE] = moved_simple,
     [CTL_JSON] = moved_json,
     [CTL_PROTOBUF] = moved_protobuf,
@@ -79,7 +79,7 @@ static enum ctl_exit move_leader_run(struct ctl *ctl)
     struct ctl_error error = { 0 };
     Etcdserverpb__MoveLeaderRequest request = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
     uint64_t leader = 0;
-    if (!id_read(ctl, &request.targetid, &error) || !ctl_form_check(ctl, &moved_form, &error))
+    if (!id_read(ctl, &request.targetid, &error) || !ctl_printer_check(ctl, &moved_printer, &error))
         return ctl_report(ctl, &error);
     struct client *client = NULL;
     for (size_t i = 0; i < ctl->args.endpoint_count && !client; i++)
@@ -95,7 +95,7 @@ static enum ctl_exit move_leader_run(struct ctl *ctl)
     client_close(client);
     if (!ok)
         return ctl_report(ctl, &error);
-    ctl_show(ctl, &moved_form,
+    ctl_show(ctl, &moved_printer,
              &(struct moved){ .from = leader, .to = request.targetid, .response = response });
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;

@@ -2,7 +2,7 @@
 
 #include "base/number.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/etcd/kv_form.h"
+#include "tools/ctl/etcd/kv_printer.h"
 #include "tools/ctl/etcd/requests.h"
 
 static const struct flag lease_flag =
@@ -49,7 +49,8 @@ static enum ctl_exit put_run(struct ctl *ctl)
     struct ctl_put_request put;
     uint8_t *input = NULL;
     ProtobufCMessage *response = NULL;
-    bool ok = ctl_put_parse(&ctl->args, &put, &error) && ctl_form_check(ctl, &ctl_form_put, &error);
+    bool ok =
+        ctl_put_parse(&ctl->args, &put, &error) && ctl_printer_check(ctl, &ctl_printer_put, &error);
     if (ok && put.wants_input) {
         size_t size = 0;
         ok = ctl_read_all(ctl->in, &input, &size) && size > 0;
@@ -61,7 +62,7 @@ static enum ctl_exit put_run(struct ctl *ctl)
     free(input);
     if (!ok)
         return ctl_report(ctl, &error);
-    ctl_show(ctl, &ctl_form_put, response);
+    ctl_show(ctl, &ctl_printer_put, response);
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }

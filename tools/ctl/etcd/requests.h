@@ -40,8 +40,8 @@ bool ctl_range_parse(const struct ctl_args *args, bool prefix, bool from_key,
                      uint8_t **ret_owned, struct ctl_error *ret_error) MUST_USE;
 
 /* Parses a member ID, or looks it up by name. */
-bool ctl_member_read(const struct ctl *ctl, const char *text, uint64_t *ret_id,
-                     struct ctl_error *ret_error) MUST_USE;
+bool ctl_member_resolve(const struct ctl *ctl, const char *text, uint64_t *ret_id,
+                        struct ctl_error *ret_error) MUST_USE;
 
 /* Computes the range end that covers all keys with `prefix`. ret_end must hold prefix.size + 1
  * bytes. */

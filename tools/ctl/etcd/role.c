@@ -22,7 +22,7 @@ static bool add_fill(const struct ctl *ctl, void *request, struct ctl_error *ret
 
 static const struct ctl_call add = {
     .method = &client_auth_role_add,
-    .form = &ctl_form_success,
+    .printer = &ctl_printer_success,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "role add command requires role name as its argument",
@@ -39,7 +39,7 @@ static bool delete_fill(const struct ctl *ctl, void *request, struct ctl_error *
 
 static const struct ctl_call deletion = {
     .method = &client_auth_role_delete,
-    .form = &ctl_form_success,
+    .printer = &ctl_printer_success,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "role delete command requires role name as its argument",
@@ -68,11 +68,11 @@ static void list_fields(const struct ctl *ctl, const void *result)
     fputc('\n', ctl->out);
 }
 
-static const struct ctl_form list_form = CTL_MESSAGE_FORM(list_simple, list_fields);
+static const struct ctl_printer list_printer = CTL_MESSAGE_PRINTER(list_simple, list_fields);
 
 static const struct ctl_call list = {
     .method = &client_auth_role_list,
-    .form = &list_form,
+    .printer = &list_printer,
     .usage_error = "role list command requires no arguments",
 };
 
@@ -144,7 +144,7 @@ static void get_fields(const struct ctl *ctl, const void *result)
     }
 }
 
-static const struct ctl_form get_form = CTL_MESSAGE_FORM(get_simple, get_fields);
+static const struct ctl_printer get_printer = CTL_MESSAGE_PRINTER(get_simple, get_fields);
 
 static bool get_fill(const struct ctl *ctl, void *request, struct ctl_error *ret_error)
 {
@@ -155,7 +155,7 @@ static bool get_fill(const struct ctl *ctl, void *request, struct ctl_error *ret
 
 static const struct ctl_call get = {
     .method = &client_auth_role_get,
-    .form = &get_form,
+    .printer = &get_printer,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "role get command requires role name as its argument",
@@ -212,7 +212,7 @@ static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *r
 
 static const struct ctl_call grant = {
     .method = &client_auth_role_grant_permission,
-    .form = &ctl_form_success,
+    .printer = &ctl_printer_success,
     .argument_min = 3,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
     .usage_error =
@@ -249,11 +249,12 @@ static void revoke_simple(const struct ctl *ctl, const void *result)
     fprintf(ctl->out, " is revoked from role %s\n", ctl_argument(ctl, 0));
 }
 
-static const struct ctl_form revoke_form = CTL_MESSAGE_FORM(revoke_simple, ctl_show_fields_header);
+static const struct ctl_printer revoke_printer =
+    CTL_MESSAGE_PRINTER(revoke_simple, ctl_show_fields_header);
 
 static const struct ctl_call revoke = {
     .method = &client_auth_role_revoke_permission,
-    .form = &revoke_form,
+    .printer = &revoke_printer,
     .argument_min = 2,
     .argument_max = CTL_ARGUMENT_COUNT_MAX,
     .usage_error =

@@ -18,7 +18,7 @@ static const struct flag rev_flag =
 
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
 
-/* ---- forms; etcdutl prints all fields, including zeros ---- */
+/* ---- printers; etcdutl prints all fields, including zeros ---- */
 
 static struct ctl_rows status_rows(const struct etcd_status *status)
 {
@@ -64,7 +64,7 @@ static void status_fields(const struct ctl *ctl, const void *result)
     fprintf(ctl->out, "\"Version\" : %s\n", s->version);
 }
 
-static const struct ctl_form status_form = { {
+static const struct ctl_printer status_printer = { {
     [CTL_SIMPLE] = status_simple,
     [CTL_JSON] = status_json,
     [CTL_FIELDS] = status_fields,
@@ -107,7 +107,7 @@ static void hash_fields(const struct ctl *ctl, const void *result)
     ctl_field_i64(ctl, "Compact revision", h->compact_revision);
 }
 
-static const struct ctl_form hash_form = { {
+static const struct ctl_printer hash_printer = { {
     [CTL_SIMPLE] = hash_simple,
     [CTL_JSON] = hash_json,
     [CTL_FIELDS] = hash_fields,
@@ -125,13 +125,13 @@ static bool file_fail(const struct ctl *ctl, const struct etcd_file *file, enum 
 }
 
 /* Opens the file named by the only argument. The caller closes *ret_fd. */
-static bool file_open(const struct ctl *ctl, const struct ctl_form *form, struct etcd_file *file,
-                      int *ret_fd, struct ctl_error *ret_error)
+static bool file_open(const struct ctl *ctl, const struct ctl_printer *printer,
+                      struct etcd_file *file, int *ret_fd, struct ctl_error *ret_error)
 {
     if (ctl->args.argument_count != 1)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s requires exactly one argument",
                         ctl->args.command->name);
-    if (!ctl_form_check(ctl, form, ret_error))
+    if (!ctl_printer_check(ctl, printer, ret_error))
         return false;
     int fd = open(ctl_argument(ctl, 0), O_RDONLY | O_CLOEXEC);
     if (fd < 0)
@@ -152,7 +152,7 @@ static enum ctl_exit status_run(struct ctl *ctl)
     struct etcd_file file;
     struct etcd_status status;
     int fd;
-    if (!file_open(ctl, &status_form, &file, &fd, &error))
+    if (!file_open(ctl, &status_printer, &file, &fd, &error))
         return ctl_report(ctl, &error);
     enum bolt_err err = etcd_status_read(&file, &status);
     close(fd);
@@ -160,7 +160,7 @@ static enum ctl_exit status_run(struct ctl *ctl)
         file_fail(ctl, &file, err, &error);
         return ctl_report(ctl, &error);
     }
-    ctl_show(ctl, &status_form, &status);
+    ctl_show(ctl, &status_printer, &status);
     return CTL_EXIT_SUCCESS;
 }
 
@@ -170,7 +170,7 @@ static enum ctl_exit hash_run(struct ctl *ctl)
     struct etcd_file file;
     struct etcd_hash_kv hash;
     int fd;
-    if (!file_open(ctl, &hash_form, &file, &fd, &error))
+    if (!file_open(ctl, &hash_printer, &file, &fd, &error))
         return ctl_report(ctl, &error);
     enum bolt_err err = etcd_hash_kv_read(&file, ctl_flag_int(&ctl->args, &rev_flag), &hash);
     close(fd);
@@ -178,7 +178,7 @@ static enum ctl_exit hash_run(struct ctl *ctl)
         file_fail(ctl, &file, err, &error);
         return ctl_report(ctl, &error);
     }
-    ctl_show(ctl, &hash_form, &hash);
+    ctl_show(ctl, &hash_printer, &hash);
     return CTL_EXIT_SUCCESS;
 }
 

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "tools/ctl/commands.h"
-#include "tools/ctl/etcd/kv_form.h"
+#include "tools/ctl/etcd/kv_printer.h"
 #include "tools/ctl/etcd/txn_parse.h"
 
 static const struct flag interactive_flag =
@@ -77,7 +77,7 @@ static enum ctl_exit run_txn(struct ctl *ctl)
     if (ctl->args.argument_count != 0)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "txn command does not accept argument");
     ctl_txn_init(&txn);
-    bool ok = ctl_form_check(ctl, &ctl_form_txn, &error) && txn_read(ctl, &txn, &error);
+    bool ok = ctl_printer_check(ctl, &ctl_printer_txn, &error) && txn_read(ctl, &txn, &error);
     request.compare = txn.compares;
     request.n_compare = txn.compare_count;
     request.success = txn.success.items;
@@ -88,7 +88,7 @@ static enum ctl_exit run_txn(struct ctl *ctl)
     ctl_txn_done(&txn);
     if (!ok)
         return ctl_report(ctl, &error);
-    ctl_show(ctl, &ctl_form_txn, response);
+    ctl_show(ctl, &ctl_printer_txn, response);
     protobuf_c_message_free_unpacked(response, NULL);
     return CTL_EXIT_SUCCESS;
 }

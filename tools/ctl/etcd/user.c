@@ -25,7 +25,7 @@ static char new_password[CTL_PASSWORD_BYTES_MAX];
 static bool password_get(const struct ctl *ctl, const char *user, struct ctl_error *ret_error)
 {
     if (ctl_flag_bool(&ctl->args, &interactive_flag))
-        return ctl_password_choose(user, new_password, ret_error);
+        return ctl_password_new(user, new_password, ret_error);
     ctl_password_read(ctl->in, new_password);
     return true;
 }
@@ -79,11 +79,12 @@ static void add_simple(const struct ctl *ctl, const void *result)
     fprintf(ctl->out, "User %s created\n", new_user);
 }
 
-static const struct ctl_form add_form = CTL_MESSAGE_FORM(add_simple, ctl_show_fields_header);
+static const struct ctl_printer add_printer =
+    CTL_MESSAGE_PRINTER(add_simple, ctl_show_fields_header);
 
 static const struct ctl_call add = {
     .method = &client_auth_user_add,
-    .form = &add_form,
+    .printer = &add_printer,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "user add command requires user name as its argument",
@@ -102,7 +103,7 @@ static bool passwd_fill(const struct ctl *ctl, void *request, struct ctl_error *
 
 static const struct ctl_call passwd = {
     .method = &client_auth_user_change_password,
-    .form = &ctl_form_success,
+    .printer = &ctl_printer_success,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "user passwd command requires user name as its argument",
@@ -119,7 +120,7 @@ static bool delete_fill(const struct ctl *ctl, void *request, struct ctl_error *
 
 static const struct ctl_call deletion = {
     .method = &client_auth_user_delete,
-    .form = &ctl_form_success,
+    .printer = &ctl_printer_success,
     .argument_min = 1,
     .argument_max = 1,
     .usage_error = "user delete command requires user name as its argument",
@@ -138,7 +139,7 @@ static bool grant_fill(const struct ctl *ctl, void *request, struct ctl_error *r
 
 static const struct ctl_call grant = {
     .method = &client_auth_user_grant_role,
-    .form = &ctl_form_success,
+    .printer = &ctl_printer_success,
     .argument_min = 2,
     .argument_max = 2,
     .usage_error = "user grant command requires user name and role name as its argument",
@@ -157,7 +158,7 @@ static bool revoke_fill(const struct ctl *ctl, void *request, struct ctl_error *
 
 static const struct ctl_call revoke = {
     .method = &client_auth_user_revoke_role,
-    .form = &ctl_form_success,
+    .printer = &ctl_printer_success,
     .argument_min = 2,
     .argument_max = 2,
     .usage_error = "user revoke-role requires user name and role name as its argument",
@@ -176,7 +177,7 @@ static void get_simple(const struct ctl *ctl, const void *result)
     fputc('\n', ctl->out);
 }
 
-static const struct ctl_form get_form = CTL_MESSAGE_FORM(get_simple, NULL);
+static const struct ctl_printer get_printer = CTL_MESSAGE_PRINTER(get_simple, NULL);
 
 /* Prints the permissions of each of the user's roles. */
 static enum ctl_exit show_details(struct ctl *ctl, const Etcdserverpb__AuthUserGetResponse *user)
@@ -206,14 +207,14 @@ static enum ctl_exit get_run(struct ctl *ctl)
         ctl_fail(&error, CTL_EXIT_BAD_ARGS, "user get command requires user name as its argument");
     if (ok)
         request.name = pb_string(ctl_argument(ctl, 0));
-    if (!ok || !ctl_form_check(ctl, &get_form, &error) ||
+    if (!ok || !ctl_printer_check(ctl, &get_printer, &error) ||
         !ctl_call(ctl, &client_auth_user_get, &request.base, &response, &error))
         return ctl_report(ctl, &error);
     enum ctl_exit code = CTL_EXIT_SUCCESS;
     if (ctl_flag_bool(&ctl->args, &detail_flag))
         code = show_details(ctl, (const void *)response);
     else
-        ctl_show(ctl, &get_form, response);
+        ctl_show(ctl, &get_printer, response);
     protobuf_c_message_free_unpacked(response, NULL);
     return code;
 }
@@ -225,11 +226,11 @@ static void list_simple(const struct ctl *ctl, const void *result)
         fprintf(ctl->out, "%s\n", r->users[i]);
 }
 
-static const struct ctl_form list_form = CTL_MESSAGE_FORM(list_simple, NULL);
+static const struct ctl_printer list_printer = CTL_MESSAGE_PRINTER(list_simple, NULL);
 
 static const struct ctl_call list = {
     .method = &client_auth_user_list,
-    .form = &list_form,
+    .printer = &list_printer,
     .usage_error = "user list command requires no arguments",
 };
 

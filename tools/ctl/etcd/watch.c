@@ -10,7 +10,7 @@
 #include "tools/ctl/cli/program.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
-#include "tools/ctl/etcd/kv_form.h"
+#include "tools/ctl/etcd/kv_printer.h"
 #include "tools/ctl/etcd/requests.h"
 #include "tools/ctl/etcd/txn_parse.h"
 
@@ -89,7 +89,7 @@ static void watch_protobuf(const struct ctl *ctl, const void *result)
     ctl_show_protobuf(ctl, &shown);
 }
 
-static const struct ctl_form watch_form = { {
+static const struct ctl_printer watch_printer = { {
     [CTL_SIMPLE] = watch_simple,
     [CTL_JSON] = watch_json,
     [CTL_FIELDS] = watch_fields,
@@ -98,7 +98,7 @@ static const struct ctl_form watch_form = { {
 
 /* ---- one watch ---- */
 
-struct plan {
+struct spec {
     Etcdserverpb__WatchCreateRequest request;
     uint8_t *range_end; /* owned, may be NULL */
     struct slice program[CTL_ARGUMENT_COUNT_MAX];
@@ -107,20 +107,20 @@ struct plan {
 
 /* Parses [key] [range_end] [--] [program argument...]. Key and end may come from the
  * environment. */
-static bool plan_parse(const struct ctl_args *args, struct plan *ret_plan,
+static bool spec_parse(const struct ctl_args *args, struct spec *ret_spec,
                        struct ctl_error *ret_error)
 {
     const char *key = variable("ETCDCTL_WATCH_KEY");
     const char *end = variable("ETCDCTL_WATCH_RANGE_END");
     struct ctl_args keys = *args;
     bool has_program = args->dashes_at <= args->argument_count;
-    *ret_plan = (struct plan){ 0 };
+    *ret_spec = (struct spec){ 0 };
     if (has_program) {
         keys.argument_count = args->dashes_at;
-        ret_plan->program_count = args->argument_count - args->dashes_at;
-        memcpy(ret_plan->program, args->arguments + args->dashes_at,
-               ret_plan->program_count * sizeof args->arguments[0]);
-        if (ret_plan->program_count == 0)
+        ret_spec->program_count = args->argument_count - args->dashes_at;
+        memcpy(ret_spec->program, args->arguments + args->dashes_at,
+               ret_spec->program_count * sizeof args->arguments[0]);
+        if (ret_spec->program_count == 0)
             return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                             "bad number of arguments (found separator --, but no commands)");
     }
@@ -142,8 +142,8 @@ static bool plan_parse(const struct ctl_args *args, struct plan *ret_plan,
     request.prev_kv = ctl_flag_bool(args, &prev_kv_flag);
     request.progress_notify = ctl_flag_bool(args, &progress_notify_flag);
     bool ok = ctl_range_parse(&keys, ctl_flag_bool(args, &prefix_flag), false, &request.key,
-                              &request.range_end, &ret_plan->range_end, ret_error);
-    ret_plan->request = request;
+                              &request.range_end, &ret_spec->range_end, ret_error);
+    ret_spec->request = request;
     return ok;
 }
 
@@ -162,7 +162,7 @@ static char *variable_make(const char *name, struct slice value)
     return fclose(out) == 0 ? text : NULL;
 }
 
-static bool program_run(const struct ctl *ctl, const struct plan *plan, int64_t revision,
+static bool program_run(const struct ctl *ctl, const struct spec *spec, int64_t revision,
                         const Mvccpb__Event *event)
 {
     struct ctl_error error;
@@ -176,22 +176,22 @@ static bool program_run(const struct ctl *ctl, const struct plan *plan, int64_t 
         variable_make("ETCD_WATCH_VALUE", slice_of_pb(event->kv->value)),
         NULL,
     };
-    bool ok = ctl_program_run(plan->program, plan->program_count, variables, &error);
+    bool ok = ctl_program_run(spec->program, spec->program_count, variables, &error);
     for (size_t i = 1; i < 4; i++)
         free(variables[i]);
     if (ok)
         return true;
     fputs("command [", ctl->errors);
-    for (size_t i = 0; i < plan->program_count; i++) {
+    for (size_t i = 0; i < spec->program_count; i++) {
         fputs(i == 0 ? "" : " ", ctl->errors);
-        text_print_quoted(ctl->errors, plan->program[i]);
+        text_print_quoted(ctl->errors, spec->program[i]);
     }
     fprintf(ctl->errors, "] error (%s)\n", error.cause.message);
     return false;
 }
 
 /* Prints a response and runs the program for each event. Returns false if the program fails. */
-static bool response_show(const struct ctl *ctl, const struct plan *plan,
+static bool response_show(const struct ctl *ctl, const struct spec *spec,
                           const Etcdserverpb__WatchResponse *r)
 {
     bool is_progress = r->n_events == 0 && !r->canceled && r->compact_revision == 0;
@@ -201,16 +201,16 @@ static bool response_show(const struct ctl *ctl, const struct plan *plan,
                                          : r->cancel_reason);
     if (is_progress)
         fprintf(ctl->out, "progress notify: %" PRId64 "\n", r->header->revision);
-    ctl_show(ctl, &watch_form, r);
+    ctl_show(ctl, &watch_printer, r);
     fflush(ctl->out);
-    for (size_t i = 0; plan->program_count > 0 && i < r->n_events; i++) {
-        if (!program_run(ctl, plan, r->header->revision, r->events[i]))
+    for (size_t i = 0; spec->program_count > 0 && i < r->n_events; i++) {
+        if (!program_run(ctl, spec, r->header->revision, r->events[i]))
             return false;
     }
     return true;
 }
 
-static enum ctl_exit watch_one(struct ctl *ctl, struct plan *plan)
+static enum ctl_exit watch_one(struct ctl *ctl, struct spec *spec)
 {
     struct ctl_error error;
     struct client_error why;
@@ -218,10 +218,10 @@ static enum ctl_exit watch_one(struct ctl *ctl, struct plan *plan)
     Etcdserverpb__WatchResponse *response = NULL;
     if (!ctl_watcher_open(ctl, &watcher, &error))
         return ctl_report(ctl, &error);
-    bool ok = ctl_watcher_add(watcher, 1, &plan->request);
+    bool ok = ctl_watcher_add(watcher, 1, &spec->request);
     bool is_canceled = false;
     while (ok && !is_canceled && ctl_watcher_next(watcher, -1, &response, &why)) {
-        ok = response_show(ctl, plan, response);
+        ok = response_show(ctl, spec, response);
         is_canceled = response->canceled;
         protobuf_c_message_free_unpacked(&response->base, NULL);
     }
@@ -238,8 +238,8 @@ static enum ctl_exit watch_one(struct ctl *ctl, struct plan *plan)
 struct session {
     struct ctl *ctl;
     struct ctl_watcher *watcher;
-    struct plan *plans[CTL_WATCH_COUNT_MAX + 1];
-    int64_t plan_count;
+    struct spec *specs[CTL_WATCH_COUNT_MAX + 1];
+    int64_t spec_count;
     struct arena arena;  /* holds the words of the lines; the watches point to them */
     struct buffer input; /* an incomplete line */
 };
@@ -249,7 +249,7 @@ static bool line_watch(struct session *s, const struct slice *words, size_t coun
                        struct ctl_error *ret_error)
 {
     static struct ctl_args args;
-    struct plan *plan = arena_zalloc(&s->arena, sizeof *plan);
+    struct spec *spec = arena_zalloc(&s->arena, sizeof *spec);
     struct ctl_error why;
     if (count < 2 && variable("ETCDCTL_WATCH_KEY")[0] == '\0') {
         fprintf(s->ctl->errors, "Invalid command %s (command type or key is not provided)\n", line);
@@ -257,14 +257,14 @@ static bool line_watch(struct session *s, const struct slice *words, size_t coun
     }
     if (!ctl_parse(&args, ctl_commands, words, count, &why))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s", why.cause.message);
-    if (plan == NULL || s->plan_count == CTL_WATCH_COUNT_MAX)
+    if (spec == NULL || s->spec_count == CTL_WATCH_COUNT_MAX)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "too many watches");
-    if (!plan_parse(&args, plan, &why) ||
-        !ctl_watcher_add(s->watcher, s->plan_count + 1, &plan->request)) {
+    if (!spec_parse(&args, spec, &why) ||
+        !ctl_watcher_add(s->watcher, s->spec_count + 1, &spec->request)) {
         fprintf(s->ctl->errors, "Invalid command %s (%s)\n", line, why.cause.message);
         return true;
     }
-    s->plans[++s->plan_count] = plan;
+    s->specs[++s->spec_count] = spec;
     return true;
 }
 
@@ -307,10 +307,10 @@ static bool input_run(struct session *s, struct ctl_error *ret_error)
 
 static bool interactive_show(struct session *s, const Etcdserverpb__WatchResponse *r)
 {
-    if (r->watch_id >= 1 && r->watch_id <= s->plan_count)
-        return response_show(s->ctl, s->plans[r->watch_id], r);
-    for (int64_t i = 1; i <= s->plan_count; i++) { /* progress applies to all watches */
-        if (!response_show(s->ctl, s->plans[i], r))
+    if (r->watch_id >= 1 && r->watch_id <= s->spec_count)
+        return response_show(s->ctl, s->specs[r->watch_id], r);
+    for (int64_t i = 1; i <= s->spec_count; i++) { /* progress applies to all watches */
+        if (!response_show(s->ctl, s->specs[i], r))
             return false;
     }
     return true;
@@ -338,8 +338,8 @@ static enum ctl_exit watch_interactive(struct ctl *ctl)
             protobuf_c_message_free_unpacked(&response->base, NULL);
     }
     ctl_watcher_close(s.watcher);
-    for (int64_t i = 1; i <= s.plan_count; i++)
-        free(s.plans[i]->range_end);
+    for (int64_t i = 1; i <= s.spec_count; i++)
+        free(s.specs[i]->range_end);
     buffer_done(&s.input);
     arena_done(&s.arena);
     return error.code == CTL_EXIT_SUCCESS ? CTL_EXIT_ERROR : ctl_report(ctl, &error);
@@ -348,18 +348,18 @@ static enum ctl_exit watch_interactive(struct ctl *ctl)
 static enum ctl_exit watch_run(struct ctl *ctl)
 {
     struct ctl_error error;
-    struct plan plan = { 0 };
+    struct spec spec = { 0 };
     const char *end = variable("ETCDCTL_WATCH_RANGE_END");
     bool ok = variable("ETCDCTL_WATCH_KEY")[0] != '\0' || end[0] == '\0' ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
                        "ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=\"%s\"", end);
-    ok = ok && ctl_form_check(ctl, &watch_form, &error);
+    ok = ok && ctl_printer_check(ctl, &watch_printer, &error);
     if (ok && ctl_flag_bool(&ctl->args, &interactive_flag))
         return watch_interactive(ctl);
-    if (!ok || !plan_parse(&ctl->args, &plan, &error))
+    if (!ok || !spec_parse(&ctl->args, &spec, &error))
         return ctl_report(ctl, &error);
-    enum ctl_exit code = watch_one(ctl, &plan);
-    free(plan.range_end);
+    enum ctl_exit code = watch_one(ctl, &spec);
+    free(spec.range_end);
     return code;
 }
 

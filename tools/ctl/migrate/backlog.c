@@ -122,7 +122,7 @@ static bool round_run(struct migration *m, struct round *round,
                       const Etcdserverpb__WatchCreateRequest *all, struct ctl_error *ret_error)
 {
     struct ctl_watcher *watcher = NULL;
-    bool ok = ctl_watcher_open(&m->source_run, &watcher, ret_error);
+    bool ok = ctl_watcher_open(&m->source_ctl, &watcher, ret_error);
     for (size_t i = 0; i < round->count && ok; i++) {
         Etcdserverpb__WatchCreateRequest request = *all;
         request.start_revision = m->revision + 1 + (int64_t)i * SECTION;

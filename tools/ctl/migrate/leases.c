@@ -151,12 +151,10 @@ static bool leases_list(struct migration *m, struct client *client,
 static void lease_revoke(struct migration *m, int64_t id)
 {
     struct client_error why;
-    ProtobufCMessage *response = NULL;
     Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     request.id = id;
-    /* If this fails, the lease still expires, since it is no longer renewed. */
-    if (client_call(m->target, &client_lease_revoke, &request.base, &response, &why))
-        protobuf_c_message_free_unpacked(response, NULL);
+    IGNORE(client_call(m->target, &client_lease_revoke, &request.base, NULL, &why),
+           "the lease still expires, since it is no longer renewed");
 }
 
 /* Revokes the leases that the source no longer has. The target must have reached the list's

@@ -24,9 +24,9 @@ static const struct flag force_flag =
 
 enum {
     TICK_S = 1,
-    COMPARE_MS = 200,   /* per tick */
-    EAGER_MS = 50,      /* between polls for changes, while a cutover waits for the comparison */
-    BEHIND_MAX = 10000, /* revisions; comparison pauses while the lag is larger */
+    COMPARE_MS = 200,     /* per tick */
+    IDLE_COMPARE_MS = 50, /* between polls for changes, while a cutover waits */
+    LAG_MAX = 10000,      /* revisions; comparison pauses while the lag is larger */
     CHANGES_BYTES_MAX = 512 << 20,
 };
 
@@ -43,24 +43,24 @@ bool migrate_should_retry(struct migration *m, const struct client_error *why)
     return true;
 }
 
-bool migrate_call(struct migration *m, struct client *of, const struct client_method *method,
+bool migrate_call(struct migration *m, struct client *client, const struct client_method *method,
                   const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                   struct client_error *ret_why)
 {
     struct client_method retryable = *method;
     retryable.reads_only = true; /* lets the client back off and try all endpoints */
-    while (!client_call(of, &retryable, request, ret_response, ret_why)) {
+    while (!client_call(client, &retryable, request, ret_response, ret_why)) {
         if (!migrate_should_retry(m, ret_why))
             return false;
     }
     return true;
 }
 
-bool migrate_revision_get(struct migration *m, struct client *of, int64_t *ret_revision,
+bool migrate_revision_get(struct migration *m, struct client *client, int64_t *ret_revision,
                           struct ctl_error *ret_error)
 {
     struct client_error why;
-    while (!ctl_revision_get(of, ret_revision, &why)) {
+    while (!ctl_revision_get(client, ret_revision, &why)) {
         if (migrate_should_retry(m, &why))
             continue;
         ctl_error_of_call(&why, ret_error);
@@ -73,11 +73,11 @@ bool migrate_revision_get(struct migration *m, struct client *of, int64_t *ret_r
 
 /* Chooses the alarm that stops writes: MOVED for Holdfast, or NOSPACE for etcd, which would crash
  * on MOVED. */
-static bool stop_choose(struct migration *m, struct ctl_error *ret_error)
+static bool alarm_choose(struct migration *m, struct ctl_error *ret_error)
 {
     struct client_error why;
     Holdfastpb__ClusterStateResponse *state = NULL;
-    m->stop = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
+    m->stop_alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
     while (!ctl_state_read(m->source, &state, &why)) {
         if (why.code == GRPC_UNIMPLEMENTED)
             return true;
@@ -86,7 +86,7 @@ static bool stop_choose(struct migration *m, struct ctl_error *ret_error)
         ctl_error_of_call(&why, ret_error);
         return false;
     }
-    m->stop = ETCDSERVERPB__ALARM_TYPE__MOVED;
+    m->stop_alarm = ETCDSERVERPB__ALARM_TYPE__MOVED;
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return true;
 }
@@ -95,10 +95,10 @@ static bool stop_choose(struct migration *m, struct ctl_error *ret_error)
 static bool writes_stop(struct migration *m, int64_t *ret_revision, struct ctl_error *ret_error)
 {
     struct client_error why;
-    if (!stop_choose(m, ret_error))
+    if (!alarm_choose(m, ret_error))
         return false;
     ctl_writes_stop_announce(m->ctl);
-    while (!ctl_writes_stop(m->source, m->stop, ret_revision, &why)) {
+    while (!ctl_writes_stop(m->source, m->stop_alarm, ret_revision, &why)) {
         if (migrate_should_retry(m, &why))
             continue;
         ctl_error_of_call(&why, ret_error);
@@ -121,7 +121,7 @@ static void print_cutover(const struct migration *m, uint64_t start_ms)
             "    holdfastctl --endpoints %s alarm disarm\n"
             "    holdfastctl --endpoints %s migrate --from %.*s --take-over\n",
             m->revision, clock_now_ms() - start_ms,
-            m->stop == ETCDSERVERPB__ALARM_TYPE__MOVED
+            m->stop_alarm == ETCDSERVERPB__ALARM_TYPE__MOVED
                 ? "writes"
                 : "puts; deletes there are no longer replicated",
             source, source, (int)target[0].size, (const char *)target[0].data);
@@ -151,7 +151,7 @@ static bool wants_cutover(const struct migration *m)
 
 static bool compare(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
 {
-    if (m->source_revision - m->revision < BEHIND_MAX &&
+    if (m->source_revision - m->revision < LAG_MAX &&
         !migrate_compare_step(m, budget_ms, ret_error))
         return false;
     if (m->compare.different == 0 || !wants_cutover(m))
@@ -174,16 +174,16 @@ bool migrate_tick(struct migration *m, struct ctl_error *ret_error)
 }
 
 /* Returns true while a cutover waits for the first comparison, which then gets all idle time. */
-static bool is_eager(const struct migration *m)
+static bool awaits_compare(const struct migration *m)
 {
-    return wants_cutover(m) && m->compare.passes == 0 &&
-           m->source_revision - m->revision < BEHIND_MAX;
+    return wants_cutover(m) && m->compare.passes == 0 && m->source_revision - m->revision < LAG_MAX;
 }
 
 /* Runs when no change is pending at the source. */
 static bool on_idle(struct migration *m, struct ctl_error *ret_error)
 {
-    return migrate_changes_send(m, ret_error) && (!is_eager(m) || compare(m, EAGER_MS, ret_error));
+    return migrate_changes_send(m, ret_error) &&
+           (!awaits_compare(m) || compare(m, IDLE_COMPARE_MS, ret_error));
 }
 
 bool migrate_watch_canceled(const Etcdserverpb__WatchResponse *r, struct ctl_error *ret_error)
@@ -205,7 +205,7 @@ static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_
     for (;;) {
         struct client_error why;
         Etcdserverpb__WatchResponse *r = NULL;
-        bool is_read = m->changes.count > 0 || is_eager(m)
+        bool is_read = m->changes.count > 0 || awaits_compare(m)
                            ? ctl_watcher_next_now(watcher, &r, &why)
                            : ctl_watcher_next(watcher, m->timer, &r, &why);
         if (!is_read) {
@@ -241,9 +241,9 @@ static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_
 static bool migration_open(struct migration *m, struct ctl_error *ret_error)
 {
     struct ctl *ctl = m->ctl;
-    const struct ctl_args *source_args = &m->source_run.args;
-    return ctl_source_of(ctl, &m->source_run, ret_error) &&
-           ctl_client_open(&m->source_run, source_args->endpoints, source_args->endpoint_count,
+    const struct ctl_args *source_args = &m->source_ctl.args;
+    return ctl_source_of(ctl, &m->source_ctl, ret_error) &&
+           ctl_client_open(&m->source_ctl, source_args->endpoints, source_args->endpoint_count,
                            &m->source, ret_error) &&
            ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &m->target,
                            ret_error) &&
@@ -269,7 +269,7 @@ static bool migration_run(struct migration *m, struct ctl_error *ret_error)
     if (!ok)
         ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot create a timer: %s", strerror(errno));
     ok = ok && migrate_backlog_replay(m, &all, ret_error) &&
-         ctl_watcher_open(&m->source_run, &watcher, ret_error);
+         ctl_watcher_open(&m->source_ctl, &watcher, ret_error);
     all.start_revision = m->revision + 1;
     ok = ok && ctl_watcher_add(watcher, 1, &all) && follow(m, watcher, ret_error);
     ctl_watcher_close(watcher);

@@ -55,13 +55,13 @@ struct migrate_compare {
 
 struct migration {
     struct ctl *ctl;
-    struct ctl source_run; /* a copy with the source's endpoints and credentials */
+    struct ctl source_ctl; /* a copy with the source's endpoints and credentials */
     struct client *source;
     struct client *target;
-    int64_t revision;             /* of the target, which has all changes up to it */
-    int64_t source_revision;      /* as last observed */
-    int timer;                    /* readable once a second */
-    Etcdserverpb__AlarmType stop; /* the alarm that stops writes to the source */
+    int64_t revision;                   /* of the target, which has all changes up to it */
+    int64_t source_revision;            /* as last observed */
+    int timer;                          /* readable once a second */
+    Etcdserverpb__AlarmType stop_alarm; /* stops writes to the source */
     struct migrate_changes changes;
     struct migrate_leases leases;
     struct migrate_compare compare;
@@ -69,12 +69,12 @@ struct migration {
 
 /* Like client_call, but retries while the cluster is unreachable, so the request may execute
  * twice. */
-bool migrate_call(struct migration *m, struct client *of, const struct client_method *method,
+bool migrate_call(struct migration *m, struct client *client, const struct client_method *method,
                   const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                   struct client_error *ret_why) MUST_USE;
 /* Returns true if the error is transient, after printing it and renewing the leases. */
 bool migrate_should_retry(struct migration *m, const struct client_error *why) MUST_USE;
-bool migrate_revision_get(struct migration *m, struct client *of, int64_t *ret_revision,
+bool migrate_revision_get(struct migration *m, struct client *client, int64_t *ret_revision,
                           struct ctl_error *ret_error) MUST_USE;
 
 /* Runs the once-per-second work, if it is due. */

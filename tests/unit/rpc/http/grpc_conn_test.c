@@ -635,7 +635,7 @@ Test(grpc_conn, slow_shutdown_lets_open_calls_finish)
     int32_t id =
         h2_client_call(c, &(struct h2_request){ .path = "/test.Echo/Stream" }, empty(), false);
     cr_assert(h2_client_wait_body(c, id, 5));
-    grpc_fixture_shut(server, 30 * 1000);
+    grpc_fixture_shutdown(server, 30 * 1000);
     cr_assert(h2_client_wait_end(idle), "an idle connection closes immediately");
     const char *debug;
     cr_assert_eq(h2_client_goaway(idle, &debug), NGHTTP2_NO_ERROR);
@@ -660,7 +660,7 @@ Test(grpc_conn, shutdown_ends_at_the_deadline)
     cr_assert(h2_client_flush(c));
     cr_assert(grpc_fixture_await(server, one_call_open));
     int half_open = h2_client_socket(grpc_fixture_addr(server));
-    grpc_fixture_shut(server, 50);
+    grpc_fixture_shutdown(server, 50);
     cr_assert(h2_client_wait_end(c));
     uint64_t cancels;
     struct grpc_counters counters = grpc_fixture_close(server, &cancels);

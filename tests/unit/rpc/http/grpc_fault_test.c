@@ -56,12 +56,12 @@ static void on_hold(void *owner, struct grpc_call *call, struct slice message)
 static void on_outer(void *owner, struct grpc_call *call, struct slice message)
 {
     struct node *n = owner;
-    struct grpc_local inner;
+    struct grpc_local nested;
     (void)message;
-    cr_assert(grpc_local_open_within(&inner, call, slice_of_text("/t.T/Hold"), NULL, NULL));
-    grpc_local_start(&inner);
+    cr_assert(grpc_local_open_nested(&nested, call, slice_of_text("/t.T/Hold"), NULL, NULL));
+    grpc_local_start(&nested);
     cr_expect_eq(grpc_server_usage(n->server).request_bytes, 0, "not charged while it runs");
-    grpc_local_close(&inner);
+    grpc_local_close(&nested);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 
@@ -263,13 +263,13 @@ Test(grpc_fault, handshakes_time_out_after_ten_seconds)
     int preface_only = fake_net_connect(&n.net);
     int established = fake_net_connect(&n.net);
     cr_assert_geq(established, 0);
-    fake_net_bytes(&n.net, half, slice_of(preface, 20));
-    fake_net_bytes(&n.net, preface_only, slice_of(preface, sizeof preface - 1));
+    fake_net_deliver(&n.net, half, slice_of(preface, 20));
+    fake_net_deliver(&n.net, preface_only, slice_of(preface, sizeof preface - 1));
     struct recording r;
     recording_open(&r);
     cr_assert_eq(nghttp2_session_send(r.ng), 0);
     nghttp2_session_del(r.ng);
-    fake_net_bytes(&n.net, established, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, established, slice_of(r.bytes, r.size));
     node_turn(&n);
     node_advance(&n, CONN_HANDSHAKE_MS - 1);
     cr_assert_eq(counters(&n)->connections.open, 4);
@@ -290,7 +290,7 @@ Test(grpc_fault, idle_sessions_stay_open_while_they_ack_pings)
     cr_assert_eq(nghttp2_session_send(r.ng), 0);
     nghttp2_session_del(r.ng);
     int fd = fake_net_connect(&n.net);
-    fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     node_turn(&n);
     static const uint8_t pong[17] = { 0, 0, 8, 6, 1 };
     for (int i = 0; i < 10; i++) {
@@ -298,7 +298,7 @@ Test(grpc_fault, idle_sessions_stay_open_while_they_ack_pings)
         node_advance(&n, 60 * 1000);
         cr_assert_eq(n.net.streams[fd].out_size, before + 17, "a ping");
         node_advance(&n, 15 * 1000);
-        fake_net_bytes(&n.net, fd, slice_of(pong, sizeof pong));
+        fake_net_deliver(&n.net, fd, slice_of(pong, sizeof pong));
         node_turn(&n);
     }
     node_advance(&n, 60 * 1000);
@@ -320,13 +320,13 @@ Test(grpc_fault, no_call_starts_after_the_final_goaway)
     recording_open(&r);
     record_call(&r, "/t.T/Hold", slice_of("\0\0\0\0", 5));
     int fd = fake_net_connect(&n.net);
-    fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     node_turn(&n);
     grpc_server_close(n.server, 1000, on_closed, &n);
     r.size = 0;
     record_call(&r, "/t.T/Hold", slice_of("\0\0\0\0", 5));
     nghttp2_session_del(r.ng);
-    fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     cr_assert_eq(counters(&n)->calls_refused, 1);
     node_turn(&n);
     node_advance(&n, 2000);
@@ -345,7 +345,7 @@ Test(grpc_fault, nested_call_does_not_affect_the_outer_call)
     record_call(&r, "/t.T/Outer", slice_of("\0\0\0\0\3abc", 8));
     nghttp2_session_del(r.ng);
     int fd = fake_net_connect(&n.net);
-    fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     node_turn(&n);
     cr_expect_eq(grpc_server_method_counters(n.server)[3].finished[GRPC_OK], 1);
     node_close(&n);
@@ -358,7 +358,7 @@ static size_t calls_until_paused(struct node *n, struct recording *r, int fd)
     for (size_t taken = 0; taken < 50; taken++) {
         r->size = 0;
         record_call(r, "/t.T/Big", slice_of("\0\0\0\0", 5));
-        if (!fake_net_bytes(&n->net, fd, slice_of(r->bytes, r->size)))
+        if (!fake_net_deliver(&n->net, fd, slice_of(r->bytes, r->size)))
             return taken;
         node_turn(n);
     }
@@ -376,7 +376,7 @@ static size_t big_calls(struct node *n, struct recording *r, int *ret_fd)
     cr_assert_eq(nghttp2_session_set_local_window_size(r->ng, NGHTTP2_FLAG_NONE, 0, 1 << 24), 0);
     cr_assert_eq(nghttp2_session_send(r->ng), 0);
     *ret_fd = fake_net_connect(&n->net);
-    fake_net_bytes(&n->net, *ret_fd, slice_of(r->bytes, r->size));
+    fake_net_deliver(&n->net, *ret_fd, slice_of(r->bytes, r->size));
     node_turn(n);
     return calls_until_paused(n, r, *ret_fd);
 }
@@ -394,9 +394,9 @@ Test(grpc_fault, small_responses_are_limited_too)
     record_call(&r, "/t.T/Pieces", slice_of("\0\0\0\0", 5));
     nghttp2_session_del(r.ng);
     int fd = fake_net_connect(&n.net);
-    fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     for (int i = 0; i < 200; i++) {
-        cr_assert(fake_net_bytes(&n.net, fd, slice_of(chunk, sizeof chunk)));
+        cr_assert(fake_net_deliver(&n.net, fd, slice_of(chunk, sizeof chunk)));
         node_turn(&n);
         cr_assert_leq(grpc_server_usage(n.server).response_bytes, 1 << 20);
     }
@@ -415,13 +415,13 @@ Test(grpc_fault, reading_pauses_while_too_many_resets_are_queued)
     cr_assert_eq(nghttp2_session_send(r.ng), 0);
     nghttp2_session_del(r.ng);
     int fd = fake_net_connect(&n.net);
-    fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     node_turn(&n);
     uint32_t id = 1;
     for (bool is_read = true; is_read; id += 2) {
         uint8_t headers[] = { 0, 0, 1, 1, 5, 0, 0, (uint8_t)(id >> 8), (uint8_t)id, 0x82 };
         cr_assert_lt(id, 10000, "reading never paused");
-        is_read = fake_net_bytes(&n.net, fd, slice_of(headers, sizeof headers));
+        is_read = fake_net_deliver(&n.net, fd, slice_of(headers, sizeof headers));
         node_turn(&n);
     }
     node_close(&n);
@@ -457,7 +457,7 @@ Test(grpc_fault, reading_resumes)
         node_turn(&n);
         node_turn(&n);
         cr_assert_eq(counters(&n)->calls_open, 0);
-        cr_assert(fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size)), "the unread request");
+        cr_assert(fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size)), "the unread request");
         node_turn(&n);
         taken += 1 + calls_until_paused(&n, &r, fd);
     }
@@ -483,13 +483,13 @@ Test(grpc_fault, a_slow_client_is_not_stalled)
         record_call(&r, "/t.T/Big", slice_of("\0\0\0\0", 5));
     nghttp2_session_del(r.ng);
     int fd = fake_net_connect(&n.net);
-    fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     node_turn(&n);
     static const uint8_t more[13] = { 0, 0, 4, NGHTTP2_WINDOW_UPDATE, 0, 0, 0, 0, 0, 0, 0, 0, 50 };
     for (int i = 0; i < 6; i++) {
         node_advance(&n, 4000);
         size_t before = n.net.streams[fd].out_size;
-        cr_assert(fake_net_bytes(&n.net, fd, slice_of(more, sizeof more)), "round %d", i);
+        cr_assert(fake_net_deliver(&n.net, fd, slice_of(more, sizeof more)), "round %d", i);
         node_turn(&n);
         cr_assert_gt(n.net.streams[fd].out_size, before);
     }
@@ -516,10 +516,10 @@ Test(grpc_fault, a_complete_message_outlives_its_receive_buffer)
     cr_assert_eq(data_frame[4], NGHTTP2_FLAG_END_STREAM);
     data_frame[4] = 0;
     int fd = fake_net_connect(&n.net);
-    fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     node_turn(&n);
     static const uint8_t end[9] = { 0, 0, 0, NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, 0, 0, 0, 1 };
-    fake_net_bytes(&n.net, fd, slice_of(end, sizeof end));
+    fake_net_deliver(&n.net, fd, slice_of(end, sizeof end));
     node_turn(&n);
     const struct fake_stream *s = &n.net.streams[fd];
     cr_assert(memmem(s->out, s->out_size, text.data, text.size), "the echo");
@@ -540,12 +540,12 @@ Test(grpc_fault, any_io_failure_is_cleaned_up)
         n.net.fail_at = at;
         int fd = fake_net_connect(&n.net);
         if (fd >= 0)
-            fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+            fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
         node_turn(&n);
         survived = n.net.fail_at != 0; /* the fault was never reached */
         n.net.fail_at = 0;
         if (fd >= 0)
-            fake_net_end(&n.net, fd);
+            fake_net_eof(&n.net, fd);
         node_turn(&n);
         cr_assert_eq(counters(&n)->connections.open, 0, "operation %lu", (unsigned long)at);
         cr_assert_eq(counters(&n)->calls_open, 0, "operation %lu", (unsigned long)at);
@@ -576,14 +576,14 @@ static void session_feed(struct node *n, struct prng *p, struct slice bytes)
         size_t chunk = 1 + (size_t)prng_below(p, prng_below(p, 2) ? 64 : 16384);
         if (chunk > bytes.size)
             chunk = bytes.size;
-        reading = fake_net_bytes(&n->net, fd, slice_of(bytes.data, chunk));
+        reading = fake_net_deliver(&n->net, fd, slice_of(bytes.data, chunk));
         bytes = slice_of(bytes.data + chunk, bytes.size - chunk);
         if (prng_below(p, 3) == 0)
             node_turn(n);
     }
     node_turn(n);
     if (n->net.streams[fd].open)
-        fake_net_end(&n->net, fd);
+        fake_net_eof(&n->net, fd);
     node_turn(n);
     node_advance(n, CONN_LINGER_MS);
 }
@@ -637,7 +637,7 @@ static int begin_calls(struct node *n, struct recording *r, int count)
     nghttp2_session_del(r->ng);
     int fd = fake_net_connect(&n->net);
     cr_assert_geq(fd, 0);
-    fake_net_bytes(&n->net, fd, slice_of(r->bytes, r->size));
+    fake_net_deliver(&n->net, fd, slice_of(r->bytes, r->size));
     node_turn(n);
     return fd;
 }
@@ -690,7 +690,7 @@ Test(grpc_fault, hpack_bomb_closes_the_connection)
     nghttp2_session_del(r.ng);
     node_open(&n);
     int fd = fake_net_connect(&n.net);
-    fake_net_bytes(&n.net, fd, slice_of(r.bytes, r.size));
+    fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     node_turn(&n);
     cr_assert_eq(counters(&n)->connections.broken, 1);
     cr_assert_eq(counters(&n)->connections.open, 0);

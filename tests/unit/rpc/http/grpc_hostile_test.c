@@ -115,7 +115,7 @@ TestSuite(grpc_hostile, .init = setup, .fini = teardown);
 static struct client client_open(void)
 {
     struct client c = { .fd = fake_net_connect(&net) };
-    fake_net_bytes(&net, c.fd, BYTES(NGHTTP2_CLIENT_MAGIC "\0\0\0\4\0\0\0\0\0"));
+    fake_net_deliver(&net, c.fd, BYTES(NGHTTP2_CLIENT_MAGIC "\0\0\0\4\0\0\0\0\0"));
     advance(0);
     return c;
 }
@@ -127,7 +127,7 @@ static void send_frame(const struct client *c, uint8_t type, uint8_t flags, stru
     frame[4] = flags;
     put_be32(frame + 5, c->stream);
     memcpy(frame + 9, payload.data, payload.size);
-    fake_net_bytes(&net, c->fd, slice_of(frame, 9 + payload.size));
+    fake_net_deliver(&net, c->fd, slice_of(frame, 9 + payload.size));
     advance(0);
 }
 
@@ -243,7 +243,7 @@ Test(grpc_hostile, a_large_token_may_be_used_at_any_rate)
 Test(grpc_hostile, repeated_oversized_header_lists_close_the_connection)
 {
     struct client c = client_with_token();
-    for (int i = 0; i <= HTTP2_LONG_LISTS_MAX; i++) {
+    for (int i = 0; i <= HTTP2_OVERSIZED_LISTS_MAX; i++) {
         cr_assert_eq(counters->connections.broken, 0);
         begin(&c, BYTES(FIELDS("U") TEN_TOKENS));
     }
@@ -299,7 +299,7 @@ Test(grpc_hostile, trickled_bytes_do_not_count_as_progress)
     struct client c = client_open();
     begin(&c, BYTES(FIELDS("U")));
     send_frame(&c, NGHTTP2_DATA, 0, BYTES("\0\0\1\0\0"));
-    send_slowly(&c, slice_of(zeros, GRPC_UPLOAD_STEP_BYTES));
+    send_slowly(&c, slice_of(zeros, GRPC_PROGRESS_BYTES));
     cr_assert_eq(counters->calls_stalled, 0);
     send_slowly(&c, slice_of(zeros, 1));
     cr_assert_eq(counters->calls_stalled, 1);
@@ -333,7 +333,7 @@ Test(grpc_hostile, a_request_is_charged_for_its_decoded_size)
         request(&c, BYTES(FIELDS("D")), EMPTY);
     cr_assert_eq(served, 2);
     cr_assert_eq(counters->calls_refused, 1);
-    fake_net_end(&net, c.fd);
+    fake_net_eof(&net, c.fd);
     advance(0);
     cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
 }
@@ -362,7 +362,7 @@ Test(grpc_hostile, buffered_requests_that_complete_together_are_spread_over_turn
         ends[i][4] = NGHTTP2_FLAG_END_STREAM;
         ends[i][8] = (uint8_t)(2 * i + 1);
     }
-    cr_assert(fake_net_bytes(&net, c.fd, slice_of(ends, sizeof ends)));
+    cr_assert(fake_net_deliver(&net, c.fd, slice_of(ends, sizeof ends)));
     cr_assert_eq(served, 1);
     for (int i = 1; i < REQUESTS; i++)
         advance(0);
@@ -376,7 +376,7 @@ static void expect_one_message_at_a_time(int fd, struct slice frames, int count)
     ops = *net.io.ops;
     ops.now_us = slow_now_us;
     net.io.ops = &ops;
-    cr_assert(fake_net_bytes(&net, fd, frames));
+    cr_assert(fake_net_deliver(&net, fd, frames));
     cr_assert_eq(served, 1);
     for (int i = 1; i < count; i++)
         advance(0);
@@ -502,7 +502,7 @@ Test(grpc_hostile, the_first_request_of_a_user_is_not_charged_to_its_address)
     struct client c = client_open();
     server->options.identify = ann;
     ann_tier = BUDGET_USER;
-    cr_assert(fake_net_bytes(&net, c.fd, BYTES(REQUEST("\1"))));
+    cr_assert(fake_net_deliver(&net, c.fd, BYTES(REQUEST("\1"))));
     cr_assert_eq(served, 1);
     cr_assert(conn_account(idle)->principal->is_known_address);
     cr_assert_eq(conn_account(idle)->principal->used.us, 0);

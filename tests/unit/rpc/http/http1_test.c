@@ -16,7 +16,7 @@
  * /large   returns a million bytes, as buffer space allows */
 
 struct exchange {
-    char body[2 * HTTP1_STEP_BYTES];
+    char body[2 * HTTP1_PROGRESS_BYTES];
     size_t size;
     size_t left;
     bool ended;
@@ -191,7 +191,7 @@ static void turns(void)
 static void client_close(int fd)
 {
     if (net.streams[fd].open)
-        fake_net_end(&net, fd);
+        fake_net_eof(&net, fd);
     turns();
     cr_assert_eq(open_count, 0);
     conn_set_done(&conns);
@@ -200,7 +200,7 @@ static void client_close(int fd)
 
 static void send_text(int fd, const char *text)
 {
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text(text)));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text(text)));
     turns();
 }
 
@@ -241,7 +241,7 @@ Test(http1, request_may_be_split_at_any_size)
             const char *text = i == 0 ? request : chunked;
             for (size_t at = 0; at < strlen(text); at += chunk_bytes) {
                 size_t left = strlen(text) - at;
-                cr_assert(fake_net_bytes(
+                cr_assert(fake_net_deliver(
                     &net, fd, slice_of(text + at, left < chunk_bytes ? left : chunk_bytes)));
                 turns();
             }
@@ -292,14 +292,14 @@ Test(http1, pipelined_input_is_bounded)
     send_text(fd,
               "GET /wait HTTP/1.1\r\n\r\nPOST /none HTTP/1.1\r\nContent-Length: 100000\r\n\r\n");
     size_t taken = 0;
-    while (fake_net_bytes(&net, fd, slice_of(many, sizeof many))) {
+    while (fake_net_deliver(&net, fd, slice_of(many, sizeof many))) {
         taken += sizeof many;
         cr_assert_leq(taken, CONN_BACKLOG_BYTES);
         turns();
     }
     http1_respond_text(waiting, 200, NULL, NULL, slice_of("", 0));
     turns();
-    cr_assert(fake_net_bytes(&net, fd, slice_of(many, 1)), "reading has resumed");
+    cr_assert(fake_net_deliver(&net, fd, slice_of(many, 1)), "reading has resumed");
     client_close(fd);
 }
 
@@ -323,7 +323,7 @@ Test(http1, large_response_is_paced_by_the_client)
 {
     int fd = client_open();
     net.holds_sends = true;
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text("GET /large HTTP/1.0\r\n\r\n")));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text("GET /large HTTP/1.0\r\n\r\n")));
     conn_set_flush(&conns);
     cr_assert_leq(net.streams[fd].sending.size, CONN_OUT_BYTES_MAX);
     net.holds_sends = false;
@@ -406,7 +406,7 @@ Test(http1, head_size_is_limited)
     char value[1024];
     memset(value, 'v', sizeof value - 1);
     value[sizeof value - 1] = '\0';
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text("GET /head HTTP/1.1\r\n")));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text("GET /head HTTP/1.1\r\n")));
     size_t sent = 0;
     for (; sent < 2 * HTTP1_HEAD_BYTES_MAX && net.streams[fd].out_size == 0; sent += 1024) {
         send_text(fd, "name: ");
@@ -487,8 +487,8 @@ Test(http1, silent_connections_time_out)
 
 Test(http1, trickled_bytes_do_not_count_as_progress)
 {
-    static char step[HTTP1_STEP_BYTES + 1];
-    memset(step, 'x', HTTP1_STEP_BYTES);
+    static char step[HTTP1_PROGRESS_BYTES + 1];
+    memset(step, 'x', HTTP1_PROGRESS_BYTES);
     int fd = client_open();
     send_text(fd, "POST /echo HTTP/1.1\r\nContent-Length: 10000\r\n\r\n");
     fake_net_advance(&net, HTTP1_STALL_MS - 1);
@@ -524,7 +524,7 @@ static int socket_open(const char *path)
 static void round_trip(int fd, struct slice frames, struct slice response)
 {
     struct fake_stream *s = &net.streams[fd];
-    cr_assert(fake_net_bytes(&net, fd, frames));
+    cr_assert(fake_net_deliver(&net, fd, frames));
     turns();
     cr_assert(slice_equal(slice_of(s->out, s->out_size), response), "%zu bytes", s->out_size);
     s->out_size = 0;

@@ -45,7 +45,7 @@ static void exchange(void)
     net.streams[fd].out_size = 0;
     for (size_t at = 0; at < waiting_size; at += chunk_bytes) {
         size_t size = chunk_bytes < waiting_size - at ? chunk_bytes : waiting_size - at;
-        cr_assert(fake_net_bytes(&net, fd, slice_of(waiting + at, size)));
+        cr_assert(fake_net_deliver(&net, fd, slice_of(waiting + at, size)));
     }
     waiting_size = 0;
     for (int i = 0; i < 4; i++) {
@@ -113,7 +113,7 @@ static void begin(size_t chunk)
     cr_assert_eq(grpc_server_listen(server, &any, &any), 0);
     fd = fake_net_connect(&net);
     chunk_bytes = chunk;
-    cr_assert(fake_net_bytes(&net, fd, BYTES(NGHTTP2_CLIENT_MAGIC)));
+    cr_assert(fake_net_deliver(&net, fd, BYTES(NGHTTP2_CLIENT_MAGIC)));
     frame(NGHTTP2_SETTINGS, 0, 0, BYTES(""));
     exchange();
 }

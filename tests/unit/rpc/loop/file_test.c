@@ -106,14 +106,14 @@ LOOP_TEST(loop_file, direct_io_is_block_aligned)
 LOOP_TEST(loop_file, an_owned_file_is_locked_until_closed)
 {
     struct file_rig r = rig_open();
-    int fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_CREATE | IO_OPEN_EXCL);
+    int fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_CREATE | IO_OPEN_LOCK);
     cr_assert_geq(fd, 0);
     int other = r.io->ops->file_open(r.io, r.dir_fd, "a", 0);
     cr_expect_eq(flock(other, LOCK_EX | LOCK_NB), -1);
     r.io->ops->file_close(r.io, fd);
     cr_expect_eq(flock(other, LOCK_EX | LOCK_NB), 0);
     r.io->ops->file_close(r.io, other);
-    fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_EXCL);
+    fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_LOCK);
     cr_expect_geq(fd, 0, "the next owner gets the lock");
     r.io->ops->file_close(r.io, fd);
     rig_close(&r, (const char *[]){ "a", NULL });

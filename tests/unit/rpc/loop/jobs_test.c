@@ -150,8 +150,8 @@ LOOP_TEST(loop_jobs, priority_jobs_jump_the_queue, .timeout = 600)
 {
     struct job_pool *b = job_pool_open(1);
     b->tasks[0].job.run = wait_for_others;
-    b->tasks[JOBS - 2].job.is_first = true;
-    b->tasks[JOBS - 1].job.is_first = true;
+    b->tasks[JOBS - 2].job.is_urgent = true;
+    b->tasks[JOBS - 1].job.is_urgent = true;
     io_offload(loop_io(b->loop), &b->tasks[0].job);
     while (atomic_load(&b->started) == 0)
         sched_yield();

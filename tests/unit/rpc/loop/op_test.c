@@ -108,9 +108,9 @@ LOOP_TEST(loop_op, generations_skip_zero_when_they_wrap)
 {
     struct loop *l = loop_fixture_open(NULL);
     struct loop_op *op;
-    cr_assert_eq(loop_op_take(l, LOOP_OP_SYNC, -1, NULL, &op), 0);
+    cr_assert_eq(loop_op_alloc(l, LOOP_OP_SYNC, -1, NULL, &op), 0);
     op->generation = UINT32_MAX;
-    loop_op_drop(l, op);
+    loop_op_free(l, op);
     cr_expect_eq(op->generation, 1);
     loop_close(l);
 }

@@ -267,7 +267,7 @@ Test(peer_bytes, a_new_connection_replaces_the_old_one, .init = pair_up, .fini =
     cr_assert_eq(b->deaths, 0, "the same process");
     peer_rig_raw_open(&restarted, b);
     struct peer_hello hello = fake_hello();
-    memset(hello.process, 0x77, sizeof hello.process);
+    memset(hello.run_id, 0x77, sizeof hello.run_id);
     send_out(&restarted, peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY));
     peer_rig_run(&rig, b_saw_a_process_die);
     peer_rig_raw_wait_end(&second);

@@ -354,14 +354,14 @@ static struct peer_hello hello_sample(void)
         .peer_urls = { "http://a:1", "http://b:1" },
     };
     memset(hello.incarnation, 5, sizeof hello.incarnation);
-    memset(hello.process, 6, sizeof hello.process);
+    memset(hello.run_id, 6, sizeof hello.run_id);
     return hello;
 }
 
 Test(peer_codec, hello_round_trips)
 {
     struct peer_hello hello = hello_sample();
-    struct peer_out *out = peer_encode_hello(&hello, "no", PEER_REJECTION_DISK);
+    struct peer_out *out = peer_encode_hello(&hello, "no", PEER_REJECTION_DATA_DIR);
     struct received r = receive(out);
     cr_assert_eq(r.message->message_case, HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO);
     struct peer_hello back;
@@ -373,7 +373,7 @@ Test(peer_codec, hello_round_trips)
     cr_assert(slice_equal(back.initial_cluster_hash, hello.initial_cluster_hash));
     cr_assert(slice_equal(back.server_version, hello.server_version));
     cr_assert_arr_eq(back.incarnation, hello.incarnation, PEER_INCARNATION_BYTES);
-    cr_assert_arr_eq(back.process, hello.process, PEER_INCARNATION_BYTES);
+    cr_assert_arr_eq(back.run_id, hello.run_id, PEER_INCARNATION_BYTES);
     cr_assert_str_eq(r.message->hello->refusal, "no");
     cr_assert(r.message->hello->refusal_is_final);
     cr_assert_not(r.message->hello->refusal_is_removal);
@@ -429,7 +429,7 @@ Test(peer_codec, forwards_round_trip)
 Test(peer_codec, refused_forwards_round_trip)
 {
     static const enum peer_refusal reasons[] = { PEER_REFUSED_NOT_LEADER, PEER_REFUSED_BUSY,
-                                                 PEER_REFUSED_LEVEL };
+                                                 PEER_REFUSED_FEATURE_LEVEL };
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
         struct peer_forward_refused refused = { 7, 3, reasons[i] };
         struct peer_out *out = peer_encode_forward_refused(&refused);

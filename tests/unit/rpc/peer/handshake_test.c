@@ -136,7 +136,7 @@ static void expect_anonymous(const Holdfastpb__Hello *hello)
 {
     cr_assert_str_not_empty(hello->refusal);
     cr_assert(hello->cluster_id == 0 && hello->member_id == 0 && hello->n_peer_urls == 0);
-    cr_assert(hello->process.data[0] == 0 && hello->server_version[0] == '\0');
+    cr_assert(hello->run_id.data[0] == 0 && hello->server_version[0] == '\0');
 }
 
 Test(peer_handshake, an_unauthenticated_hello_reaches_no_handler_and_learns_nothing)

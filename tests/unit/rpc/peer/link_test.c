@@ -103,8 +103,8 @@ static bool all_types_arrived(struct peer_rig *r)
 {
     (void)r;
     return b->bootstraps == 1 && b->forwards == 1 && b->forwards_refused == 1 && b->queries == 1 &&
-           b->reaches == 1 && b->rpc_requests == 1 && b->rpc_responses == 1 && b->lease_rpcs == 1 &&
-           b->lease_responses == 1;
+           b->query_results == 1 && b->rpc_requests == 1 && b->rpc_responses == 1 &&
+           b->lease_rpcs == 1 && b->lease_responses == 1;
 }
 
 Test(peer_link, other_message_types_arrive, .init = pair_up, .fini = rig_done)
@@ -136,7 +136,8 @@ Test(peer_link, other_message_types_arrive, .init = pair_up, .fini = rig_done)
               !b->lease_response.refused && b->lease_response.ttl_s == 60 &&
               b->lease_response.remaining_s == 9);
     cr_assert(b->query.term == 4 && b->query.context == 5);
-    cr_assert(b->reach.term == 6 && b->reach.context == 7 && b->reach.last_index == 8);
+    cr_assert(b->query_result.term == 6 && b->query_result.context == 7 &&
+              b->query_result.last_index == 8);
     cr_assert_eq(b->bootstrap_bytes, sizeof bootstrap);
     cr_assert_arr_eq(b->bootstrap, bootstrap, sizeof bootstrap);
     cr_assert_str_eq(b->forward_command, "put");
@@ -239,11 +240,11 @@ Test(peer_link, a_refusal_reaches_the_dialler)
     peer_rig_node_open(a, 1);
     peer_rig_node_open(b, 2);
     b->refuse = "not you";
-    b->refuse_why = PEER_REJECTION_DISK;
+    b->refuse_why = PEER_REJECTION_DATA_DIR;
     peer_rig_add(a, b);
     peer_rig_run(&rig, a_is_refused);
     cr_assert_str_eq(a->refused_why, "not you");
-    cr_assert_eq(a->refused_as, PEER_REJECTION_DISK);
+    cr_assert_eq(a->refused_as, PEER_REJECTION_DATA_DIR);
     cr_assert_eq(a->links_up, 0);
     cr_assert_eq(a->hellos, 0);
     cr_assert_geq(peer_net_counters(b->net)->hellos_refused, 1);
@@ -352,7 +353,7 @@ Test(peer_link, new_process_id_reports_a_dead_process, .init = pair_up, .fini = 
     peer_rig_node_open(c, 4); /* takes b's place on another port */
     struct peer_options as_b = b->options;
     as_b.handlers = c->options.handlers;
-    memset(as_b.self.process, 9, PEER_INCARNATION_BYTES);
+    memset(as_b.self.run_id, 9, PEER_INCARNATION_BYTES);
     peer_rig_node_close(c);
     cr_assert_eq(peer_net_open(&c->net, &as_b), PEER_OK);
     c->id = b->id;

@@ -131,7 +131,7 @@ TestSuite(conn_input, .init = setup, .fini = teardown);
 
 static void send_on(int fd, struct slice bytes)
 {
-    cr_assert(fake_net_bytes(&net, fd, bytes));
+    cr_assert(fake_net_deliver(&net, fd, bytes));
 }
 
 Test(conn_input, anonymous_connections_share_one_quantum_and_users_do_not_wait_for_them)
@@ -258,14 +258,14 @@ Test(conn_input, a_filter_is_charged_for_input_that_yields_no_bytes)
     use_slow_filter();
     connect_and_greet();
     jobs_run();
-    cr_assert_eq(conns.clocks[BUDGET_POOL_ANONYMOUS].spent_us, CONN_ANONYMOUS_US + CONN_RECEIVE_US);
+    cr_assert_eq(conns.times[BUDGET_POOL_ANONYMOUS].spent_us, CONN_ANONYMOUS_US + CONN_RECEIVE_US);
 }
 
 Test(conn_input, tiny_receives_use_up_the_anonymous_time_and_then_pause)
 {
     int fd = fake_net_connect(&net);
     send_on(fd, slice_of_text("GET "));
-    for (int i = 0; i < CONN_ANONYMOUS_US / CONN_RECEIVE_US + WIRE_HELD_RECEIVES; i++) {
+    for (int i = 0; i < CONN_ANONYMOUS_US / CONN_RECEIVE_US + WIRE_BACKLOG_RECVS; i++) {
         if (!net.streams[fd].recv_cancelled)
             send_on(fd, slice_of_text("x"));
     }
@@ -317,7 +317,7 @@ Test(conn_input, ciphertext_is_charged_and_throttled)
 
 Test(conn_input, closing_a_connection_frees_its_queued_handshake_immediately)
 {
-    static const uint8_t pausing[WIRE_HELD_BYTES];
+    static const uint8_t pausing[WIRE_BACKLOG_BYTES];
     use_slow_filter();
     for (int i = 0; i < HANDSHAKE_RUNNING_MAX; i++)
         connect_and_greet();

@@ -79,7 +79,7 @@ LOOP_TEST(wire_stream, bytes_arrive_intact_and_in_order, .timeout = 600)
     while (ends[1].received < SIZE || ends[0].sends == 0)
         loop_fixture_run(l);
     cr_expect_eq(ends[0].sent, SIZE);
-    cr_expect_str_eq(wire_user(&ends[1].stream), "tester");
+    cr_expect_str_eq(wire_cert_name(&ends[1].stream), "tester");
     wire_shutdown(&ends[0].stream);
     while (ends[0].ended > 0 || ends[1].ended > 0)
         loop_fixture_run(l);

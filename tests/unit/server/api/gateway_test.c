@@ -168,7 +168,7 @@ static void on_closed(void *owner)
 static void client_close(int fd)
 {
     if (net.streams[fd].open)
-        fake_net_end(&net, fd);
+        fake_net_eof(&net, fd);
     turns();
     cr_assert_eq(grpc_server_counters(server)->calls_open, 0);
     grpc_server_close(server, 0, on_closed, NULL);
@@ -183,7 +183,7 @@ static void post(int fd, const char *path, const char *headers, const char *body
     char text[8192];
     snprintf(text, sizeof text, "POST %s HTTP/1.1\r\nContent-Length: %zu\r\n%s\r\n%s", path,
              strlen(body), headers, body);
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text(text)));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text(text)));
     turns();
 }
 
@@ -228,7 +228,7 @@ Test(gateway, each_unary_request_gets_one_response)
         post(fd, rows[i].path, "", rows[i].body);
         expect(fd, rows[i].status, rows[i].response_body);
     }
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text("GET /v3/range HTTP/1.1\r\n\r\n")));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text("GET /v3/range HTTP/1.1\r\n\r\n")));
     turns();
     expect(fd, 501, "{\"code\":12,\"message\":\"Method Not Allowed\"}"); /* sic: etcd's status */
     client_close(fd);
@@ -292,16 +292,16 @@ Test(gateway, a_stream_is_full_duplex)
 {
     int fd = client_open();
     static const char head[] = "POST /v3/stream HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n";
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text(head)));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text(head)));
     turns();
     cr_assert_eq(net.streams[fd].out_size, 0);
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text("7\r\n{\"key\":\r\n")));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text("7\r\n{\"key\":\r\n")));
     turns();
     cr_assert_eq(net.streams[fd].out_size, 0);
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text("7\r\n\"YQ==\"}\r\n")));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text("7\r\n\"YQ==\"}\r\n")));
     turns();
     expect(fd, 200, "001a\r\n{\"result\":{\"key\":\"YQ==\"}}\n\r\n");
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text("e\r\n{\"key\":\"ZW5k\"}\r\n")));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text("e\r\n{\"key\":\"ZW5k\"}\r\n")));
     turns();
     static const char end[] =
         "002a\r\n{\"error\":{\"code\":14,\"message\":\"it ends\"}}\n\r\n0\r\n\r\n";
@@ -360,8 +360,8 @@ static void expect_one_message_at_a_time(const char *head, struct slice three_me
     ops = *net.io.ops;
     ops.now_us = slow_now_us;
     net.io.ops = &ops;
-    cr_assert(fake_net_bytes(&net, fd, slice_of_text(head)));
-    cr_assert(fake_net_bytes(&net, fd, three_messages));
+    cr_assert(fake_net_deliver(&net, fd, slice_of_text(head)));
+    cr_assert(fake_net_deliver(&net, fd, three_messages));
     for (uint64_t i = 1; i < 3; i++) {
         cr_assert_eq(streamed, i);
         turns();

@@ -167,7 +167,7 @@ Test(audit, a_failed_rotation_backs_off)
     close_audit();
     open_audit();
     add(1);
-    fake_io_fail(io, FAKE_IO_NAME, 1, EACCES);
+    fake_io_fail(io, FAKE_IO_DIR_OP, 1, EACCES);
     add(1);
     add(1);
     cr_assert_eq(fake_disk_path_size(fake_io_disk(io), "audit.log.1"), -1);

@@ -104,7 +104,7 @@ Test(audit_line, a_large_transaction_is_truncated)
 Test(audit_line, a_request_may_end_at_any_byte_of_the_line)
 {
     enum { COMPARES = 16 };
-    static uint8_t key[AUDIT_KEY_SHOWN_BYTES];
+    static uint8_t key[AUDIT_KEY_PREFIX_BYTES];
     Etcdserverpb__Compare compares[COMPARES];
     Etcdserverpb__Compare *pointers[COMPARES];
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
@@ -167,7 +167,7 @@ Test(audit_line, nesting_does_not_hide_a_put)
 
 Test(audit_line, long_compares_do_not_hide_a_put)
 {
-    static uint8_t key[AUDIT_KEY_SHOWN_BYTES];
+    static uint8_t key[AUDIT_KEY_PREFIX_BYTES];
     Etcdserverpb__Compare compare = ETCDSERVERPB__COMPARE__INIT;
     Etcdserverpb__Compare *compares[] = { &compare, &compare, &compare, &compare, &compare };
     Etcdserverpb__TxnRequest *txn = txn_new(1);

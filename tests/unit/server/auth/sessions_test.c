@@ -38,7 +38,7 @@ static void key_create(uint64_t id)
         (struct auth_token_key){ .id = id,
                                  .created_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io)),
                                  .secret = { (uint8_t)id } };
-    sessions_see_keys(&sessions, &auth);
+    sessions_track_keys(&sessions, &auth);
 }
 
 static struct slice login(const char *user, char text[TOKEN_TEXT_BYTES_MAX])
@@ -60,7 +60,7 @@ static bool is_valid(struct slice token)
 Test(sessions, a_token_stays_valid_while_it_is_used)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
-    sessions_see_keys(&sessions, &auth);
+    sessions_track_keys(&sessions, &auth);
     cr_assert(sessions_need_key(&sessions, &auth));
     key_create(1);
     cr_assert_not(sessions_need_key(&sessions, &auth));
@@ -77,7 +77,7 @@ Test(sessions, a_token_stays_valid_while_it_is_used)
 Test(sessions, an_unused_token_expires_one_ttl_after_login)
 {
     char texts[4][TOKEN_TEXT_BYTES_MAX];
-    sessions_see_keys(&sessions, &auth);
+    sessions_track_keys(&sessions, &auth);
     key_create(1);
     struct slice early[] = { login("ann", texts[0]), login("bob", texts[1]) };
     fake_io_advance(io, TTL_MS - 1);
@@ -94,7 +94,7 @@ Test(sessions, an_unused_token_expires_one_ttl_after_login)
 
 Test(sessions, a_member_that_saw_the_key_late_signs_with_its_true_age)
 {
-    sessions_see_keys(&sessions, &auth);
+    sessions_track_keys(&sessions, &auth);
     key_create(1);
     auth.token_keys[0].created_ms -= 7000;
     cr_assert_eq(sessions_key_age_s(&sessions, &auth.token_keys[0]), 7);
@@ -103,7 +103,7 @@ Test(sessions, a_member_that_saw_the_key_late_signs_with_its_true_age)
 Test(sessions, a_key_is_accepted_as_soon_as_it_is_applied)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
-    sessions_see_keys(&sessions, &auth);
+    sessions_track_keys(&sessions, &auth);
     auth.token_keys[0] = (struct auth_token_key){ .id = 1, .created_ms = wall_ms() };
     cr_assert(is_valid(login("ann", text)));
 }
@@ -124,7 +124,7 @@ static bool is_valid_after(uint64_t delay_ms)
 Test(sessions, a_delayed_key_does_not_revive_its_tokens)
 {
     fake_io_advance(io, 4 * TTL_MS);
-    sessions_see_keys(&sessions, &auth);
+    sessions_track_keys(&sessions, &auth);
     cr_assert_not(is_valid_after(4 * TTL_MS));
     cr_assert(sessions_need_key(&sessions, &auth));
     cr_assert_not(is_valid_after(TTL_MS + TTL_MS / 2));
@@ -132,7 +132,7 @@ Test(sessions, a_delayed_key_does_not_revive_its_tokens)
 
 Test(sessions, skewed_clocks_do_not_reject_a_new_token)
 {
-    sessions_see_keys(&sessions, &auth);
+    sessions_track_keys(&sessions, &auth);
     cr_assert(is_valid_after(TTL_MS + TTL_MS / 2 - 1));
     cr_assert(is_valid_after((uint64_t)-100 * TTL_MS)); /* the creator's clock is ahead */
 }
@@ -152,7 +152,7 @@ Test(sessions, a_key_keeps_its_age_across_a_restart)
     auth.token_keys[0] = (struct auth_token_key){ .id = 1 };
     fake_io_advance(io, 2 * TTL_MS);
     auth.token_keys[0].created_ms = fake_io_io(io)->ops->wall_ms(fake_io_io(io)) - 2 * TTL_MS;
-    sessions_see_keys(&sessions, &auth);
+    sessions_track_keys(&sessions, &auth);
     cr_assert_not(is_valid(login("ann", text)));
     cr_assert(sessions_need_key(&sessions, &auth));
 }
@@ -160,7 +160,7 @@ Test(sessions, a_key_keeps_its_age_across_a_restart)
 Test(sessions, only_the_two_newest_keys_are_valid)
 {
     char text[TOKEN_TEXT_BYTES_MAX];
-    sessions_see_keys(&sessions, &auth);
+    sessions_track_keys(&sessions, &auth);
     key_create(1);
     struct slice token = login("ann", text);
     key_create(2);

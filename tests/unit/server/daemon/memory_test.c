@@ -16,15 +16,15 @@ static int trims_under_load(struct memory *m, int seconds, int64_t (*unused)(voi
 {
     int trims = 0;
     for (int i = 0; i < seconds / 5; i++)
-        trims += memory_is_due(m, false, unused);
+        trims += memory_trim_due(m, false, unused);
     return trims;
 }
 
 Test(memory, is_released_immediately_when_idle)
 {
     struct memory m = { 0 };
-    cr_assert_not(memory_is_due(&m, true, little));
-    cr_assert(memory_is_due(&m, true, much));
+    cr_assert_not(memory_trim_due(&m, true, little));
+    cr_assert(memory_trim_due(&m, true, much));
 }
 
 Test(memory, is_released_once_a_minute_under_load)

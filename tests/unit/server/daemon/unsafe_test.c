@@ -42,7 +42,7 @@ Test(unsafe, warns_of_insecure_listeners_that_other_hosts_can_reach)
                                    .client_tls.client_cert_auth = rows[i].requires_certificates };
         struct addr_listen clients = listen_at(rows[i].clients);
         struct addr_listen members = listen_at(rows[i].members);
-        unsafe_find(&options, &clients, &members, texts);
+        unsafe_warnings(&options, &clients, &members, texts);
         size_t count = 0;
         while (texts[count])
             count++;
@@ -63,7 +63,7 @@ Test(unsafe, warns_of_an_unencrypted_backup)
                                    .fork_of = "",
                                    .backup_repositories.count = backups[i].repositories,
                                    .backup_keys = backups[i].keys };
-        unsafe_find(&options, NULL, NULL, texts);
+        unsafe_warnings(&options, NULL, NULL, texts);
         cr_assert_eq(texts[0] != NULL, backups[i].warns, "%zu", i);
     }
 }
@@ -75,11 +75,11 @@ Test(unsafe, warns_of_certificate_authentication_without_a_ca_file)
                                .fork_of = "",
                                .client_tls = { .client_cert_auth = true, .ca_file = "" },
                                .peer_tls = { .client_cert_auth = true, .ca_file = "" } };
-    unsafe_find(&options, NULL, NULL, texts);
+    unsafe_warnings(&options, NULL, NULL, texts);
     cr_assert(texts[0] && strstr(texts[0], "set --trusted-ca-file"));
     cr_assert(texts[1] && strstr(texts[1], "set --peer-trusted-ca-file"));
     options.client_tls.ca_file = options.peer_tls.ca_file = "ca.crt";
-    unsafe_find(&options, NULL, NULL, texts);
+    unsafe_warnings(&options, NULL, NULL, texts);
     cr_assert_null(texts[0]);
 }
 
@@ -92,6 +92,6 @@ Test(unsafe, warns_that_plaintext_bypasses_certificate_authentication)
                                .client_tls = { .client_cert_auth = true, .ca_file = "ca.crt" } };
     struct addr_listen clients[] = { listen_at("https://127.0.0.1:2379"),
                                      listen_at("http://127.0.0.1:2379") };
-    unsafe_find(&options, clients, NULL, texts);
+    unsafe_warnings(&options, clients, NULL, texts);
     cr_assert(texts[0] && strstr(texts[0], "bypass --client-cert-auth"));
 }

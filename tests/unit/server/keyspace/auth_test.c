@@ -410,7 +410,7 @@ Test(keyspace_auth, every_operation_of_a_transaction_is_checked)
     make_then(a, inner, make_op_txn(a, innermost));
     cr_assert_eq(check_access("ann", &outer->base), ETCD_OK);
     make_op *hidden[] = { make_op_put(a, "x", "v"), make_op_range(a, "a", "c"),
-                          make_op_delete(a, "a", MAKE_OPEN) };
+                          make_op_delete(a, "a", MAKE_NO_END) };
     for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++) {
         innermost->n_failure = 0;
         make_else(a, innermost, hidden[i]);

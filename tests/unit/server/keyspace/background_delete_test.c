@@ -206,7 +206,7 @@ Test(background_delete, becomes_visible_when_it_completes)
     cr_assert_eq(machine_newest(rig.machine)->revision, before + 2);
     cr_assert_eq(machine_state(rig.machine)->revision, before);
     cr_assert_eq(keyspace_state(rig.keyspace)->revision, before + 2);
-    cr_assert_eq(keyspace_history(rig.keyspace)->revision, before);
+    cr_assert_eq(keyspace_gapless(rig.keyspace)->revision, before);
     cr_assert_str_eq(machine_rig_value(&rig, "k00"), "v");
     struct command_reply reply = { .arena = &rig.arena };
     while (continue_delete(&reply) == MACHINE_MORE)
@@ -334,12 +334,12 @@ Test(background_delete, blocks_only_conflicting_entries)
         { "a range that spans its end", txn_of(a, make_op_range(a, "k04", "k09"), far),
           MACHINE_WAITS, "" },
         { "the other branch", txn_of(a, far, make_op_put(a, "k03", "v")), MACHINE_WAITS, "" },
-        { "a range that covers everything", delete_of(a, "a", MAKE_OPEN), MACHINE_WAITS, "" },
+        { "a range that covers everything", delete_of(a, "a", MAKE_NO_END), MACHINE_WAITS, "" },
         { "a compaction at its revision", compaction_of(a, 9), MACHINE_WAITS, "" },
         { "the key after the range", put_of(a, "k05", 0), MACHINE_OK, "" },
         { "the key before the range", put_of(a, "k01", 0), MACHINE_OK, "" },
         { "a range up to its start", delete_of(a, "a", "k02"), MACHINE_OK, "" },
-        { "a range from its end", txn_of(a, make_op_range(a, "k05", MAKE_OPEN), far), MACHINE_OK,
+        { "a range from its end", txn_of(a, make_op_range(a, "k05", MAKE_NO_END), far), MACHINE_OK,
           "" },
         { "a new lease", grant_of(a, 2), MACHINE_OK, "" },
         { "a user's put with the lease of a deleted key", put_of(a, "a", 1), MACHINE_OK, "alice" },
@@ -448,11 +448,11 @@ Test(background_delete, hides_its_keys_from_reads_of_newer_revisions)
     cr_assert_not(hides("k03", NULL, 0));
     start_delete("k02", "k05");
     cr_assert(hides("k03", NULL, 0));
-    cr_assert(hides("a", MAKE_OPEN, 0));
+    cr_assert(hides("a", MAKE_NO_END, 0));
     cr_assert(hides("k03", NULL, before + 1));
     cr_assert_not(hides("k03", NULL, before));
     cr_assert_not(hides("k05", NULL, 0));
-    cr_assert_not(hides("k05", MAKE_OPEN, 0));
+    cr_assert_not(hides("k05", MAKE_NO_END, 0));
     cr_assert(hash_must_wait(0));
     cr_assert_not(hash_must_wait(before));
     cr_assert_not(must_wait(NULL));
@@ -518,7 +518,7 @@ static void apply_next(struct prng *prng)
 static void expect_visible(void)
 {
     const struct machine_state *visible = machine_state(rig.machine);
-    cr_assert_eq(keyspace_history(rig.keyspace)->revision, visible->revision);
+    cr_assert_eq(keyspace_gapless(rig.keyspace)->revision, visible->revision);
     if (visible->applied.index == 0)
         return;
     cr_assert_eq(visible->revision, entries[visible->applied.index].revision);
@@ -530,7 +530,7 @@ static void expect_flushed(void)
 {
     struct error error;
     uint64_t index = store_published(rig.store.store)->applied.index;
-    cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
+    cr_assert(count_tree_is_valid(rig.store.store, &error), "%s", error.message);
     if (index > 0) {
         struct machine_state state = machine_state_of(store_published(rig.store.store));
         cr_assert_eq(machine_state_hash(&state), entries[index].hash);

@@ -131,10 +131,12 @@ Test(check, writing_a_key_twice_in_a_branch_is_rejected)
         const char *put, *key, *end; /* end "p": a second put instead of a delete */
         bool collides;
     } rows[] = {
-        { "a", "a", "p", true },       { "a", "b", "p", false },       { "a", "a", NULL, true },
-        { "b", "a", "c", true },       { "a", "a", "c", true },        { "c", "a", "c", false },
-        { "d", "a", "c", false },      { "b", "b", "a", false },       { "b", "b", "b", false },
-        { "b", "a", MAKE_OPEN, true }, { "a", "b", MAKE_OPEN, false }, { "ab", "a", NULL, false },
+        { "a", "a", "p", true },          { "a", "b", "p", false },
+        { "a", "a", NULL, true },         { "b", "a", "c", true },
+        { "a", "a", "c", true },          { "c", "a", "c", false },
+        { "d", "a", "c", false },         { "b", "b", "a", false },
+        { "b", "b", "b", false },         { "b", "a", MAKE_NO_END, true },
+        { "a", "b", MAKE_NO_END, false }, { "ab", "a", NULL, false },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         bool is_put = rows[i].end && strcmp(rows[i].end, "p") == 0;
@@ -181,7 +183,7 @@ Test(check, deletes_may_overlap)
 {
     make_txn *txn = TXN();
     THEN(txn, DEL("a", "d"));
-    THEN(txn, DEL("b", MAKE_OPEN));
+    THEN(txn, DEL("b", MAKE_NO_END));
     THEN(txn, DEL("b", NULL));
     make_txn *inner = TXN();
     THEN(inner, DEL("a", "c"));
@@ -225,7 +227,7 @@ static make_op *any_op(uint32_t depth)
     if (kind == 2)
         return DEL(any_key(), NULL);
     if (kind == 3)
-        return DEL(any_key(), prng_below(&prng, 4) == 0 ? MAKE_OPEN : any_key());
+        return DEL(any_key(), prng_below(&prng, 4) == 0 ? MAKE_NO_END : any_key());
     if (kind < 6)
         return GET(any_key());
     return make_op_txn(&arena, any_txn(depth - 1));
@@ -445,7 +447,7 @@ Test(check, overlapping_compares_and_deletes_count_together_at_any_depth)
     for (int i = 0; i < CHECK_TXN_OVERLAP_MAX / 2; i++) {
         make_txn *nested = TXN();
         compare_range(nested, "a", "n");
-        ELSE(nested, DEL("m", MAKE_OPEN));
+        ELSE(nested, DEL("m", MAKE_NO_END));
         THEN(txn, make_op_txn(&arena, nested));
     }
     cr_assert_eq(check(txn), ETCD_OK);

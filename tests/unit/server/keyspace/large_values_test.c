@@ -69,11 +69,11 @@ Test(large_values, loading_them_is_not_a_short_read)
         cr_assert_eq(read_within(3, points), RANGE_DONE, "a single key is not sorted");
         points->success[0]->request_range->keys_only = false;
         points->success[0]->request_range->max_mod_revision = 1; /* loaded, then filtered out */
-        cr_assert_eq(read_within(SHORT_READ_STEPS, points), RANGE_TOO_LONG);
+        cr_assert_eq(read_within(SHORT_READ_STEPS, points), RANGE_NO_STEPS);
         make_txn *unsorted = keys_only_ranges(1, "k", "l", false);
         cr_assert_eq(read_within(SHORT_READ_STEPS, unsorted), RANGE_DONE);
         unsorted->success[0]->request_range->keys_only = false;
-        cr_assert_eq(read_within(SHORT_READ_STEPS, unsorted), RANGE_TOO_LONG);
+        cr_assert_eq(read_within(SHORT_READ_STEPS, unsorted), RANGE_NO_STEPS);
         machine_rig_flush(&rig);
     }
 }
@@ -85,7 +85,7 @@ Test(large_values, sorting_costs_more_than_loading)
     unsorted->success[0]->request_range->keys_only = false;
     cr_assert_eq(read_within(SHORT_READ_STEPS, unsorted), RANGE_DONE);
     make_txn *sorted = keys_only_ranges(1, "k", "l", true);
-    cr_assert_eq(read_within(SHORT_READ_STEPS, sorted), RANGE_TOO_LONG);
+    cr_assert_eq(read_within(SHORT_READ_STEPS, sorted), RANGE_NO_STEPS);
     cr_assert_eq(read_within(UINT64_MAX, sorted), RANGE_DONE);
 }
 

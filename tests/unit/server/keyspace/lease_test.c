@@ -285,7 +285,7 @@ Test(keyspace_lease, revoking_several_large_leases_can_spill)
     cr_assert_null(machine_rig_value(&rig, "k01499"));
     cr_assert_str_eq(attached(2), "");
     struct error error;
-    cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
+    cr_assert(count_tree_is_valid(rig.store.store, &error), "%s", error.message);
 }
 
 /* At the crash, some of the lease's keys have been deleted, but no deletion is published. */

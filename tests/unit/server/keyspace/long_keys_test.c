@@ -95,7 +95,7 @@ static uint64_t steps_of_read(const make_txn *txn, enum range_outcome expected)
     enum kv_err kv_err;
     cr_assert_eq(keyspace_read_txn(&context, txn, &response, &error, &kv_err), expected);
     kv_view_close(context.view);
-    return SHORT_READ_STEPS - context.steps_max + context.steps_over;
+    return SHORT_READ_STEPS - context.steps_max + context.steps_overrun;
 }
 
 static make_txn *range_read(const char *key, const char *end, bool count_only)
@@ -130,11 +130,11 @@ Test(long_keys, exceed_a_short_read_whether_live_or_deleted)
 {
     put_long_keys(3, 0);
     for (int deleted = 0; deleted < 2; deleted++) {
-        cr_assert_gt(steps_of_read(range_read("k", "l", false), RANGE_TOO_LONG), SHORT_READ_STEPS);
+        cr_assert_gt(steps_of_read(range_read("k", "l", false), RANGE_NO_STEPS), SHORT_READ_STEPS);
         machine_rig_flush(&rig);
-        cr_assert_gt(steps_of_read(range_read("k", "l", false), RANGE_TOO_LONG), SHORT_READ_STEPS);
-        steps_of_read(range_read("k", "l", true), RANGE_TOO_LONG);
-        steps_of_read(compares(1, "k", "l"), RANGE_TOO_LONG);
+        cr_assert_gt(steps_of_read(range_read("k", "l", false), RANGE_NO_STEPS), SHORT_READ_STEPS);
+        steps_of_read(range_read("k", "l", true), RANGE_NO_STEPS);
+        steps_of_read(compares(1, "k", "l"), RANGE_NO_STEPS);
         delete_long_keys();
     }
 }
@@ -275,7 +275,7 @@ Test(long_keys, a_count_at_an_older_revision_is_charged_for_keys_in_memory)
     const struct kv_range all = { .end_is_open = true,
                                   .revision = machine_state(rig.machine)->revision };
     put_long_keys(2, 0);
-    struct kv_counting counting = { .on_loop = true, .steps_max = 2048 };
+    struct kv_counting counting = { .on_loop = true, .steps_left = 2048 };
     struct kv_view *view;
     uint64_t count;
     bool is_known;

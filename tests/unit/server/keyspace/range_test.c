@@ -194,7 +194,7 @@ static Etcdserverpb__RangeRequest *any_range(struct prng *prng)
     r->key = (ProtobufCBinaryData){ start.size, (uint8_t *)start.data };
     uint64_t shape = prng_below(prng, 4);
     if (shape == 0)
-        r->range_end = make_bytes(MAKE_OPEN);
+        r->range_end = make_bytes(MAKE_NO_END);
     else if (shape > 1)
         r->range_end = (ProtobufCBinaryData){ end.size, (uint8_t *)end.data };
     int64_t newest = kv_model_revision(model);
@@ -260,7 +260,7 @@ Test(range, revisions_are_checked_in_etcds_order)
         { INT64_MIN, ETCD_OK },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        Etcdserverpb__RangeRequest *r = make_range(&arena, "a", i % 2 ? MAKE_OPEN : NULL);
+        Etcdserverpb__RangeRequest *r = make_range(&arena, "a", i % 2 ? MAKE_NO_END : NULL);
         r->revision = rows[i].revision;
         Etcdserverpb__RangeResponse *got;
         enum etcd_error error;
@@ -273,7 +273,7 @@ Test(range, revisions_are_checked_in_etcds_order)
 /* Keys after the page are counted but not visited. */
 Test(range, a_limited_range_visits_only_its_page)
 {
-    Etcdserverpb__RangeRequest *r = make_range(&arena, "\x01", MAKE_OPEN);
+    Etcdserverpb__RangeRequest *r = make_range(&arena, "\x01", MAKE_NO_END);
     query = r;
     size_t total = expect().total;
     cr_assert_gt(total, 8);
@@ -289,7 +289,7 @@ Test(range, a_limited_range_visits_only_its_page)
         cr_assert_eq(got->more, i < 2);
         cr_assert_eq(got->count, (int64_t)total);
         c.steps_max--;
-        cr_assert_eq(run(c, r, &got, &error), RANGE_TOO_LONG);
+        cr_assert_eq(run(c, r, &got, &error), RANGE_NO_STEPS);
     }
 }
 
@@ -313,7 +313,7 @@ static uint64_t steps_of_long_keys(const Etcdserverpb__RangeRequest *r)
 
 Test(range, steps_and_memory_are_bounded)
 {
-    Etcdserverpb__RangeRequest *r = make_range(&arena, "\x01", MAKE_OPEN);
+    Etcdserverpb__RangeRequest *r = make_range(&arena, "\x01", MAKE_NO_END);
     query = r;
     size_t total = expect().total;
     cr_assert_gt(total, 4);
@@ -322,13 +322,13 @@ Test(range, steps_and_memory_are_bounded)
     for (uint64_t steps = 0; steps <= total; steps++) {
         struct range_context c = context();
         c.steps_max = steps;
-        cr_assert_eq(run(c, r, &got, &error), RANGE_TOO_LONG);
+        cr_assert_eq(run(c, r, &got, &error), RANGE_NO_STEPS);
     }
     struct range_context c = context();
     c.steps_max = total + 1 + steps_of_long_keys(r);
     cr_assert_eq(run(c, r, &got, &error), RANGE_DONE);
     c.steps_max = 0;
-    cr_assert_eq(run(c, make_range(&arena, "a", NULL), &got, &error), RANGE_TOO_LONG);
+    cr_assert_eq(run(c, make_range(&arena, "a", NULL), &got, &error), RANGE_NO_STEPS);
     for (size_t bytes = 0; bytes < 64 << 10; bytes += 500) {
         struct arena small;
         arena_init(&small, bytes);

@@ -73,7 +73,7 @@ Test(keyspace_txn, compares_evaluate_every_target_and_operator)
         { "x", NULL, VALUE, EQUAL, 0, "", false },
         { "a", "c", MOD, GREATER, 1, NULL, true },
         { "a", "c", VERSION, EQUAL, 1, NULL, false },
-        { "a", MAKE_OPEN, VALUE, LESS, 0, "4", true },
+        { "a", MAKE_NO_END, VALUE, LESS, 0, "4", true },
         { "x", "z", VERSION, EQUAL, 0, NULL, true }, /* an empty range acts as an absent key */
         { "x", "z", VALUE, EQUAL, 0, "", false },
         { "c", "a", MOD, EQUAL, 0, NULL, true },
@@ -122,10 +122,10 @@ Test(keyspace_txn, an_operand_of_the_wrong_type_counts_as_zero)
 Test(keyspace_txn, changes_share_one_revision_and_are_visible_to_later_operations)
 {
     make_txn *txn = make_txn_empty(a);
-    make_then(a, txn, make_op_range(a, "a", MAKE_OPEN));
+    make_then(a, txn, make_op_range(a, "a", MAKE_NO_END));
     make_then(a, txn, make_op_put(a, "c", "new"));
     make_then(a, txn, make_op_delete(a, "a", "b"));
-    make_then(a, txn, make_op_range(a, "a", MAKE_OPEN));
+    make_then(a, txn, make_op_range(a, "a", MAKE_NO_END));
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
@@ -160,7 +160,7 @@ Test(keyspace_txn, a_large_delete_sees_earlier_changes)
     make_then(a, txn, make_op_put(a, "z", "v"));
     make_then(a, txn, make_op_delete(a, "m5", "m7"));
     make_then(a, txn, make_op_delete(a, "m", "n"));
-    make_then(a, txn, make_op_range(a, "m", MAKE_OPEN));
+    make_then(a, txn, make_op_range(a, "m", MAKE_NO_END));
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
     command.txn = txn;
@@ -244,14 +244,14 @@ static enum range_outcome read_txn(const make_txn *txn, uint64_t steps_max,
 Test(keyspace_txn, a_read_is_charged_steps_for_compares_and_ranges)
 {
     make_txn *txn = make_txn_empty(a);
-    make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_OPEN); /* 2 keys + end */
-    make_if(a, txn, "a", MOD, NOT_EQUAL);                                    /* 1 */
-    make_then(a, txn, make_op_range(a, "a", MAKE_OPEN));                     /* range + 2 keys */
-    make_then(a, txn, make_op_range(a, "b", NULL));                          /* 1 */
+    make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_NO_END); /* 2 keys + end */
+    make_if(a, txn, "a", MOD, NOT_EQUAL);                                      /* 1 */
+    make_then(a, txn, make_op_range(a, "a", MAKE_NO_END));                     /* range + 2 keys */
+    make_then(a, txn, make_op_range(a, "b", NULL));                            /* 1 */
     for (uint64_t steps = 0; steps < 10; steps++) {
         Etcdserverpb__TxnResponse *r = NULL;
         enum range_outcome outcome = read_txn(txn, steps, &r);
-        cr_assert_eq(outcome, steps < 8 ? RANGE_TOO_LONG : RANGE_DONE, "%d steps", (int)steps);
+        cr_assert_eq(outcome, steps < 8 ? RANGE_NO_STEPS : RANGE_DONE, "%d steps", (int)steps);
         if (outcome != RANGE_DONE)
             continue;
         cr_assert(r->succeeded);
@@ -272,7 +272,7 @@ Test(keyspace_txn, a_compare_puts_no_limit_on_the_count_of_a_later_range)
     machine_rig_flush(&rig);
     make_txn *txn = make_txn_empty(a);
     make_if(a, txn, "a", MOD, NOT_EQUAL);
-    make_op *page = make_op_range(a, "a", MAKE_OPEN);
+    make_op *page = make_op_range(a, "a", MAKE_NO_END);
     page->request_range->revision = 4;
     page->request_range->limit = 1;
     make_then(a, txn, page);
@@ -302,10 +302,10 @@ Test(keyspace_txn, deleted_keys_take_steps_too)
     make_if(a, compare, "d", VERSION, EQUAL)->range_end = make_bytes("e");
     for (int flushed = 0; flushed < 2; flushed++) {
         Etcdserverpb__TxnResponse *r = NULL;
-        cr_assert_eq(read_txn(range, 256, &r), RANGE_TOO_LONG);
+        cr_assert_eq(read_txn(range, 256, &r), RANGE_NO_STEPS);
         cr_assert_eq(read_txn(range, UINT64_MAX, &r), RANGE_DONE);
         cr_assert_eq(r->responses[0]->response_range->count, 0);
-        cr_assert_eq(read_txn(compare, 256, &r), RANGE_TOO_LONG);
+        cr_assert_eq(read_txn(compare, 256, &r), RANGE_NO_STEPS);
         cr_assert_eq(read_txn(compare, UINT64_MAX, &r), RANGE_DONE);
         cr_assert(r->succeeded, "the range has no live keys");
         machine_rig_flush(&rig);
@@ -594,7 +594,7 @@ Test(keyspace_txn, a_client_may_cancel_between_slices)
 Test(keyspace_txn, a_compare_stops_when_its_client_cancels)
 {
     make_txn *txn = make_txn_empty(a);
-    make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_OPEN);
+    make_if(a, txn, "a", MOD, NOT_EQUAL)->range_end = make_bytes(MAKE_NO_END);
     const atomic_bool is_cancelled = true;
     struct kv_view *view;
     cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
@@ -606,7 +606,7 @@ Test(keyspace_txn, a_compare_stops_when_its_client_cancels)
     Etcdserverpb__TxnResponse *response;
     enum etcd_error error;
     enum kv_err kv_err;
-    cr_assert_eq(keyspace_read_txn(&context, txn, &response, &error, &kv_err), RANGE_TOO_LONG);
+    cr_assert_eq(keyspace_read_txn(&context, txn, &response, &error, &kv_err), RANGE_NO_STEPS);
     kv_view_close(view);
 }
 

@@ -196,7 +196,7 @@ static void expect_equal(struct machine_rig *a, struct machine_rig *b)
     cr_assert_eq(machine_state_hash(machine_state(a->machine)),
                  machine_state_hash(machine_state(b->machine)));
     cr_assert_eq(hash_of_keys(a), hash_of_keys(b));
-    cr_assert(counts_are_right(a->store.store, &error), "%s", error.message);
+    cr_assert(count_tree_is_valid(a->store.store, &error), "%s", error.message);
 }
 
 Test(machine, a_spilled_delete_becomes_visible_at_the_end)
@@ -234,7 +234,7 @@ Test(machine, a_crash_between_spills_does_not_change_the_result)
         machine_rig_crash(&rig);
         cr_assert_str_eq(machine_rig_value(&rig, "k00000"), "v");
         struct error error;
-        cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
+        cr_assert(count_tree_is_valid(rig.store.store, &error), "%s", error.message);
     }
     apply_with_spills(&rig, command, NULL);
     cr_assert_eq(machine_rig_apply(&other, command, NULL), MACHINE_OK);
@@ -253,7 +253,7 @@ Test(machine, a_delete_that_finds_nothing_can_also_spill)
     machine_rig_flush(&rig);
     cr_assert_eq(revision(), before);
     struct error error;
-    cr_assert(counts_are_right(rig.store.store, &error), "%s", error.message);
+    cr_assert(count_tree_is_valid(rig.store.store, &error), "%s", error.message);
 }
 
 /* ---- other commands ---- */
@@ -457,9 +457,9 @@ static Holdfastpb__Command *any_command(struct arena *a, struct prng *prng)
         make_if(a, c->txn, key, ETCDSERVERPB__COMPARE__COMPARE_TARGET__VALUE, 0)->range_end =
             make_bytes(end);
         make_then(a, c->txn, make_op_put(a, key, "then"));
-        make_then(a, c->txn, make_op_range(a, "a", MAKE_OPEN));
+        make_then(a, c->txn, make_op_range(a, "a", MAKE_NO_END));
         make_else(a, c->txn, make_op_delete(a, "b", "e"));
-        make_else(a, c->txn, make_op_delete(a, "a", MAKE_OPEN));
+        make_else(a, c->txn, make_op_delete(a, "a", MAKE_NO_END));
         break;
     case 2:
         c->command_case = HOLDFASTPB__COMMAND__COMMAND_COMPACTION;

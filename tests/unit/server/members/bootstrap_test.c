@@ -395,7 +395,7 @@ static void formed_open(struct bootstrap *f)
 {
     uint8_t bytes[BOOTSTRAP_BYTES_MAX];
     struct slice s = abc(bytes, true);
-    cr_assert_eq(bootstrap_saved_count(s, 1), 3);
+    cr_assert_eq(bootstrap_voter_count(s, 1), 3);
     cr_assert(opened(f, 1, disk_a, 3, s).formed_now);
 }
 
@@ -446,7 +446,7 @@ Test(bootstrap, a_joiner_waits_for_a_record_that_names_its_disk)
     size_t size = e.save_bytes.size;
     memcpy(bytes, e.save_bytes.data, size);
     cr_assert(saved(&f).formed_now);
-    cr_assert_eq(bootstrap_saved_count(slice_of(bytes, size), 4), 4);
+    cr_assert_eq(bootstrap_voter_count(slice_of(bytes, size), 4), 4);
     cr_assert(joined(&f, disk_new, slice_of(bytes, size)).formed_now,
               "still formed after a restart");
     bootstrap_on_link_up(&g, 4, &e);
@@ -469,14 +469,14 @@ Test(bootstrap, learners_do_not_count_as_voters_after_a_restart)
         m.members[i].roles = i == 3 ? RAFT_LEARNER | RAFT_VOTER_OUTGOING : RAFT_LEARNER;
     bootstrap_on_members(&f, &m, 9, &e);
     cr_assert(e.save, "no disk has changed, but roles have");
-    cr_assert_eq(bootstrap_saved_count(e.save_bytes, 1), 2,
+    cr_assert_eq(bootstrap_voter_count(e.save_bytes, 1), 2,
                  "an outgoing voter in a joint config still votes");
-    cr_assert_eq(bootstrap_saved_count(e.save_bytes, 2), 3,
+    cr_assert_eq(bootstrap_voter_count(e.save_bytes, 2), 3,
                  "a learner counts itself and the voters");
     saved(&f);
     m.members[3].roles = RAFT_LEARNER;
     bootstrap_on_members(&f, &m, 10, &e);
-    cr_assert_eq(bootstrap_saved_count(e.save_bytes, 1), 1);
+    cr_assert_eq(bootstrap_voter_count(e.save_bytes, 1), 1);
     cr_assert(saved(&f).formed_now);
     bootstrap_on_members(&f, &m, 11, &e);
     cr_assert_not(e.save);

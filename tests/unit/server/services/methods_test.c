@@ -11,8 +11,8 @@ Test(service_methods, rows_are_complete_and_sorted)
     for (size_t i = 0; i < count; i++) {
         cr_assert(m[i].handle, "%s", m[i].grpc_path);
         cr_assert(m[i].request && m[i].response, "%s", m[i].grpc_path);
-        cr_assert_neq(m[i].traits & (API_TAKES_SPACE | API_CHECKS_ITSELF),
-                      API_TAKES_SPACE | API_CHECKS_ITSELF, "%s", m[i].grpc_path);
+        cr_assert_neq(m[i].traits & (API_USES_QUOTA | API_HANDLER_AUTH),
+                      API_USES_QUOTA | API_HANDLER_AUTH, "%s", m[i].grpc_path);
         cr_assert(i == 0 || strcmp(m[i - 1].grpc_path, m[i].grpc_path) < 0, "%s", m[i].grpc_path);
         for (size_t j = 0; j < i && m[i].json_path; j++)
             cr_assert(!m[j].json_path || strcmp(m[j].json_path, m[i].json_path) != 0, "%s",

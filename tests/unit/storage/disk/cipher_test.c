@@ -56,7 +56,7 @@ Test(cipher, round_trip)
         cr_assert_null(memmem(ciphertext.data, ciphertext.size, "secret", 6));
         cr_assert(cipher_decrypt(cipher, ciphertext, slice_of_text("here"), plain));
         cr_assert_arr_eq(plain, "secret!", 7);
-        cipher_renew(cipher);
+        cipher_new_nonce(cipher);
     }
 }
 
@@ -66,7 +66,7 @@ Test(cipher, nonces_never_repeat)
     static uint8_t nonces[CIPHERTEXTS][CIPHER_NONCE_BYTES];
     for (size_t i = 0; i < CIPHERTEXTS; i++) {
         if (i % 10 == 0)
-            cipher_renew(cipher);
+            cipher_new_nonce(cipher);
         memcpy(nonces[i], encrypt("a").data + 1, CIPHER_NONCE_BYTES);
         for (size_t k = 0; k < i; k++)
             cr_assert_neq(memcmp(nonces[i], nonces[k], CIPHER_NONCE_BYTES), 0);

@@ -138,9 +138,11 @@ Test(identity, reports_io_errors)
         int error;
         enum identity_err err;
     } rows[] = {
-        { FAKE_IO_WRITE, EIO, IDENTITY_E_IO },        { FAKE_IO_WRITE, ENOSPC, IDENTITY_E_NOSPACE },
-        { FAKE_IO_SYNC, EIO, IDENTITY_E_IO },         { FAKE_IO_NAME, EIO, IDENTITY_E_IO },
-        { FAKE_IO_NAME, ENOSPC, IDENTITY_E_NOSPACE },
+        { FAKE_IO_WRITE, EIO, IDENTITY_E_IO },
+        { FAKE_IO_WRITE, ENOSPC, IDENTITY_E_NOSPACE },
+        { FAKE_IO_SYNC, EIO, IDENTITY_E_IO },
+        { FAKE_IO_DIR_OP, EIO, IDENTITY_E_IO },
+        { FAKE_IO_DIR_OP, ENOSPC, IDENTITY_E_NOSPACE },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct fake_io *fake = fake_io_new(1);

@@ -7,7 +7,7 @@
 #include "tests/support/fake_io.h"
 
 static struct fake_io *io;
-static struct operator_keys owner;
+static struct operator_keys keks;
 static struct cipher_keys created;
 static struct cipher_keys loaded;
 
@@ -16,18 +16,18 @@ static enum keyring_err load(void)
 {
     bool is_outdated = false;
     int root = fake_io_root(io);
-    enum keyring_err err = keyring_load(fake_io_io(io), root, &owner, &loaded, &is_outdated);
-    return err == KEYRING_OK && is_outdated ? keyring_rotate(fake_io_io(io), root, &owner, &loaded)
+    enum keyring_err err = keyring_load(fake_io_io(io), root, &keks, &loaded, &is_outdated);
+    return err == KEYRING_OK && is_outdated ? keyring_rotate(fake_io_io(io), root, &keks, &loaded)
                                             : err;
 }
 
 static void setup(void)
 {
     io = fake_io_new(1);
-    owner.count = 1;
-    memset(owner.keys[0], 1, CIPHER_KEY_BYTES);
+    keks.count = 1;
+    memset(keks.keys[0], 1, CIPHER_KEY_BYTES);
     cr_assert_eq(load(), KEYRING_E_ABSENT);
-    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &owner, &created), KEYRING_OK);
+    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &keks, &created), KEYRING_OK);
     cr_assert_eq(created.count, 1);
 }
 
@@ -38,11 +38,11 @@ static void done(void)
 
 TestSuite(keyring, .init = setup, .fini = done, .timeout = 600);
 
-static void replace_owner(void)
+static void replace_kek(void)
 {
-    memcpy(owner.keys[1], owner.keys[0], CIPHER_KEY_BYTES);
-    memset(owner.keys[0], 2, CIPHER_KEY_BYTES);
-    owner.count = 2;
+    memcpy(keks.keys[1], keks.keys[0], CIPHER_KEY_BYTES);
+    memset(keks.keys[0], 2, CIPHER_KEY_BYTES);
+    keks.count = 2;
 }
 
 Test(keyring, survives_a_power_cut)
@@ -56,17 +56,17 @@ Test(keyring, survives_a_power_cut)
 
 Test(keyring, wrong_key_is_rejected)
 {
-    memset(owner.keys[0], 2, CIPHER_KEY_BYTES);
+    memset(keks.keys[0], 2, CIPHER_KEY_BYTES);
     cr_assert_eq(load(), KEYRING_E_WRONG_KEY);
-    owner.count = 0;
+    keks.count = 0;
     cr_assert_eq(load(), KEYRING_E_WRONG_KEY);
 }
 
 /* Rotation also survives a power cut at any point. */
-Test(keyring, owner_key_can_be_rotated)
+Test(keyring, kek_can_be_rotated)
 {
     bool is_crashed = true;
-    replace_owner();
+    replace_kek();
     for (uint64_t nth = 1; is_crashed; nth++) {
         fake_io_crash_at(io, nth, FAKE_CRASH_POWER);
         enum keyring_err err = load();
@@ -77,7 +77,7 @@ Test(keyring, owner_key_can_be_rotated)
             cr_assert_eq(err, KEYRING_OK);
     }
     fake_io_crash_at(io, 0, FAKE_CRASH_POWER);
-    owner.count = 1; /* the old key is no longer needed */
+    keks.count = 1; /* the old key is no longer needed */
     cr_assert_eq(load(), KEYRING_OK);
     cr_assert_eq(loaded.count, 2);
     cr_assert_arr_eq(loaded.keys[0], created.keys[0], CIPHER_KEY_BYTES);
@@ -89,9 +89,9 @@ Test(keyring, missing_or_swapped_file_is_rejected)
     uint32_t id = keyring_id(&created);
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_OK);
     cr_assert_eq(keyring_check(load(), &loaded, 0), KEYRING_E_FOREIGN);
-    replace_owner();
+    replace_kek();
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_OK, "also after key rotation");
-    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &owner, &created), KEYRING_OK);
+    cr_assert_eq(keyring_create(fake_io_io(io), fake_io_root(io), &keks, &created), KEYRING_OK);
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_E_FOREIGN);
     cr_assert_eq(fake_io_io(io)->ops->file_remove(fake_io_io(io), fake_io_root(io), "keys"), 0);
     cr_assert_eq(keyring_check(load(), &loaded, id), KEYRING_E_FOREIGN);

@@ -155,7 +155,7 @@ Test(repair_marker, save_is_atomic_across_crashes)
 
 Test(repair_marker, reports_io_errors)
 {
-    static const enum fake_io_kind kinds[] = { FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_NAME };
+    static const enum fake_io_kind kinds[] = { FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_DIR_OP };
     for (size_t k = 0; k < 3; k++) {
         fake_io_fail(fake, kinds[k], 1, ENOSPC);
         cr_assert_eq(repair_marker_save(io, root_fd, &lost), REPAIR_MARKER_E_NOSPACE, "kind %zu",
@@ -165,7 +165,7 @@ Test(repair_marker, reports_io_errors)
     fake_io_fail(fake, FAKE_IO_READ, 1, EIO);
     struct repair_marker mark;
     cr_assert_eq(repair_marker_load(io, root_fd, &mark), REPAIR_MARKER_E_IO);
-    fake_io_fail(fake, FAKE_IO_NAME, 1, EIO);
+    fake_io_fail(fake, FAKE_IO_DIR_OP, 1, EIO);
     cr_assert_eq(repair_marker_clear(io, root_fd), REPAIR_MARKER_E_IO);
     for (int err = 0; err <= REPAIR_MARKER_E_VERSION; err++)
         cr_assert_str_neq(repair_marker_strerror((enum repair_marker_err)err), "unknown error");

@@ -340,7 +340,7 @@ Test(journal_salvage, slow_crash_at_any_step_preserves_the_vote)
 
 Test(journal_salvage, slow_failure_at_any_step_is_reported)
 {
-    static const enum fake_io_kind kinds[] = { FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_NAME };
+    static const enum fake_io_kind kinds[] = { FAKE_IO_WRITE, FAKE_IO_SYNC, FAKE_IO_DIR_OP };
     int reported = 0;
     for (size_t k = 0; k < 3; k++) {
         for (uint64_t nth = 1; nth <= 30; nth++) {

@@ -278,7 +278,7 @@ Test(journal_write, segment_creation_is_retried_after_running_out_of_descriptors
     for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++) {
         struct journal_rig *rig = journal_rig_new(1);
         cr_assert_eq(journal_rig_open(rig), JOURNAL_OK);
-        fake_io_fail(rig->fake, FAKE_IO_NAME, 2, errors[i]); /* the first call is a remove */
+        fake_io_fail(rig->fake, FAKE_IO_DIR_OP, 2, errors[i]); /* the first call is a remove */
         journal_rig_append(rig, 1, 100);
         fake_io_run(rig->fake);
         cr_assert_eq(journal_usage(rig->j).size_bytes, JOURNAL_RIG_SEGMENT_BYTES);

@@ -47,7 +47,7 @@ static void assert_same(const struct kv_record *got, const struct kv_record *wan
     struct kv_record counted = *want; /* derive the size and sum from the model's value */
     counted.value_bytes = (uint32_t)want->value.size;
     counted.checksum = kv_record_checksum(want);
-    record_expect_numbers(got, &counted);
+    record_expect_metadata(got, &counted);
     if (has_value)
         cr_assert(slice_equal(got->value, want->value));
 }
@@ -133,13 +133,13 @@ static void check_count(struct kv_view *view, struct kv_model *m, const struct k
     }
     for (int i = 0; i < 4; i++) {
         struct kv_counting counting = { .on_loop = i % 2 == 0,
-                                        .steps_max =
+                                        .steps_left =
                                             i < 2 ? UINT64_MAX : prng_below(&m->prng, 60) };
-        uint64_t steps_max = counting.steps_max;
+        uint64_t steps_max = counting.steps_left;
         uint64_t count = 0;
         bool known = false;
         cr_assert_eq(kv_view_count(view, range, &counting, &count, &known), KV_OK);
-        cr_assert_leq(counting.steps_max, steps_max);
+        cr_assert_leq(counting.steps_left, steps_max);
         cr_assert(known || i >= 2);
         cr_assert(!known || count == want, "%lu, not %lu, at %ld", count, want, range->revision);
     }
@@ -391,10 +391,10 @@ Test(kv, views_are_bounded_and_reused)
         for (int i = 0; i < KV_RIG_VIEWS; i++)
             cr_assert_eq(kv_view_open(r.kv, &views[i]), KV_OK);
         cr_assert_eq(kv_view_open(r.kv, &extra), KV_E_BUSY);
-        cr_assert_eq(kv_views_open(r.kv), KV_RIG_VIEWS);
+        cr_assert_eq(kv_reader_count(r.kv), KV_RIG_VIEWS);
         for (int i = 0; i < KV_RIG_VIEWS; i++)
             kv_view_close(views[i]);
-        cr_assert_eq(kv_views_open(r.kv), 0);
+        cr_assert_eq(kv_reader_count(r.kv), 0);
     }
     kv_view_close(NULL);
     struct kv *kv;
@@ -421,10 +421,10 @@ Test(kv, memory_is_accounted_through_freeze_flush_and_trim)
     kv_rig_publish(&r, 2, 0);
     kv_rig_drop_flushed(&r);
     cr_assert_eq(kv_memtable_bytes(r.kv), empty);
-    cr_assert_gt(kv_spare_bytes(r.kv), 0, "the flushed memtable's chunks are pooled");
-    while (kv_trim(r.kv, KV_SPARE_BYTES_MAX))
-        cr_assert_gt(kv_spare_bytes(r.kv), 0);
-    cr_assert_eq(kv_spare_bytes(r.kv), 0, "small chunks are not kept");
+    cr_assert_gt(kv_pool_bytes(r.kv), 0, "the flushed memtable's chunks are pooled");
+    while (kv_trim(r.kv, KV_POOL_BYTES_MAX))
+        cr_assert_gt(kv_pool_bytes(r.kv), 0);
+    cr_assert_eq(kv_pool_bytes(r.kv), 0, "small chunks are not kept");
     kv_rig_done(&r);
 }
 

@@ -178,7 +178,7 @@ Test(kv_rows, prefix_scan_does_not_step_over_tombstones_after_the_prefix)
     bool found;
     cr_assert_eq(kv_view_open(kv, &view), KV_OK);
     cr_assert_eq(kv_rows_open(&walk, view, slice_of_text("\1b"), NULL), KV_OK);
-    kv_rows_within(&walk, slice_of_text("\1b"));
+    kv_rows_set_prefix(&walk, slice_of_text("\1b"));
     for (int i = 1; i < 4; i++) {
         cr_assert_eq(kv_rows_next(&walk, &key, &row, &found), KV_OK);
         cr_assert_eq(found, i < 3);
@@ -208,7 +208,7 @@ Test(kv_rows, empty_prefixes_do_not_each_load_the_next_row)
         uint64_t steps = 1000;
         cr_assert_eq(kv_view_open(kv, &view), KV_OK);
         cr_assert_eq(kv_rows_open(&walk, view, slice_of(prefix, 2), &steps), KV_OK);
-        kv_rows_within(&walk, slice_of(prefix, 2));
+        kv_rows_set_prefix(&walk, slice_of(prefix, 2));
         cr_assert_eq(kv_rows_next(&walk, &key, &row, &found), KV_OK);
         cr_assert_not(found);
         cr_assert_eq(steps < 1000, letter == 'a');
@@ -309,9 +309,9 @@ Test(kv_rows, hold_keeps_the_rows_it_may_still_read)
         change();
     applied++;
     flush();
-    struct store_hold hold = { .revision = 1, .index = applied, .until_ms = UINT64_MAX };
-    list_init(&hold.link);
-    cr_assert(store_hold_begin(rig.store, &hold));
+    struct store_pin pin = { .revision = 1, .index = applied, .until_ms = UINT64_MAX };
+    list_init(&pin.link);
+    cr_assert(store_pin_add(rig.store, &pin));
     size_t live_before = live_rows();
     int64_t held = applied;
     for (int i = 0; i < 5; i++) {
@@ -336,7 +336,7 @@ Test(kv_rows, hold_keeps_the_rows_it_may_still_read)
     mdb_cursor_close(cursor);
     mdb_txn_abort(txn);
     cr_assert_eq(seen, live_before);
-    store_hold_end(rig.store, &hold);
+    store_pin_remove(rig.store, &pin);
     applied++;
     flush();
     cr_assert_eq(tree_rows(), live_rows());
@@ -392,14 +392,14 @@ Test(kv_rows, scan_is_charged_for_tombstones)
 {
     all_rows_write(slice_of_text("v"), false);
     flush();
-    struct store_hold hold = { .revision = 1, .index = applied, .until_ms = UINT64_MAX };
-    list_init(&hold.link);
-    cr_assert(store_hold_begin(rig.store, &hold)); /* keeps the tombstones in the store */
+    struct store_pin pin = { .revision = 1, .index = applied, .until_ms = UINT64_MAX };
+    list_init(&pin.link);
+    cr_assert(store_pin_add(rig.store, &pin)); /* keeps the tombstones in the store */
     all_rows_write(slice_of(NULL, 0), true);
     cr_assert_eq(slices_of_walk(1, 0), KEYS);
     flush();
     cr_assert_eq(slices_of_walk(1, 0), KEYS);
-    store_hold_end(rig.store, &hold);
+    store_pin_remove(rig.store, &pin);
 }
 
 Test(kv_rows, row_with_many_versions_costs_one_step)

@@ -493,7 +493,7 @@ static void live_check(const struct memtable *m, struct prng *p, const bool *bef
         if (key_interval_has(&keys, live_key(i, bytes)))
             want += after[i] - before[i];
     }
-    cr_assert_eq(memtable_live_change(m, &keys), want);
+    cr_assert_eq(memtable_live_delta(m, &keys), want);
 }
 
 Test(memtable, sums_the_live_key_change_over_any_interval)
@@ -514,7 +514,7 @@ Test(memtable, sums_the_live_key_change_over_any_interval)
             if (step % 16 == 0)
                 live_check(m, &p, before, lives);
         }
-        cr_assert_eq(memtable_change_count(m), changes);
+        cr_assert_eq(memtable_delta_count(m), changes);
         cr_assert_eq(memtable_newest(m), LIVE_CHANGES + 1);
         memtable_unref(m);
     }

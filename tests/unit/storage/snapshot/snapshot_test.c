@@ -242,7 +242,7 @@ static void compaction_run(uint64_t seed)
     compact_revision = model.revision;
     flush(0);
     cr_assert_eq(store_published(from.store)->compacted_revision, compact_revision,
-                 "compaction must finish once the hold ends");
+                 "compaction must finish once the pin ends");
 }
 
 Test(snapshot, slow_is_complete_despite_concurrent_compaction)
@@ -345,7 +345,7 @@ Test(snapshot, hold_expires_at_its_deadline)
     from.io.now_us = (SNAPSHOT_RIG_HOLD_MS - 1) * 1000;
     flush(1);
     cr_assert_eq(store_published(from.store)->compacted_revision, 0);
-    cr_assert(snapshot_source_hold(source, 2 * SNAPSHOT_RIG_HOLD_MS));
+    cr_assert(snapshot_source_renew(source, 2 * SNAPSHOT_RIG_HOLD_MS));
     from.io.now_us = SNAPSHOT_RIG_HOLD_MS * 1000;
     flush(1);
     cr_assert_eq(store_published(from.store)->compacted_revision, 0, "the deadline was extended");
@@ -359,7 +359,7 @@ Test(snapshot, hold_expires_at_its_deadline)
     read = snapshot_rig_read(source, 1);
     cr_assert_eq(read.err, SNAPSHOT_E_EXPIRED);
     cr_assert_null(read.block);
-    cr_assert_not(snapshot_source_hold(source, UINT64_MAX));
+    cr_assert_not(snapshot_source_renew(source, UINT64_MAX));
     snapshot_source_close(source);
 }
 
@@ -367,15 +367,15 @@ Test(snapshot, open_is_refused_during_a_flush_or_at_the_hold_limit)
 {
     flush(1);
     struct snapshot_source_options options = { .id = 1, .row_bytes_max = 4096 };
-    struct snapshot_source *sources[STORE_HOLDS_MAX + 1];
+    struct snapshot_source *sources[STORE_PINS_MAX + 1];
     from.store->busy = true; /* as if a flush were running */
     cr_assert_eq(snapshot_source_open(&sources[0], from.store, &options), SNAPSHOT_E_BUSY);
     from.store->busy = false;
-    for (size_t i = 0; i < STORE_HOLDS_MAX; i++)
+    for (size_t i = 0; i < STORE_PINS_MAX; i++)
         cr_assert_eq(snapshot_source_open(&sources[i], from.store, &options), SNAPSHOT_OK);
-    cr_assert_eq(snapshot_source_open(&sources[STORE_HOLDS_MAX], from.store, &options),
+    cr_assert_eq(snapshot_source_open(&sources[STORE_PINS_MAX], from.store, &options),
                  SNAPSHOT_E_BUSY);
-    for (size_t i = 0; i < STORE_HOLDS_MAX; i++)
+    for (size_t i = 0; i < STORE_PINS_MAX; i++)
         snapshot_source_close(sources[i]);
     cr_assert_eq(snapshot_source_open(&sources[0], from.store, &options), SNAPSHOT_OK);
     snapshot_source_close(sources[0]);

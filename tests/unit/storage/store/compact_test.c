@@ -166,14 +166,14 @@ Test(store_compact, resumes_after_a_restart)
 static void hold_at_midpoint(int64_t end)
 {
     int64_t compacted = store_published(rig.store)->compacted_revision;
-    struct store_hold hold = { .revision = compacted + (end - compacted) / 2 + 1,
-                               .index = INT64_MAX,
-                               .until_ms = UINT64_MAX };
-    list_init(&hold.link);
-    cr_assert(store_hold_begin(rig.store, &hold));
+    struct store_pin pin = { .revision = compacted + (end - compacted) / 2 + 1,
+                             .index = INT64_MAX,
+                             .until_ms = UINT64_MAX };
+    list_init(&pin.link);
+    cr_assert(store_pin_add(rig.store, &pin));
     cr_assert_not(flush(end, UINT64_MAX));
-    cr_assert_leq(store_published(rig.store)->compacted_revision, hold.revision - 1);
-    store_hold_end(rig.store, &hold);
+    cr_assert_leq(store_published(rig.store)->compacted_revision, pin.revision - 1);
+    store_pin_remove(rig.store, &pin);
 }
 
 Test(store_compact, resumes_after_a_snapshot_hold)

@@ -42,9 +42,9 @@ static uint64_t pauses_of_steps(struct store_pace *p, uint64_t steps)
     return io.pauses;
 }
 
-static void demand_set(struct store_pace *p, uint32_t permille)
+static void pressure_set(struct store_pace *p, uint32_t permille)
 {
-    atomic_store(&p->demand, permille);
+    atomic_store(&p->pressure, permille);
 }
 
 Test(store_pace, throttled_flush_pauses_regularly)
@@ -57,21 +57,21 @@ Test(store_pace, throttled_flush_pauses_regularly)
 Test(store_pace, urgent_flush_never_pauses)
 {
     struct store_pace p = { 0 };
-    demand_set(&p, STORE_PACE_URGENT);
+    pressure_set(&p, STORE_PACE_URGENT);
     store_pace_begin(&p, 2000 * ROW);
     cr_assert_eq(pauses_of(&p, 2000), 0);
 }
 
-Test(store_pace, pauses_only_while_ahead_of_demand)
+Test(store_pace, pauses_only_while_ahead_of_pressure)
 {
     struct store_pace p = { 0 };
     store_pace_begin(&p, 200 * ROW);
-    demand_set(&p, 400);
+    pressure_set(&p, 400);
     cr_assert_eq(pauses_of(&p, 100), 0, "no pause until progress catches up with demand");
     cr_assert_eq(pauses_of(&p, 20), 10);
-    demand_set(&p, 600);
+    pressure_set(&p, 600);
     cr_assert_eq(pauses_of(&p, 20), 0);
-    demand_set(&p, 800);
+    pressure_set(&p, 800);
     cr_assert_eq(pauses_of(&p, 60), 0);
 }
 
@@ -91,7 +91,7 @@ Test(store_pace, work_outside_a_flush_never_pauses)
 Test(store_pace, expects_as_many_steps_as_the_previous_flush)
 {
     enum { ROWS = 80, STEPS = 10 }; /* half of the work each */
-    struct store_pace p = { .demand = STORE_PACE_URGENT };
+    struct store_pace p = { .pressure = STORE_PACE_URGENT };
     store_pace_begin(&p, (uint64_t)ROWS * ROW);
     cr_assert_eq(pauses_of(&p, ROWS), 0);
     cr_assert_eq(pauses_of_steps(&p, STEPS), 0,
@@ -101,9 +101,9 @@ Test(store_pace, expects_as_many_steps_as_the_previous_flush)
     store_pace_begin(&p, (uint64_t)ROWS * ROW);
     pauses_of(&p, ROWS);
     cr_assert_eq(atomic_load(&p.done), 500);
-    demand_set(&p, 480);
+    pressure_set(&p, 480);
     cr_assert_eq(pauses_of_steps(&p, 2), 0, "on schedule");
-    demand_set(&p, 400);
+    pressure_set(&p, 400);
     cr_assert_eq(pauses_of_steps(&p, STEPS - 2), STEPS - 2);
     cr_assert_eq(atomic_load(&p.done), 1000);
 }
@@ -111,7 +111,7 @@ Test(store_pace, expects_as_many_steps_as_the_previous_flush)
 /* The loop uses this to pace proposals. */
 Test(store_pace, reports_its_progress)
 {
-    struct store_pace p = { .demand = STORE_PACE_URGENT };
+    struct store_pace p = { .pressure = STORE_PACE_URGENT };
     store_pace_begin(&p, 20 * ROW);
     pauses_of(&p, 5);
     cr_assert_eq(atomic_load(&p.done), 200, "as of the fourth row");

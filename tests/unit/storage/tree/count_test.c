@@ -184,7 +184,7 @@ static void flush(int64_t compact_revision)
     memtable_unref(memtable);
     memtable = memtable_new(hash_seed_fixed(1));
     struct error error;
-    cr_assert(counts_are_right(rig.store, &error), "at %ld: %s", revision, error.message);
+    cr_assert(count_tree_is_valid(rig.store, &error), "at %ld: %s", revision, error.message);
 }
 
 static uint64_t count_between(size_t from, size_t to)
@@ -221,11 +221,11 @@ static void count_check(struct count_tree_reader *r)
         return;
     uint64_t count;
     bool known;
-    r->steps_max = UINT64_MAX;
+    r->steps_left = UINT64_MAX;
     cr_assert_eq(count_tree_count(r, &keys, &count, &known), STORE_OK);
     cr_assert(known);
     cr_assert_eq(count, count_between(from, to), "%zu to %zu: %lu", from, to, count);
-    r->steps_max = prng_below(&prng, 30);
+    r->steps_left = prng_below(&prng, 30);
     cr_assert_eq(count_tree_count(r, &keys, &count, &known), STORE_OK);
     cr_assert(!known || count == count_between(from, to));
 }
@@ -265,7 +265,7 @@ Test(count_tree, slow_counts_live_keys_across_random_flushes)
 {
     cr_assert_eq(store_rig_open(&rig), STORE_OK);
     struct error error;
-    cr_assert(counts_are_right(rig.store, &error), "%s", error.message);
+    cr_assert(count_tree_is_valid(rig.store, &error), "%s", error.message);
     counts_check(20);
     random_flushes(40);
 }

@@ -38,7 +38,7 @@ static void decode_expect(const struct key_tree_row_key *key, struct slice row,
 {
     struct kv_record got = { .mod = { .main = want->mod.main } };
     cr_assert_eq(key_tree_record_decode(key_slice(key), row, &got), STORE_OK);
-    record_expect_numbers(&got, want);
+    record_expect_metadata(&got, want);
 }
 
 static void golden_expect(struct key_tree_fields fields, const struct kv_record *record,

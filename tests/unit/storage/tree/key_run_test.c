@@ -49,7 +49,7 @@ static void run_expect(const struct kv_record *records, size_t count)
                  STORE_OK);
     cr_assert_eq(run.count, count);
     for (size_t i = 0; i < count; i++)
-        record_expect_numbers(&run.records[i], &records[i]);
+        record_expect_metadata(&run.records[i], &records[i]);
 }
 
 Test(key_tree_run, golden_bytes)
@@ -59,7 +59,7 @@ Test(key_tree_run, golden_bytes)
     size_t size = key_tree_run_encode(key_slice(&key), four, FOUR, row);
     cr_assert_eq(size, sizeof four_golden - 1 + 4);
     cr_assert_arr_eq(row, four_golden, sizeof four_golden - 1);
-    cr_assert_eq(get_le32(row + size - 4), key_tree_row_check(key_slice(&key), row, size));
+    cr_assert_eq(get_le32(row + size - 4), key_row_checksum(key_slice(&key), row, size));
     run_expect(four, FOUR);
 }
 
@@ -148,7 +148,7 @@ Test(key_tree_run, rejects_non_canonical_encodings)
         size_t size = key_tree_run_encode(key_slice(&key), four, FOUR, row);
         cr_assert_neq(row[cases[i].offset], cases[i].byte, "%s", cases[i].what);
         row[cases[i].offset] = cases[i].byte;
-        put_le32(row + size - 4, key_tree_row_check(key_slice(&key), row, size));
+        put_le32(row + size - 4, key_row_checksum(key_slice(&key), row, size));
         cr_assert_eq(decode(slice_of(row, size)), STORE_E_CORRUPT, "%s", cases[i].what);
     }
 }

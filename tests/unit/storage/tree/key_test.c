@@ -90,7 +90,7 @@ static size_t model_next_visible(size_t at, int64_t revision, bool every_version
 static void assert_same(const struct kv_record *got, const struct kv_record *want)
 {
     cr_assert(slice_equal(got->key, want->key));
-    record_expect_numbers(got, want);
+    record_expect_metadata(got, want);
     cr_assert_eq(got->value.size, 0, "the value is not in this tree");
 }
 

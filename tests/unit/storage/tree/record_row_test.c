@@ -41,7 +41,7 @@ Test(record_row, slow_round_trip_with_any_numbers)
                      STORE_OK);
         cr_assert_eq(got_size, size);
         cr_assert_eq(got_number, number);
-        record_expect_numbers(&got, &want);
+        record_expect_metadata(&got, &want);
         for (size_t cut = 0; cut < size; cut++)
             cr_assert_eq(record_row_decode(slice_of(bytes, cut), &got, &got_number, &got_size),
                          STORE_E_CORRUPT);

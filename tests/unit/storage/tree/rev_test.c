@@ -59,7 +59,7 @@ static void record_expect(const struct kv_record *got, const struct kv_record *w
 {
     cr_assert(slice_equal(got->key, want->key));
     cr_assert(slice_equal(got->value, want->value));
-    record_expect_numbers(got, want);
+    record_expect_metadata(got, want);
 }
 
 static size_t row_count(void)

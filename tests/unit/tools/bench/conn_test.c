@@ -173,7 +173,7 @@ Test(bench_conn, a_lost_connection_fails_its_calls_and_can_be_redialed)
     while (rig.ended < 2)
         turn(&rig);
     cr_assert_str_eq(rig.errors[0], "");
-    grpc_fixture_shut(rig.fixture, 0);
+    grpc_fixture_shutdown(rig.fixture, 0);
     while (rig.downs < 2)
         turn(&rig);
     rig_close(&rig);

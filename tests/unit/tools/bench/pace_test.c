@@ -16,7 +16,7 @@ Test(bench_pace, a_closed_loop_starts_requests_on_demand)
     struct bench_pace p = { .begin_ns = BEGIN_NS };
     cr_assert_eq(take(&p, BEGIN_NS + 7), BEGIN_NS + 7);
     cr_assert_eq(take(&p, BEGIN_NS + 7), BEGIN_NS + 7);
-    cr_assert_eq(bench_pace_late(&p, BEGIN_NS + 100 * MS), 0);
+    cr_assert_eq(bench_pace_backlog(&p, BEGIN_NS + 100 * MS), 0);
 }
 
 Test(bench_pace, an_open_loop_starts_requests_at_fixed_intervals)
@@ -36,11 +36,11 @@ Test(bench_pace, a_stall_does_not_shift_the_schedule)
     struct bench_pace p = { .rate = 1000, .begin_ns = BEGIN_NS };
     uint64_t now_ns = BEGIN_NS + 2 * MS + MS / 2;
     uint64_t unused;
-    cr_assert_eq(bench_pace_late(&p, now_ns), 3);
+    cr_assert_eq(bench_pace_backlog(&p, now_ns), 3);
     for (uint64_t i = 0; i < 3; i++)
         cr_assert_eq(take(&p, now_ns), BEGIN_NS + i * MS);
     cr_assert_not(bench_pace_take(&p, now_ns, &unused));
-    cr_assert_eq(bench_pace_late(&p, now_ns), 0);
+    cr_assert_eq(bench_pace_backlog(&p, now_ns), 0);
 }
 
 Test(bench_pace, a_rate_with_a_fractional_interval_does_not_drift)

@@ -73,7 +73,7 @@ Test(check_revision, detects_a_stale_read)
 {
     put("a");
     size_t old = history_maker_get(m, 1, 0);
-    history_maker_effect(m, old);
+    history_maker_apply(m, old);
     put("b");
     history_maker_end(m, old, CHECK_OK);
     expect(NULL);
@@ -118,7 +118,7 @@ Test(check_revision, detects_two_conflicting_compares_that_succeed)
     size_t first = history_maker_cas(m, 0, 0, 2, "b");
     size_t second = history_maker_cas(m, 1, 0, 2, "c");
     history_maker_finish(m, first);
-    history_maker_effect(m, second);
+    history_maker_apply(m, second);
     h->ops[second].succeeded = true;
     h->ops[second].revision = 4;
     history_maker_end(m, second, CHECK_OK);
@@ -128,7 +128,7 @@ Test(check_revision, detects_two_conflicting_compares_that_succeed)
 Test(check_revision, detects_a_failed_write_that_is_visible)
 {
     size_t op = history_maker_put(m, 0, 0, "a");
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     history_maker_end(m, op, CHECK_FAIL);
     get(1);
     expect("failed write seen");
@@ -138,7 +138,7 @@ Test(check_revision, detects_a_failed_delete_that_took_effect)
 {
     put("a");
     size_t op = history_maker_delete(m, 0, 0);
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     history_maker_end(m, op, CHECK_FAIL);
     get(1);
     expect("revision without a write");
@@ -147,8 +147,8 @@ Test(check_revision, detects_a_failed_delete_that_took_effect)
 Test(check_revision, detects_an_acknowledged_write_applied_twice)
 {
     size_t op = history_maker_put(m, 0, 0, "a");
-    history_maker_effect(m, op);
-    history_maker_effect(m, op); /* applied again without the client's knowledge */
+    history_maker_apply(m, op);
+    history_maker_apply(m, op); /* applied again without the client's knowledge */
     h->ops[op].revision = 2;
     history_maker_end(m, op, CHECK_OK);
     get(1);
@@ -158,9 +158,9 @@ Test(check_revision, detects_an_acknowledged_write_applied_twice)
 Test(check_revision, detects_an_unobserved_second_application)
 {
     size_t op = history_maker_put(m, 0, 0, "a");
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     put("b");
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     h->ops[op].revision = 2;
     history_maker_end(m, op, CHECK_OK);
     put("c");
@@ -171,11 +171,11 @@ Test(check_revision, detects_an_indeterminate_write_applied_twice)
 {
     size_t op = history_maker_put(m, 0, 0, "a");
     history_maker_end(m, op, CHECK_INFO);
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     get(1);
     put("b");
     expect(NULL);
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     get(1);
     expect("write applied twice");
 }
@@ -187,7 +187,7 @@ Test(check_revision, detects_an_indeterminate_write_that_ignored_its_compare)
     size_t op = history_maker_cas(m, 1, 0, 2, "c");
     history_maker_end(m, op, CHECK_INFO);
     h->ops[op].compares.count = 0; /* the store skips the compare */
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     h->ops[op].compares.count = 1;
     get(1);
     expect("compare contradicts state");
@@ -202,11 +202,11 @@ Test(check_revision, an_indeterminate_write_may_apply_late_or_never)
     history_maker_end(m, late, CHECK_INFO);
     history_maker_end(m, never, CHECK_INFO);
     put("d");
-    history_maker_effect(m, unseen);
+    history_maker_apply(m, unseen);
     get(0);
-    history_maker_effect(m, late);
+    history_maker_apply(m, late);
     get(0);
-    history_maker_effect(m, gone);
+    history_maker_apply(m, gone);
     get(0);
     put("e");
     get(0);
@@ -217,7 +217,7 @@ Test(check_revision, detects_a_reused_revision)
 {
     put("a");
     size_t op = history_maker_put(m, 1, 1, "b");
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     h->ops[op].revision = 2;
     history_maker_end(m, op, CHECK_OK);
     expect("revision used twice");
@@ -324,7 +324,7 @@ Test(check_revision, checks_every_kind_of_compare)
         put("b");
         size_t op = history_maker_cas(m, 1, 0, 3, "c");
         struct check_compare *c = &h->compares[h->ops[op].compares.first];
-        history_maker_effect(m, op); /* as if it held */
+        history_maker_apply(m, op); /* as if it held */
         *c = (struct check_compare){ .target = rows[i].target,
                                      .relation = rows[i].relation,
                                      .key = 0,
@@ -341,7 +341,7 @@ Test(check_revision, checks_historical_reads_against_compactions)
     put("b");
     size_t op = history_maker_get(m, 1, 0);
     h->ops[op].at_revision = 2;
-    history_maker_effect(m, op);
+    history_maker_apply(m, op);
     *seen_of(op) = *seen_of(old);
     history_maker_end(m, op, CHECK_OK);
     expect(NULL);

@@ -54,7 +54,7 @@ static size_t few_calls(struct prng *p, struct check_calls *calls, struct check_
         } else if (started < count) {
             *call = check_calls_add(calls);
             **call = (struct check_call){ .kind = (enum check_call_kind)prng_below(p, 3),
-                                          .is = (int64_t)prng_below(p, VALUES),
+                                          .expect = (int64_t)prng_below(p, VALUES),
                                           .to = (int64_t)prng_below(p, VALUES),
                                           .invoke_i = i++,
                                           .end_i = UINT64_MAX };
@@ -143,7 +143,7 @@ static struct check_kv *any_seen(struct check_history *h, struct prng *p)
 {
     for (;;) {
         const struct check_op *op = &h->ops[prng_below(p, h->op_count)];
-        struct check_part part = check_op_branch(op);
+        struct check_span part = check_op_branch(op);
         const struct check_step *s = &h->steps[part.first];
         if (op->end == CHECK_OK && part.count > 0 && s->seen_count > 0)
             return &h->seen[s->seen_first];

@@ -7,11 +7,11 @@ static const struct scan_target expected = { .slot = { .index = 30, .base_index 
 static struct observed_state observed;
 
 /* Records the result of one scan. Entry i has a timestamp of i seconds. */
-static void scan(uint64_t base_index, uint64_t index, bool has_all)
+static void scan(uint64_t base_index, uint64_t index, bool is_complete)
 {
     const struct scan_result found = {
         .has_timeline = true,
-        .has_all = has_all,
+        .is_complete = is_complete,
         .has_base = base_index > 0,
         .base = { .pos.index = base_index, .wall_ms = base_index * 1000 },
         .last = { .last.index = index, .wall_max_ms = index * 1000 },

@@ -205,7 +205,7 @@ Test(profile, slow_compares_each_prefix_with_its_own_baseline)
             profile_end(&days[day]);
         }
         cr_expect_eq(profile_compare(&days[0], &days[1]).verdict, PROFILE_NORMAL, "%zu", i);
-        profile_learn(&days[0], &days[1]);
+        profile_baseline_update(&days[0], &days[1]);
         cr_assert(profile_decode(slice_of(bytes, profile_encode(&days[1], bytes)), &days[0]));
         struct profile_finding finding = profile_compare(&days[0], &days[2]);
         cr_expect_eq(finding.verdict, scenarios[i].verdict, "%zu: %d", i, finding.verdict);

@@ -7,7 +7,7 @@
 #include "server/backup/archiver/claim.h"
 #include "server/backup/archiver/internal.h"
 #include "server/backup/repository/kind.h"
-#include "server/backup/standby/timeline_history.h"
+#include "server/backup/standby/archive_cursor.h"
 #include "tests/support/archive_rig.h"
 
 enum { FORK = 20, MANY = 70 };
@@ -78,14 +78,14 @@ static void expect_current(struct timeline_id expected)
 {
     struct error error = { 0 };
     struct catalog catalog;
-    struct timeline_history history;
+    struct archive_cursor history;
     cr_assert_not(is_superseded(expected));
     archive_rig_catalog(&rig, &catalog);
     cr_assert_str_eq(catalog.timeline.id.name, expected.name, "a restore");
     catalog_done(&catalog);
-    cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 100 }, &history, &error),
-                 TIMELINE_HISTORY_OK, "%s", error.message);
+    cr_assert_eq(archive_cursor_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
+                                     (struct raft_pos){ 1, 100 }, &history, &error),
+                 ARCHIVE_CURSOR_OK, "%s", error.message);
     cr_assert_str_eq(history.timeline.name, expected.name, "a standby");
 }
 
@@ -173,14 +173,14 @@ Test(timelines, a_promotion_without_a_base_backup_is_reported)
 Test(timelines, an_empty_continuation_does_not_hide_the_later_log_of_its_parent)
 {
     struct error error = { 0 };
-    struct timeline_history history;
+    struct archive_cursor history;
     record_add(first, CONTINUED, FORK);
     record_add(first, CONTINUED, FORK);
-    cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, FORK }, &history, &error),
-                 TIMELINE_HISTORY_OK, "%s", error.message);
+    cr_assert_eq(archive_cursor_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
+                                     (struct raft_pos){ 1, FORK }, &history, &error),
+                 ARCHIVE_CURSOR_OK, "%s", error.message);
     cr_assert_str_eq(history.timeline.name, first.name);
-    cr_assert_eq(timeline_history_check_end(&history, FORK, &error), TIMELINE_HISTORY_END_AHEAD);
+    cr_assert_eq(archive_cursor_check_end(&history, FORK, &error), ARCHIVE_CURSOR_END_AHEAD);
     expect_current(timeline_add(first, CONTINUED, FORK));
 }
 
@@ -251,15 +251,15 @@ static bool leader_warns(struct timeline_id id)
 Test(timelines, a_copy_from_another_archive_is_refused)
 {
     struct error error;
-    struct timeline_history history;
+    struct archive_cursor history;
     cr_assert_not(leader_warns(first));
     struct timeline_id copied =
         other_archive_add((struct timeline_id){ first.cluster_id, "0" }, false);
     first_extend();
     expect_restore_refused(copied);
-    cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 100 }, &history, &error),
-                 TIMELINE_HISTORY_FAILED);
+    cr_assert_eq(archive_cursor_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
+                                     (struct raft_pos){ 1, 100 }, &history, &error),
+                 ARCHIVE_CURSOR_FAILED);
     cr_assert(leader_warns(first));
     cr_assert_eq(repository_remove(rig.repository, path_timeline_object(&copied).text),
                  REPOSITORY_OK);
@@ -280,16 +280,16 @@ static struct timeline_id restore_add(uint32_t archive)
 Test(timelines, an_empty_copy_does_not_revive_an_undone_restore)
 {
     struct error error;
-    struct timeline_history history;
+    struct archive_cursor history;
     struct timeline_id undone = restore_add(1);
     archive_rig_base(&rig, now_ms);
     archive_rig_log(&rig, 30, now_ms);
     timeline_add(first, RESTORED, FORK);
     restore_add(1);
     expect_restore_refused(undone);
-    cr_assert_eq(timeline_history_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                       (struct raft_pos){ 1, 5 }, &history, &error),
-                 TIMELINE_HISTORY_FAILED);
+    cr_assert_eq(archive_cursor_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
+                                     (struct raft_pos){ 1, 5 }, &history, &error),
+                 ARCHIVE_CURSOR_FAILED);
 }
 
 /* The new timeline's parent is in another repository, and is older than `first`. */

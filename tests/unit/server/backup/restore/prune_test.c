@@ -104,7 +104,7 @@ Test(prune, keeps_the_entries_between_a_restore_points_revision_and_its_index)
 /* Without revisions, the restore point could be anywhere before the next base backup. */
 Test(prune, keeps_what_a_restore_point_needs_in_a_log_without_revisions)
 {
-    rig.forgets_revisions = true;
+    rig.omits_revisions = true;
     for (uint64_t day = 6; day <= 8; day++) {
         archive_rig_log(&rig, 10, day * DAY_MS);
         archive_rig_base(&rig, day * DAY_MS);

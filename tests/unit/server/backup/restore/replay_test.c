@@ -114,7 +114,7 @@ static void fill(void)
 static void expect_same_state(void)
 {
     struct kv_range all = { .end_is_open = true };
-    struct kv_counting counting = { .on_loop = true, .steps_max = UINT64_MAX };
+    struct kv_counting counting = { .on_loop = true, .steps_left = UINT64_MAX };
     uint64_t count;
     bool is_known;
     cr_assert(replay_check(replay, machine_state_hash(machine_state(member.machine))), "%s",

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "server/backup/restore/initial_copy.h"
-#include "server/backup/standby/timeline_history.h"
+#include "server/backup/standby/archive_cursor.h"
 #include "server/members/epoch.h"
 #include "tests/support/archive_rig.h"
 
@@ -91,10 +91,10 @@ static bool is_history_of(const struct history_id *id, int i)
 
 static bool may_follow(int own, unsigned hidden)
 {
-    struct timeline_history history = { 0 };
+    struct archive_cursor history = { 0 };
     struct error error;
-    if (timeline_history_find(rig.repository, rig.timeline.cluster_id, ends[own].id, ends[own].pos,
-                              &history, &error) == TIMELINE_HISTORY_FAILED)
+    if (archive_cursor_find(rig.repository, rig.timeline.cluster_id, ends[own].id, ends[own].pos,
+                            &history, &error) == ARCHIVE_CURSOR_FAILED)
         return false;
     bool is_forward = false;
     for (int i = own; i < count; i++)

@@ -15,10 +15,10 @@ Test(cold, enough_consecutive_reads_without_faults_mark_it_warm)
 {
     struct cold c = { 0 };
     cold_on_turn(&c, 1);
-    for (int i = 0; i < COLD_PROBES - 1; i++)
+    for (int i = 0; i < COLD_WARMUP_READS - 1; i++)
         cold_on_reads(&c, 1, false);
     cold_on_reads(&c, 1, true);
-    for (int i = 0; i < COLD_PROBES - 1; i++)
+    for (int i = 0; i < COLD_WARMUP_READS - 1; i++)
         cold_on_reads(&c, 1, false);
     cr_assert(c.is_cold);
     cold_on_reads(&c, 1, false);

@@ -55,11 +55,11 @@ Test(read_ahead_window, turns_warm_after_enough_entries)
     struct read_ahead_window t = cold();
     uint64_t at = 0;
     for (; t.cold.is_cold; at++) {
-        cr_assert_leq(at, COLD_PROBES);
+        cr_assert_leq(at, COLD_WARMUP_READS);
         cr_assert(read_ahead_window_is_due(&t, at, at + 1));
         read_ahead_window_end(&t, read_ahead_window_begin(&t, at + 1), false);
     }
-    cr_assert_eq(at, COLD_PROBES);
+    cr_assert_eq(at, COLD_WARMUP_READS);
     cr_assert_eq(read_ahead_window_limit(&t, at + 7), at + 7);
 }
 

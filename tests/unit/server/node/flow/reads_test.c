@@ -211,7 +211,7 @@ Test(reads, overtake_a_background_delete_if_allowed)
 Test(reads, held_reads_need_no_confirmation)
 {
     reads[0].done = on_done;
-    cr_assert(reads_hold(&set, &reads[0], 7));
+    cr_assert(reads_wait_for(&set, &reads[0], 7));
     cr_assert_eq(reads_next_context(&set), 0);
     reads_on_applied(&set, 6);
     assert_ended(NULL, 0);

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "tools/ctl/cli/rows.h"
-#include "tools/ctl/etcd/kv_form.h"
+#include "tools/ctl/etcd/kv_printer.h"
 
 #include "cluster.pb-c.h"
 
@@ -56,11 +56,11 @@ static void expect(struct sink *s, const char *expected, size_t size)
 }
 
 /* Checks that the response prints as `expected` in the given format. */
-#define EXPECT(s, wanted, form, response, expected) \
-    do {                                            \
-        (s)->ctl.format = wanted;                   \
-        ctl_show(&(s)->ctl, form, response);        \
-        expect(s, expected, sizeof(expected) - 1);  \
+#define EXPECT(s, wanted, printer, response, expected) \
+    do {                                               \
+        (s)->ctl.format = wanted;                      \
+        ctl_show(&(s)->ctl, printer, response);        \
+        expect(s, expected, sizeof(expected) - 1);     \
     } while (0)
 
 Test(show, prints_a_get_in_each_format)
@@ -74,19 +74,19 @@ Test(show, prints_a_get_in_each_format)
     r.more = true;
     r.count = 9;
     sink_open(&s);
-    EXPECT(&s, CTL_SIMPLE, &ctl_form_get, &r, "k\"\nv\0\xff\n");
+    EXPECT(&s, CTL_SIMPLE, &ctl_printer_get, &r, "k\"\nv\0\xff\n");
     s.ctl.values_only = true;
-    EXPECT(&s, CTL_SIMPLE, &ctl_form_get, &r, "v\0\xff\n");
+    EXPECT(&s, CTL_SIMPLE, &ctl_printer_get, &r, "v\0\xff\n");
     s.ctl.values_only = false;
     s.ctl.hex = true;
-    EXPECT(&s, CTL_SIMPLE, &ctl_form_get, &r, "\\x6b\\x22\n\\x76\\x00\\xff\n");
+    EXPECT(&s, CTL_SIMPLE, &ctl_printer_get, &r, "\\x6b\\x22\n\\x76\\x00\\xff\n");
     s.ctl.hex = false;
-    EXPECT(&s, CTL_JSON, &ctl_form_get, &r,
+    EXPECT(&s, CTL_JSON, &ctl_printer_get, &r,
            "{\"header\":{\"cluster_id\":12071,\"member_id\":18446744073709551615,\"revision\":5,"
            "\"raft_term\":2},\"kvs\":[{\"key\":\"ayI=\",\"create_revision\":3,"
            "\"mod_revision\":4,\"version\":2,\"value\":\"dgD/\",\"lease\":31}],\"more\":true,"
            "\"count\":9}\n");
-    EXPECT(&s, CTL_FIELDS, &ctl_form_get, &r,
+    EXPECT(&s, CTL_FIELDS, &ctl_printer_get, &r,
            "\"ClusterID\" : 12071\n\"MemberID\" : 18446744073709551615\n\"Revision\" : 5\n"
            "\"RaftTerm\" : 2\n\"Key\" : \"k\\\"\"\n\"CreateRevision\" : 3\n"
            "\"ModRevision\" : 4\n\"Version\" : 2\n\"Value\" : \"v\\x00\\xff\"\n"
@@ -98,7 +98,7 @@ Test(show, rejects_an_unsupported_format)
 {
     struct ctl_error error;
     const struct ctl ctl = { .format = CTL_TABLE };
-    cr_assert_not(ctl_form_check(&ctl, &ctl_form_get, &error));
+    cr_assert_not(ctl_printer_check(&ctl, &ctl_printer_get, &error));
     cr_assert_str_eq(error.cause.message, "table not supported as output format");
     cr_assert_eq(error.code, CTL_EXIT_BAD_FEATURE);
 }
@@ -109,9 +109,9 @@ Test(show, json_omits_zero_values)
     Etcdserverpb__RangeResponse range = ETCDSERVERPB__RANGE_RESPONSE__INIT;
     Etcdserverpb__DeleteRangeResponse del = ETCDSERVERPB__DELETE_RANGE_RESPONSE__INIT;
     sink_open(&s);
-    EXPECT(&s, CTL_JSON, &ctl_form_get, &range, "{}\n");
-    EXPECT(&s, CTL_JSON, &ctl_form_del, &del, "{}\n");
-    EXPECT(&s, CTL_SIMPLE, &ctl_form_del, &del, "0\n");
+    EXPECT(&s, CTL_JSON, &ctl_printer_get, &range, "{}\n");
+    EXPECT(&s, CTL_JSON, &ctl_printer_del, &del, "{}\n");
+    EXPECT(&s, CTL_SIMPLE, &ctl_printer_del, &del, "0\n");
     sink_close(&s);
 }
 
@@ -126,13 +126,13 @@ Test(show, prints_previous_values_of_put_and_del)
     del.prev_kvs = pairs;
     del.n_prev_kvs = 1;
     sink_open(&s);
-    EXPECT(&s, CTL_SIMPLE, &ctl_form_put, &put, "OK\nk\"\nv\0\xff\n");
-    EXPECT(&s, CTL_SIMPLE, &ctl_form_del, &del, "1\nk\"\nv\0\xff\n");
-    EXPECT(&s, CTL_JSON, &ctl_form_put, &put,
+    EXPECT(&s, CTL_SIMPLE, &ctl_printer_put, &put, "OK\nk\"\nv\0\xff\n");
+    EXPECT(&s, CTL_SIMPLE, &ctl_printer_del, &del, "1\nk\"\nv\0\xff\n");
+    EXPECT(&s, CTL_JSON, &ctl_printer_put, &put,
            "{\"prev_kv\":{\"key\":\"ayI=\",\"create_revision\":3,\"mod_revision\":4,"
            "\"version\":2,\"value\":\"dgD/\",\"lease\":31}}\n");
     s.ctl.hex = true;
-    EXPECT(&s, CTL_FIELDS, &ctl_form_del, &del,
+    EXPECT(&s, CTL_FIELDS, &ctl_printer_del, &del,
            "\"ClusterID\" : 0\n\"MemberID\" : 0\n\"RaftTerm\" : 0\n"
            "\"Deleted\" : 1\n\"PrevKey\" : \"k\\\"\"\n\"PrevCreateRevision\" : 3\n"
            "\"PrevModRevision\" : 4\n\"PrevVersion\" : 2\n\"PrevValue\" : \"v\\x00\\xff\"\n"
@@ -160,13 +160,13 @@ Test(show, prints_a_transaction)
     r.responses = pointers;
     r.n_responses = 2;
     sink_open(&s);
-    EXPECT(&s, CTL_SIMPLE, &ctl_form_txn, &r, "SUCCESS\n\nOK\n\nk\"\nv\0\xff\n");
+    EXPECT(&s, CTL_SIMPLE, &ctl_printer_txn, &r, "SUCCESS\n\nOK\n\nk\"\nv\0\xff\n");
     r.n_responses = 1;
-    EXPECT(&s, CTL_JSON, &ctl_form_txn, &r,
+    EXPECT(&s, CTL_JSON, &ctl_printer_txn, &r,
            "{\"succeeded\":true,\"responses\":[{\"Response\":{\"response_put\":{}}}]}\n");
     r.n_responses = 0;
     r.succeeded = false;
-    EXPECT(&s, CTL_SIMPLE, &ctl_form_txn, &r, "FAILURE\n");
+    EXPECT(&s, CTL_SIMPLE, &ctl_printer_txn, &r, "FAILURE\n");
     sink_close(&s);
 }
 

@@ -26,7 +26,7 @@ static Holdfastpb__ClusterStateResponse healthy_cluster(void)
 Test(restart_check, a_lagging_member_is_not_reported_as_down)
 {
     const Holdfastpb__ClusterStateResponse state = healthy_cluster();
-    cr_assert_eq(restart_check_of(&state).type, RESTART_CHECK_NOTHING);
+    cr_assert_eq(restart_check_of(&state).type, RESTART_CHECK_OK);
     members[2].is_caught_up = false;
     members[2].entries_behind = 2000;
     struct restart_check restart_check = restart_check_of(&state);
@@ -48,5 +48,5 @@ Test(restart_check, learners_may_be_behind)
 {
     const Holdfastpb__ClusterStateResponse state = healthy_cluster();
     members[1].votes = members[1].is_up = false;
-    cr_assert_eq(restart_check_of(&state).type, RESTART_CHECK_NOTHING);
+    cr_assert_eq(restart_check_of(&state).type, RESTART_CHECK_OK);
 }

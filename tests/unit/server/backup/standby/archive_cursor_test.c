@@ -1,5 +1,5 @@
 /* Tests where a standby continues reading the archive after another cluster was promoted. */
-#include "server/backup/standby/timeline_history.h"
+#include "server/backup/standby/archive_cursor.h"
 
 #include <criterion/criterion.h>
 #include <stdio.h>
@@ -39,55 +39,50 @@ static void teardown(void)
     archive_rig_end(&rig);
 }
 
-TestSuite(timeline_history, .init = setup, .fini = teardown);
+TestSuite(archive_cursor, .init = setup, .fini = teardown);
 
-static enum timeline_history_err find(struct raft_pos at, struct timeline_history *ret_history)
+static enum cursor_err find(struct raft_pos at, struct archive_cursor *ret_history)
 {
     struct error error = { 0 };
-    return timeline_history_find(rig.repository, old.cluster_id, (struct history_id){ 0 }, at,
-                                 ret_history, &error);
+    return archive_cursor_find(rig.repository, old.cluster_id, (struct history_id){ 0 }, at,
+                               ret_history, &error);
 }
 
-Test(timeline_history, follows_the_log_across_the_fork)
+Test(archive_cursor, follows_the_log_across_the_fork)
 {
     static const struct {
         const char *rule;
         struct raft_pos at;
-        enum timeline_history_err err;
+        enum cursor_err err;
         const struct timeline_id *timeline;
         uint64_t first_index, last_index;
     } rows[] = {
-        { "before the fork, the old timeline applies",
-          { 1, 5 },
-          TIMELINE_HISTORY_OK,
-          &old,
-          1,
-          FORK },
-        { "up to the fork", { 1, 19 }, TIMELINE_HISTORY_OK, &old, 11, FORK },
+        { "before the fork, the old timeline applies", { 1, 5 }, ARCHIVE_CURSOR_OK, &old, 1, FORK },
+        { "up to the fork", { 1, 19 }, ARCHIVE_CURSOR_OK, &old, 11, FORK },
         { "after the fork, the new timeline applies",
           { 1, FORK },
-          TIMELINE_HISTORY_OK,
+          ARCHIVE_CURSOR_OK,
           &new,
           21,
           UINT64_MAX },
         { "the old cluster's later entries have diverged",
           { 1, 25 },
-          TIMELINE_HISTORY_DIVERGED,
+          ARCHIVE_CURSOR_DIVERGED,
           NULL,
           0,
           0 },
         { "the new cluster's entries have not",
           { NEW_TERM, 25 },
-          TIMELINE_HISTORY_OK,
+          ARCHIVE_CURSOR_OK,
           &new,
           21,
           UINT64_MAX },
-        { "the end", { NEW_TERM, 40 }, TIMELINE_HISTORY_OK, &new, 41, UINT64_MAX },
+        { "the end", { NEW_TERM, 40 }, ARCHIVE_CURSOR_OK, &new, 41, UINT64_MAX },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct timeline_history history;
+        struct archive_cursor history;
         cr_assert_eq(find(rows[i].at, &history), rows[i].err, "%s", rows[i].rule);
-        if (rows[i].err != TIMELINE_HISTORY_OK)
+        if (rows[i].err != ARCHIVE_CURSOR_OK)
             continue;
         cr_assert_str_eq(history.timeline.name, rows[i].timeline->name, "%s", rows[i].rule);
         cr_assert_eq(history.file.first_index, rows[i].first_index, "%s", rows[i].rule);
@@ -96,76 +91,76 @@ Test(timeline_history, follows_the_log_across_the_fork)
 }
 
 /* This saves a returning member from rereading the log that it already has. */
-Test(timeline_history, reports_the_fork_point)
+Test(archive_cursor, reports_the_fork_point)
 {
-    struct timeline_history history;
-    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), TIMELINE_HISTORY_OK);
-    cr_assert_eq(history.known[0].index, FORK);
-    cr_assert_eq(history.known[0].term, 1);
-    cr_assert_eq(find((struct raft_pos){ 1, FORK }, &history), TIMELINE_HISTORY_OK);
+    struct archive_cursor history;
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), ARCHIVE_CURSOR_OK);
+    cr_assert_eq(history.matches[0].index, FORK);
+    cr_assert_eq(history.matches[0].term, 1);
+    cr_assert_eq(find((struct raft_pos){ 1, FORK }, &history), ARCHIVE_CURSOR_OK);
     cr_assert_eq(history.fork_index, FORK);
     cr_assert_eq(history.fork_hash, 99);
 }
 
-Test(timeline_history, reports_a_log_that_was_pruned)
+Test(archive_cursor, reports_a_log_that_was_pruned)
 {
-    struct timeline_history history;
+    struct archive_cursor history;
     cr_assert_eq(repository_remove(rig.repository, path_segment(&old, 1).text), REPOSITORY_OK);
-    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), TIMELINE_HISTORY_GONE);
-    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), ARCHIVE_CURSOR_GONE);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), ARCHIVE_CURSOR_OK);
 }
 
-Test(timeline_history, reports_a_timeline_that_ends_before_the_fork)
+Test(archive_cursor, reports_a_timeline_that_ends_before_the_fork)
 {
-    struct timeline_history history;
+    struct archive_cursor history;
     for (uint64_t first = 11; first <= 21; first += 10)
         cr_assert_eq(repository_remove(rig.repository, path_segment(&old, first).text),
                      REPOSITORY_OK);
-    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), TIMELINE_HISTORY_OK,
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), ARCHIVE_CURSOR_OK,
                  "there is nothing to copy yet");
     rig.timeline = new;
     archive_rig_base(&rig, 2000000);
-    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), TIMELINE_HISTORY_GONE);
-    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), ARCHIVE_CURSOR_GONE);
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &history), ARCHIVE_CURSOR_OK);
 }
 
-Test(timeline_history, reports_a_base_backup_beyond_the_end_of_the_log)
+Test(archive_cursor, reports_a_base_backup_beyond_the_end_of_the_log)
 {
-    struct timeline_history history;
+    struct archive_cursor history;
     rig.timeline = new;
     rig.index = FORK + 30;
     archive_rig_base(&rig, 2000000);
-    cr_assert_eq(find((struct raft_pos){ NEW_TERM, FORK + 20 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, FORK + 20 }, &history), ARCHIVE_CURSOR_OK);
     cr_assert_eq(history.base_revision, FORK + 30);
-    cr_assert_eq(find((struct raft_pos){ NEW_TERM, FORK + 30 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, FORK + 30 }, &history), ARCHIVE_CURSOR_OK);
     cr_assert_eq(history.base_revision, 0);
 }
 
 /* The abandoning leader's clock was ahead of the next leader's. */
-Test(timeline_history, skips_an_abandoned_timeline)
+Test(archive_cursor, skips_an_abandoned_timeline)
 {
-    struct timeline_history history;
+    struct archive_cursor history;
     rig.timeline = old;
     archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 9000000,
                                                      .parent_index = FORK,
                                                      .parent_term = 1,
                                                      .first_term = NEW_TERM,
                                                      .is_failover = true });
-    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &history), ARCHIVE_CURSOR_OK);
     cr_assert_str_eq(history.timeline.name, new.name);
     rig.term = NEW_TERM;
     archive_rig_log(&rig, 10, 1); /* no longer abandoned */
-    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &history), TIMELINE_HISTORY_OK);
+    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &history), ARCHIVE_CURSOR_OK);
     cr_assert_str_eq(history.timeline.name, rig.timeline.name);
 }
 
-static enum timeline_history_end end_check(uint64_t index)
+static enum archive_cursor_end end_check(uint64_t index)
 {
-    struct timeline_history history;
+    struct archive_cursor history;
     struct error error;
-    if (find((struct raft_pos){ NEW_TERM, index }, &history) != TIMELINE_HISTORY_OK)
-        return TIMELINE_HISTORY_END_UNKNOWN;
-    return timeline_history_check_end(&history, index, &error);
+    if (find((struct raft_pos){ NEW_TERM, index }, &history) != ARCHIVE_CURSOR_OK)
+        return ARCHIVE_CURSOR_END_UNKNOWN;
+    return archive_cursor_check_end(&history, index, &error);
 }
 
 static void plant(struct path_log file)
@@ -175,28 +170,28 @@ static void plant(struct path_log file)
                  REPOSITORY_OK);
 }
 
-Test(timeline_history, the_end_is_unknown_while_a_damaged_file_may_lie_beyond_it)
+Test(archive_cursor, the_end_is_unknown_while_a_damaged_file_may_lie_beyond_it)
 {
     static const struct path_log files[] = { { 41, 0 }, { 99, 0 }, { 21, 99 }, { 0, 99 } };
     plant((struct path_log){ .first_index = 25 });
-    cr_assert_eq(end_check(30), TIMELINE_HISTORY_END_AHEAD);
-    cr_assert_eq(end_check(40), TIMELINE_HISTORY_END_REACHED);
+    cr_assert_eq(end_check(30), ARCHIVE_CURSOR_END_AHEAD);
+    cr_assert_eq(end_check(40), ARCHIVE_CURSOR_END_REACHED);
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
         plant(files[i]);
-        cr_assert_eq(end_check(40), TIMELINE_HISTORY_END_UNKNOWN, "file %zu", i);
+        cr_assert_eq(end_check(40), ARCHIVE_CURSOR_END_UNKNOWN, "file %zu", i);
         cr_assert_eq(repository_remove(rig.repository, path_log(&new, files[i]).text),
                      REPOSITORY_OK);
     }
 }
 
-Test(timeline_history, an_error_does_not_prove_that_a_later_timeline_has_no_base_backup)
+Test(archive_cursor, an_error_does_not_prove_that_a_later_timeline_has_no_base_backup)
 {
-    struct timeline_history history;
+    struct archive_cursor history;
     char link[1024];
     for (uint64_t first = 11; first <= 21; first += 10)
         cr_assert_eq(repository_remove(rig.repository, path_segment(&old, first).text),
                      REPOSITORY_OK);
     snprintf(link, sizeof link, "%s/%s/base", rig.root, timeline_id_text(&new).text);
     cr_assert_eq(symlink("nowhere", link), 0);
-    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), TIMELINE_HISTORY_FAILED);
+    cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), ARCHIVE_CURSOR_FAILED);
 }

@@ -1,4 +1,4 @@
-#include "tools/ctl/etcd/kv_form.h"
+#include "tools/ctl/etcd/kv_printer.h"
 
 #include <inttypes.h>
 
@@ -51,7 +51,7 @@ static void put_fields(const struct ctl *ctl, const void *result)
         ctl_field_kv(ctl, "Prev", r->prev_kv);
 }
 
-const struct ctl_form ctl_form_put = CTL_MESSAGE_FORM(put_simple, put_fields);
+const struct ctl_printer ctl_printer_put = CTL_MESSAGE_PRINTER(put_simple, put_fields);
 
 /* ---- get ---- */
 
@@ -72,7 +72,7 @@ static void get_fields(const struct ctl *ctl, const void *result)
     ctl_field_i64(ctl, "Count", r->count);
 }
 
-const struct ctl_form ctl_form_get = CTL_MESSAGE_FORM(get_simple, get_fields);
+const struct ctl_printer ctl_printer_get = CTL_MESSAGE_PRINTER(get_simple, get_fields);
 
 /* ---- del ---- */
 
@@ -93,7 +93,7 @@ static void del_fields(const struct ctl *ctl, const void *result)
         ctl_field_kv(ctl, "Prev", r->prev_kvs[i]);
 }
 
-const struct ctl_form ctl_form_del = CTL_MESSAGE_FORM(del_simple, del_fields);
+const struct ctl_printer ctl_printer_del = CTL_MESSAGE_PRINTER(del_simple, del_fields);
 
 /* ---- txn ---- */
 
@@ -101,13 +101,13 @@ const struct ctl_form ctl_form_del = CTL_MESSAGE_FORM(del_simple, del_fields);
 static void show_response(const struct ctl *ctl, const Etcdserverpb__ResponseOp *op)
 {
     if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)
-        ctl_show(ctl, &ctl_form_get, op->response_range);
+        ctl_show(ctl, &ctl_printer_get, op->response_range);
     else if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_PUT)
-        ctl_show(ctl, &ctl_form_put, op->response_put);
+        ctl_show(ctl, &ctl_printer_put, op->response_put);
     else if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_DELETE_RANGE)
-        ctl_show(ctl, &ctl_form_del, op->response_delete_range);
+        ctl_show(ctl, &ctl_printer_del, op->response_delete_range);
     else if (op->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_TXN)
-        ctl_show(ctl, &ctl_form_txn, op->response_txn);
+        ctl_show(ctl, &ctl_printer_txn, op->response_txn);
 }
 
 static void txn_simple(const struct ctl *ctl, const void *result)
@@ -129,4 +129,4 @@ static void txn_fields(const struct ctl *ctl, const void *result)
         show_response(ctl, r->responses[i]);
 }
 
-const struct ctl_form ctl_form_txn = CTL_MESSAGE_FORM(txn_simple, txn_fields);
+const struct ctl_printer ctl_printer_txn = CTL_MESSAGE_PRINTER(txn_simple, txn_fields);

@@ -1,0 +1,67 @@
+/* archive_cursor.h: finds the timeline and file that hold a standby's next entry.
+ *
+ * A cluster that was promoted or forced, or cannot continue its timeline, starts a new one that
+ * forks off its parent. A standby therefore reads each timeline up to the fork and then switches to
+ * the child, until it reaches the current timeline (server/backup/format/timelines.h):
+ *
+ *   timeline A  |----- 100 -----|....      what A wrote after entry 100 is lost
+ *   timeline B                  |-------   promoted from A after entry 100
+ *
+ * Thread:   that of the repository handle; blocking. */
+#ifndef SERVER_BACKUP_STANDBY_ARCHIVE_CURSOR_H
+#define SERVER_BACKUP_STANDBY_ARCHIVE_CURSOR_H
+
+#include "base/error.h"
+#include "server/backup/format/fetch.h"
+
+enum { ARCHIVE_CURSOR_MATCHES_MAX = 8 };
+
+enum cursor_err {
+    ARCHIVE_CURSOR_OK,
+    ARCHIVE_CURSOR_DIVERGED, /* the standby has entries that are not in these timelines */
+    ARCHIVE_CURSOR_GONE,     /* the archive lacks the log from this point on */
+    ARCHIVE_CURSOR_FAILED,   /* the repository failed, or has no timeline that may be followed */
+};
+
+struct archive_cursor {
+    struct history_id history; /* of the current timeline */
+    struct timeline_id timeline;
+    struct path_log file; /* the file with the next entry, or the next file to be written */
+    uint64_t last_index;  /* a child timeline continues after this entry; UINT64_MAX: none */
+    uint64_t fork_index;  /* where this timeline forks off its parent */
+    uint64_t first_term;  /* of the entry after the fork; 0: unknown */
+    struct segment end;   /* the last segment, or only the timeline's start if it has none */
+    uint64_t fork_hash;   /* of the state at the fork; 0: unknown */
+    bool is_failover;     /* the fork is a promotion */
+    struct timeline_text parent;
+    uint64_t listed_index;      /* the timeline's last readable entry when it was listed */
+    struct path_log unreadable; /* a listed file that may hold later entries; zero: none */
+    int64_t base_revision;      /* of a base backup beyond the end of the current log; 0: none */
+    /* Match points: archived entries. A log that has one of them has all earlier ones (Raft §5.3),
+     * which need not be read. Set after any result except ARCHIVE_CURSOR_FAILED. */
+    uint32_t match_count;
+    struct raft_pos matches[ARCHIVE_CURSOR_MATCHES_MAX]; /* newest first */
+};
+
+/* Locates the entry after `at`. Sets `error` for ARCHIVE_CURSOR_GONE and ARCHIVE_CURSOR_FAILED.
+ * If the current timeline's history is neither `own` nor a later one, returns
+ * ARCHIVE_CURSOR_FAILED and leaves *ret_cursor unchanged. */
+enum cursor_err archive_cursor_find(struct repository *r, uint64_t cluster_id,
+                                    struct history_id own, struct raft_pos at,
+                                    struct archive_cursor *ret_cursor, struct error *error)
+    MUST_USE;
+
+enum archive_cursor_end {
+    ARCHIVE_CURSOR_END_REACHED,
+    ARCHIVE_CURSOR_END_AHEAD,   /* the listing showed later entries */
+    ARCHIVE_CURSOR_END_UNKNOWN, /* a damaged file may hold some; `error` names it */
+};
+
+/* Checks whether a standby at `index` has everything that the timeline held when
+ * archive_cursor_find returned ARCHIVE_CURSOR_OK. This is the only evidence of the end: the
+ * next segment's name is also absent if its entries are in a bundle, or after a gap. Does not
+ * access the repository. */
+enum archive_cursor_end archive_cursor_check_end(const struct archive_cursor *cursor,
+                                                 uint64_t index, struct error *error);
+
+#endif
