@@ -4,9 +4,13 @@
 #include "maintenance.pb-c.h"
 #include "operations.pb-c.h"
 #include "rpc.pb-c.h"
+#include "server/api/api.h"
+#include "server/auth/token.h"
+#include "server/backup/standby/standby.h"
+#include "server/monitor/endpoints.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
-#include "tests/sim/scenario_run.h"
+#include "tests/sim/scenario.h"
 
 enum {
     STEP_MS = 100,
@@ -24,9 +28,11 @@ struct failover {
     struct region *region;
     uint64_t heals_us;
     bool is_healed;
-    uint64_t kept_index;   /* the new cluster must have the log up to here */
-    struct raft_pos fence; /* for a switchover */
-    int64_t revision;      /* as reported by the first cluster or the promotion */
+    bool is_token_lost;     /* its signing key never reached the standby that was promoted */
+    bool is_token_rejected; /* by the last call */
+    uint64_t kept_index;    /* the new cluster must have the log up to here */
+    struct raft_pos fence;  /* for a switchover */
+    int64_t revision;       /* as reported by the first cluster or the promotion */
 };
 
 /* ---- time ---- */
@@ -68,9 +74,26 @@ static bool call(struct failover *t, uint32_t node, const char *path,
 {
     const struct scenario_response *a =
         scenario_await(&t->scenario_run, scenario_begin(&t->scenario_run, node, path, message));
+    t->is_token_rejected = a->status == GRPC_UNAUTHENTICATED;
     if (a->is_ok)
         *ret_revision = a->revision;
     return a->is_ok;
+}
+
+/* A standby cannot issue tokens. If the operator's login was lost with the first region, the
+ * documented way to promote it is its control socket, which this stands in for. */
+static void promote_locally(struct failover *t, uint32_t node, bool keeps, int64_t *ret_revision)
+{
+    const struct sim_host *h = scenario_host(&t->scenario_run, node);
+    struct api *api = h->daemon ? daemon_monitor(h->daemon)->api : NULL;
+    if (!api || !api->options.standby ||
+        token_key_id(slice_of_text(t->scenario_run.token)) <= api_auth(api)->token_keys[0].id)
+        return;
+    t->is_token_lost = true;
+    *ret_revision = node_machine_state(api->options.node)->revision;
+    standby_promote(api->options.standby, &(struct standby_promotion){ .fence = t->fence,
+                                                                       .keeps_revisions = keeps,
+                                                                       .instead_of = "" });
 }
 
 static void standby_call(struct failover *t, uint32_t node, bool promotes, bool keeps,
@@ -82,6 +105,8 @@ static void standby_call(struct failover *t, uint32_t node, bool promotes, bool 
     request.fence_index = t->fence.index;
     request.fence_term = t->fence.term;
     call(t, node, "/holdfastpb.Operations/Standby", &request.base, revision);
+    if (promotes && t->is_token_rejected)
+        promote_locally(t, node, keeps, revision);
 }
 
 /* ---- steps ---- */
@@ -151,6 +176,8 @@ static void write_to_new_cluster(struct failover *t, int64_t min_revision)
         uint32_t node = promoted_leader(t);
         scenario_expect(&t->scenario_run, !is_too_late(t),
                         "failover: the new cluster accepts no writes");
+        if (node != SIM_DAEMONS_MAX && t->is_token_lost && t->is_token_rejected && t->is_healed)
+            scenario_login(&t->scenario_run, node, true);
         if (node == SIM_DAEMONS_MAX || !call(t, node, "/etcdserverpb.KV/Put", &put.base, &revision))
             continue;
         written++;

@@ -220,6 +220,8 @@ static enum repository_err kind_put_commit(struct repository_put *put)
     memcpy(object.name, put->name, strlen(put->name) + 1);
     object_insert(v, &object);
     p->bytes = NULL;
+    if (fault == FAKE_REPOSITORY_NO_RESPONSE && v->trap.hits == 1)
+        return unavailable(put->repository);
     return call_fails(put->repository, LOSE_ONE_IN) ? unavailable(put->repository) : REPOSITORY_OK;
 }
 

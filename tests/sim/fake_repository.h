@@ -39,6 +39,7 @@ enum fake_repository_fault {
     FAKE_REPOSITORY_HEALTHY,
     FAKE_REPOSITORY_KILL_BEFORE, /* the process dies before its object is stored */
     FAKE_REPOSITORY_KILL_AFTER,  /* the process dies after its object is stored */
+    FAKE_REPOSITORY_NO_RESPONSE, /* this put succeeds, but its response is lost */
     FAKE_REPOSITORY_DOWN,        /* this and all later calls by members fail */
     FAKE_REPOSITORY_SLOW,        /* this and all later puts take seconds */
     FAKE_REPOSITORY_FULL,        /* this and all later puts are rejected */

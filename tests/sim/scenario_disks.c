@@ -346,6 +346,32 @@ static void test_long_tail(struct scenario_run *s)
                     (unsigned long long)bytes);
 }
 
+/* A follower that has more entries than fit in one journal write loses power between two writes.
+ * The checker compares what it had acknowledged with the log that it restarts with (I1). */
+static void test_partial_write(struct scenario_run *s)
+{
+    enum { ROUNDS = 6, VALUES = 30, VALUE_BYTES = 12 << 10, STALL_MS = 400, WRITE_MS = 20 };
+    static char value[VALUE_BYTES + 1];
+    memset(value, 'v', VALUE_BYTES);
+    uint32_t leader = start_and_write(s);
+    uint32_t follower = scenario_other(s, leader, leader);
+    struct sim_host *h = scenario_host(s, follower);
+    for (uint32_t round = 0; round < ROUNDS && !scenario_has_failed(s); round++) {
+        scenario_stall_disk(s, follower, STALL_MS);
+        h->disk_faults.slow_us = WRITE_MS * 1000;
+        for (int i = 0; i < VALUES; i++)
+            scenario_put(s, leader, "key", value);
+        while (!scenario_has_failed(s) && s->sim->now_us < h->disk_faults.stalled_until_us)
+            scenario_advance(s, 1);
+        scenario_advance(s, (round + 1) * WRITE_MS);
+        if (!scenario_has_failed(s))
+            sim_host_cut_power(h);
+        h->disk_faults.slow_us = 0;
+        scenario_advance(s, 100);
+        scenario_heal(s);
+    }
+}
+
 const struct scenario scenarios_of_disks[] = {
     { "wiped-disk", "a member with a blank disk does not vote under its old name", test_wiped, 0 },
     { "bit-rot", "bit rot in durable entries is repaired from the leader", test_bit_rot, 0 },
@@ -357,6 +383,8 @@ const struct scenario scenarios_of_disks[] = {
     { "bit-rot-single-member", "a single member reports bit rot and exits",
       test_bit_rot_single_member, 1 },
     { "torn-tail", "a write torn by a power loss is discarded", test_torn, 0 },
+    { "partial-write", "a follower acknowledges only the entries that it has written",
+      test_partial_write, 0 },
     { "lost-vote", "term and vote survive the loss of both their slots", test_lost_vote, 0 },
     { "long-tail", "entries without a quorum never fill the journal", test_long_tail, 0 },
     { 0 },

@@ -222,6 +222,26 @@ static void test_gap_and_leader_change(struct scenario_run *s)
     scenario_expect(s, fake_repository_bases(repository) == 2, "no base backup closed the gap");
 }
 
+/* A segment whose upload got no response counts like any other. Otherwise the next scan would find
+ * the expected number of segments although one has been lost. */
+static void test_loss_after_lost_response(struct scenario_run *s)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    fake_repository_heal(repository);
+    scenario_start(s);
+    for (int i = 0; i < 5; i++) {
+        if (i == 1)
+            fake_repository_trap(repository, FAKE_REPOSITORY_NO_RESPONSE, ".seg");
+        scenario_put(s, scenario_leader(s), "key", "value");
+        wait_archived(s);
+    }
+    if (scenario_has_failed(s))
+        return;
+    fake_repository_remove(repository, fake_repository_name(repository, "/log/", 1).text);
+    scenario_advance(s, 3 * TIMEOUT_MS / 2);
+    scenario_expect(s, fake_repository_bases(repository) == 2, "the loss was not detected");
+}
+
 /* ---- several groups ---- */
 
 /* Promotes the standby, unless it already follows a promoted cluster. */
@@ -323,6 +343,8 @@ const struct scenario scenarios_of_standbys[] = {
     { "gap-while-idle", "one base backup closes a gap in the archive", test_gap_while_idle, 0 },
     { "gap-and-leader-change", "the next leader takes the base backup that closes a gap",
       test_gap_and_leader_change, 0 },
+    { "loss-after-a-lost-response", "an upload without a response does not hide a lost segment",
+      test_loss_after_lost_response, 0 },
     { "own-timeline-after-a-crash",
       "a member does not mistake its own timeline for another cluster's", test_own_timeline, 0 },
     { "stop-with-an-archive", "the final flush includes everything that is archived", test_stop,

@@ -540,7 +540,7 @@ Test(keyspace_txn, an_entry_is_unpacked_once)
 {
     fill_many(&rig);
     cr_assert_eq(machine_rig_slice(&rig, long_txn(), NULL), MACHINE_MORE);
-    const struct entry_header header = { .type = RAFT_ENTRY_COMMAND, .pos = rig.machine->resumes };
+    const struct entry_header header = { .type = RAFT_ENTRY_COMMAND, .pos = rig.machine->partial };
     cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
     cr_assert_eq(machine_apply(rig.machine, &header, slice_of_text("\xff"), NULL), MACHINE_MORE);
     machine_batch_end(rig.machine);

@@ -229,15 +229,20 @@ static void lose_last_commit(size_t page_bytes)
     close(fd);
 }
 
+/* The last commit frees only a few pages, which are at risk only if they adjoin other free ones.
+ * Each round therefore places them differently. */
 Test(store_reclaim, previous_commit_stays_readable_after_a_crash)
 {
     make_free_pages();
     uint64_t hash = hash_now();
-    struct store_flush f = flush(NULL, revision, true);
-    cr_assert_not(f.reclaim_pending);
     size_t page_bytes = rig.store->page_bytes;
-    store_rig_close(&rig);
-    lose_last_commit(page_bytes);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
-    cr_expect_eq(hash_now(), hash);
+    for (int round = 0; round < 12; round++) {
+        for (int i = 0; i < round % 4; i++)
+            flush(NULL, revision, false);
+        cr_assert_not(flush(NULL, revision, true).reclaim_pending);
+        store_rig_close(&rig);
+        lose_last_commit(page_bytes);
+        cr_assert_eq(store_rig_open(&rig), STORE_OK, "%s", rig.error.message);
+        cr_assert_eq(hash_now(), hash);
+    }
 }
