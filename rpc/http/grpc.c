@@ -266,7 +266,7 @@ void grpc_call_finish_busy(struct grpc_call *call, const char *text)
 void grpc_call_cancel(struct grpc_call *call)
 {
     void (*fn)(void *owner, struct grpc_call *call) = call->cancel_fn;
-    call->server->counters.calls_gone++;
+    call->server->counters.calls_cancelled++;
     grpc_call_count_end(call, GRPC_CANCELLED);
     call_release(call);
     if (fn)

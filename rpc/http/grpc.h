@@ -124,7 +124,7 @@ struct grpc_counters {
     uint64_t calls_stalled;     /* requests without progress for GRPC_UPLOAD_STALL_MS */
     uint64_t calls_anonymous;   /* timed out after GRPC_ANONYMOUS_CALL_MS */
     uint64_t responses_refused; /* because of response_bytes_max */
-    uint64_t calls_gone;        /* cancelled, deadline exceeded, or connection lost */
+    uint64_t calls_cancelled;   /* cancelled, deadline exceeded, or connection lost */
 };
 
 /* Per-method counters. */

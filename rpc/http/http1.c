@@ -292,7 +292,7 @@ static void refuse_bytes(struct http1 *h, bool too_long)
         conn_fail(h->conn, CONN_END_BROKEN); /* the request's owner may be about to respond */
         return;
     }
-    h->conn->set->options.counters->broken++;
+    h->conn->set->options.counters->protocol_errors++;
     h->is_last = true;
     h->request_ended = true;
     http1_respond_text(h, too_long ? 431 : 400, text_type, NULL, slice_of_text(text));

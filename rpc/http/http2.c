@@ -160,7 +160,7 @@ static void on_client_ping(struct http2 *h)
         return;
     static const char debug[] = "too_many_pings";
     h->closing = true;
-    h->conn->set->options.counters->pinging++;
+    h->conn->set->options.counters->too_many_pings++;
     int32_t last_id = nghttp2_session_get_last_proc_stream_id(h->ng);
     if (nghttp2_submit_goaway(h->ng, NGHTTP2_FLAG_NONE, last_id, NGHTTP2_ENHANCE_YOUR_CALM,
                               (const uint8_t *)debug, sizeof debug - 1) != 0)

@@ -287,7 +287,7 @@ static int on_frame_sent(nghttp2_session *ng, const nghttp2_frame *frame, void *
     case NGHTTP2_GOAWAY:
         /* We did not submit this GOAWAY: nghttp2 has detected a protocol error. */
         if (frame->goaway.error_code != NGHTTP2_NO_ERROR && !h->closing)
-            h->conn->set->options.counters->broken++;
+            h->conn->set->options.counters->protocol_errors++;
         break;
     default:
         break;

@@ -68,7 +68,7 @@ static void conn_ping(struct peer_conn *c)
 static void conn_tick(struct peer_conn *c)
 {
     if (conn_tick_timed_out(c)) {
-        c->net->counters.connections_silent++;
+        c->net->counters.connections_timed_out++;
         bool link_timed_out = c->is_urgent && c->is_dialled;
         peer_conn_fail(link_timed_out ? c->member->dial.conn : c);
         return;
@@ -90,7 +90,7 @@ static void conn_on_timer(void *owner)
     peer_net_enter(net);
     switch (c->state) {
     case PEER_CONN_HELLO:
-        net->counters.connections_silent++;
+        net->counters.connections_timed_out++;
         peer_conn_fail(c);
         break;
     case PEER_CONN_CLOSING:

@@ -277,7 +277,7 @@ struct peer_counters {
     uint64_t connects;               /* dialled connections that completed the handshake */
     uint64_t dials_failed;           /* refused, timed out, unresolved */
     uint64_t accepts_refused;        /* over the connection limit */
-    uint64_t connections_silent;     /* timed out: no reply, no input, or a stalled send */
+    uint64_t connections_timed_out;  /* timed out: no reply, no input, or a stalled send */
     struct histogram round_trips;    /* of pings, to all members */
 };
 

@@ -81,13 +81,13 @@ static void conn_count(struct conn_counters *counters, enum conn_end end)
     case CONN_END_CLOSED:
         break;
     case CONN_END_BROKEN:
-        counters->broken++;
+        counters->protocol_errors++;
         break;
     case CONN_END_STALLED:
         counters->stalled++;
         break;
     case CONN_END_TIMEOUT:
-        counters->silent++;
+        counters->timed_out++;
         break;
     case CONN_END_EVICTED:
         counters->evicted++;

@@ -100,7 +100,7 @@ static void conn_reject_http1(struct conn *c)
         return;
     }
     memcpy(space, wrong_version, sizeof wrong_version - 1);
-    c->set->options.counters->broken++;
+    c->set->options.counters->protocol_errors++;
     conn_close_when_sent(c);
 }
 
@@ -489,7 +489,7 @@ void conn_throttle(struct conn *c)
         return;
     list_push_back(&c->set->throttled, &c->throttle_link);
     c->throttle_ms = conn_now_ms(c);
-    c->set->options.counters->held++;
+    c->set->options.counters->throttled++;
     read_stop(c);
     conn_wake_by(c, c->throttle_ms + CONN_THROTTLE_MS);
 }

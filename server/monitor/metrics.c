@@ -156,7 +156,7 @@ static void read_values(const struct monitor *p, struct values *v)
     v->has_leader = v->status.raft.leader != 0;
     v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
     v->is_learner = self && (self->roles & RAFT_LEARNER);
-    v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_silent;
+    v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;
     if (p->disk_free_bytes && *p->disk_free_bytes > 0)
         v->disk_free_bytes = (uint64_t)*p->disk_free_bytes;
     v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
@@ -350,15 +350,15 @@ static const struct metric metrics[] = {
       "Connections closed to reclaim resources, anonymous ones first." },
     { "holdfast_connections_deferred_total", COUNTER, AT(grpc.connections.deferred),
       "Times a connection's input had to wait for its share of the event loop." },
-    { "holdfast_connections_broken_total", COUNTER, AT(grpc.connections.broken),
+    { "holdfast_connections_protocol_errors_total", COUNTER, AT(grpc.connections.protocol_errors),
       "Connections closed because of a protocol error." },
     { "holdfast_connections_stalled_total", COUNTER, AT(grpc.connections.stalled),
       "Connections closed because the client stopped reading." },
-    { "holdfast_connections_silent_total", COUNTER, AT(grpc.connections.silent),
+    { "holdfast_connections_timed_out_total", COUNTER, AT(grpc.connections.timed_out),
       "Connections closed because of a handshake or keepalive timeout." },
-    { "holdfast_connections_pinging_total", COUNTER, AT(grpc.connections.pinging),
+    { "holdfast_connections_too_many_pings_total", COUNTER, AT(grpc.connections.too_many_pings),
       "Connections closed because the client sent too many pings." },
-    { "holdfast_connections_held_total", COUNTER, AT(grpc.connections.held),
+    { "holdfast_connections_throttled_total", COUNTER, AT(grpc.connections.throttled),
       "Times reading from a connection was paused for backpressure." },
     { "holdfast_calls_open", GAUGE, AT(grpc.calls_open), "RPCs in progress." },
     { "holdfast_calls_max", GAUGE, AT(usage.calls_max), "Maximum number of concurrent RPCs." },
@@ -387,7 +387,7 @@ static const struct metric metrics[] = {
       "Requests aborted because the client stopped sending them." },
     { "holdfast_calls_anonymous_expired_total", COUNTER, AT(grpc.calls_anonymous),
       "RPCs without valid credentials that were aborted at their deadline." },
-    { "holdfast_calls_gone_total", COUNTER, AT(grpc.calls_gone),
+    { "holdfast_calls_cancelled_total", COUNTER, AT(grpc.calls_cancelled),
       "RPCs that ended without a response: cancelled, timed out or disconnected." },
 
     { "holdfast_audit_lines_total", COUNTER, AT(audit.lines), "Audit log lines written." },
@@ -418,7 +418,7 @@ static const struct metric metrics[] = {
       "Requests on the peer port that failed authentication." },
     { "holdfast_peer_accepts_refused_total", COUNTER, AT(node.peers.accepts_refused),
       "Peer connections refused because too many were open." },
-    { "holdfast_peer_connections_silent_total", COUNTER, AT(node.peers.connections_silent),
+    { "holdfast_peer_connections_timed_out_total", COUNTER, AT(node.peers.connections_timed_out),
       "Peer connections closed because of a timeout." },
 
     { "holdfast_standby", GAUGE, AT(is_standby), "Whether this node is a standby (1 or 0)." },

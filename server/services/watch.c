@@ -128,10 +128,10 @@ static bool send_revisions(struct watch *w, struct hub_event *const *events, siz
         .fragment_bytes = w->fragments ? watches->fragment_bytes : SIZE_MAX,
     };
     batch.header.revision = revision;
-    size_t size = watch_send(&batch, &watches->copy);
+    size_t size = watch_send(&batch, &watches->partial);
     if (size == 0)
         return false;
-    if (watches->copy.batch.call)
+    if (watches->partial.batch.call)
         hub_pause(watches->hub);
     s->sent_bytes += size;
     if (revision > s->newest_revision)
@@ -576,8 +576,8 @@ static void on_cancel(void *owner, struct api_call *call)
     struct budget_account *account = api_call_account(call);
     budget_detach(&s->detached_count, account, BUDGET_WATCHES, s->charged_count);
     budget_detach(&s->detached_key_bytes, account, BUDGET_WATCH_KEY_BYTES, s->charged_key_bytes);
-    if (s->watches->copy.batch.call == call) {
-        s->watches->copy.batch.call = NULL;
+    if (s->watches->partial.batch.call == call) {
+        s->watches->partial.batch.call = NULL;
         hub_unpause(s->watches->hub);
     }
     large_map_done(&s->by_id);
@@ -668,12 +668,12 @@ void watches_close(struct watches *watches)
 void watches_turn_end(struct watches *watches, const struct api *api)
 {
     header_refresh(watches, api);
-    if (watches->copy.batch.call && watch_copy_advance(&watches->copy))
+    if (watches->partial.batch.call && watch_send_continue(&watches->partial))
         hub_unpause(watches->hub);
     hub_turn_end(watches->hub);
     struct io *io = api->options.io;
     bool is_done = closed_remove(watches, removal_slice_begin(io));
-    if (!notify_advance(watches, io) || !is_done || watches->copy.batch.call)
+    if (!notify_advance(watches, io) || !is_done || watches->partial.batch.call)
         hub_want_turn(watches->hub);
     struct list waiting;
     struct list *node;

@@ -30,7 +30,7 @@ struct watches {
     struct list due;                     /* struct watch_stream: streams with pending work */
     struct list closed;                  /* closed streams whose watches are being removed */
     struct list notifying;               /* streams in a round of progress notifications */
-    struct watch_copy copy;              /* the hub is paused while a copy is in progress */
+    struct watch_partial partial;        /* the hub is paused while a response is partly written */
     Etcdserverpb__ResponseHeader header; /* this member's identity, as of this turn */
 };
 

@@ -36,8 +36,8 @@ static uint8_t *event_put(uint8_t *to, const struct hub_event *event)
 }
 
 /* `f` is the first fragment. */
-static size_t copy_begin(const struct watch_response *batch, struct fragment *f,
-                         struct watch_copy *copy)
+static size_t partial_begin(const struct watch_response *batch, struct fragment *f,
+                            struct watch_partial *partial)
 {
     size_t count = 1;
     size_t bytes = f->bytes;
@@ -47,16 +47,16 @@ static size_t copy_begin(const struct watch_response *batch, struct fragment *f,
     }
     if (!grpc_call_reserve(batch->call->grpc, count, bytes + count * GRPC_PREFIX_BYTES))
         return 0;
-    *copy = (struct watch_copy){ .batch = *batch };
+    *partial = (struct watch_partial){ .batch = *batch };
     return bytes;
 }
 
-size_t watch_send(const struct watch_response *batch, struct watch_copy *copy)
+size_t watch_send(const struct watch_response *batch, struct watch_partial *partial)
 {
     struct fragment f;
     fragment_at(batch, 0, &f);
     if (f.end < batch->count || f.bytes > SLICE_BYTES)
-        return copy_begin(batch, &f, copy);
+        return partial_begin(batch, &f, partial);
     uint8_t *to = api_call_reserve(batch->call, f.bytes);
     if (!to)
         return 0;
@@ -66,24 +66,24 @@ size_t watch_send(const struct watch_response *batch, struct watch_copy *copy)
     return f.bytes;
 }
 
-bool watch_copy_advance(struct watch_copy *copy)
+bool watch_send_continue(struct watch_partial *partial)
 {
-    struct watch_response *batch = &copy->batch;
-    uint8_t *begin = grpc_call_reserved(batch->call->grpc) + copy->written_bytes;
+    struct watch_response *batch = &partial->batch;
+    uint8_t *begin = grpc_call_reserved(batch->call->grpc) + partial->written_bytes;
     uint8_t *to = begin;
-    while (copy->next < batch->count && to - begin < SLICE_BYTES) {
-        if (copy->next == copy->fragment_end) {
+    while (partial->next < batch->count && to - begin < SLICE_BYTES) {
+        if (partial->next == partial->fragment_end) {
             struct fragment f;
-            fragment_at(batch, copy->next, &f);
-            copy->fragment_end = f.end;
+            fragment_at(batch, partial->next, &f);
+            partial->fragment_end = f.end;
             grpc_prefix_put(to, (uint32_t)f.bytes);
             to += GRPC_PREFIX_BYTES;
             to += watch_preamble_pack(&f.head, to);
         }
-        to = event_put(to, batch->events[copy->next++]);
+        to = event_put(to, batch->events[partial->next++]);
     }
-    copy->written_bytes += (size_t)(to - begin);
-    if (copy->next < batch->count)
+    partial->written_bytes += (size_t)(to - begin);
+    if (partial->next < batch->count)
         return false;
     grpc_call_commit(batch->call->grpc);
     batch->call = NULL;

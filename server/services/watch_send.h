@@ -2,7 +2,7 @@
  *
  * One revision can have hundreds of MiB of events, which take several turns to copy (I10).
  *
- * Owner:    the caller. The call and the events must stay valid while a copy is in progress.
+ * Owner:    the caller. The call and the events must stay valid while a response is partly written.
  * Thread:   the event loop. */
 #ifndef SERVER_SERVICES_WATCH_SEND_H
 #define SERVER_SERVICES_WATCH_SEND_H
@@ -19,18 +19,18 @@ struct watch_response {
     size_t fragment_bytes; /* SIZE_MAX: all events go into one response */
 };
 
-struct watch_copy {
-    struct watch_response batch; /* call is NULL unless a copy is in progress */
+struct watch_partial {
+    struct watch_response batch; /* call is NULL unless a response is partly written */
     size_t next;                 /* index of the next event */
     size_t fragment_end;         /* the first event of the next response */
     size_t written_bytes;
 };
 
-/* Sends the batch, or starts a copy if it is large. No copy may be in progress. Returns the size of
+/* Sends the batch, or starts to if it is large. None may be partly written. Returns the size of
  * the responses, or 0 if they do not fit. */
-size_t watch_send(const struct watch_response *batch, struct watch_copy *copy);
+size_t watch_send(const struct watch_response *batch, struct watch_partial *partial);
 
-/* Copies one slice. Returns true once the copy is complete and the responses are queued. */
-bool watch_copy_advance(struct watch_copy *copy);
+/* Writes one slice. Returns true once the responses are complete and queued. */
+bool watch_send_continue(struct watch_partial *partial);
 
 #endif

@@ -6,7 +6,7 @@ import pytest
 
 from harness.cluster import BUILD, run
 
-SCRIPTS = os.path.join(os.path.dirname(__file__), "..", "peers", "compatibility")
+SCRIPTS = os.path.join(os.path.dirname(__file__), "..", "interop", "compatibility")
 
 
 @pytest.mark.parametrize("script", ["table", "flags"])

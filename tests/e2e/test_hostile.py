@@ -122,7 +122,7 @@ CAPS = {
     range_streams: "read_jobs_refused_total",
     passwords: "passwords_refused_total",
     snapshots: "snapshots_refused_total",
-    websocket_pings: "connections_broken_total",
+    websocket_pings: "connections_protocol_errors_total",
 }
 
 
@@ -346,4 +346,4 @@ def test_waiting_probes_do_not_put_a_user_on_hold():
             s.sendall(b"GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n" * 3)
         for _ in range(4):
             error_of(rpc.kv.Range, pb.RangeRequest(key=b"k"), timeout=0.5)
-        assert metric(node, "holdfast_connections_held_total") == 0
+        assert metric(node, "holdfast_connections_throttled_total") == 0

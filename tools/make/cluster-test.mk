@@ -54,8 +54,8 @@ JEPSEN_RUN = HOLDFAST_BUILD=$(B) jepsen/run --seed $(or $(SEED),1) --faults '$(F
 jepsen: jepsen-bin ## inject faults and check histories for 10 minutes: HOURS= FAULTS= WORKLOADS=
 	@$(JEPSEN_RUN)
 
-jepsen-etcd: jepsen-bin peers ## the same with etcd, as a control
-	@$(JEPSEN_RUN) --etcd build/peers/etcd
+jepsen-etcd: jepsen-bin interop ## the same with etcd, as a control
+	@$(JEPSEN_RUN) --etcd build/interop/etcd
 
 jepsen-upgrade: jepsen-bin ## the same with members of two versions
 	@$(JEPSEN_RUN) --next $(B)/next/holdfastd
@@ -67,48 +67,48 @@ jepsen-mutants: deps ## check that these tests catch deliberate defects; half an
 
 SUITES := common cli clients gateway compatibility fuzz patroni vitess kubernetes programs age s3 \
 	tls h2spec
-.PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
+.PHONY: interop compatibility conformance $(SUITES:%=conformance-%)
 
-peers: deps ## build etcd 3.7 and etcdctl into build/peers
-	@tests/peers/build build/peers
+interop: deps ## build etcd 3.7 and etcdctl into build/interop
+	@tests/interop/build build/interop
 
 compatibility: all ## regenerate the pages that list flags, methods, metrics and commands
-	@tests/peers/compatibility/table --build $(B)
-	@tests/peers/compatibility/flags --build $(B)
+	@tests/interop/compatibility/table --build $(B)
+	@tests/interop/compatibility/flags --build $(B)
 
 conformance: deps all ## test with other projects' suites and clients: all, or SUITE=common
 	+@$(MAKE) --no-print-directory -j1 $(addprefix conformance-,$(or $(SUITE),$(SUITES)))
 
 conformance-common:
-	@tests/peers/build build/peers tests
-	@tests/peers/common/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
+	@tests/interop/build build/interop tests
+	@tests/interop/common/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
 
-conformance-cli: peers
-	@tests/peers/cli/run $(B)/holdfastctl
+conformance-cli: interop
+	@tests/interop/cli/run $(B)/holdfastctl
 
 conformance-clients:
-	@tests/peers/clients/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
+	@tests/interop/clients/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
 
-conformance-gateway: peers
-	@tests/peers/gateway/run $(B)/holdfastd
+conformance-gateway: interop
+	@tests/interop/gateway/run $(B)/holdfastd
 
-conformance-compatibility: peers
-	@tests/peers/compatibility/record --check
-	@tests/peers/compatibility/table --build $(B) --check
+conformance-compatibility: interop
+	@tests/interop/compatibility/record --check
+	@tests/interop/compatibility/table --build $(B) --check
 
 conformance-fuzz: SEQUENCES := 2000
 conformance-fuzz: SEED      := 1
-conformance-fuzz: peers
-	@tests/peers/fuzz/run $(B)/holdfastd -sequences $(SEQUENCES) -seed $(SEED)
+conformance-fuzz: interop
+	@tests/interop/fuzz/run $(B)/holdfastd -sequences $(SEQUENCES) -seed $(SEED)
 
-$(B)/tests/peers/age/open: $(call objects,tests/peers/age) $(LIB)
+$(B)/tests/interop/age/open: $(call objects,tests/interop/age) $(LIB)
 	$(LINK)
 
-conformance-age: $(B)/tests/peers/age/open
-	@tests/peers/age/run $<
+conformance-age: $(B)/tests/interop/age/open
+	@tests/interop/age/run $<
 
 conformance-s3: $(B)/tests/unit/server
-	@tests/peers/s3/run $<
+	@tests/interop/s3/run $<
 
 $(addprefix conformance-,patroni vitess kubernetes programs tls h2spec): conformance-%:
-	@tests/peers/$*/run $(B)/holdfastd
+	@tests/interop/$*/run $(B)/holdfastd

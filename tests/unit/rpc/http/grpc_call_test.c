@@ -445,7 +445,7 @@ Test(grpc_call, slow_deadline)
 
 static bool three_are_cancelled(const struct grpc_counters *c)
 {
-    return c->calls_gone == 3;
+    return c->calls_cancelled == 3;
 }
 
 static bool three_are_open(const struct grpc_counters *c)
@@ -471,7 +471,7 @@ Test(grpc_call_bounds, handlers_are_notified_of_cancelled_calls)
     uint64_t cancels;
     struct grpc_counters c = grpc_fixture_close(server, &cancels);
     cr_assert_eq(cancels, 3);
-    cr_assert_eq(c.calls_gone, 3);
+    cr_assert_eq(c.calls_cancelled, 3);
     cr_assert_eq(c.calls_open, 0);
 }
 
@@ -489,7 +489,7 @@ Test(grpc_call_bounds, closing_a_connection_cancels_its_calls)
     uint64_t cancels;
     struct grpc_counters c = grpc_fixture_close(server, &cancels);
     cr_assert_eq(cancels, 3);
-    cr_assert_eq(c.connections.broken, 0);
+    cr_assert_eq(c.connections.protocol_errors, 0);
 }
 
 Test(grpc_call_bounds, message_too_large)

@@ -84,7 +84,7 @@ Test(grpc_conn, unknown_protocol_closes_only_that_connection)
     cr_assert_eq(unary_status(other), GRPC_OK, "other connections are unaffected");
     h2_client_close(other);
     struct grpc_counters c = grpc_fixture_close(server, NULL);
-    cr_assert_eq(c.connections.broken, sizeof rows / sizeof rows[0]);
+    cr_assert_eq(c.connections.protocol_errors, sizeof rows / sizeof rows[0]);
     cr_assert_eq(c.connections.open, 0);
 }
 
@@ -105,7 +105,7 @@ Test(grpc_conn, http1_request_gets_505_with_an_explanation)
     cr_assert_eq(strlen(body + 4), 43);
     cr_assert(strstr(body, "gRPC over HTTP/2"));
     close(fd);
-    cr_assert_eq(grpc_fixture_close(server, NULL).connections.broken, 1);
+    cr_assert_eq(grpc_fixture_close(server, NULL).connections.protocol_errors, 1);
 }
 
 Test(grpc_conn, slow_garbage_after_the_preface)
@@ -120,7 +120,7 @@ Test(grpc_conn, slow_garbage_after_the_preface)
     read_to_end(fd, text, sizeof text);
     close(fd);
     struct grpc_counters c = grpc_fixture_close(server, NULL);
-    cr_assert_eq(c.connections.broken, 1);
+    cr_assert_eq(c.connections.protocol_errors, 1);
     cr_assert_eq(c.calls_started, 0);
 }
 
@@ -145,7 +145,7 @@ Test(grpc_conn, truncated_handshakes)
     struct grpc_counters counters = grpc_fixture_close(server, NULL);
     cr_assert_eq(counters.connections.open, 0);
     cr_assert_eq(counters.connections.accepted, sizeof bytes + 2);
-    cr_assert_eq(counters.connections.broken, 0);
+    cr_assert_eq(counters.connections.protocol_errors, 0);
 }
 
 /* ---- limits ---- */
@@ -400,7 +400,7 @@ Test(grpc_conn, connection_is_held_after_a_busy_response)
     h2_client_close(c);
     h2_client_close(other);
     struct grpc_counters counters = grpc_fixture_close(server, NULL);
-    cr_assert_eq(counters.connections.held, 1);
+    cr_assert_eq(counters.connections.throttled, 1);
     cr_assert_eq(counters.calls_busy, 1);
 }
 
@@ -416,7 +416,7 @@ Test(grpc_conn, slow_holds_expire)
         cr_assert_eq(call_status(c, second), GRPC_OK);
     }
     h2_client_close(c);
-    cr_assert_eq(grpc_fixture_close(server, NULL).connections.held, 2);
+    cr_assert_eq(grpc_fixture_close(server, NULL).connections.throttled, 2);
 }
 
 Test(grpc_conn, held_client_may_disconnect)
@@ -549,8 +549,8 @@ Test(grpc_conn, slow_too_many_pings)
     cr_assert_str_eq(debug, "too_many_pings");
     h2_client_close(c);
     struct grpc_counters counters = grpc_fixture_close(server, NULL);
-    cr_assert_eq(counters.connections.pinging, 1);
-    cr_assert_eq(counters.connections.broken, 0);
+    cr_assert_eq(counters.connections.too_many_pings, 1);
+    cr_assert_eq(counters.connections.protocol_errors, 0);
 }
 
 /* Sending a response resets the ping strikes (grpc-go: resetPingStrikes). */
@@ -564,7 +564,7 @@ Test(grpc_conn, pings_between_responses_are_allowed)
         cr_assert(h2_client_wait_pings(c, i, 0));
     }
     h2_client_close(c);
-    cr_assert_eq(grpc_fixture_close(server, NULL).connections.pinging, 0);
+    cr_assert_eq(grpc_fixture_close(server, NULL).connections.too_many_pings, 0);
 }
 
 /* While a call is open, the configured minimum interval applies instead of two hours. */
@@ -581,7 +581,7 @@ Test(grpc_conn, pings_at_the_allowed_rate)
         cr_assert(h2_client_wait_pings(c, i, 0));
     }
     h2_client_close(c);
-    cr_assert_eq(grpc_fixture_close(server, NULL).connections.pinging, 0);
+    cr_assert_eq(grpc_fixture_close(server, NULL).connections.too_many_pings, 0);
 }
 
 Test(grpc_conn, idle_connections_are_pinged)
@@ -594,12 +594,12 @@ Test(grpc_conn, idle_connections_are_pinged)
     cr_assert(h2_client_wait_pings(c, 0, 3), "pings repeat after each ack");
     cr_assert_eq(unary_status(c), GRPC_OK);
     h2_client_close(c);
-    cr_assert_eq(grpc_fixture_close(server, NULL).connections.silent, 0);
+    cr_assert_eq(grpc_fixture_close(server, NULL).connections.timed_out, 0);
 }
 
 static bool one_timed_out(const struct grpc_counters *c)
 {
-    return c->connections.silent == 1;
+    return c->connections.timed_out == 1;
 }
 
 Test(grpc_conn, client_that_ignores_a_ping_is_closed)
@@ -648,7 +648,7 @@ Test(grpc_conn, slow_shutdown_lets_open_calls_finish)
     h2_client_close(c);
     uint64_t cancels;
     struct grpc_counters counters = grpc_fixture_close(server, &cancels);
-    cr_assert_eq(counters.calls_gone, 0);
+    cr_assert_eq(counters.calls_cancelled, 0);
 }
 
 Test(grpc_conn, shutdown_ends_at_the_deadline)

@@ -275,7 +275,7 @@ Test(grpc_fault, handshakes_time_out_after_ten_seconds)
     cr_assert_eq(counters(&n)->connections.open, 4);
     node_advance(&n, 1);
     cr_assert_eq(counters(&n)->connections.open, 1);
-    cr_assert_eq(counters(&n)->connections.silent, 3);
+    cr_assert_eq(counters(&n)->connections.timed_out, 3);
     cr_assert_not(n.net.streams[silent].open);
     cr_assert(n.net.streams[established].open);
     node_close(&n);
@@ -306,7 +306,7 @@ Test(grpc_fault, idle_sessions_stay_open_while_they_ack_pings)
     cr_assert(n.net.streams[fd].open);
     node_advance(&n, 1);
     cr_assert_not(n.net.streams[fd].open);
-    cr_assert_eq(counters(&n)->connections.silent, 1);
+    cr_assert_eq(counters(&n)->connections.timed_out, 1);
     node_close(&n);
 }
 
@@ -596,9 +596,9 @@ Test(grpc_fault, uncorrupted_session_succeeds)
     node_open(&n);
     struct prng p = prng_seeded(1);
     session_feed(&n, &p, slice_of(r.bytes, r.size));
-    cr_assert_eq(counters(&n)->connections.broken, 0);
+    cr_assert_eq(counters(&n)->connections.protocol_errors, 0);
     cr_assert_eq(counters(&n)->calls_started, 6);
-    cr_assert_eq(counters(&n)->calls_gone, 2);
+    cr_assert_eq(counters(&n)->calls_cancelled, 2);
     cr_assert_eq(n.cancels, 2);
     node_close(&n);
 }
@@ -619,7 +619,8 @@ Test(grpc_fault, corrupted_sessions, .timeout = 600)
     }
     const struct grpc_counters *c = counters(&n);
     cr_assert_eq(c->connections.accepted, CORRUPT_SESSIONS);
-    cr_assert_gt(c->connections.broken, CORRUPT_SESSIONS / 10, "corruption reaches the parsers");
+    cr_assert_gt(c->connections.protocol_errors, CORRUPT_SESSIONS / 10,
+                 "corruption reaches the parsers");
     cr_assert_gt(c->calls_started, CORRUPT_SESSIONS / 10);
     node_close(&n);
 }
@@ -692,7 +693,7 @@ Test(grpc_fault, hpack_bomb_closes_the_connection)
     int fd = fake_net_connect(&n.net);
     fake_net_deliver(&n.net, fd, slice_of(r.bytes, r.size));
     node_turn(&n);
-    cr_assert_eq(counters(&n)->connections.broken, 1);
+    cr_assert_eq(counters(&n)->connections.protocol_errors, 1);
     cr_assert_eq(counters(&n)->connections.open, 0);
     node_close(&n);
 }

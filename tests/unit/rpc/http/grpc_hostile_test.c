@@ -244,10 +244,10 @@ Test(grpc_hostile, repeated_oversized_header_lists_close_the_connection)
 {
     struct client c = client_with_token();
     for (int i = 0; i <= HTTP2_OVERSIZED_LISTS_MAX; i++) {
-        cr_assert_eq(counters->connections.broken, 0);
+        cr_assert_eq(counters->connections.protocol_errors, 0);
         begin(&c, BYTES(FIELDS("U") TEN_TOKENS));
     }
-    cr_assert_eq(counters->connections.broken, 1);
+    cr_assert_eq(counters->connections.protocol_errors, 1);
 }
 
 Test(grpc_hostile, headers_of_a_refused_stream_count_toward_the_limit)
@@ -256,7 +256,7 @@ Test(grpc_hostile, headers_of_a_refused_stream_count_toward_the_limit)
     while (counters->calls_refused == 0)
         begin(&c, BYTES(FIELDS("U")));
     begin(&c, BYTES(FIELDS("U") TEN_TOKENS TEN_TOKENS));
-    cr_assert_eq(counters->connections.broken, 1);
+    cr_assert_eq(counters->connections.protocol_errors, 1);
 }
 
 Test(grpc_hostile, a_call_refused_for_its_metadata_releases_it)

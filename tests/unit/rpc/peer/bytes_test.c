@@ -121,7 +121,7 @@ Test(peer_bytes, every_flipped_byte_of_a_hello, .init = pair_up, .fini = pair_do
 static bool b_timed_it_out(struct peer_rig *r)
 {
     (void)r;
-    return peer_net_counters(b->net)->connections_silent > 0;
+    return peer_net_counters(b->net)->connections_timed_out > 0;
 }
 
 Test(peer_bytes, a_truncated_hello_times_out)
@@ -272,7 +272,7 @@ Test(peer_bytes, a_new_connection_replaces_the_old_one, .init = pair_up, .fini =
     peer_rig_run(&rig, b_saw_a_process_die);
     peer_rig_raw_wait_end(&second);
     cr_assert_eq(bad(), 0);
-    cr_assert_eq(peer_net_counters(b->net)->connections_silent, 0, "closed, not timed out");
+    cr_assert_eq(peer_net_counters(b->net)->connections_timed_out, 0, "closed, not timed out");
     peer_rig_raw_close(&first);
     peer_rig_raw_close(&second);
     peer_rig_raw_close(&restarted);
@@ -292,7 +292,7 @@ Test(peer_bytes, a_hello_from_a_new_process_closes_the_old_connection, .init = p
     peer_rig_add(b, c); /* member 3's real address */
     peer_rig_raw_wait_end(&old);
     cr_assert_eq(b->deaths, 1);
-    cr_assert_eq(peer_net_counters(b->net)->connections_silent, 0, "closed, not timed out");
+    cr_assert_eq(peer_net_counters(b->net)->connections_timed_out, 0, "closed, not timed out");
     cr_assert(peer_net_is_up(b->net, c->id));
     peer_rig_raw_close(&old);
 }

@@ -45,7 +45,7 @@ static void fast_done(void)
 
 static uint64_t silent(const struct peer_rig_node *n)
 {
-    return peer_net_counters(n->net)->connections_silent;
+    return peer_net_counters(n->net)->connections_timed_out;
 }
 
 static bool b_saw_timeout(struct peer_rig *r)
