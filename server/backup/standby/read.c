@@ -224,7 +224,8 @@ static void on_end(struct standby *s, uint64_t now_ms)
                   "confirms that it has caught up");
     if (!awaits_member(s) && is_complete)
         node_follow_on_caught_up(s->config->node);
-    if (s->seeks_base) /* a successor may be lost between its base backup and its first segment */
+    /* a successor may be lost between its base backup and its first segment */
+    if (s->seeks_base && !node_min_point_is_reached(s->config->node))
         copy_request(s, "the log ends before this standby's minimum recovery point; restarting "
                         "with a new copy");
     if (is_rolled_back(s) && trails_member(s, now_ms)) {
@@ -256,6 +257,11 @@ static void on_end(struct standby *s, uint64_t now_ms)
     error_clear(&s->job.last_error);
 }
 
+static bool ends_before_base(const struct standby *s)
+{
+    return s->cursor.base_revision > node_machine_state(s->config->node)->revision;
+}
+
 /* The log may trail a new base backup briefly. If it never gets there, segments have been lost, and
  * a promotion at the end of the log would give up changes that the archive still has. */
 static void on_end_before_base(struct standby *s, uint64_t now_ms)
@@ -274,7 +280,7 @@ static void on_absent(struct standby *s, uint64_t now_ms)
 {
     switch (archive_cursor_check_end(&s->cursor, s->at.index, &s->job.error)) {
     case ARCHIVE_CURSOR_END_REACHED:
-        if (s->cursor.base_revision > node_machine_state(s->config->node)->revision)
+        if (ends_before_base(s))
             on_end_before_base(s, now_ms);
         else
             on_end(s, now_ms);
@@ -294,9 +300,9 @@ static void on_absent(struct standby *s, uint64_t now_ms)
 static bool has_progressed(const struct standby *s)
 {
     struct error error;
-    return s->err == FETCH_OK ||
-           (s->err == FETCH_ABSENT && archive_cursor_check_end(&s->cursor, s->at.index, &error) ==
-                                          ARCHIVE_CURSOR_END_REACHED);
+    return s->err == FETCH_OK || (s->err == FETCH_ABSENT && !ends_before_base(s) &&
+                                  archive_cursor_check_end(&s->cursor, s->at.index, &error) ==
+                                      ARCHIVE_CURSOR_END_REACHED);
 }
 
 /* A timeline that merely continues the standby's history is no reason to stop following members. */
@@ -359,9 +365,9 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
         s->needs_rescan && !standby_is_promoting(s) && !log_receiver_follows(&s->log_receiver);
     s->seeks_base = s->seeks_restored && s->empty_polls >= RESCAN_POLLS &&
                     !node_min_point_is_reached(s->config->node);
-    if (s->cursor.base_revision <= node_machine_state(s->config->node)->revision)
+    if (!ends_before_base(s))
         s->gap_polls = 0;
-    s->seeks_base |= s->gap_polls >= RESCAN_POLLS;
+    s->seeks_base |= s->gap_polls >= TRAILING_MS / ROLE_POLL_MS;
     s->err = FETCH_FAILED; /* unless the job gets far enough to say otherwise */
     s->cursor_err = ARCHIVE_CURSOR_FAILED;
     repository_job_begin(&s->job, segment_run, segment_done);
