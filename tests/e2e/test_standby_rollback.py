@@ -32,7 +32,7 @@ def test_a_damaged_segment_does_not_discard_data(site):
     site.standby.start().wait_for("cannot follow the archive; retrying")
     gap.write_bytes(intact)
     wait_until(lambda: site.read() == "new", "the write was not replicated")
-    assert not site.copies()
+    assert not site.copies() and "creating a new copy" not in site.standby.log
 
 
 def test_a_member_is_preferred_to_a_new_copy(site):
