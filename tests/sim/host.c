@@ -312,7 +312,7 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
     uint64_t chunk = pick(&rng, 1 << 10, 4 << 10, 16 << 10);
     uint64_t checkpoint = pick(&rng, 1000, 5000, 60000);
     bool is_slow = h->sim->options.is_snapshot_slow;
-    return (struct daemon_sizes){
+    struct daemon_sizes sizes = {
         .window_bytes_keep = keep,
         .store_dirty_bytes_max = dirty,
         .compact_rows_max = (uint32_t)rows,
@@ -343,6 +343,9 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .log_archive_bytes_max = pick(&rng, 64 << 10, 1 << 20, 64 << 20),
         .slices = h->slices.delete_keys ? h->slices : slices_any(&rng),
     };
+    if (h->log_archive_bytes_max != 0)
+        sizes.log_archive_bytes_max = h->log_archive_bytes_max;
+    return sizes;
 }
 
 /* Returns the default sizes, but with an LMDB map that is small enough for valgrind. */

@@ -63,6 +63,7 @@ struct sim_host {
     uint64_t memtable_bytes_max;     /* scenario override; 0: chosen by the seed */
     struct keyspace_slices slices;   /* likewise */
     uint64_t snapshot_bytes_per_s;   /* likewise */
+    uint64_t log_archive_bytes_max;  /* likewise */
     uint32_t lease_checkpoint_ms;    /* likewise */
     int64_t disk_space_bytes;        /* set by a scenario before the start; 0: not monitored */
     bool is_serving;

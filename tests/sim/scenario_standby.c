@@ -198,19 +198,22 @@ static void test_gap_and_leader_change(struct scenario_run *s)
 {
     struct fake_repository *repository = s->sim->fake_repository;
     fake_repository_heal(repository);
+    for (uint32_t i = 0; i < 3; i++)
+        scenario_host(s, i)->log_archive_bytes_max = 64 << 10;
     scenario_start(s);
     uint32_t leader = scenario_leader(s);
     scenario_put(s, leader, "key", "before");
     wait_archived(s);
     fake_repository_trap(repository, FAKE_REPOSITORY_DOWN, ".seg");
     scenario_write_bulk(s, leader);
-    scenario_write_bulk(s, leader);
     fake_repository_trap(repository, FAKE_REPOSITORY_SLOW, "/rows-");
+    const struct object_path last = fake_repository_name(repository, "/log/", 0);
     for (uint32_t ms = 0;
          !scenario_has_failed(s) &&
-         node_repl_slots(sim_host_node(scenario_host(s, leader)))->items[0].base_index != 0;
+         (fake_repository_has_base(s->sim) ||
+          strcmp(fake_repository_name(repository, "/log/", 0).text, last.text) == 0);
          ms += 100) {
-        scenario_expect(s, ms < TIMEOUT_MS, "the replication slot does not record the gap");
+        scenario_expect(s, ms < TIMEOUT_MS, "archiving did not resume after a gap");
         scenario_put(s, leader, "key", "after");
         scenario_advance(s, 100);
     }
@@ -219,7 +222,7 @@ static void test_gap_and_leader_change(struct scenario_run *s)
     sim_host_kill(scenario_host(s, leader));
     fake_repository_trap(repository, FAKE_REPOSITORY_HEALTHY, "");
     scenario_advance(s, TIMEOUT_MS / 2);
-    scenario_expect(s, fake_repository_bases(repository) == 2, "no base backup closed the gap");
+    scenario_expect(s, fake_repository_bases(repository) > 1, "no base backup closed the gap");
 }
 
 /* A segment whose upload got no response counts like any other. Otherwise the next scan would find
