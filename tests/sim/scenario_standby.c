@@ -232,6 +232,8 @@ static void test_loss_after_lost_response(struct scenario_run *s)
     struct fake_repository *repository = s->sim->fake_repository;
     fake_repository_heal(repository);
     scenario_start(s);
+    scenario_put(s, scenario_leader(s), "key", "value");
+    scenario_advance(s, TIMEOUT_MS + 5000); /* a leader's first scan checks more than the count */
     for (int i = 0; i < 5; i++) {
         if (i == 1)
             fake_repository_trap(repository, FAKE_REPOSITORY_NO_RESPONSE, ".seg");

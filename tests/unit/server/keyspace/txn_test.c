@@ -381,6 +381,19 @@ Test(keyspace_txn, many_keys_take_several_slices)
     cr_assert_str_eq(machine_rig_value(&rig, "x"), "v");
 }
 
+Test(keyspace_txn, one_large_delete_takes_several_slices)
+{
+    Holdfastpb__Command *command = long_txn();
+    command->txn = make_txn_empty(a);
+    make_then(a, command->txn, make_op_delete(a, "m", "n"));
+    fill_many(&rig);
+    int slices = 1;
+    while (machine_rig_slice(&rig, command, NULL) == MACHINE_MORE)
+        slices++;
+    cr_assert_gt(slices, MANY / 500);
+    cr_assert_null(machine_rig_value(&rig, "m1699"));
+}
+
 static const Mvccpb__KeyValue *first_of(const Etcdserverpb__ResponseOp *op)
 {
     cr_assert_eq(op->response_range->count, MANY);
