@@ -395,6 +395,9 @@ static bool put_run(struct repository_job *job)
 /* Records that the timeline matches our log up to the end of this segment. */
 static void advance_past(struct archive *a, const struct segment *segment)
 {
+    /* Scans stop at the slot, so they count a slot-only segment once another one follows it. */
+    uint64_t slot_only = a->ship.slot_only.first_index;
+    a->ship.expected.new_segments += slot_only != 0 && slot_only == a->ship.previous.first_index;
     a->ship.previous = *segment;
     a->ship.expected.new_segments++;
     a->wanted.index = segment->last.index;

@@ -390,7 +390,7 @@ Test(keyspace_txn, one_large_delete_takes_several_slices)
     int slices = 1;
     while (machine_rig_slice(&rig, command, NULL) == MACHINE_MORE)
         slices++;
-    cr_assert_gt(slices, MANY / 500);
+    cr_assert_geq(slices, 2 * MANY / 500, "the keys are counted first, and then deleted");
     cr_assert_null(machine_rig_value(&rig, "m1699"));
 }
 
