@@ -114,7 +114,7 @@ static enum fake_repository_fault trap_check(struct fake_repository *v, const st
 {
     struct trap *t = &v->trap;
     if (!host || t->fault == FAKE_REPOSITORY_HEALTHY || t->victim ||
-        (t->hits == 0 && !strstr(name, t->part)))
+        ((t->hits == 0 || t->fault == FAKE_REPOSITORY_FILTERED) && !strstr(name, t->part)))
         return FAKE_REPOSITORY_HEALTHY;
     t->hits++;
     if (t->fault == FAKE_REPOSITORY_SLOW)
@@ -206,7 +206,8 @@ static enum repository_err kind_put_commit(struct repository_put *put)
     struct fake_repository *v = fake_repository_of(put->repository);
     const struct sim_host *host = ((const struct handle *)put->repository)->host;
     enum fake_repository_fault fault = trap_check(v, host, put->name);
-    if (fault == FAKE_REPOSITORY_KILL_BEFORE || fault == FAKE_REPOSITORY_DOWN)
+    if (fault == FAKE_REPOSITORY_KILL_BEFORE || fault == FAKE_REPOSITORY_DOWN ||
+        fault == FAKE_REPOSITORY_FILTERED)
         return unavailable(put->repository);
     if (fault == FAKE_REPOSITORY_FULL)
         return repository_fail(put->repository, REPOSITORY_E_FULL, "storage exhausted");

@@ -43,6 +43,7 @@ enum fake_repository_fault {
     FAKE_REPOSITORY_DOWN,        /* this and all later calls by members fail */
     FAKE_REPOSITORY_SLOW,        /* this and all later puts take seconds */
     FAKE_REPOSITORY_FULL,        /* this and all later puts are rejected */
+    FAKE_REPOSITORY_FILTERED,    /* this and all later puts with a matching name fail */
     FAKE_REPOSITORY_TAKEN,       /* this and all later puts find that the name exists */
 };
 

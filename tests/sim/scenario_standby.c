@@ -206,12 +206,11 @@ static void test_gap_and_leader_change(struct scenario_run *s)
     wait_archived(s);
     fake_repository_trap(repository, FAKE_REPOSITORY_DOWN, ".seg");
     scenario_write_bulk(s, leader);
-    fake_repository_trap(repository, FAKE_REPOSITORY_SLOW, "/rows-");
-    const struct object_path last = fake_repository_name(repository, "/log/", 0);
-    for (uint32_t ms = 0;
-         !scenario_has_failed(s) &&
-         (fake_repository_has_base(s->sim) ||
-          strcmp(fake_repository_name(repository, "/log/", 0).text, last.text) == 0);
+    fake_repository_trap(repository, FAKE_REPOSITORY_FILTERED, "/manifest");
+    scenario_advance(s, 10000);
+    const uint64_t index = fake_repository_index(s->sim);
+    for (uint32_t ms = 0; !scenario_has_failed(s) && (fake_repository_has_base(s->sim) ||
+                                                      fake_repository_index(s->sim) == index);
          ms += 100) {
         scenario_expect(s, ms < TIMEOUT_MS, "archiving did not resume after a gap");
         scenario_put(s, leader, "key", "after");
@@ -234,9 +233,11 @@ static void test_loss_after_lost_response(struct scenario_run *s)
     scenario_start(s);
     scenario_put(s, scenario_leader(s), "key", "value");
     scenario_advance(s, TIMEOUT_MS + 5000); /* a leader's first scan checks more than the count */
-    for (int i = 0; i < 5; i++) {
-        if (i == 1)
-            fake_repository_trap(repository, FAKE_REPOSITORY_NO_RESPONSE, ".seg");
+    fake_repository_trap(repository, FAKE_REPOSITORY_NO_RESPONSE, ".seg");
+    scenario_put(s, scenario_leader(s), "key", "value");
+    while (!scenario_has_failed(s) && fake_repository_trapped(repository) == 0)
+        scenario_advance(s, 10);
+    for (int i = 0; i < 4; i++) { /* the first one makes the retried segment differ */
         scenario_put(s, scenario_leader(s), "key", "value");
         wait_archived(s);
     }
