@@ -16,7 +16,7 @@
  *
  * A typical unauthenticated put has a 42-byte header. Integers are little-endian. The first 12
  * bytes are the same in all future formats, so that a newer format can be distinguished from
- * corruption. The header can be stored and verified without the payload (witnesses, repair).
+ * corruption. The header can be stored and verified without the payload, as repair does.
  * Thread: any; stateless. */
 #ifndef PROTO_ENTRY_H
 #define PROTO_ENTRY_H

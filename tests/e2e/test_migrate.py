@@ -52,7 +52,7 @@ def migrate(target, source):
 @pytest.fixture(params=[Etcd, NewEtcd])
 def old(request):
     if not os.path.exists(request.param.program):
-        pytest.skip("`make interop` builds it")
+        pytest.skip("`make peers` builds it")
     with Cluster(1, node_class=request.param) as cluster:
         yield cluster.start().nodes[0]
 

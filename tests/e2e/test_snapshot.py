@@ -90,7 +90,7 @@ def restore_to_etcd(node, saved):
 def test_back_to_etcd(etcd_snapshot, tmp_path, etcd_class):
     """etcd gets back the same keys with their history, plus what was written in between."""
     if not os.path.exists(etcd_class.program):
-        pytest.skip("`make interop` builds it")
+        pytest.skip("`make peers` builds it")
     path, _, _, revision = etcd_snapshot
     saved = str(tmp_path / "holdfast.db")
     with Cluster(3) as cluster:

@@ -5,7 +5,7 @@ import subprocess
 
 from harness.backup import restore_member, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, wait_until
-from harness.standby import (claim_directory, has_value, mirror_of, standbys_of, unreachable, wait_linked,
+from harness.standby import (claim_directory, has_value, mirror_of, standbys_of, unreachable, wait_replicating,
                              wait_value)
 
 
@@ -39,7 +39,7 @@ def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository
 
 def test_a_fenced_standby_learns_from_a_member_that_the_fence_is_lifted(archived, repository):
     with standbys_of(archived.peer_urls, repository) as group:
-        wait_linked(group.start())
+        wait_replicating(group.start())
         (claim_directory(repository) / "0001").mkdir(parents=True)
         command = [HOLDFASTCTL, "--endpoints", group.endpoints, "standby", "switch", "--from", archived.endpoints]
         with subprocess.Popen(command, stdout=subprocess.PIPE) as switch:

@@ -4,14 +4,14 @@ from harness.certs import Authority
 from harness.cluster import Cluster, ctl, holdfastctl, leader_of, wait_until
 from harness.faults import Writers
 from harness.metrics import metric
-from harness.standby import accepts_writes, standbys_of, state, unreachable, wait_linked, wait_value
+from harness.standby import accepts_writes, standbys_of, state, unreachable, wait_replicating, wait_value
 from harness.tls import TlsMember
 
 
 def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_path):
     """The repository becomes unreachable, then a member, then the whole region."""
     with standbys_of(archived.nodes[0].peer_url, repository, size=3) as group:
-        wait_linked(group.start())
+        wait_replicating(group.start())
         assert metric(group.nodes[0], "holdfast_standby_follows_member") == 1
         with unreachable(next(tmp_path.iterdir())):
             holdfastctl(archived.endpoints, "put", "key", "from the first")
@@ -37,7 +37,7 @@ def test_switchover_and_switchback(archived, repository):
             node.start().wait_ready()
         group.start()
         for old, new in (archived, group), (group, archived):
-            wait_linked(new)
+            wait_replicating(new)
             holdfastctl(old.endpoints, "del", "", "--from-key")  # the new writers must find only their own keys
             with Writers(old.nodes, count=2) as writers:
                 writers.run()
@@ -45,7 +45,7 @@ def test_switchover_and_switchback(archived, repository):
                 holdfastctl(new.nodes[0].endpoint, "standby", "switch", "--from", old.endpoints)
                 writers.stop()
                 writers.verify(new.nodes[0])
-        wait_linked(group)
+        wait_replicating(group)
         for node in archived.nodes + group.nodes:
             assert "with a new copy" not in node.log
 
@@ -55,7 +55,7 @@ def test_a_wrong_url_is_reported(archived, repository):
     with Cluster(1, ["--backup-repository", repository + "-other"], token="other") as other:
         wrong = [other.start().nodes[0].peer_url, archived.nodes[0].client_url]
         with standbys_of(",".join(wrong), repository) as group:
-            wait_linked(group.start())
+            wait_replicating(group.start())
             assert not any(url in state(group.nodes[0]) for url in wrong)
             for node in archived.nodes:
                 node.kill()

@@ -307,5 +307,5 @@ def revision_of(endpoint):
 
 
 class NewEtcd(Etcd):
-    """etcd 3.7, if `make interop` has built it."""
-    program = os.path.join("build", "interop", "etcd")
+    """etcd 3.7, if `make peers` has built it."""
+    program = os.path.join("build", "peers", "etcd")

@@ -109,7 +109,7 @@ def state(node):
     return holdfastctl(node.endpoint, "standby", "status", check=False).stdout.decode()
 
 
-def wait_linked(group):
+def wait_replicating(group):
     for node in group.nodes:
         wait_until(lambda n=node: "replicating from the member at" in state(n),
                    "the standby is not connected to a member")

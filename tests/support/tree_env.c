@@ -57,10 +57,10 @@ enum store_err tree_env_try_put(struct tree_env *t, const struct kv_record *reco
 {
     struct key_tree_writer writer;
     size_t row_bytes;
-    bool is_beside;
+    bool is_adjacent;
     ASSERT(key_tree_writer_open(&writer, t->txn, t->dbi) == STORE_OK);
     enum store_err err =
-        key_tree_put(&writer, records, count, &t->next_layer_id, &row_bytes, &is_beside);
+        key_tree_put(&writer, records, count, &t->next_layer_id, &row_bytes, &is_adjacent);
     key_tree_writer_close(&writer);
     return err;
 }

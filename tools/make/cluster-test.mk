@@ -54,8 +54,8 @@ JEPSEN_RUN = HOLDFAST_BUILD=$(B) jepsen/run --seed $(or $(SEED),1) --faults '$(F
 jepsen: jepsen-bin ## inject faults and check histories for 10 minutes: HOURS= FAULTS= WORKLOADS=
 	@$(JEPSEN_RUN)
 
-jepsen-etcd: jepsen-bin interop ## the same with etcd, as a control
-	@$(JEPSEN_RUN) --etcd build/interop/etcd
+jepsen-etcd: jepsen-bin peers ## the same with etcd, as a control
+	@$(JEPSEN_RUN) --etcd build/peers/etcd
 
 jepsen-upgrade: jepsen-bin ## the same with members of two versions
 	@$(JEPSEN_RUN) --next $(B)/next/holdfastd
@@ -67,10 +67,10 @@ jepsen-mutants: deps ## check that these tests catch deliberate defects; half an
 
 SUITES := common cli clients gateway compatibility fuzz patroni vitess kubernetes programs age s3 \
 	tls h2spec
-.PHONY: interop compatibility conformance $(SUITES:%=conformance-%)
+.PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
-interop: deps ## build etcd 3.7 and etcdctl into build/interop
-	@tests/interop/build build/interop
+peers: deps ## build etcd 3.7 and etcdctl into build/peers
+	@tests/interop/build build/peers
 
 compatibility: all ## regenerate the pages that list flags, methods, metrics and commands
 	@tests/interop/compatibility/table --build $(B)
@@ -80,25 +80,25 @@ conformance: deps all ## test with other projects' suites and clients: all, or S
 	+@$(MAKE) --no-print-directory -j1 $(addprefix conformance-,$(or $(SUITE),$(SUITES)))
 
 conformance-common:
-	@tests/interop/build build/interop tests
+	@tests/interop/build build/peers tests
 	@tests/interop/common/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
 
-conformance-cli: interop
+conformance-cli: peers
 	@tests/interop/cli/run $(B)/holdfastctl
 
 conformance-clients:
 	@tests/interop/clients/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
 
-conformance-gateway: interop
+conformance-gateway: peers
 	@tests/interop/gateway/run $(B)/holdfastd
 
-conformance-compatibility: interop
+conformance-compatibility: peers
 	@tests/interop/compatibility/record --check
 	@tests/interop/compatibility/table --build $(B) --check
 
 conformance-fuzz: SEQUENCES := 2000
 conformance-fuzz: SEED      := 1
-conformance-fuzz: interop
+conformance-fuzz: peers
 	@tests/interop/fuzz/run $(B)/holdfastd -sequences $(SEQUENCES) -seed $(SEED)
 
 $(B)/tests/interop/age/open: $(call objects,tests/interop/age) $(LIB)
