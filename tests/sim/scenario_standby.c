@@ -248,6 +248,30 @@ static void test_loss_after_lost_response(struct scenario_run *s)
     scenario_expect(s, fake_repository_bases(repository) == 2, "the loss was not detected");
 }
 
+/* The leader restarts the log on a new timeline, but cannot commit the slot update that says so.
+ * The next leader would know nothing of segments that were shipped meanwhile. */
+static void test_slot_before_segments(struct scenario_run *s)
+{
+    enum { STALL_MS = 5000 };
+    struct fake_repository *repository = s->sim->fake_repository;
+    fake_repository_heal(repository);
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    scenario_put(s, leader, "key", "before");
+    wait_archived(s);
+    fake_repository_plant_segments(s->sim);
+    const struct object_path last = fake_repository_name(repository, "/log/", 0);
+    scenario_put(s, leader, "key", "after");
+    for (uint32_t i = 0; i < 3; i++)
+        if (i != leader)
+            scenario_stall_disk(s, i, STALL_MS);
+    scenario_advance(s, STALL_MS - 100);
+    scenario_expect(s, fake_repository_timelines(repository) == 2, "no new timeline was started");
+    scenario_expect(s, strcmp(fake_repository_name(repository, "/log/", 0).text, last.text) == 0,
+                    "a segment was shipped before the slot was updated");
+    wait_archived(s);
+}
+
 /* ---- several groups ---- */
 
 /* Promotes the standby, unless it already follows a promoted cluster. */
@@ -351,6 +375,8 @@ const struct scenario scenarios_of_standbys[] = {
       test_gap_and_leader_change, 0 },
     { "loss-after-a-lost-response", "an upload without a response does not hide a lost segment",
       test_loss_after_lost_response, 0 },
+    { "slot-before-segments", "a restarted log is shipped only once the slot records its start",
+      test_slot_before_segments, 0 },
     { "own-timeline-after-a-crash",
       "a member does not mistake its own timeline for another cluster's", test_own_timeline, 0 },
     { "stop-with-an-archive", "the final flush includes everything that is archived", test_stop,
