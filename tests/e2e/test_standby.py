@@ -225,7 +225,7 @@ def test_a_base_backup_beyond_the_end_of_the_log_is_not_ignored(archived, standb
     wait_archived(archived)
     for node in archived.nodes:
         node.kill()
-    holdfastctl(archived.endpoints, "backup", "roll", "--repository", repository)
+    ctl("backup", "roll", "--repository", repository)
     for segment in set(root.glob("*/*/log/*.seg")) - kept:
         segment.unlink()
     standby.start().wait_for("restarting with a new copy")
