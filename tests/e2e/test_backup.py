@@ -26,6 +26,13 @@ def test_init_fails_unless_the_recovery_key_is_typed_back(backup):
     assert b"already exists; to generate new keys" in again.stderr  # existing keys are never replaced
 
 
+def test_init_marks_the_repository_even_without_keys(backup):
+    for _ in range(2):
+        out = run([HOLDFASTCTL, "backup", "init", "--repository", backup.url]).stdout
+        assert b"No keys were generated" in out
+        assert (backup.root / "holdfast-repository").is_file()
+
+
 def test_only_the_recovery_key_decrypts_the_backup(saved, backup):
     for segment in backup.segments():
         assert b"app/name" not in segment.read_bytes()

@@ -1,4 +1,4 @@
-/* backup init: tests a repository and generates the backup keys.
+/* backup init: tests and marks a repository, and generates the backup keys.
  *
  * The members get public keys for encryption and a signing key. The recovery key is displayed once
  * and kept by the operator, so an attacker who compromises a member cannot read the backup. A lost
@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "server/backup/format/keys.h"
+#include "server/backup/format/marker.h"
 #include "server/backup/repository/probe.h"
 #include "tools/ctl/backup/object_lock.h"
 #include "tools/ctl/backup/source.h"
@@ -21,7 +22,7 @@ static const struct flag standby_keys_flag =
 
 /* ---- the repository ---- */
 
-static bool repository_test(const struct ctl *ctl, struct ctl_error *ret_error)
+static bool repository_prepare(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     struct error error = { 0 };
     struct repository *repository;
@@ -32,14 +33,14 @@ static bool repository_test(const struct ctl *ctl, struct ctl_error *ret_error)
             "--repository is required: a URL such as file:///srv/backup or s3://bucket/prefix");
     if (repository_open(&repository, url, &error) != REPOSITORY_OK)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
-    enum repository_err err = probe_run(repository, &error);
-    if (err == REPOSITORY_OK) {
+    bool ok = probe_run(repository, &error) == REPOSITORY_OK && marker_put(repository, &error);
+    if (ok) {
         fprintf(ctl->out, "The repository passed the read and write test.\n");
         object_lock_print(repository, ctl->out);
         fputc('\n', ctl->out);
     }
     repository_close(repository);
-    return err == REPOSITORY_OK || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
 /* ---- the recovery key ---- */
@@ -156,9 +157,6 @@ static bool files_write(struct backup_keys *keys, const char *path, const char *
 
 static bool path_check(const char *path, struct ctl_error *ret_error)
 {
-    if (path[0] == '\0')
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "--keys is required: the key file to create for the members");
     return access(path, F_OK) != 0 ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                     "%.300s already exists; to generate new keys, specify another file", path);
@@ -170,14 +168,25 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
     char signer_text[KEYS_TEXT_BYTES];
     const char *path = ctl_flag_text(&ctl->args, &source_keys_flag);
     const char *standby_path = ctl_flag_text(&ctl->args, &standby_keys_flag);
+    bool is_given = ctl_flag_text(&ctl->args, &recipient_flag)[0] != '\0';
+    if (path[0] == '\0' && (standby_path[0] != '\0' || is_given))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--standby-keys and --recipient require --keys: the key file to create for "
+                        "the members");
+    if (!repository_prepare(ctl, ret_error))
+        return false;
+    if (path[0] == '\0') {
+        fputs("No keys were generated, because --keys was not given. Members that run without\n"
+              "--backup-keys neither encrypt nor sign the backup.\n",
+              ctl->out);
+        return true;
+    }
     if (!path_check(path, ret_error) ||
-        (standby_path[0] != '\0' && !path_check(standby_path, ret_error)) ||
-        !repository_test(ctl, ret_error))
+        (standby_path[0] != '\0' && !path_check(standby_path, ret_error)))
         return false;
     if (!signing_key_make(&keys->signing_key) || !signing_key_signer(&keys->signing_key, &signer))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
     signer_format(&signer, signer_text);
-    bool is_given = ctl_flag_text(&ctl->args, &recipient_flag)[0] != '\0';
     if (!(is_given ? recipients_parse : recovery_key_generate)(ctl, signer_text, keys, ret_error) ||
         !files_write(keys, path, standby_path, ret_error))
         return false;
@@ -204,13 +213,13 @@ static enum ctl_exit backup_init_run(struct ctl *ctl)
 
 const struct ctl_command ctl_backup_init_command = {
     .name = "backup init",
-    .arguments = "--repository <URL> --keys <file>",
+    .arguments = "--repository <URL> [--keys <file>]",
     .summary = "Tests a backup repository and generates encryption and signing keys",
     .details = "Prints the recovery key, which decrypts the backup, and asks you to confirm it.\n"
                "The members' keys are written to --keys. To use existing keys from age-keygen\n"
                "instead, pass their public keys: --recipient age1…,age1…\n"
                "Standbys must decrypt the backup, so --standby-keys writes a separate key file\n"
-               "for them.",
+               "for them. Without --keys, only tests the repository and marks it as initialized.",
     .run = backup_init_run,
     .flags = CTL_COMMAND_FLAGS(&source_repository_flag, &source_keys_flag, &recipient_flag,
                                &standby_keys_flag),
