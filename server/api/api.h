@@ -23,6 +23,7 @@
 #include "server/auth/verifier.h"
 #include "server/node/node.h"
 
+struct backup_keys;
 struct standby;
 
 struct api_options {
@@ -49,7 +50,8 @@ struct api_options {
     const char *const *warnings;  /* unsafe settings, for /readyz?verbose; NULL-terminated */
     struct audit *audit;          /* NULL: no audit log */
     enum audit_level audit_level;
-    struct standby *standby; /* NULL: this is a member */
+    struct standby *standby;               /* NULL: this is a member */
+    const struct backup_keys *backup_keys; /* --backup-keys; may be empty or NULL */
 };
 
 struct api {

@@ -478,6 +478,7 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         .io = d->options.io,
         .node = d->node,
         .keyspace = node_keyspace(d->node),
+        .backup_keys = &d->backup_keys,
         .request_bytes_max = (uint32_t)d->options.flags->max_request_bytes,
         .txn_ops_max = (uint32_t)d->options.flags->max_txn_ops,
         .jobs_max = d->options.sizes.read_jobs_max,

@@ -4,8 +4,28 @@
 
 #include "operations.pb-c.h"
 #include "server/api/caller.h"
+#include "server/backup/format/keys.h"
 #include "server/node/min_point.h"
 #include "server/services/handlers.h"
+
+struct recipient_texts {
+    char texts[CONTAINER_RECIPIENTS_MAX][AGE_RECIPIENT_TEXT_BYTES];
+    char *items[CONTAINER_RECIPIENTS_MAX];
+};
+
+/* Returns the count. A key that libcrypto fails on is omitted, which only delays a rotation. */
+static size_t recipients_format(const struct backup_keys *keys, struct recipient_texts *ret_texts)
+{
+    size_t count = 0;
+    for (size_t i = 0; keys != NULL && i < keys->identity_count; i++) {
+        struct age_recipient recipient;
+        if (!age_identity_recipient(&keys->identities[i], &recipient))
+            continue;
+        ret_texts->items[count] = ret_texts->texts[count];
+        age_recipient_format(&recipient, ret_texts->texts[count++]);
+    }
+    return count;
+}
 
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request)
 {
@@ -16,6 +36,9 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
     response.header = &header;
     response.awaits_group = node_status(api->options.node).new_cluster_due;
     response.has_auth = api_auth(api)->is_enabled;
+    struct recipient_texts recipients;
+    response.n_backup_recipients = recipients_format(api->options.backup_keys, &recipients);
+    response.backup_recipients = recipients.items;
     if (api->options.standby) {
         const struct raft_pos fence = { .term = r->fence_term, .index = r->fence_index };
         if (r->promotes)

@@ -18,12 +18,12 @@ from harness.metrics import metric
 
 def test_init_fails_unless_the_recovery_key_is_typed_back(backup):
     code, output = backup.init(lambda key: key.lower())
-    assert code == 1 and "the key does not match, so no files were created" in output
+    assert code == 1 and "the key does not match, so no key files were written" in output
     assert not backup.members.exists()
     assert backup.init()[0] == 0
     again = run([HOLDFASTCTL, "backup", "init", "--repository", backup.url, "--keys",
                  backup.members], check=False)
-    assert b"already exists; to generate new keys" in again.stderr  # existing keys are never replaced
+    assert b"already exists; to replace its keys" in again.stderr  # existing keys are never replaced
 
 
 def test_init_marks_the_repository_even_without_keys(backup):

@@ -11,6 +11,21 @@ BUMP = 1_000_000_000
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 
 
+def issue_recovery_key(words, path, confirm=lambda key: key):
+    """Runs a `backup` command that prints a recovery key, and stores the key at `path`."""
+    with subprocess.Popen([HOLDFASTCTL, "backup", *words], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, text=True) as process:
+        lines = [process.stdout.readline()]
+        while not lines[-1].startswith("Store these"):
+            assert lines[-1], lines
+            lines.append(process.stdout.readline())
+        key = lines[-2 - int(lines[-1].split()[2]):-2]
+        path.touch(0o600)
+        path.write_text("".join(key))
+        output, _ = process.communicate(confirm(key[-1]))
+    return process.returncode, output
+
+
 class Backup:
     """A repository directory, and the keys that `backup init` generates for it."""
 
@@ -24,18 +39,8 @@ class Backup:
 
     def init(self, confirm=lambda key: key, flags=()):
         """Runs `backup init`, and types `confirm(key)` when it prompts for the recovery key."""
-        with subprocess.Popen(
-                [HOLDFASTCTL, "backup", "init", "--repository", self.url, "--keys", self.members,
-                 *flags],
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                text=True) as process:
-            lines = [process.stdout.readline()]
-            while not lines[-1].startswith("AGE-SECRET-KEY-1"):
-                assert lines[-1], lines
-                lines.append(process.stdout.readline())
-            self.recovery.write_text("".join(lines[-3:]))
-            output, _ = process.communicate(confirm(lines[-1]))
-        return process.returncode, output
+        return issue_recovery_key(["init", "--repository", self.url, "--keys", self.members, *flags],
+                                  self.recovery, confirm)
 
     def ctl(self, *words, keys=None, check=True):
         out = run([HOLDFASTCTL, *words, "--repository", self.url, "--keys", keys or self.recovery],

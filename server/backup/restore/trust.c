@@ -15,8 +15,8 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     return !search->is_found;
 }
 
-static bool timeline_check_unsigned(struct repository *r, const struct timeline_id *timeline,
-                                    struct error *error)
+static bool timeline_find_signed(struct repository *r, const struct timeline_id *timeline,
+                                 bool *ret_found, struct error *error)
 {
     uint8_t bytes[CONTAINER_PREFIX_BYTES];
     struct repository_got got;
@@ -24,26 +24,26 @@ static bool timeline_check_unsigned(struct repository *r, const struct timeline_
         repository_get(r, path_timeline_object(timeline).text, 0, bytes, sizeof bytes, &got);
     if (err != REPOSITORY_OK)
         return err == REPOSITORY_E_ABSENT || error_set(error, "%s", repository_error(r));
-    return !container_is_signed(slice_of(bytes, got.size)) ||
-           error_set(error, "the backup is signed, but there is no key to check its signatures: "
-                            "pass the recovery key, or a file with its holdfast1… line, as "
-                            "--keys (holdfastd: --backup-keys)");
+    *ret_found = container_is_signed(slice_of(bytes, got.size));
+    return true;
 }
 
-static bool timelines_check_unsigned(struct repository *r, struct error *error)
+bool trust_find_signed(struct repository *r, bool *ret_found, struct error *error)
 {
     struct object_path after = { "" };
-    for (;;) {
+    *ret_found = false;
+    while (!*ret_found) {
         struct search search = { .is_found = false };
         if (repository_list(r, "", after.text, on_name, &search) != REPOSITORY_OK)
             return error_set(error, "%s", repository_error(r));
         if (!search.is_found)
             return true;
-        if (!timeline_check_unsigned(r, &search.timeline, error))
+        if (!timeline_find_signed(r, &search.timeline, ret_found, error))
             return false;
         after = path_dir(&search.timeline, "");
         *strrchr(after.text, '/') = '0'; /* '0' follows '/', so this skips the directory */
     }
+    return true;
 }
 
 bool trust_check(struct repository *r, struct error *error)
@@ -54,5 +54,10 @@ bool trust_check(struct repository *r, struct error *error)
     if (keys != NULL)
         return error_set(error, "the key file has no signer, so a forged backup would not be "
                                 "detected: add the recovery key's line \"# holdfast1…\"");
-    return timelines_check_unsigned(r, error);
+    bool is_signed;
+    return trust_find_signed(r, &is_signed, error) &&
+           (!is_signed ||
+            error_set(error, "the backup is signed, but there is no key to check its signatures: "
+                             "pass the recovery key, or a file with its holdfast1… line, as "
+                             "--keys (holdfastd: --backup-keys)"));
 }

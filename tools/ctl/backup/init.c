@@ -1,26 +1,38 @@
 /* backup init: tests and marks a repository, and generates the backup keys.
  *
  * The members get public keys for encryption and a signing key. The recovery key is displayed once
- * and kept by the operator, so an attacker who compromises a member cannot read the backup. A lost
- * recovery key makes the backup worthless, and the loss would go unnoticed until a restore is
- * needed, so the operator has to type the key back in. */
-#include <errno.h>
-#include <fcntl.h>
+ * and kept by the operator, so an attacker who compromises a member cannot read the backup. */
 #include <unistd.h>
 
-#include "server/backup/format/keys.h"
 #include "server/backup/format/marker.h"
 #include "server/backup/repository/probe.h"
+#include "server/backup/restore/trust.h"
+#include "tools/ctl/backup/key_files.h"
 #include "tools/ctl/backup/object_lock.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
 
-static const struct flag recipient_flag =
-    FLAG("recipient", FLAG_TEXT, "", "encrypt to these age public keys (comma-separated)");
-static const struct flag standby_keys_flag =
-    FLAG("standby-keys", FLAG_TEXT, "", "also write a key file for standbys to this path");
+static const struct flag another_cluster_flag =
+    FLAG("another-cluster", FLAG_BOOL, "false",
+         "generate keys for a further cluster in a repository that has a signed backup");
 
 /* ---- the repository ---- */
+
+/* Nodes with different signing keys reject each other's files, including the record of a promotion,
+ * so a cluster keeps one signing key for as long as it uses a repository. */
+static bool new_signer_check(const struct ctl *ctl, struct repository *repository,
+                             struct error *error)
+{
+    bool is_signed;
+    if (ctl_flag_text(&ctl->args, &source_keys_flag)[0] == '\0' ||
+        ctl_flag_bool(&ctl->args, &another_cluster_flag))
+        return true;
+    return trust_find_signed(repository, &is_signed, error) &&
+           (!is_signed ||
+            error_set(error, "the repository already has a signed backup, which new keys could not "
+                             "continue: use `backup rotate-keys` to replace its keys, or pass "
+                             "--another-cluster if the keys are for a different cluster"));
+}
 
 static bool repository_prepare(const struct ctl *ctl, struct ctl_error *ret_error)
 {
@@ -33,7 +45,8 @@ static bool repository_prepare(const struct ctl *ctl, struct ctl_error *ret_erro
             "--repository is required: a URL such as file:///srv/backup or s3://bucket/prefix");
     if (repository_open(&repository, url, &error) != REPOSITORY_OK)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
-    bool ok = probe_run(repository, &error) == REPOSITORY_OK && marker_put(repository, &error);
+    bool ok = probe_run(repository, &error) == REPOSITORY_OK && marker_put(repository, &error) &&
+              new_signer_check(ctl, repository, &error);
     if (ok) {
         fprintf(ctl->out, "The repository passed the read and write test.\n");
         object_lock_print(repository, ctl->out);
@@ -43,113 +56,49 @@ static bool repository_prepare(const struct ctl *ctl, struct ctl_error *ret_erro
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
-/* ---- the recovery key ---- */
+/* ---- the keys ---- */
 
-static bool key_confirm(const struct ctl *ctl, const char *expected, struct ctl_error *ret_error)
-{
-    char line[AGE_IDENTITY_TEXT_BYTES + 2];
-    fprintf(ctl->out,
-            "\n"
-            "Store these three lines somewhere that will survive the loss of the cluster.\n"
-            "To confirm, paste the last line from the stored copy: ");
-    fflush(ctl->out);
-    bool ok = fgets(line, sizeof line, ctl->in) != NULL;
-    line[ok ? strcspn(line, "\r\n") : 0] = '\0';
-    ok = ok && strcmp(line, expected) == 0;
-    explicit_bzero(line, sizeof line);
-    return ok ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "the key does not match, so no files were created; run the command again");
-}
-
-static bool recovery_key_generate(const struct ctl *ctl, const char *signer_text,
+static bool recovery_key_generate(const struct ctl *ctl, const struct signer *signer,
                                   struct backup_keys *keys, struct ctl_error *ret_error)
 {
-    struct age_identity identity;
-    char text[AGE_IDENTITY_TEXT_BYTES];
-    if (!age_identity_make(&identity) ||
-        !age_identity_recipient(&identity, &keys->recipients[keys->recipient_count++]))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
-    age_identity_format(&identity, text);
-    fprintf(ctl->out, "# Recovery key for the backup in %s\n# %s\n%s\n",
-            ctl_flag_text(&ctl->args, &source_repository_flag), signer_text, text);
-    bool ok = key_confirm(ctl, text, ret_error);
-    explicit_bzero(&identity, sizeof identity);
-    explicit_bzero(text, sizeof text);
+    struct backup_keys recovery = { .signers = { *signer }, .signer_count = 1 };
+    struct age_recipient recipient;
+    bool ok = key_files_add_identity(&recovery, &recipient, ret_error) &&
+              key_files_add_recipient(keys, &recipient, ret_error) &&
+              key_files_show_recovery_key(ctl, &recovery, ret_error);
+    explicit_bzero(&recovery, sizeof recovery);
     return ok;
 }
 
 /* Uses the public keys in --recipient instead of generating a recovery key. */
-static bool recipients_parse(const struct ctl *ctl, const char *signer_text,
-                             struct backup_keys *keys, struct ctl_error *ret_error)
+static bool recipients_use(const struct ctl *ctl, const struct signer *signer,
+                           struct backup_keys *keys, struct ctl_error *ret_error)
 {
-    char all[4096];
-    const char *given = ctl_flag_text(&ctl->args, &recipient_flag);
-    if (snprintf(all, sizeof all, "%s", given) >= (int)sizeof all)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many keys in --recipient");
-    char *rest = all;
-    for (char *one = strsep(&rest, ","); one != NULL; one = strsep(&rest, ","))
-        if (strncmp(one, "age1", 4) != 0 || !keys_add(keys, one))
-            return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                            "invalid age public key \"%.80s\": expected age1…", one);
+    char text[KEYS_TEXT_BYTES];
+    if (!key_files_parse_recipients(ctl, &key_files_recipient_flag, keys, ret_error))
+        return false;
+    signer_format(signer, text);
     fprintf(ctl->out,
             "Add this line to the file that holds your secret key, so that signatures can be "
             "verified:\n"
             "# %s\n",
-            signer_text);
-    return true;
-}
-
-/* ---- the members' keys ---- */
-
-/* Writes a key file. `standby` is the standbys' decryption key, or NULL in the members' file. */
-static bool file_write(const struct backup_keys *keys, const struct age_identity *standby,
-                       const char *path, struct ctl_error *ret_error)
-{
-    char text[KEYS_TEXT_BYTES];
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    FILE *file = fd >= 0 ? fdopen(fd, "w") : NULL;
-    if (file == NULL)
-        return ctl_fail(ret_error, CTL_EXIT_IO, "cannot create %.300s: %s", path, strerror(errno));
-    signing_key_format(&keys->signing_key, text);
-    fprintf(file,
-            "# Backup keys for holdfastd --backup-keys.\n"
-            "# Signing key. Anyone who has it can write backups that a restore accepts.\n"
-            "%s\n"
-            "# Public encryption keys. The matching secret keys decrypt the backup.\n",
             text);
-    explicit_bzero(text, sizeof text);
-    for (size_t i = 0; i < keys->recipient_count; i++) {
-        age_recipient_format(&keys->recipients[i], text);
-        fprintf(file, "%s\n", text);
-    }
-    if (standby != NULL) {
-        age_identity_format(standby, text);
-        fprintf(file, "# Decryption key for standbys.\n%s\n", text);
-        explicit_bzero(text, sizeof text);
-    }
-    bool ok = fflush(file) == 0 && fsync(fd) == 0;
-    ok = fclose(file) == 0 && ok;
-    if (!ok)
-        unlink(path);
-    return ok || ctl_fail(ret_error, CTL_EXIT_IO, "cannot write %.300s: %s", path, strerror(errno));
+    return true;
 }
 
 /* Creates both files or neither. An empty standby_path means that no standby file is wanted. */
 static bool files_write(struct backup_keys *keys, const char *path, const char *standby_path,
                         struct ctl_error *ret_error)
 {
-    struct age_identity *standby = &keys->identities[0];
+    struct age_recipient recipient;
     if (standby_path[0] == '\0')
-        return file_write(keys, NULL, path, ret_error);
-    if (keys->recipient_count == CONTAINER_RECIPIENTS_MAX)
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "too many keys in --recipient");
-    if (!age_identity_make(standby) ||
-        !age_identity_recipient(standby, &keys->recipients[keys->recipient_count++]))
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
-    if (!file_write(keys, standby, standby_path, ret_error))
+        return key_files_create(keys, path, ret_error);
+    if (!key_files_add_identity(keys, &recipient, ret_error) ||
+        !key_files_add_recipient(keys, &recipient, ret_error) ||
+        !key_files_create(keys, standby_path, ret_error))
         return false;
-    bool ok = file_write(keys, NULL, path, ret_error);
+    keys->identity_count = 0;
+    bool ok = key_files_create(keys, path, ret_error);
     if (!ok)
         unlink(standby_path);
     return ok;
@@ -159,16 +108,15 @@ static bool path_check(const char *path, struct ctl_error *ret_error)
 {
     return access(path, F_OK) != 0 ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                    "%.300s already exists; to generate new keys, specify another file", path);
+                    "%.300s already exists; to replace its keys, use `backup rotate-keys`", path);
 }
 
 static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_error *ret_error)
 {
     struct signer signer;
-    char signer_text[KEYS_TEXT_BYTES];
     const char *path = ctl_flag_text(&ctl->args, &source_keys_flag);
-    const char *standby_path = ctl_flag_text(&ctl->args, &standby_keys_flag);
-    bool is_given = ctl_flag_text(&ctl->args, &recipient_flag)[0] != '\0';
+    const char *standby_path = ctl_flag_text(&ctl->args, &key_files_standby_flag);
+    bool is_given = ctl_flag_text(&ctl->args, &key_files_recipient_flag)[0] != '\0';
     if (path[0] == '\0' && (standby_path[0] != '\0' || is_given))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "--standby-keys and --recipient require --keys: the key file to create for "
@@ -186,8 +134,7 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
         return false;
     if (!signing_key_make(&keys->signing_key) || !signing_key_signer(&keys->signing_key, &signer))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
-    signer_format(&signer, signer_text);
-    if (!(is_given ? recipients_parse : recovery_key_generate)(ctl, signer_text, keys, ret_error) ||
+    if (!(is_given ? recipients_use : recovery_key_generate)(ctl, &signer, keys, ret_error) ||
         !files_write(keys, path, standby_path, ret_error))
         return false;
     fprintf(ctl->out,
@@ -221,6 +168,7 @@ const struct ctl_command ctl_backup_init_command = {
                "Standbys must decrypt the backup, so --standby-keys writes a separate key file\n"
                "for them. Without --keys, only tests the repository and marks it as initialized.",
     .run = backup_init_run,
-    .flags = CTL_COMMAND_FLAGS(&source_repository_flag, &source_keys_flag, &recipient_flag,
-                               &standby_keys_flag),
+    .flags =
+        CTL_COMMAND_FLAGS(&source_repository_flag, &source_keys_flag, &key_files_recipient_flag,
+                          &key_files_standby_flag, &another_cluster_flag),
 };

@@ -1,0 +1,39 @@
+/* key_files.h: what `backup init` and `backup rotate-keys` share: their flags, showing a new
+ * recovery key, and writing key files (server/backup/format/keys.h).
+ *
+ * Owner:    the caller, who wipes every struct backup_keys after use.
+ * Thread:   main; blocking.
+ * Bounds:   as in keys.h.
+ * Errors:   false, with a message in `ret_error`. */
+#ifndef TOOLS_CTL_BACKUP_KEY_FILES_H
+#define TOOLS_CTL_BACKUP_KEY_FILES_H
+
+#include "server/backup/format/keys.h"
+#include "tools/ctl/cli/run.h"
+
+extern const struct flag key_files_recipient_flag, key_files_standby_flag;
+
+/* Adds the comma-separated public keys in a flag to the recipients. */
+bool key_files_parse_recipients(const struct ctl *ctl, const struct flag *flag,
+                                struct backup_keys *keys, struct ctl_error *ret_error) MUST_USE;
+
+bool key_files_add_recipient(struct backup_keys *keys, const struct age_recipient *recipient,
+                             struct ctl_error *ret_error) MUST_USE;
+
+/* Generates a decryption key, and adds it after the others. */
+bool key_files_add_identity(struct backup_keys *keys, struct age_recipient *ret_recipient,
+                            struct ctl_error *ret_error) MUST_USE;
+
+/* Prints the signers and decryption keys. A lost recovery key would go unnoticed until a restore is
+ * needed, so this fails unless the operator types the last key back in. */
+bool key_files_show_recovery_key(const struct ctl *ctl, const struct backup_keys *recovery,
+                                 struct ctl_error *ret_error) MUST_USE;
+
+/* Both write a file for holdfastd --backup-keys, so `keys` must be able to sign. The first fails if
+ * the file exists. The second replaces it atomically, and keeps its owner and mode. */
+bool key_files_create(const struct backup_keys *keys, const char *path, struct ctl_error *ret_error)
+    MUST_USE;
+bool key_files_replace(const struct backup_keys *keys, const char *path,
+                       struct ctl_error *ret_error) MUST_USE;
+
+#endif
