@@ -15,6 +15,8 @@
  * applied index, so that they do not affect a later lease with the same ID. Each batch is shared
  * equally among the owners of the queued leases.
  *
+ * A suspension stops the clock, and afterwards it starts as it does in a new term.
+ *
  * While another cluster is being copied into this one (`holdfastctl migrate`), only that command
  * renews leases. If it pauses, the clock renews them for a while: a lease that expired only here
  * would make the clusters diverge and invalidate the copy. */
@@ -30,6 +32,7 @@
 #include "server/keyspace/lease.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/state.h"
+#include "server/node/replica/suspension.h"
 
 enum {
     BATCH_MAX = 250,
@@ -60,9 +63,10 @@ struct lease_change {
 
 struct node_lease_clock {
     struct lease_table *table; /* set while the clock runs */
-    bool is_loading;
-    uint64_t term; /* term in which the clock runs */
+    struct lease_load *load;   /* set while it is loading */
+    uint64_t term;             /* term in which the clock runs */
     uint64_t generation;
+    uint64_t resume_index;        /* end of the log when the clock last stopped in `term` */
     uint64_t paused_ms;           /* duration of the load; the table's times lag by this */
     struct lease_change *changes; /* applied since the load started */
     size_t change_count;
@@ -79,7 +83,6 @@ struct lease_load {
     struct node *node;
     struct kv_view *view;
     struct hash_seed seed;
-    uint64_t term;
     uint64_t now_ms;
     uint64_t grace_ms;
     uint64_t checkpoint_interval_ms;
@@ -166,7 +169,7 @@ static void clock_stop(struct node *node)
         LOG_DEBUGF("this member no longer expires leases", log_number("leases", l->table->count));
     table_release(node, l->table);
     l->table = NULL;
-    l->is_loading = false; /* any load still running belongs to another term */
+    l->load = NULL; /* its result will be discarded */
     l->change_count = 0;
     if (!l->checkpoints.is_running)
         l->checkpoints.count = 0; /* drop those gathered during the load */
@@ -179,7 +182,7 @@ static void clock_stop(struct node *node)
 static void change_buffer(struct node *node, struct lease_change change)
 {
     struct node_lease_clock *l = node->lease_clock;
-    if (!l->is_loading)
+    if (!l->load)
         return;
     if (!ARRAY_RESERVE(l->changes, l->change_capacity, l->change_count + 1)) {
         clock_stop(node); /* a later turn restarts the load */
@@ -277,7 +280,7 @@ static void change_replay(struct node *node, const struct lease_change *change, 
 static void load_install(struct node *node, struct lease_load *load)
 {
     struct node_lease_clock *l = node->lease_clock;
-    l->is_loading = false;
+    l->load = NULL;
     l->table = load->table;
     load->table = NULL;
     l->paused_ms = io_now_ms(node->io) - load->now_ms;
@@ -298,13 +301,15 @@ static void load_done(struct io_job *job)
     struct kv *kv = kv_view_kv(load->view);
     kv_view_close(load->view);
     work_end(&node->work, WORK_JOB);
-    bool is_wanted = l->is_loading && l->term == load->term && !node->has_failed;
+    bool is_wanted = l->load == load && !node->has_failed;
     if (is_wanted && load->err == KEYSPACE_OK)
         load_install(node, load);
     else if (is_wanted && load->err == KEYSPACE_E_NOMEM)
         node_fail(node, EXIT_CODE_FAILURE, "cannot load the leases", "out of memory");
     else if (is_wanted)
         node_fail_store(node, kv, kv_err_of_keyspace(load->err));
+    if (l->load == load)
+        l->load = NULL;
     table_release(node, load->table);
     free(load);
 }
@@ -324,11 +329,11 @@ static void load_begin(struct node *node)
     ours.owner = node;
     keyspace_on_leases(node->keyspace, &ours);
     l->term = node->status.term;
-    l->is_loading = true;
+    l->load = load;
+    l->resume_index = 0;
     l->change_count = 0;
     load->node = node;
     load->seed = hash_seed_random(node->io);
-    load->term = l->term;
     load->now_ms = io_now_ms(node->io);
     load->grace_ms = node->options.election_timeout_ms;
     load->checkpoint_interval_ms = node->options.lease_checkpoint_ms;
@@ -532,20 +537,49 @@ static void clock_turn(struct node *node)
         io_wake_at(node->io, next_ms + l->paused_ms);
 }
 
+static void batch_cancel(struct lease_batch *b)
+{
+    node_cancel(b->node, &b->request);
+    b->count = 0;
+    b->is_running = false;
+}
+
+/* The term does not invalidate the batches here, as it does after an election. They must not take
+ * effect once the clock has restarted and renewed their leases, so those that are still queued are
+ * cancelled, and the restart waits for those in the log. */
+static void clock_suspend(struct node *node)
+{
+    struct node_lease_clock *l = node->lease_clock;
+    batch_cancel(&l->expired);
+    batch_cancel(&l->checkpoints);
+    l->resume_index = raft_last_pos(node->raft).index;
+    clock_stop(node);
+}
+
+static bool clock_may_start(const struct node *node)
+{
+    const struct node_lease_clock *l = node->lease_clock;
+    return l->term != node->status.term ||
+           machine_newest(node->machine)->applied.index >= l->resume_index;
+}
+
 static void clock_on_turn(struct node *node)
 {
     struct node_lease_clock *l = node->lease_clock;
     uint64_t term = node->status.term;
     bool leads = node->status.role == RAFT_LEADER &&
                  machine_newest(node->machine)->applied.term == term && !node->is_draining;
-    bool has_clock = l->table || l->is_loading;
+    bool has_clock = l->table || l->load;
+    bool is_suspended = node_is_suspended(node);
     if (has_clock && (!leads || l->term != term))
         clock_stop(node);
-    else if (leads && !has_clock)
+    else if (has_clock && is_suspended)
+        clock_suspend(node);
+    else if (leads && !has_clock && !is_suspended && clock_may_start(node))
         load_begin(node);
     else if (l->table)
         clock_turn(node);
-    else if (l->is_loading)
+    else if (l->load)
         checkpoints_propose(node);
 }
 
@@ -558,7 +592,7 @@ enum lease_clock_state node_lease_clock_state(const struct node *node)
         return LEASE_CLOCK_STOPPED; /* or about to stop */
     if (l->table)
         return LEASE_CLOCK_RUNNING;
-    return l->is_loading ? LEASE_CLOCK_LOADING : LEASE_CLOCK_STOPPED;
+    return l->load ? LEASE_CLOCK_LOADING : LEASE_CLOCK_STOPPED;
 }
 
 struct lease_entry *node_lease_find(const struct node *node, int64_t id)

@@ -23,6 +23,7 @@
 #include "server/keyspace/lease.h"
 #include "server/lease/expiry.h"
 #include "server/node/replica/state.h"
+#include "server/node/replica/suspension.h"
 #include "server/node/replica/write_policy.h"
 
 enum { APPLY_RETRY_MS = 100, REVOKE_BYTES_MAX = 1 << 20 };
@@ -170,11 +171,13 @@ static void rpc_serve(struct node *node, struct lease_rpc *rpc)
 }
 
 /* Another leader may have been elected since the round confirmed us. A new leader extends every
- * lease by one election timeout, so a round is only valid for that long. */
+ * lease by one election timeout, so a round is only valid for that long, and not into a
+ * suspension. */
 static bool round_is_stale(const struct node *node)
 {
     return io_now_ms(node->io) - node->lease_rpcs->round_start_ms >
-           node->options.election_timeout_ms;
+               node->options.election_timeout_ms ||
+           node_is_suspended(node);
 }
 
 /* Retries the requests that the round neither completed nor blocked. */
@@ -365,7 +368,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
 static void confirm_begin(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
-    if (a->is_reading || list_is_empty(&a->queued))
+    if (a->is_reading || list_is_empty(&a->queued) || node_is_suspended(node))
         return;
     list_splice_back(&a->confirming, &a->queued);
     a->is_reading = true;

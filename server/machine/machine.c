@@ -332,14 +332,14 @@ bool machine_changes_auth(struct slice payload)
 static const struct {
     enum access_need need;
     keyspace_apply_fn *apply;
-    bool is_write;                   /* changes keys, leases or users on behalf of a client */
+    bool is_write;                   /* changes keys, their history, leases or users */
     machine_apply_fn *apply_cluster; /* instead of `apply`, for cluster-wide state */
 } commands[] = {
     [HOLDFASTPB__COMMAND__COMMAND_PUT] = { ACCESS_KEYS, keyspace_apply_put, true },
     [HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE] = { ACCESS_KEYS, keyspace_apply_delete_range,
                                                     true },
     [HOLDFASTPB__COMMAND__COMMAND_TXN] = { ACCESS_KEYS, keyspace_apply_txn, true },
-    [HOLDFASTPB__COMMAND__COMMAND_COMPACTION] = { ACCESS_ADMIN, keyspace_apply_compaction },
+    [HOLDFASTPB__COMMAND__COMMAND_COMPACTION] = { ACCESS_ADMIN, keyspace_apply_compaction, true },
     [HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES] = { ACCESS_ADMIN,
                                                          .apply_cluster =
                                                              machine_apply_member_attributes },
@@ -382,6 +382,12 @@ uint32_t machine_command_level(struct slice payload)
     if (!command_is_known(field))
         return UINT32_MAX;
     return machine_level_needed((Holdfastpb__Command__CommandCase)field);
+}
+
+bool machine_is_write(struct slice payload)
+{
+    uint64_t which = machine_command_case(payload);
+    return which < COMMANDS && commands[which].is_write;
 }
 
 /* Whether the MOVED alarm rejects this command, because another cluster now owns the keys, leases

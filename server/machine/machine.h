@@ -89,6 +89,9 @@ uint32_t machine_command_level(struct slice payload);
 /* Returns the command_case of an encoded command without decoding it, or 0 if there is none. */
 uint64_t machine_command_case(struct slice payload);
 
+/* Whether an encoded command changes keys, their history, leases or users. */
+bool machine_is_write(struct slice payload);
+
 /* Whether an entry changes users, roles or whether authentication is enabled. The payload may be
  * arbitrary bytes. */
 bool machine_changes_auth(struct slice payload);

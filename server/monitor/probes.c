@@ -3,10 +3,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/buffer.h"
 #include "base/log.h"
+#include "rpc/http/json_write.h"
 #include "server/backup/archiver/archives.h"
+#include "server/node/suspend.h"
 
 enum { REPORT_BYTES_MAX = 2048 };
 
@@ -76,10 +77,9 @@ static bool is_learner(const struct api *api)
     return self && (self->roles & RAFT_LEARNER);
 }
 
-/* Returns NULL if the check passes, or else the reason. `read_error` is the result of the
- * linearizable read. */
-static const char *check_run(const struct probe *p, enum probe_check check,
-                             enum etcd_error read_error)
+/* Returns NULL if the check passes, or else the reason. `read_error` is why the linearizable
+ * read failed, or NULL. */
+static const char *check_run(const struct probe *p, enum probe_check check, const char *read_error)
 {
     struct api *api = p->probes->api;
     switch (check) {
@@ -89,7 +89,7 @@ static const char *check_run(const struct probe *p, enum probe_check check,
     case PROBE_DATA_CORRUPTION:
         return node_has_corrupt_alarm(api->options.node) ? "alarm activated: CORRUPT" : NULL;
     case PROBE_LINEARIZABLE_READ:
-        return read_error == ETCD_OK ? NULL : etcd_error_text(read_error);
+        return read_error;
     case PROBE_NON_LEARNER:
         return is_learner(api) ? "not supported for learner" : NULL;
     case PROBE_CHECK_COUNT:
@@ -108,16 +108,18 @@ static void respond_unavailable(struct http1 *h, struct slice text)
 /* Responds to /health, with at most one reason. */
 static void respond_health(struct probe *p, const char *reason, const char *detail)
 {
-    char text[REPORT_BYTES_MAX];
-    int size = snprintf(text, sizeof text, "{\"health\":\"%s\",\"reason\":\"%s%s\"}%s",
-                        reason ? "false" : "true", reason ? reason : "", detail ? detail : "",
-                        reason ? "\n" : "");
-    ASSERT(size > 0 && (size_t)size < sizeof text);
+    char joined[REPORT_BYTES_MAX / 8]; /* fits even if every byte is escaped */
+    char storage[REPORT_BYTES_MAX];
+    struct buffer text = buffer_text(storage, sizeof storage);
+    snprintf(joined, sizeof joined, "%s%s", reason ? reason : "", detail ? detail : "");
+    buffer_add_format(&text, "{\"health\":\"%s\",\"reason\":", reason ? "false" : "true");
+    json_write_string(&text, slice_of_text(joined));
+    buffer_add_text(&text, reason ? "}\n" : "}");
     *(reason ? &p->probes->health_failed : &p->probes->health_passed) += 1;
     if (reason)
-        respond_unavailable(p->http, slice_of(text, (size_t)size));
+        respond_unavailable(p->http, buffer_slice(&text));
     else
-        http1_respond_text(p->http, 200, text_type, NULL, slice_of(text, (size_t)size));
+        http1_respond_text(p->http, 200, text_type, NULL, buffer_slice(&text));
 }
 
 static void write_warnings(const struct api *api, struct buffer *out)
@@ -147,7 +149,7 @@ static void write_backup(const struct archives *archive, struct buffer *out)
 }
 
 /* Responds to /livez or /readyz, with a line per check if one failed or ?verbose is set. */
-static void respond_checks(struct probe *p, enum etcd_error read_error)
+static void respond_checks(struct probe *p, const char *read_error)
 {
     char storage[REPORT_BYTES_MAX];
     struct buffer text = buffer_text(storage, sizeof storage);
@@ -186,20 +188,28 @@ static void reading_set(struct probe *p, bool is_reading)
     p->is_reading = is_reading;
 }
 
+static void respond_read(struct probe *p, const char *read_error)
+{
+    if (p->endpoint != PROBE_HEALTH)
+        respond_checks(p, read_error);
+    else
+        respond_health(p, read_error ? "RANGE ERROR:" : NULL, read_error);
+}
+
 static void on_read(struct read *read, enum etcd_error error)
 {
     struct probe *p = LIST_ENTRY(read, struct probe, read);
     reading_set(p, false);
-    if (p->endpoint != PROBE_HEALTH)
-        respond_checks(p, error);
-    else if (error == ETCD_OK)
-        respond_health(p, NULL, NULL);
-    else
-        respond_health(p, "RANGE ERROR:", etcd_error_text(error));
+    respond_read(p, error == ETCD_OK ? NULL : etcd_error_text(error));
 }
 
 static void read_begin(struct probe *p)
 {
+    const char *suspension = node_suspension(p->probes->api->options.node);
+    if (suspension) {
+        respond_read(p, suspension);
+        return;
+    }
     p->read.done = on_read;
     p->read.may_overtake = read_needs_no_keys;
     reading_set(p, true);
@@ -271,7 +281,7 @@ static void handle_checks(struct probe *p, struct slice query)
     if (p->checks >> PROBE_LINEARIZABLE_READ & 1)
         read_begin(p);
     else
-        respond_checks(p, ETCD_OK);
+        respond_checks(p, NULL);
 }
 
 /* Returns the checks that the path selects: all for "/readyz", one for "/readyz/non_learner", or 0

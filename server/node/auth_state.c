@@ -157,6 +157,7 @@ static void catch_up(struct node *node)
     if (node_auth_is_known(node) || a->catch_up.is_waiting || node->status.leader == 0 ||
         node_is_read_only(node))
         return;
+    a->catch_up.ignores_suspension = true;
     node_read(node, &a->catch_up);
     if (a->catch_up.is_waiting)
         node_want_turn(node);

@@ -11,6 +11,7 @@
 #include "server/node/replica/snapshot_receive.h"
 #include "server/node/replica/snapshot_send.h"
 #include "server/node/replica/state.h"
+#include "server/node/replica/suspension.h"
 
 enum {
     PEER_BACKOFF_MIN_MS = 10,
@@ -84,7 +85,7 @@ static bool on_raft(void *owner, const struct raft_msg *msg)
         node_apply_compare(node, msg->from, msg->heartbeat.state);
     else if (msg->type == RAFT_MSG_HEARTBEAT_RESULT && node_config_is_member(node, msg->from))
         node_apply_compare(node, msg->from, msg->heartbeat_result.state);
-    if (node_step_message(node, msg))
+    if (node_suspension_holds(node, msg) || node_step_message(node, msg))
         return true;
     node_modules_on_raft_refused(node, msg);
     return false;

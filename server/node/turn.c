@@ -8,12 +8,16 @@
 #include "server/node/replica/propose.h"
 #include "server/node/replica/read_ahead.h"
 #include "server/node/replica/state.h"
+#include "server/node/replica/suspension.h"
 
 static void request_read_index(struct node *node)
 {
+    bool is_suspended = node_is_suspended(node);
+    if (!is_suspended)
+        node_suspension_release(node);
     if (node->status.leader == 0)
         return; /* the reads wait, subject to their timeouts */
-    uint64_t context = reads_next_context(&node->reads);
+    uint64_t context = reads_next_context(&node->reads, is_suspended);
     if (context == 0)
         return;
     struct raft_event event = { .type = RAFT_EV_READ, .read = { .context = context } };
@@ -34,7 +38,8 @@ static void serve_when_ready(struct node *node)
 /* As in etcd, a member reports that it is ready only once its name is in the member list. */
 static void announce_when_ready(struct node *node)
 {
-    if (!node->is_serving || node->is_announced || !node_modules_are_ready(node))
+    if (!node->is_serving || node->is_announced || !node_modules_are_ready(node) ||
+        node_is_suspended(node))
         return;
     node->is_announced = true;
     node->options.on_serving(node->options.owner);

@@ -17,6 +17,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_members, scenarios_of_watches,   scenarios_of_alarms,    scenarios_of_locks,
     scenarios_of_leases,  scenarios_of_users,     scenarios_of_standbys,  scenarios_of_regions,
     scenarios_of_spares,  scenarios_of_streaming, scenarios_of_groups,    scenarios_of_upgrades,
+    scenarios_of_fences,
 };
 
 static const char FAILOVER[] = "failover";

@@ -24,6 +24,7 @@ extern const struct scenario scenarios_of_members[];
 extern const struct scenario scenarios_of_spares[];
 extern const struct scenario scenarios_of_watches[];
 extern const struct scenario scenarios_of_alarms[];
+extern const struct scenario scenarios_of_fences[];
 extern const struct scenario scenarios_of_locks[];
 extern const struct scenario scenarios_of_leases[];
 extern const struct scenario scenarios_of_users[];

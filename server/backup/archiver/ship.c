@@ -562,6 +562,7 @@ static bool is_confirmed_leader(struct archive *a)
     if (!s->is_confirmed_leader && !s->is_confirming) {
         s->is_confirming = true;
         s->leader_read.done = on_leader_read;
+        s->leader_read.ignores_suspension = true;
         node_read(a->options.node, &s->leader_read);
     }
     return s->is_confirmed_leader;

@@ -237,7 +237,7 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
                          .after = query->after,
                          .deadline_ms = io_now_ms(r->options.io) + LOG_SENDER_WAIT_MS,
                          .read_deadline_ms = io_now_ms(r->options.io) + LOG_SENDER_READ_INDEX_MS,
-                         .read_index = { .done = on_read_index },
+                         .read_index = { .done = on_read_index, .ignores_suspension = true },
                          .lacks_read_index = query->needs_read_index };
     if (q->lacks_read_index && node_status(r->options.node).raft.leader != 0)
         node_read(r->options.node, &q->read_index);

@@ -63,17 +63,21 @@ void reads_cancel(struct reads *set, struct read *read)
     list_remove(&read->link);
 }
 
-uint64_t reads_next_context(struct reads *set)
+uint64_t reads_next_context(struct reads *set, bool is_suspended)
 {
     uint64_t in_flight = set->next_context - 1 - set->resolved_context;
     if (list_is_empty(&set->gathered) || in_flight >= READS_CONTEXTS_MAX)
         return 0;
-    uint64_t context = set->next_context++;
-    struct list *node;
-    while ((node = list_pop_front(&set->gathered)) != NULL) {
-        LIST_ENTRY(node, struct read, link)->context = context;
-        list_push_back(&set->submitted, node);
+    uint64_t context = 0;
+    for (struct list *at = set->gathered.next, *next; at != &set->gathered; at = next) {
+        struct read *read = LIST_ENTRY(at, struct read, link);
+        next = at->next;
+        if (is_suspended && !read->ignores_suspension)
+            continue;
+        read->context = context = set->next_context;
+        list_move_back(&set->submitted, at);
     }
+    set->next_context += context != 0;
     return context;
 }
 

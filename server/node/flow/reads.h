@@ -25,6 +25,7 @@ struct read {
     /* Run `done` as soon as the read is confirmed; it then checks `index` against the state
      * itself. */
     bool skips_apply;
+    bool ignores_suspension; /* it reads no keys or leases (server/node/suspend.h) */
     /* Internal. */
     bool is_waiting;
     uint64_t context; /* of its ReadIndex request */
@@ -62,8 +63,8 @@ bool reads_add(struct reads *set, struct read *read);
 bool reads_wait_for(struct reads *set, struct read *read, uint64_t index);
 
 /* Returns the context for a new ReadIndex request, or 0 if no reads have gathered or too many
- * batches are in flight. */
-uint64_t reads_next_context(struct reads *set);
+ * batches are in flight. During a suspension, the batch has only the reads that ignore it. */
+uint64_t reads_next_context(struct reads *set, bool is_suspended);
 
 /* Handles Raft's confirmation, which also covers all earlier contexts. */
 void reads_on_confirmed(struct reads *set, uint64_t context, uint64_t index);

@@ -16,6 +16,7 @@
 #include "server/node/replica/commit_notice.h"
 #include "server/node/replica/flush.h"
 #include "server/node/replica/state.h"
+#include "server/node/replica/suspension.h"
 #include "server/node/replica/write_policy.h"
 
 enum {
@@ -411,23 +412,29 @@ static bool gather_one(void *node, const struct waiting_write *write)
            batch_admit(node, write, header, request->command, request->cost);
 }
 
-/* Offers the waiting writes to `take`, by priority and round-robin (write_order.h). */
+/* Offers the waiting writes to `take`, by priority and round-robin (write_order.h). Those that a
+ * suspension holds are left out, so that nothing queues behind them. */
 static void serve_writes(struct node *node, bool (*take)(void *, const struct waiting_write *))
 {
     struct node_propose *p = node->propose;
     struct write_priority_cache cache = { 0 };
     struct list *queued = &node->requests.queued;
     bool fits = true;
+    bool is_suspended = node_is_suspended(node);
     p->has_counted_reading = false;
     write_order_begin(&p->order);
     for (struct list *at = p->forwarded.next; fits && at != &p->forwarded; at = at->next) {
         struct forwarded *f = LIST_ENTRY(at, struct forwarded, link);
+        if (is_suspended && machine_is_write(slice_of(f->bytes + f->user_bytes, f->command_bytes)))
+            continue;
         struct slice user = slice_of(f->bytes, f->user_bytes);
         enum write_priority priority = node_write_priority(node, &cache, f->auth_revision, user);
         fits = write_order_add(&p->order, (struct waiting_write){ f, priority, true }, user);
     }
     for (struct list *at = queued->next; fits && at != queued; at = at->next) {
         struct request *r = LIST_ENTRY(at, struct request, link);
+        if (is_suspended && machine_is_write(r->command))
+            continue;
         enum write_priority priority = node_write_priority(node, &cache, r->auth_epoch, r->user);
         fits = write_order_add(&p->order, (struct waiting_write){ r, priority, false }, r->user);
     }

@@ -9,6 +9,7 @@
 #include "server/machine/machine.h"
 #include "server/node/flow/work.h"
 #include "server/node/node.h"
+#include "server/node/suspend.h"
 #include "storage/disk/cipher.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/repair_marker.h"
@@ -28,6 +29,14 @@ enum {
 #define NODE_REMOVED_TEXT "the member has been permanently removed from the cluster"
 
 struct core_effects;
+
+/* Managed by suspension.c. */
+struct suspension {
+    node_suspend_fn *fn;
+    void *owner;
+    struct raft_msg reads[RAFT_MEMBERS_MAX]; /* each follower's newest ReadIndex request */
+    uint32_t read_count;
+};
 
 struct node {
     struct node_options options;
@@ -52,6 +61,7 @@ struct node {
     bool leave_joint_due; /* from the core's last ready */
     struct requests requests;
     struct reads reads;
+    struct suspension suspension;
 
     struct work_tracker work;
     const struct core_effects *effects; /* callbacks for the core's effects */

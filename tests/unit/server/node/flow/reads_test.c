@@ -52,11 +52,11 @@ static void assert_ended(const size_t *order, size_t count)
 
 Test(reads, wait_for_a_confirmation_and_then_for_its_index)
 {
-    cr_assert_eq(reads_next_context(&set), 0, "no reads are waiting");
+    cr_assert_eq(reads_next_context(&set, false), 0, "no reads are waiting");
     add(0);
     reads_on_applied(&set, 100);
     cr_assert_eq(ended_count, 0, "not confirmed");
-    uint64_t context = reads_next_context(&set);
+    uint64_t context = reads_next_context(&set, false);
     cr_assert_neq(context, 0);
     add(1); /* arrives after the ReadIndex request, so it needs its own */
     reads_on_confirmed(&set, context, 7);
@@ -71,7 +71,7 @@ Test(reads, a_confirmation_covers_all_earlier_requests)
     uint64_t contexts[3];
     for (size_t i = 0; i < 3; i++) {
         add(i);
-        contexts[i] = reads_next_context(&set);
+        contexts[i] = reads_next_context(&set, false);
     }
     reads_on_confirmed(&set, contexts[1], 5);
     reads_on_applied(&set, 5);
@@ -88,7 +88,7 @@ Test(reads, complete_in_index_order)
     static const uint64_t indexes[] = { 9, 5, 7 };
     for (size_t i = 0; i < 3; i++) {
         add(i);
-        contexts[i] = reads_next_context(&set);
+        contexts[i] = reads_next_context(&set, false);
     }
     for (size_t i = 0; i < 3; i++)
         reads_on_confirmed(&set, contexts[i], indexes[i]);
@@ -103,17 +103,17 @@ Test(reads, in_flight_requests_are_capped_and_later_reads_share_the_next)
     uint64_t first = 0;
     for (size_t i = 0; i < READS_CONTEXTS_MAX; i++) {
         add(i);
-        uint64_t context = reads_next_context(&set);
+        uint64_t context = reads_next_context(&set, false);
         cr_assert_neq(context, 0);
         first = first ? first : context;
     }
     add(READS_CONTEXTS_MAX);
     add(READS_CONTEXTS_MAX + 1);
-    cr_assert_eq(reads_next_context(&set), 0);
+    cr_assert_eq(reads_next_context(&set, false), 0);
     reads_on_confirmed(&set, first, 1);
-    uint64_t shared = reads_next_context(&set);
+    uint64_t shared = reads_next_context(&set, false);
     cr_assert_neq(shared, 0);
-    cr_assert_eq(reads_next_context(&set), 0);
+    cr_assert_eq(reads_next_context(&set, false), 0);
     reads_on_confirmed(&set, shared, 1);
     reads_on_applied(&set, 1);
     cr_assert_eq(ended_count, READS_CONTEXTS_MAX + 2);
@@ -122,10 +122,10 @@ Test(reads, in_flight_requests_are_capped_and_later_reads_share_the_next)
 Test(reads, are_retried_when_refused)
 {
     add(0);
-    uint64_t first = reads_next_context(&set);
+    uint64_t first = reads_next_context(&set, false);
     add(1);
     reads_on_refused(&set, first);
-    uint64_t second = reads_next_context(&set);
+    uint64_t second = reads_next_context(&set, false);
     cr_assert_gt(second, first);
     reads_on_confirmed(&set, first, 1);
     reads_on_applied(&set, 1);
@@ -139,7 +139,7 @@ Test(reads, cancelled_reads_do_not_block_the_contexts)
 {
     for (size_t i = 0; i < READS_CONTEXTS_MAX; i++) {
         add(i);
-        uint64_t context = reads_next_context(&set);
+        uint64_t context = reads_next_context(&set, false);
         reads_cancel(&set, &reads[i]);
         reads_cancel(&set, &reads[i]);
         reads_on_confirmed(&set, context, 1);
@@ -147,7 +147,7 @@ Test(reads, cancelled_reads_do_not_block_the_contexts)
     reads_on_applied(&set, 1);
     cr_assert_eq(ended_count, 0);
     add(0);
-    cr_assert_neq(reads_next_context(&set), 0);
+    cr_assert_neq(reads_next_context(&set, false), 0);
 }
 
 Test(reads, have_a_cap_and_a_timeout)
@@ -157,7 +157,7 @@ Test(reads, have_a_cap_and_a_timeout)
     reads[COUNT_MAX].done = on_done;
     cr_assert_not(reads_add(&set, &reads[COUNT_MAX]));
     cr_assert_eq(set.refused, 1);
-    uint64_t context = reads_next_context(&set);
+    uint64_t context = reads_next_context(&set, false);
     fake_io_advance(fake, TIMEOUT_MS);
     cr_assert_eq(ended_count, COUNT_MAX);
     cr_assert_eq(ended[0].error, ETCD_E_TIMEOUT);
@@ -175,11 +175,11 @@ Test(reads, have_a_cap_and_a_timeout)
 Test(reads, all_fail_together)
 {
     add(0);
-    uint64_t context = reads_next_context(&set);
+    uint64_t context = reads_next_context(&set, false);
     add(1);
     reads_on_confirmed(&set, context, 50);
     add(2);
-    reads_next_context(&set);
+    reads_next_context(&set, false);
     reads_fail_all(&set, ETCD_E_STOPPED);
     cr_assert_eq(ended_count, 3);
     for (size_t i = 0; i < 3; i++)
@@ -197,7 +197,7 @@ Test(reads, overtake_a_background_delete_if_allowed)
         reads[i].may_overtake = i < 3 ? overtakes_if_odd : NULL;
         add(i);
     }
-    reads_on_confirmed(&set, reads_next_context(&set), 7);
+    reads_on_confirmed(&set, reads_next_context(&set, false), 7);
     reads_overtake(&set, 6);
     assert_ended(NULL, 0);
     reads_overtake(&set, 7);
@@ -212,7 +212,7 @@ Test(reads, held_reads_need_no_confirmation)
 {
     reads[0].done = on_done;
     cr_assert(reads_wait_for(&set, &reads[0], 7));
-    cr_assert_eq(reads_next_context(&set), 0);
+    cr_assert_eq(reads_next_context(&set, false), 0);
     reads_on_applied(&set, 6);
     assert_ended(NULL, 0);
     reads_on_applied(&set, 7);
@@ -239,10 +239,24 @@ Test(reads, are_served_in_slices)
         reads[i].done = on_done_slowly;
         reads[i].may_overtake = checks_slowly;
     }
-    reads_on_confirmed(&set, reads_next_context(&set), 7);
+    reads_on_confirmed(&set, reads_next_context(&set, false), 7);
     cr_assert_not(reads_overtake(&set, 7));
     cr_assert_not(reads_on_applied(&set, 7));
     assert_ended((const size_t[]){ 0 }, 1);
     cr_assert(reads_on_applied(&set, 7));
     assert_ended((const size_t[]){ 0, 1 }, 2);
+}
+
+Test(reads, only_internal_ones_are_confirmed_during_a_suspension)
+{
+    add(0);
+    cr_assert_eq(reads_next_context(&set, true), 0);
+    reads[1].ignores_suspension = true;
+    add(1);
+    reads_on_confirmed(&set, reads_next_context(&set, true), 7);
+    cr_assert(reads_on_applied(&set, 7));
+    assert_ended((size_t[]){ 1 }, 1);
+    reads_on_confirmed(&set, reads_next_context(&set, false), 7);
+    cr_assert(reads_on_applied(&set, 7));
+    assert_ended((size_t[]){ 1, 0 }, 2);
 }
