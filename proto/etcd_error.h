@@ -76,6 +76,10 @@
       "holdfast: a member is down or of an older version: see `holdfastctl upgrade`")             \
     X(ETCD_E_NOT_NEXT_REVISION, GRPC_FAILED_PRECONDITION,                                         \
       "holdfast: the replayed change does not have the next revision")                            \
+    X(ETCD_E_MIGRATION_FENCED, GRPC_ABORTED,                                                      \
+      "holdfast: the migration has cut over, or another command has taken it over")               \
+    X(ETCD_E_READ_ONLY, GRPC_FAILED_PRECONDITION,                                                 \
+      "holdfast: this cluster is read-only after a migration: see `holdfastctl alarm list`")      \
     X(ETCD_E_TXN_DELETES, GRPC_INVALID_ARGUMENT,                                                  \
       "holdfast: too many keys to delete in a transaction: use a separate DeleteRange")           \
     X(ETCD_E_TXN_COMPARES, GRPC_INVALID_ARGUMENT,                                                 \

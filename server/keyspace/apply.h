@@ -84,7 +84,6 @@ typedef enum keyspace_err keyspace_apply_fn(struct keyspace_write *w,
 keyspace_apply_fn keyspace_apply_put; /* kv.c */
 keyspace_apply_fn keyspace_apply_delete_range;
 keyspace_apply_fn keyspace_apply_txn;
-keyspace_apply_fn keyspace_apply_replay;
 keyspace_apply_fn keyspace_apply_compaction;
 keyspace_apply_fn keyspace_apply_bump_revision; /* keyspace.c */
 keyspace_apply_fn keyspace_apply_lease_grant;   /* lease.c */
@@ -92,6 +91,7 @@ keyspace_apply_fn keyspace_apply_lease_revoke;
 keyspace_apply_fn keyspace_apply_lease_checkpoint;
 keyspace_apply_fn keyspace_apply_auth; /* auth.c */
 keyspace_apply_fn keyspace_apply_token_key;
+keyspace_apply_fn keyspace_apply_replay; /* migration.c */
 
 /* Starts the history of a restored cluster by closing the range of auth revisions (auth.h). A
  * nonzero bump_revisions is added to the revision and marks all history as compacted. */

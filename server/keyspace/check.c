@@ -377,9 +377,25 @@ enum etcd_error check_lease_grant(int64_t id, int64_t ttl_s)
 
 enum etcd_error check_replay(const Holdfastpb__Replay *r, struct arena *arena)
 {
-    if (!r->txn || r->txn->n_compare > 0 || !pb_can_be_repacked(&r->base))
+    if (!pb_can_be_repacked(&r->base))
         return ETCD_E_BAD_MESSAGE;
-    return check_txn(r->txn, CHECK_TXN_OPS_MAX, arena);
+    switch (r->step_case) {
+    case HOLDFASTPB__REPLAY__STEP_TXN:
+        return r->txn->n_compare > 0 ? ETCD_E_BAD_MESSAGE
+                                     : check_txn(r->txn, CHECK_TXN_OPS_MAX, arena);
+    case HOLDFASTPB__REPLAY__STEP_LEASE_GRANT:
+        return check_lease_grant(r->lease_grant->id, r->lease_grant->ttl_s);
+    case HOLDFASTPB__REPLAY__STEP_LEASE_REVOKE:
+    case HOLDFASTPB__REPLAY__STEP_COMPACTION:
+        return ETCD_OK;
+    case HOLDFASTPB__REPLAY__STEP_BEGIN:
+    case HOLDFASTPB__REPLAY__STEP_CUTOVER:
+        return r->migration_id != 0 ? ETCD_OK : ETCD_E_BAD_MESSAGE;
+    case HOLDFASTPB__REPLAY__STEP__NOT_SET:
+    case _HOLDFASTPB__REPLAY__STEP__CASE_IS_INT_SIZE:
+        break;
+    }
+    return ETCD_E_BAD_MESSAGE;
 }
 
 /* ---- users and roles ---- */

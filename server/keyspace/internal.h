@@ -5,6 +5,7 @@
 #include "server/keyspace/apply.h"
 #include "server/keyspace/background_delete.h"
 #include "server/keyspace/lease_writers.h"
+#include "server/keyspace/migration.h"
 
 /* Short keys deleted per slice of a revocation; well under a millisecond (I10). */
 enum { KEYSPACE_REVOKE_SLICE_KEYS = 300 };
@@ -39,6 +40,7 @@ struct keyspace {
     struct keyspace_state next;  /* with the changes of the entry being applied */
     bool is_compacted_at_0;
     bool is_migrated; /* keyspace_is_migrating */
+    struct keyspace_migration migration;
     struct auth_status auth;
     struct users *users;
     struct lease_writers *lease_writers;
@@ -112,5 +114,6 @@ enum keyspace_err keyspace_lease_move(struct keyspace_write *w, struct slice key
 keyspace_load_fn keyspace_auth_load;
 keyspace_load_fn keyspace_token_key_load;
 keyspace_load_fn keyspace_compacted_at_0_load;
+keyspace_load_fn keyspace_migration_load;
 
 #endif

@@ -26,6 +26,7 @@ enum keyspace_err keyspace_open(struct keyspace **ret_ks, struct kv *kv,
         { KEYSPACE_TABLE_AUTH, keyspace_auth_load },
         { KEYSPACE_TABLE_TOKEN_KEYS, keyspace_token_key_load },
         { KEYSPACE_TABLE_COMPACTED_AT_0, keyspace_compacted_at_0_load },
+        { KEYSPACE_TABLE_MIGRATION, keyspace_migration_load },
         { 0 },
     };
     struct keyspace *ks = calloc(1, sizeof *ks);
@@ -127,11 +128,6 @@ struct lease_writers *keyspace_lease_writers(const struct keyspace *ks)
 const struct keyspace_counts *keyspace_counts(const struct keyspace *ks)
 {
     return &ks->counts;
-}
-
-bool keyspace_is_migrating(const struct keyspace *ks)
-{
-    return ks->is_migrated;
 }
 
 /* ---- entries; one "spills" if its changes are flushed before it is complete ---- */

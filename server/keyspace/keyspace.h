@@ -138,10 +138,6 @@ struct keyspace_counts {
 
 const struct keyspace_counts *keyspace_counts(const struct keyspace *ks);
 
-/* Whether the latest key change was replayed from another cluster (`holdfastctl migrate`). After a
- * restart it is false until the next change. */
-bool keyspace_is_migrating(const struct keyspace *ks);
-
 /* How a delete is divided into slices. This never affects a result. */
 struct keyspace_slices {
     uint32_t delete_keys; /* keys that one slice visits */

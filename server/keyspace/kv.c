@@ -327,9 +327,10 @@ enum keyspace_err keyspace_apply_delete_range(struct keyspace_write *w,
     return err;
 }
 
-static enum keyspace_err apply_txn(struct keyspace_write *w, const Etcdserverpb__TxnRequest *r,
-                                   struct command_reply *reply)
+enum keyspace_err keyspace_apply_txn(struct keyspace_write *w, const Holdfastpb__Command *command,
+                                     struct command_reply *reply)
 {
+    const Etcdserverpb__TxnRequest *r = command->txn;
     enum etcd_error error = ETCD_OK;
     enum keyspace_err err = KEYSPACE_OK;
     if (w->has_no_space && txn_has_put(r))
@@ -341,25 +342,6 @@ static enum keyspace_err apply_txn(struct keyspace_write *w, const Etcdserverpb_
     if (reply)
         reply->error = error != ETCD_OK ? error : reply->txn ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE;
     return err;
-}
-
-enum keyspace_err keyspace_apply_txn(struct keyspace_write *w, const Holdfastpb__Command *command,
-                                     struct command_reply *reply)
-{
-    return apply_txn(w, command->txn, reply);
-}
-
-enum keyspace_err keyspace_apply_replay(struct keyspace_write *w,
-                                        const Holdfastpb__Command *command,
-                                        struct command_reply *reply)
-{
-    const Holdfastpb__Replay *replay = command->replay;
-    w->is_migrated = true;
-    if (replay->revision == w->revision && replay->txn)
-        return apply_txn(w, replay->txn, reply);
-    if (reply)
-        reply->error = ETCD_E_NOT_NEXT_REVISION;
-    return KEYSPACE_OK;
 }
 
 /* As in etcd, a compaction at revision 0 succeeds once, although it removes nothing. The compact

@@ -139,7 +139,7 @@ static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *
         read_ahead_txn(t, command->txn);
         break;
     case HOLDFASTPB__COMMAND__COMMAND_REPLAY:
-        if (command->replay->txn)
+        if (command->replay->step_case == HOLDFASTPB__REPLAY__STEP_TXN)
             read_ahead_txn(t, command->replay->txn);
         break;
     case HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT:

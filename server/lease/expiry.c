@@ -17,9 +17,10 @@
  *
  * A suspension stops the clock, and afterwards it starts as it does in a new term.
  *
- * While another cluster is being copied into this one (`holdfastctl migrate`), only that command
- * renews leases. If it pauses, the clock renews them for a while: a lease that expired only here
- * would make the clusters diverge and invalidate the copy. */
+ * Expiry is deferred during a migration (`holdfastctl migrate`), when clients renew their leases in
+ * the other cluster: a lease that expired only here would make the clusters diverge. It resumes
+ * with the first client write, or an hour after the cutover, and every lease then has at least its
+ * full TTL left. The READONLY alarm defers expiry in the same way. */
 #include "server/lease/expiry.h"
 
 #include <stdlib.h>
@@ -30,6 +31,7 @@
 #include "command.pb-c.h"
 #include "proto/pb_value.h"
 #include "server/keyspace/lease.h"
+#include "server/keyspace/migration.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/suspension.h"
@@ -73,8 +75,9 @@ struct node_lease_clock {
     size_t change_capacity;
     struct lease_batch expired;
     struct lease_batch checkpoints;
-    int64_t copied_revision; /* latest revision copied from another cluster */
-    uint64_t copied_ms;      /* when that revision was first seen */
+    bool defers_expiry;  /* leases are renewed instead of expiring */
+    uint64_t resumed_ms; /* when the last deferral ended; 0: never */
+    uint64_t cutover_ms; /* when the clock first saw the cutover; 0: it has not */
 };
 
 /* The job that loads all leases. */
@@ -465,25 +468,33 @@ static void checkpoint_process(struct node *node, struct lease_entry *e, uint64_
     lease_table_schedule(l->table, e);
 }
 
-/* Whether leases must be kept alive on behalf of a migration. */
-static bool waits_for_migration(struct node *node)
+static void deferral_update(struct node *node)
 {
-    uint64_t now_ms = io_now_ms(node->io);
     struct node_lease_clock *l = node->lease_clock;
-    int64_t revision = keyspace_gapless(node->keyspace)->revision;
-    if (!keyspace_is_migrating(node->keyspace))
-        return false;
-    if (l->copied_revision != revision) {
-        l->copied_revision = revision;
-        l->copied_ms = now_ms;
-    }
-    return now_ms - l->copied_ms < MIGRATION_GRACE_MS;
+    uint64_t now_ms = io_now_ms(node->io);
+    bool was_deferred = l->defers_expiry;
+    if (keyspace_migration(node->keyspace)->cutover_revision == 0)
+        l->cutover_ms = 0;
+    else if (l->cutover_ms == 0)
+        l->cutover_ms = now_ms;
+    bool awaits_clients = l->cutover_ms == 0 || now_ms - l->cutover_ms < MIGRATION_GRACE_MS;
+    l->defers_expiry = (keyspace_is_migrating(node->keyspace) && awaits_clients) ||
+                       machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_READONLY);
+    if (was_deferred && !l->defers_expiry)
+        l->resumed_ms = now_ms;
+}
+
+static bool expiry_is_deferred(const struct node *node, const struct lease_entry *e)
+{
+    const struct node_lease_clock *l = node->lease_clock;
+    return l->defers_expiry || (l->resumed_ms != 0 && io_now_ms(node->io) - l->resumed_ms <
+                                                          (uint64_t)e->ttl_s * MS_PER_S);
 }
 
 static void expired_process(struct node *node, struct lease_entry *e)
 {
     struct node_lease_clock *l = node->lease_clock;
-    if (!waits_for_migration(node)) {
+    if (!expiry_is_deferred(node, e)) {
         batch_add(&l->expired, e->id, 0);
         return;
     }
@@ -516,6 +527,7 @@ static void clock_turn(struct node *node)
     uint32_t steps = STEPS_PER_TURN;
     uint32_t taken = 0;
     struct lease_entry *e;
+    deferral_update(node);
     while ((e = lease_table_due(t, now_ms, &steps)) != NULL)
         due_process(node, e, now_ms);
     bool may_expire = node_apply_admits_expiries(node);

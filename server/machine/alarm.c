@@ -20,6 +20,8 @@ const char *machine_alarm_name(enum machine_alarm_type type)
         return "DISK";
     case MACHINE_ALARM_MOVED:
         return "MOVED";
+    case MACHINE_ALARM_READONLY:
+        return "READONLY";
     }
     return "UNKNOWN";
 }
@@ -102,7 +104,8 @@ enum machine_err machine_apply_alarm(struct machine_write *w, const Holdfastpb__
     const Holdfastpb__AlarmChange *r = command->alarm;
     struct machine_alarm alarm = { r->member_id, (enum machine_alarm_type)r->type };
     bool is_known = r->type == MACHINE_ALARM_NOSPACE || r->type == MACHINE_ALARM_CORRUPT ||
-                    r->type == MACHINE_ALARM_DISK || r->type == MACHINE_ALARM_MOVED;
+                    r->type == MACHINE_ALARM_DISK || r->type == MACHINE_ALARM_MOVED ||
+                    r->type == MACHINE_ALARM_READONLY;
     /* The command may have been proposed before the member's removal was applied. Nothing would
      * ever clear such an alarm. */
     bool may_raise = is_known && !membership_is_removed(w->m->membership, alarm.member);

@@ -7,6 +7,8 @@
  *     state and continue.
  *   - MOVED on any member means that another cluster has replaced this one, which therefore rejects
  *     all client writes.
+ *   - READONLY stops every change to keys, leases and users, including lease expiry, while reads
+ * and watches continue. `holdfastctl migrate` raises it on its source, under its own ID.
  *
  * Removing a member clears its alarms, except MOVED: the rest of the old cluster would otherwise
  * accept writes that never reach the new one. MOVED is cleared manually, and automatically in the
@@ -29,7 +31,8 @@ enum machine_alarm_type {
     MACHINE_ALARM_CORRUPT = 2,
     MACHINE_ALARM_DISK =
         100, /* not in etcd, hidden from clients: the member's disk is nearly full */
-    MACHINE_ALARM_MOVED = 101, /* not in etcd */
+    MACHINE_ALARM_MOVED = 101,    /* not in etcd */
+    MACHINE_ALARM_READONLY = 102, /* not in etcd */
 };
 
 enum { MACHINE_ALARMS_MAX = 64, MACHINE_ALARM_COMMAND_BYTES_MAX = 32 };
@@ -50,7 +53,7 @@ const char *machine_alarm_name(enum machine_alarm_type type); /* "NOSPACE" */
 static inline bool machine_alarm_is_shown(enum machine_alarm_type type)
 {
     return type == MACHINE_ALARM_NOSPACE || type == MACHINE_ALARM_CORRUPT ||
-           type == MACHINE_ALARM_MOVED;
+           type == MACHINE_ALARM_MOVED || type == MACHINE_ALARM_READONLY;
 }
 
 /* A `member` of 0 matches any member. */

@@ -418,6 +418,11 @@ static enum machine_err apply_command(struct machine_write *w, const Holdfastpb_
             reply->error = ETCD_E_MOVED;
         return MACHINE_OK;
     }
+    if (commands[which].is_write && machine_alarm_is_on(&w->m->alarms, 0, MACHINE_ALARM_READONLY)) {
+        if (reply)
+            reply->error = ETCD_E_READ_ONLY;
+        return MACHINE_OK;
+    }
     enum etcd_error error;
     enum keyspace_err err = keyspace_check_access(&w->entry, command, commands[which].need, &error);
     if (err == KEYSPACE_OK && error == ETCD_OK)

@@ -79,7 +79,8 @@ static void read_alarms(struct values *v, const struct machine_alarms *alarms)
     uint64_t self = v->status.member_id;
     v->state_differs = v->status.is_corrupt;
     v->alarm_nospace = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_NOSPACE);
-    v->alarm_moved = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_MOVED);
+    v->alarm_moved = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_MOVED) ||
+                     machine_alarm_is_on(alarms, 0, MACHINE_ALARM_READONLY);
     v->alarm_corrupt = machine_alarm_is_on(alarms, self, MACHINE_ALARM_CORRUPT);
     v->disk_low = machine_alarm_is_on(alarms, self, MACHINE_ALARM_DISK);
 }
@@ -259,7 +260,7 @@ static const struct metric metrics[] = {
     { "holdfast_alarm_corrupt", GAUGE, AT(alarm_corrupt),
       "Whether this member has the CORRUPT alarm and rejects client requests." },
     { "holdfast_alarm_moved", GAUGE, AT(alarm_moved),
-      "Whether the cluster rejects writes because another cluster has superseded it." },
+      "Whether the cluster rejects writes after a failover or migration to another cluster." },
     { "holdfast_alarm_nospace", GAUGE, AT(alarm_nospace),
       "Whether the cluster rejects puts because of the NOSPACE alarm." },
     { "holdfast_disk_low", GAUGE, AT(disk_low), "Whether this member's disk is nearly full." },

@@ -1,5 +1,5 @@
-/* holdfastpb.Operations/Replay: applies another cluster's changes at their original revisions, for
- * `holdfastctl migrate`.
+/* holdfastpb.Operations/Replay: applies the steps of `holdfastctl migrate`, which are mostly
+ * another cluster's changes at their original revisions.
  *
  * Each change is a separate log entry, which takes effect only if it is the next revision
  * (keyspace_apply_replay). All are submitted together, so they share journal writes and messages. A
@@ -8,6 +8,7 @@
 #include "proto/pb_arena.h"
 #include "server/api/caller.h"
 #include "server/keyspace/check.h"
+#include "server/keyspace/migration.h"
 #include "server/services/handlers.h"
 
 enum { CHANGES_MAX = 1024 };
@@ -21,6 +22,7 @@ struct replay_change {
 /* Allocated in the call's arena. */
 struct replay_call {
     struct api_call *call;
+    struct read read; /* for a request without changes */
     size_t count;
     size_t waiting;
     enum etcd_error error; /* the first error */
@@ -44,8 +46,22 @@ static void finish(struct replay_call *r)
         return;
     }
     Etcdserverpb__ResponseHeader header = api_header(r->call->api);
+    struct node *node = r->call->api->options.node;
+    const struct keyspace_migration *migration = keyspace_migration(node_keyspace(node));
     response.header = &header;
+    response.migration_id = migration->id;
+    response.cutover_revision = migration->cutover_revision;
+    response.used_bytes = node_used_bytes(node);
+    response.quota_bytes = node_status(node).quota_bytes;
     api_call_reply(r->call, &response.base);
+}
+
+static void on_confirmed(struct read *read, enum etcd_error error)
+{
+    struct replay_call *r = LIST_ENTRY(read, struct replay_call, read);
+    api_wait_end(r->call);
+    r->error = error;
+    finish(r);
 }
 
 static void on_done(struct request *request)
@@ -82,13 +98,18 @@ void service_operations_replay(struct api_call *call, const ProtobufCMessage *re
     size_t count = replay_request->n_changes;
     struct replay_call *r = NULL;
     enum etcd_error error = ETCD_OK;
-    if (count > 0 && count <= CHANGES_MAX)
+    if (count <= CHANGES_MAX)
         r = arena_zalloc(call->arena, sizeof *r + count * sizeof r->changes[0]);
     if (!r) {
-        api_call_finish(call, count == 0 ? ETCD_E_BAD_MESSAGE : ETCD_E_REQUEST_TOO_LARGE);
+        api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
         return;
     }
     r->call = call;
+    if (count == 0) {
+        r->read.done = on_confirmed;
+        api_read_cancellable(call, &r->read);
+        return;
+    }
     for (size_t i = 0; i < count && error == ETCD_OK; i++)
         error = change_prepare(&r->changes[i], replay_request->changes[i], call->arena);
     if (error != ETCD_OK) {

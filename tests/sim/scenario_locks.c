@@ -1,5 +1,6 @@
 /* Locks during crashes and partitions. */
 #include "lease.pb-c.h"
+#include "maintenance.pb-c.h"
 #include "operations.pb-c.h"
 #include "tests/sim/lockers.h"
 #include "tests/sim/scenario.h"
@@ -60,6 +61,7 @@ static void copy_put(struct scenario_run *s, const char *key, int64_t lease)
     txn.success = (Etcdserverpb__RequestOp *[]){ &op };
     txn.n_success = 1;
     change.revision = scenario_get(s, leader, key).revision + 1;
+    change.step_case = HOLDFASTPB__REPLAY__STEP_TXN;
     change.txn = &txn;
     request.changes = (Holdfastpb__Replay *[]){ &change };
     request.n_changes = 1;
@@ -95,9 +97,93 @@ static void test_copy(struct scenario_run *s)
     scenario_heal(s);
 }
 
+static bool step_succeeds(struct scenario_run *s, int64_t migration_id, Holdfastpb__Replay *step)
+{
+    Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
+    step->migration_id = migration_id;
+    request.changes = &step;
+    request.n_changes = 1;
+    const char *path = "/holdfastpb.Operations/Replay";
+    return scenario_await(s, scenario_begin(s, scenario_leader(s), path, &request.base))->is_ok;
+}
+
+/* A `holdfastctl migrate` that outlives the cutover tries to revoke a lease under the next leader.
+ * The lease's client then needs time to find the new cluster. */
+static void test_cutover(struct scenario_run *s)
+{
+    enum { ID = 5, LEASE = 7, TTL_S = 10, PAUSE_MS = 60 * 1000 };
+    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    Holdfastpb__MigrationBegin begin = HOLDFASTPB__MIGRATION_BEGIN__INIT;
+    Holdfastpb__MigrationCutover cutover = HOLDFASTPB__MIGRATION_CUTOVER__INIT;
+    Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
+    Holdfastpb__Replay step = HOLDFASTPB__REPLAY__INIT;
+    grant.id = LEASE;
+    grant.ttl = TTL_S;
+    scenario_start(s);
+    scenario_await(
+        s, scenario_begin(s, scenario_leader(s), "/etcdserverpb.Lease/LeaseGrant", &grant.base));
+    copy_put(s, "leased", LEASE);
+    step.step_case = HOLDFASTPB__REPLAY__STEP_BEGIN;
+    step.begin = &begin;
+    scenario_expect(s, step_succeeds(s, ID, &step), "the migration did not begin");
+    step.revision = scenario_get(s, scenario_leader(s), "leased").revision;
+    step.step_case = HOLDFASTPB__REPLAY__STEP_CUTOVER;
+    step.cutover = &cutover;
+    scenario_expect(s, step_succeeds(s, ID, &step), "the cutover failed");
+    sim_host_kill(scenario_host(s, scenario_leader(s)));
+    scenario_advance(s, PAUSE_MS + TTL_S * 1000 / 2);
+    revoke.ids = &grant.id;
+    revoke.n_ids = 1;
+    step.step_case = HOLDFASTPB__REPLAY__STEP_LEASE_REVOKE;
+    step.lease_revoke = &revoke;
+    scenario_expect(s, !step_succeeds(s, ID, &step), "a lease was revoked after the cutover");
+    scenario_put(s, scenario_leader(s), "other", "x");
+    scenario_advance(s, (TTL_S - 1) * 1000);
+    scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 1,
+                    "the lease did not get its full TTL after the first write");
+    scenario_advance(s, PAUSE_MS);
+    scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 0,
+                    "the lease did not expire");
+    scenario_heal(s);
+}
+
+/* The source of a migration must not delete keys after its last revision has been copied. */
+static void test_read_only(struct scenario_run *s)
+{
+    enum { LEASE = 7, TTL_S = 3, PAUSE_MS = 60 * 1000 };
+    const char *path = "/etcdserverpb.Maintenance/Alarm";
+    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    Etcdserverpb__AlarmRequest alarm = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    grant.id = LEASE;
+    grant.ttl = TTL_S;
+    alarm.memberid = 5;
+    alarm.alarm = ETCDSERVERPB__ALARM_TYPE__READONLY;
+    alarm.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
+    scenario_start(s);
+    scenario_await(
+        s, scenario_begin(s, scenario_leader(s), "/etcdserverpb.Lease/LeaseGrant", &grant.base));
+    copy_put(s, "leased", LEASE);
+    scenario_put(s, scenario_leader(s), "other", "x");
+    scenario_await(s, scenario_begin(s, scenario_leader(s), path, &alarm.base));
+    scenario_advance(s, PAUSE_MS);
+    scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 1,
+                    "the lease expired");
+    alarm.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    scenario_await(s, scenario_begin(s, scenario_leader(s), path, &alarm.base));
+    scenario_advance(s, (TTL_S - 1) * 1000);
+    scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 1,
+                    "the lease did not get its full TTL after the alarm");
+    scenario_advance(s, PAUSE_MS);
+    scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 0,
+                    "the lease did not expire");
+    scenario_heal(s);
+}
+
 const struct scenario scenarios_of_locks[] = {
     { "etcd-11457", "a client that is granted a lock holds it at the revision of the response",
       test_11457, 0 },
     { "copy", "leases do not expire while a migration is interrupted", test_copy, 0 },
+    { "cutover", "a migration cannot revoke a lease after its cutover", test_cutover, 0 },
+    { "read-only", "leases do not expire under the READONLY alarm", test_read_only, 0 },
     { 0 },
 };

@@ -59,6 +59,7 @@ static void replay(struct scenario_run *s, uint32_t node, enum etcd_error want)
     txn.success = (Etcdserverpb__RequestOp *[]){ &op };
     txn.n_success = 1;
     change.revision = scenario_get(s, node, "k").revision + 1;
+    change.step_case = HOLDFASTPB__REPLAY__STEP_TXN;
     change.txn = &txn;
     request.changes = (Holdfastpb__Replay *[]){ &change };
     request.n_changes = 1;

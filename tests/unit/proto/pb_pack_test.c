@@ -88,6 +88,7 @@ Test(pb_pack, a_command_matches_protobuf_c)
     };
     Holdfastpb__Replay replay = HOLDFASTPB__REPLAY__INIT;
     replay.revision = -1;
+    replay.step_case = HOLDFASTPB__REPLAY__STEP_TXN;
     replay.txn = (Etcdserverpb__TxnRequest *)pb_arena_unpack(
         &arena, &etcdserverpb__txn_request__descriptor, slice_of(txn, sizeof txn));
     cr_assert_not_null(replay.txn);

@@ -2,17 +2,14 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "operations.pb-c.h"
 #include "tools/ctl/migrate/migrate.h"
 
 enum {
     BATCH_BYTES_MAX = 1 << 20,
+    /* Once a second is too rare: a busy source can write, and compact, a small quota in that time.
+     */
+    COMPACTION_CHECK_BYTES = 1 << 20,
     DELETES_SINGLE_MAX = 64, /* more are sent as ranges: one request may have deleted millions */
-};
-
-static const struct client_method replay_method = {
-    .path = "/holdfastpb.Operations/Replay",
-    .response = &holdfastpb__replay_response__descriptor,
 };
 
 static bool no_memory(struct ctl_error *ret_error)
@@ -34,7 +31,7 @@ static bool send_replay(struct migration *m, size_t from, struct client_error *r
     Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
     request.changes = c->items + from;
     request.n_changes = c->count - from;
-    return client_call(m->target, &replay_method, &request.base, NULL, ret_why);
+    return client_call(m->target, &migrate_replay_method, &request.base, NULL, ret_why);
 }
 
 /* Sends plain transactions to an etcd target, which cannot check the revisions itself. */
@@ -69,10 +66,8 @@ static bool batch_recover(struct migration *m, const struct client_error *why,
     if (!migrate_revision_get(m, m->target, &m->revision, ret_error))
         return false;
     migrate_compare_restart(&m->compare);
-    if (m->revision > before || migrate_should_retry(m, why))
-        return true;
-    ctl_error_of_call(why, ret_error);
-    return false;
+    return m->revision > before || migrate_should_retry(m, why) ||
+           migrate_call_failed(why, ret_error);
 }
 
 bool migrate_changes_send(struct migration *m, struct ctl_error *ret_error)
@@ -81,11 +76,7 @@ bool migrate_changes_send(struct migration *m, struct ctl_error *ret_error)
     struct client_error why = { 0 };
     size_t from = 0;
     while (from < c->count) {
-        bool ok = c->is_etcd ? send_transactions(m, from, &why) : send_replay(m, from, &why);
-        if (!ok && why.code == GRPC_UNIMPLEMENTED && !c->is_etcd) {
-            c->is_etcd = true;
-            continue;
-        }
+        bool ok = m->target_is_etcd ? send_transactions(m, from, &why) : send_replay(m, from, &why);
         if (ok)
             m->revision = c->items[c->count - 1]->revision;
         else if (!batch_recover(m, &why, ret_error))
@@ -99,8 +90,12 @@ bool migrate_changes_send(struct migration *m, struct ctl_error *ret_error)
                             "; recreate the target from a snapshot, and keep clients away from it",
                             m->revision, c->items[c->count - 1]->revision);
     }
+    c->unchecked_bytes += c->bytes;
     batch_clear(c);
-    return true;
+    if (c->unchecked_bytes < COMPACTION_CHECK_BYTES)
+        return true;
+    c->unchecked_bytes = 0;
+    return migrate_compaction_copy(m, ret_error);
 }
 
 /* ---- batching ---- */
@@ -231,6 +226,8 @@ static bool change_add(struct migration *m, Mvccpb__Event *const *events, size_t
     holdfastpb__replay__init(change);
     etcdserverpb__txn_request__init(txn);
     change->revision = events[0]->kv->mod_revision;
+    change->migration_id = m->id;
+    change->step_case = HOLDFASTPB__REPLAY__STEP_TXN;
     change->txn = txn;
     txn->success = arena_alloc(&c->arena, count * sizeof(void *));
     if (txn->success == NULL)

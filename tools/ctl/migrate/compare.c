@@ -111,7 +111,7 @@ static bool pass_advance(struct migrate_compare *c, const Etcdserverpb__RangeRes
 static bool pages_read(struct migration *m, Etcdserverpb__RangeResponse **ret_source,
                        Etcdserverpb__RangeResponse **ret_target, struct client_error *ret_why)
 {
-    bool is_to_etcd = m->changes.is_etcd;
+    bool is_to_etcd = m->target_is_etcd;
     Etcdserverpb__RangeResponse **first = is_to_etcd ? ret_source : ret_target;
     if (!page_read(m, is_to_etcd ? m->source : m->target, lowest_key, first, ret_why))
         return false;

@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "lease.pb-c.h"
+#include "proto/etcd_error.h"
 #include "tools/ctl/migrate/migrate.h"
 
 enum {
@@ -11,12 +12,6 @@ enum {
     EXPIRED_TTL_S = 60, /* for a lease that just expired in the source: its deletes follow */
     RENEWAL_BATCH_MAX = 256,
 };
-
-static bool call_failed(const struct client_error *why, struct ctl_error *ret_error)
-{
-    ctl_error_of_call(why, ret_error);
-    return false;
-}
 
 /* Returns the lease's position in the sorted array, or its insertion point. */
 static size_t lease_position(const struct migrate_leases *l, int64_t id)
@@ -49,26 +44,35 @@ static bool lease_insert(struct migrate_leases *l, int64_t id, struct ctl_error 
     return true;
 }
 
+static bool lease_grant(struct migration *m, int64_t id, int64_t ttl_s, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
+    Holdfastpb__LeaseGrant grant = HOLDFASTPB__LEASE_GRANT__INIT;
+    Holdfastpb__Replay step = HOLDFASTPB__REPLAY__INIT;
+    request.id = grant.id = id;
+    request.ttl = grant.ttl_s = ttl_s;
+    step.step_case = HOLDFASTPB__REPLAY__STEP_LEASE_GRANT;
+    step.lease_grant = &grant;
+    return migrate_target_change(m, &step, &client_lease_grant, &request.base, &why) ||
+           strcmp(why.message, etcd_error_text(ETCD_E_LEASE_EXISTS)) == 0 ||
+           migrate_call_failed(&why, ret_error);
+}
+
 bool migrate_lease_ensure(struct migration *m, int64_t id, struct ctl_error *ret_error)
 {
     struct client_error why;
     ProtobufCMessage *response = NULL;
     Etcdserverpb__LeaseTimeToLiveRequest query = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     if (lease_is_known(&m->leases, id))
         return true;
     query.id = id;
     if (!migrate_call(m, m->source, &client_lease_time_to_live, &query.base, &response, &why))
-        return call_failed(&why, ret_error);
+        return migrate_call_failed(&why, ret_error);
     int64_t ttl_s = ((const Etcdserverpb__LeaseTimeToLiveResponse *)response)->grantedttl;
     protobuf_c_message_free_unpacked(response, NULL);
-    grant.id = id;
-    grant.ttl = ttl_s > 0 ? ttl_s : EXPIRED_TTL_S;
-    if (migrate_call(m, m->target, &client_lease_grant, &grant.base, &response, &why))
-        protobuf_c_message_free_unpacked(response, NULL);
-    else if (strcmp(why.message, "etcdserver: lease already exists") != 0)
-        return call_failed(&why, ret_error);
-    return lease_insert(&m->leases, id, ret_error);
+    return lease_grant(m, id, ttl_s > 0 ? ttl_s : EXPIRED_TTL_S, ret_error) &&
+           lease_insert(&m->leases, id, ret_error);
 }
 
 /* ---- renewing ---- */
@@ -112,6 +116,8 @@ void migrate_leases_renew(struct migration *m)
     size_t count = 0;
     uint64_t now_ms = clock_now_ms();
     bool ok = true;
+    if (!m->target_is_etcd)
+        return;
     for (size_t i = 0; i < m->leases.count && ok; i++) {
         if (m->leases.items[i].renew_ms <= now_ms)
             due[count++] = &m->leases.items[i];
@@ -140,7 +146,7 @@ static bool leases_list(struct migration *m, struct client *client,
     ProtobufCMessage *response = NULL;
     Etcdserverpb__LeaseLeasesRequest request = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
     if (!migrate_call(m, client, &client_lease_leases, &request.base, &response, &why))
-        return call_failed(&why, ret_error);
+        return migrate_call_failed(&why, ret_error);
     Etcdserverpb__LeaseLeasesResponse *r = (Etcdserverpb__LeaseLeasesResponse *)response;
     if (r->n_leases > 0)
         qsort(r->leases, r->n_leases, sizeof *r->leases, compare_ids);
@@ -148,43 +154,63 @@ static bool leases_list(struct migration *m, struct client *client,
     return true;
 }
 
-static void lease_revoke(struct migration *m, int64_t id)
+/* A lease that still has keys is kept, because revoking it would create a revision. The source's
+ * deletes of those keys have yet to arrive. */
+static bool lease_revoke_if_unused(struct migration *m, int64_t id, bool *ret_is_kept,
+                                   struct ctl_error *ret_error)
 {
     struct client_error why;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__LeaseTimeToLiveRequest query = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
     Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    request.id = id;
-    IGNORE(client_call(m->target, &client_lease_revoke, &request.base, NULL, &why),
-           "the lease still expires, since it is no longer renewed");
+    Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
+    Holdfastpb__Replay step = HOLDFASTPB__REPLAY__INIT;
+    query.id = request.id = id;
+    query.keys = true;
+    if (!migrate_call(m, m->target, &client_lease_time_to_live, &query.base, &response, &why))
+        return migrate_call_failed(&why, ret_error);
+    *ret_is_kept = ((const Etcdserverpb__LeaseTimeToLiveResponse *)response)->n_keys > 0;
+    protobuf_c_message_free_unpacked(response, NULL);
+    revoke.ids = &id;
+    revoke.n_ids = 1;
+    step.step_case = HOLDFASTPB__REPLAY__STEP_LEASE_REVOKE;
+    step.lease_revoke = &revoke;
+    return *ret_is_kept ||
+           migrate_target_change(m, &step, &client_lease_revoke, &request.base, &why) ||
+           strcmp(why.message, etcd_error_text(ETCD_E_LEASE_NOT_FOUND)) == 0 ||
+           migrate_call_failed(&why, ret_error);
 }
 
-/* Revokes the leases that the source no longer has. The target must have reached the list's
- * revision: only then are their keys already deleted, so that revoking creates no revision. */
-static void leases_revoke_missing(struct migration *m,
-                                  const Etcdserverpb__LeaseLeasesResponse *source_list)
+/* Revokes the leases that the source no longer has. No change may be waiting in the batch, since it
+ * could need one of them. */
+static bool leases_revoke_missing(struct migration *m,
+                                  const Etcdserverpb__LeaseLeasesResponse *source_list,
+                                  struct ctl_error *ret_error)
 {
     struct migrate_leases *l = &m->leases;
     size_t kept = 0;
     for (size_t i = 0, k = 0; i < l->count; i++) {
         while (k < source_list->n_leases && source_list->leases[k]->id < l->items[i].id)
             k++;
-        if (k < source_list->n_leases && source_list->leases[k]->id == l->items[i].id)
+        bool is_kept = k < source_list->n_leases && source_list->leases[k]->id == l->items[i].id;
+        if (!is_kept && !lease_revoke_if_unused(m, l->items[i].id, &is_kept, ret_error))
+            return false;
+        if (is_kept)
             l->items[kept++] = l->items[i];
-        else
-            lease_revoke(m, l->items[i].id);
     }
     l->count = kept;
+    return true;
 }
 
 static bool leases_reconcile(struct migration *m, struct ctl_error *ret_error)
 {
     Etcdserverpb__LeaseLeasesResponse *source_list = NULL;
-    if (!leases_list(m, m->source, &source_list, ret_error))
+    if (!migrate_changes_send(m, ret_error) || !leases_list(m, m->source, &source_list, ret_error))
         return false;
     bool ok = true;
     for (size_t i = 0; i < source_list->n_leases && ok; i++)
         ok = migrate_lease_ensure(m, source_list->leases[i]->id, ret_error);
-    if (ok && m->revision >= source_list->header->revision)
-        leases_revoke_missing(m, source_list);
+    ok = ok && leases_revoke_missing(m, source_list, ret_error);
     protobuf_c_message_free_unpacked(&source_list->base, NULL);
     m->leases.reconcile_ms = clock_now_ms() + RECONCILE_MS;
     return ok;

@@ -4,12 +4,13 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/random.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "proto/etcd_error.h"
 #include "tools/ctl/cli/watcher.h"
-#include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/offline.h"
 #include "tools/ctl/migrate/source.h"
@@ -34,9 +35,23 @@ static const uint8_t all_keys[1] = { 0 };
 
 /* ---- calls ---- */
 
+bool migrate_call_failed(const struct client_error *why, struct ctl_error *ret_error)
+{
+    if (strcmp(why->message, etcd_error_text(ETCD_E_NO_SPACE)) == 0)
+        return ctl_fail(
+            ret_error, CTL_EXIT_ERROR,
+            "the target is out of space; raise --quota-backend-bytes or compact it, run "
+            "`holdfastctl alarm disarm` on it, and run migrate again");
+    ctl_error_of_call(why, ret_error);
+    return false;
+}
+
 bool migrate_should_retry(struct migration *m, const struct client_error *why)
 {
     if (why->code != GRPC_UNAVAILABLE && why->code != GRPC_DEADLINE_EXCEEDED)
+        return false;
+    if ((m->cutover.deadline_ms != 0 && clock_now_ms() >= m->cutover.deadline_ms) ||
+        migrate_is_superseded(m))
         return false;
     fprintf(m->ctl->errors, "%s; retrying\n", why->message);
     migrate_leases_renew(m);
@@ -67,64 +82,6 @@ bool migrate_revision_get(struct migration *m, struct client *client, int64_t *r
         return false;
     }
     return true;
-}
-
-/* ---- cutover ---- */
-
-/* Chooses the alarm that stops writes: MOVED for Holdfast, or NOSPACE for etcd, which would crash
- * on MOVED. */
-static bool alarm_choose(struct migration *m, struct ctl_error *ret_error)
-{
-    struct client_error why;
-    Holdfastpb__ClusterStateResponse *state = NULL;
-    m->stop_alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
-    while (!ctl_state_read(m->source, &state, &why)) {
-        if (why.code == GRPC_UNIMPLEMENTED)
-            return true;
-        if (migrate_should_retry(m, &why))
-            continue;
-        ctl_error_of_call(&why, ret_error);
-        return false;
-    }
-    m->stop_alarm = ETCDSERVERPB__ALARM_TYPE__MOVED;
-    protobuf_c_message_free_unpacked(&state->base, NULL);
-    return true;
-}
-
-/* Stops writes on the source, and sets *ret_revision to its final revision. */
-static bool writes_stop(struct migration *m, int64_t *ret_revision, struct ctl_error *ret_error)
-{
-    struct client_error why;
-    if (!alarm_choose(m, ret_error))
-        return false;
-    ctl_writes_stop_announce(m->ctl);
-    while (!ctl_writes_stop(m->source, m->stop_alarm, ret_revision, &why)) {
-        if (migrate_should_retry(m, &why))
-            continue;
-        ctl_error_of_call(&why, ret_error);
-        return false;
-    }
-    return true;
-}
-
-static void print_cutover(const struct migration *m, uint64_t start_ms)
-{
-    FILE *out = m->ctl->out;
-    const struct slice *target = m->ctl->args.endpoints;
-    const char *source = ctl_flag_slice(&m->ctl->args, &ctl_from_flag).size > 0
-                             ? ctl_flag_text(&m->ctl->args, &ctl_from_flag)
-                             : "";
-    fprintf(out,
-            "Cutover complete at revision %" PRId64 ", %" PRIu64 " ms after writes stopped.\n"
-            "Point all clients at the new cluster now, then stop the old one. It rejects %s.\n"
-            "To roll back, keeping everything written to the new cluster:\n"
-            "    holdfastctl --endpoints %s alarm disarm\n"
-            "    holdfastctl --endpoints %s migrate --from %.*s --take-over\n",
-            m->revision, clock_now_ms() - start_ms,
-            m->stop_alarm == ETCDSERVERPB__ALARM_TYPE__MOVED
-                ? "writes"
-                : "puts; deletes there are no longer replicated",
-            source, source, (int)target[0].size, (const char *)target[0].data);
 }
 
 /* ---- replication ---- */
@@ -161,13 +118,22 @@ static bool compare(struct migration *m, uint32_t budget_ms, struct ctl_error *r
                     "the clusters differ; recreate the target from a snapshot");
 }
 
+static bool superseded_fail(struct ctl_error *ret_error)
+{
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "another migrate command has taken over this migration; see its output");
+}
+
 bool migrate_tick(struct migration *m, struct ctl_error *ret_error)
 {
     uint64_t ticks;
     if (read(m->timer, &ticks, sizeof ticks) <= 0)
         return true;
+    if (migrate_is_superseded(m))
+        return superseded_fail(ret_error);
     if (!migrate_revision_get(m, m->source, &m->source_revision, ret_error) ||
-        !migrate_leases_tick(m, false, ret_error) || !compare(m, COMPARE_MS, ret_error))
+        !migrate_leases_tick(m, false, ret_error) || !migrate_compaction_copy(m, ret_error) ||
+        !compare(m, COMPARE_MS, ret_error))
         return false;
     print_state(m);
     return true;
@@ -197,12 +163,10 @@ bool migrate_watch_canceled(const Etcdserverpb__WatchResponse *r, struct ctl_err
                     r->cancel_reason);
 }
 
-/* Replicates until the cutover is complete, or indefinitely without --take-over. */
+/* Replicates until the cutover is complete, or until another run supersedes this one. */
 static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_error *ret_error)
 {
-    uint64_t stopped_ms = 0;   /* when writes were stopped on the source */
-    int64_t last_revision = 0; /* the source's revision at that point */
-    for (;;) {
+    while (m->cutover.phase != MIGRATE_COMPLETE) {
         struct client_error why;
         Etcdserverpb__WatchResponse *r = NULL;
         bool is_read = m->changes.count > 0 || awaits_compare(m)
@@ -219,43 +183,93 @@ static bool follow(struct migration *m, struct ctl_watcher *watcher, struct ctl_
                                 : migrate_changes_add(m, r, ret_error);
         if (r != NULL)
             protobuf_c_message_free_unpacked(&r->base, NULL);
-        if (!ok || !migrate_tick(m, ret_error))
+        if (!ok || !migrate_tick(m, ret_error) ||
+            (wants_cutover(m) && !migrate_cutover_step(m, ret_error)))
             return false;
-        if (wants_cutover(m) && stopped_ms == 0 && m->compare.passes > 0 &&
-            m->revision >= m->source_revision) {
-            stopped_ms = clock_now_ms();
-            if (!writes_stop(m, &last_revision, ret_error))
-                return false;
-        }
-        if (stopped_ms > 0 && m->revision >= last_revision && m->compare.passes > 0) {
-            if (!migrate_leases_tick(m, true, ret_error))
-                return false;
-            print_cutover(m, stopped_ms);
-            return true;
-        }
     }
+    return true;
 }
 
 /* ---- the command ---- */
+
+/* The target is read first, because another run may be advancing it. */
+static bool revisions_read(struct migration *m, struct ctl_error *ret_error)
+{
+    if (!migrate_revision_get(m, m->target, &m->revision, ret_error) ||
+        !migrate_revision_get(m, m->source, &m->source_revision, ret_error))
+        return false;
+    return m->revision <= m->source_revision ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the target is at revision %" PRId64 ", ahead of the source's %" PRId64
+                    "; create the target from a snapshot of the source, with `snapshot restore "
+                    "--keep-revisions`, and keep clients away from it",
+                    m->revision, m->source_revision);
+}
+
+/* `state` is the target's, or NULL for etcd. */
+static bool target_admits(const struct migration *m, const Holdfastpb__ReplayResponse *state,
+                          struct ctl_error *ret_error)
+{
+    if (state == NULL)
+        return wants_cutover(m) ||
+               ctl_fail(
+                   ret_error, CTL_EXIT_BAD_ARGS,
+                   "migrating to etcd requires --take-over, because etcd cannot fence a command "
+                   "that is left running after the cutover");
+    if (state->cutover_revision == 0 ||
+        state->migration_id == ctl_flag_int(&m->ctl->args, &migrate_reopen_flag))
+        return true;
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the target completed a cutover at revision %" PRId64
+                    ", and accepts no more changes from migrate. If the source has accepted writes "
+                    "since, and no client uses the target, pass --reopen %" PRId64,
+                    state->cutover_revision, state->migration_id);
+}
+
+/* Checks what it can before the claim, which ends any run that is still replicating. */
+static bool target_open(struct migration *m, struct ctl_error *ret_error)
+{
+    Holdfastpb__ReplayResponse *state = NULL;
+    if (!migrate_state_get(m, m->target, &state, ret_error))
+        return false;
+    m->target_is_etcd = state == NULL;
+    bool ok = target_admits(m, state, ret_error) && revisions_read(m, ret_error) &&
+              migrate_target_check(m, false, ret_error);
+    if (state == NULL)
+        return ok;
+    ok = ok && migrate_target_claim(m, state, ret_error) && revisions_read(m, ret_error);
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    return ok;
+}
 
 static bool migration_open(struct migration *m, struct ctl_error *ret_error)
 {
     struct ctl *ctl = m->ctl;
     const struct ctl_args *source_args = &m->source_ctl.args;
+    uint64_t bits = 0;
+    if (getrandom(&bits, sizeof bits, 0) != (ssize_t)sizeof bits)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot get random bytes: %s", strerror(errno));
+    m->id = (int64_t)(bits >> 1 | 1);
     return ctl_source_of(ctl, &m->source_ctl, ret_error) &&
            ctl_client_open(&m->source_ctl, source_args->endpoints, source_args->endpoint_count,
                            &m->source, ret_error) &&
            ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &m->target,
                            ret_error) &&
-           migrate_revision_get(m, m->source, &m->source_revision, ret_error) &&
-           migrate_revision_get(m, m->target, &m->revision, ret_error) &&
-           (m->revision <= m->source_revision ||
-            ctl_fail(ret_error, CTL_EXIT_ERROR,
-                     "the target is at revision %" PRId64 ", ahead of the source's %" PRId64
-                     "; create the target from a snapshot of the source, with `snapshot restore "
-                     "--keep-revisions`, and keep clients away from it",
-                     m->revision, m->source_revision)) &&
-           migrate_leases_load(m, ret_error);
+           target_open(m, ret_error) && migrate_leases_load(m, ret_error);
+}
+
+/* Returns true if the failure is the normal end of a run without --take-over. Any error may be a
+ * consequence of being superseded, so that takes precedence. */
+static bool failure_handle(struct migration *m, struct ctl_error *error)
+{
+    migrate_cutover_abort(m);
+    if (!migrate_is_superseded(m))
+        return false;
+    if (wants_cutover(m))
+        return superseded_fail(error);
+    fputs("Another migrate command has taken over this migration, so this one has stopped.\n",
+          m->ctl->out);
+    return true;
 }
 
 static bool migration_run(struct migration *m, struct ctl_error *ret_error)
@@ -282,9 +296,10 @@ static enum ctl_exit migrate_from_source(struct ctl *ctl)
 {
     static struct migration m; /* large */
     struct ctl_error error;
-    m = (struct migration){ .ctl = ctl };
+    m = (struct migration){ .ctl = ctl, .compact_revision = 1 };
     arena_init(&m.changes.arena, CHANGES_BYTES_MAX);
-    bool ok = migration_open(&m, &error) && migration_run(&m, &error);
+    bool ok =
+        (migration_open(&m, &error) && migration_run(&m, &error)) || failure_handle(&m, &error);
     migrate_leases_done(&m);
     migrate_compare_restart(&m.compare);
     client_close(m.source);
@@ -310,11 +325,12 @@ const struct ctl_command ctl_migrate_command = {
     .details = "--endpoints is the new cluster, created from a snapshot of the old one with\n"
                "`snapshot restore --keep-revisions`. Either cluster may be etcd:\n"
                "    holdfastctl --endpoints new:2379 migrate --from old:2379 --take-over\n"
-               "Replicates changes and continuously compares all keys. With --data-dir instead of\n"
-               "--from, it is a no-op that stands in for etcdutl's migrate.",
+               "Replicates changes and continuously compares all keys, until the cutover or until\n"
+               "another migrate command starts. With --data-dir instead of --from, it is a no-op\n"
+               "that stands in for etcdutl's migrate.",
     .run = migrate_run,
-    .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &take_over_flag, &ctl_from_user_flag,
-                               &ctl_from_password_flag, &ctl_from_cacert_flag, &ctl_from_cert_flag,
-                               &ctl_from_key_flag, &ctl_offline_data_dir_flag, &target_version_flag,
-                               &force_flag),
+    .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &take_over_flag, &migrate_max_pause_flag,
+                               &migrate_reopen_flag, &ctl_from_user_flag, &ctl_from_password_flag,
+                               &ctl_from_cacert_flag, &ctl_from_cert_flag, &ctl_from_key_flag,
+                               &ctl_offline_data_dir_flag, &target_version_flag, &force_flag),
 };

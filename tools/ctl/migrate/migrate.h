@@ -5,16 +5,18 @@
  * becomes the target's next revision, so the revisions of both clusters always match, and clients
  * and their watches can resume on the target where they left off.
  *
+ * Two fences make the cutover safe. An alarm stops every change to the source (cutover.c), and the
+ * target accepts changes only from the newest run of the command, until it cuts over (target.c).
+ *
  * Owner:    migrate.c opens and closes everything.
  * Thread:   one.
  * Errors:   functions return false and set *ret_error. While a cluster is unreachable, they retry
- *           indefinitely. */
+ *           indefinitely, except while writes on the source are stopped. */
 #ifndef TOOLS_CTL_MIGRATE_MIGRATE_H
 #define TOOLS_CTL_MIGRATE_MIGRATE_H
 
 #include "base/arena.h"
-#include "command.pb-c.h"
-#include "maintenance.pb-c.h"
+#include "operations.pb-c.h"
 #include "tools/client/stream.h"
 #include "tools/ctl/cli/run.h"
 #include "watch.pb-c.h"
@@ -25,7 +27,7 @@ struct migrate_changes {
     Holdfastpb__Replay *items[512];
     size_t count;
     size_t bytes;
-    bool is_etcd; /* the target is etcd, so transactions are sent one by one */
+    size_t unchecked_bytes; /* sent since the last check for a compaction */
 };
 
 struct migrate_lease {
@@ -33,8 +35,8 @@ struct migrate_lease {
     uint64_t renew_ms; /* time of the next renewal */
 };
 
-/* The source's leases, mirrored on the target. They are kept alive there, or they would expire at a
- * different time than in the source and delete their keys. */
+/* The source's leases, mirrored on the target. They must not expire there, or they would delete
+ * their keys at a different revision. Holdfast defers expiry; etcd needs renewals. */
 struct migrate_leases {
     struct migrate_lease *items; /* sorted by ID */
     size_t count;
@@ -53,15 +55,37 @@ struct migrate_compare {
     uint64_t different; /* differing keys, over all passes */
 };
 
+enum migrate_phase {
+    MIGRATE_FOLLOWING,
+    MIGRATE_CHECKED,    /* the target is fit for a cutover, and is catching up once more */
+    MIGRATE_STOPPED,    /* the source's alarm may have been raised */
+    MIGRATE_COMMITTING, /* the target may have recorded the cutover */
+    MIGRATE_COMPLETE,
+};
+
+struct migrate_cutover {
+    enum migrate_phase phase;
+    uint64_t stopped_ms;   /* when writes were stopped on the source */
+    uint64_t deadline_ms;  /* when to give up after that; 0: writes have not been stopped */
+    int64_t last_revision; /* of the source, once writes have stopped */
+    bool source_is_etcd;
+    int64_t source_reopen_id; /* what a rollback must pass as --reopen; 0: nothing */
+};
+
 struct migration {
     struct ctl *ctl;
     struct ctl source_ctl; /* a copy with the source's endpoints and credentials */
     struct client *source;
     struct client *target;
-    int64_t revision;                   /* of the target, which has all changes up to it */
-    int64_t source_revision;            /* as last observed */
-    int timer;                          /* readable once a second */
-    Etcdserverpb__AlarmType stop_alarm; /* stops writes to the source */
+    int64_t id; /* of this run: its fencing token, and the member ID of its alarms */
+    bool target_is_etcd;
+    bool holds_token;         /* the target has accepted `id` */
+    bool is_superseded;       /* it has since accepted another run's */
+    int64_t revision;         /* of the target, which has all changes up to it */
+    int64_t source_revision;  /* as last observed */
+    int64_t compact_revision; /* the last that was copied; starts at 1 */
+    int timer;                /* readable once a second */
+    struct migrate_cutover cutover;
     struct migrate_changes changes;
     struct migrate_leases leases;
     struct migrate_compare compare;
@@ -72,7 +96,10 @@ struct migration {
 bool migrate_call(struct migration *m, struct client *client, const struct client_method *method,
                   const ProtobufCMessage *request, ProtobufCMessage **ret_response,
                   struct client_error *ret_why) MUST_USE;
-/* Returns true if the error is transient, after printing it and renewing the leases. */
+/* Converts the error of a call. Returns false. */
+bool migrate_call_failed(const struct client_error *why, struct ctl_error *ret_error);
+/* Returns true if the error is transient and this run should continue, after printing it and
+ * renewing the leases. */
 bool migrate_should_retry(struct migration *m, const struct client_error *why) MUST_USE;
 bool migrate_revision_get(struct migration *m, struct client *client, int64_t *ret_revision,
                           struct ctl_error *ret_error) MUST_USE;
@@ -82,6 +109,39 @@ bool migrate_tick(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 /* Sets *ret_error to the reason why the source canceled a watch. Returns false. */
 bool migrate_watch_canceled(const Etcdserverpb__WatchResponse *response,
                             struct ctl_error *ret_error);
+
+/* Operations/Replay. Without changes it reads a cluster's migration state; etcd lacks it. */
+extern const struct client_method migrate_replay_method;
+
+/* Reads the migration state of a cluster, or sets *ret_state to NULL if that is etcd. The caller
+ * frees it. */
+bool migrate_state_get(struct migration *m, struct client *client,
+                       Holdfastpb__ReplayResponse **ret_state, struct ctl_error *ret_error)
+    MUST_USE;
+/* Makes this run the only one that may change a Holdfast target, whose state is `seen`. */
+bool migrate_target_claim(struct migration *m, const Holdfastpb__ReplayResponse *seen,
+                          struct ctl_error *ret_error) MUST_USE;
+/* Returns true if another run has claimed the target, and false if not or if it is unreachable. */
+bool migrate_is_superseded(struct migration *m);
+/* Sends one step to a Holdfast target under this run's token, or else the equivalent request to
+ * etcd. Retries like migrate_call. */
+bool migrate_target_change(struct migration *m, Holdfastpb__Replay *step,
+                           const struct client_method *etcd_method,
+                           const ProtobufCMessage *etcd_request, struct client_error *ret_why)
+    MUST_USE;
+/* Fails if the target has an alarm, or if a member is close to its quota. Checks all endpoints that
+ * respond, or only the current one. */
+bool migrate_target_check(struct migration *m, bool all_endpoints, struct ctl_error *ret_error)
+    MUST_USE;
+/* Compacts the target as far as the source has been compacted. */
+bool migrate_compaction_copy(struct migration *m, struct ctl_error *ret_error) MUST_USE;
+
+extern const struct flag migrate_max_pause_flag, migrate_reopen_flag;
+
+/* Advances m->cutover.phase as far as replication and the comparison allow. */
+bool migrate_cutover_step(struct migration *m, struct ctl_error *ret_error) MUST_USE;
+/* Call after a failure. Re-enables writes on the source if that is safe, and prints its state. */
+void migrate_cutover_abort(struct migration *m);
 
 /* Replays the backlog until the target is within a few thousand revisions of the source. `all` is
  * the template for the watches on the source. */
@@ -102,7 +162,7 @@ bool migrate_lease_ensure(struct migration *m, int64_t id, struct ctl_error *ret
 /* Renews the leases that are due. Every few seconds, or with is_last, it also grants new leases and
  * revokes those that the source no longer has. */
 bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *ret_error) MUST_USE;
-/* Renews the leases that are due. Failures are retried on the next call. */
+/* Renews the leases that are due on an etcd target. Failures are retried on the next call. */
 void migrate_leases_renew(struct migration *m);
 /* Loads the leases that the target already has. */
 bool migrate_leases_load(struct migration *m, struct ctl_error *ret_error) MUST_USE;

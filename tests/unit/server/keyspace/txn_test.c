@@ -647,6 +647,7 @@ static enum etcd_error replay(int64_t at, make_txn *txn)
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     struct command_reply reply = { .arena = a };
     replayed.revision = at;
+    replayed.step_case = HOLDFASTPB__REPLAY__STEP_TXN;
     replayed.txn = txn;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_REPLAY;
     command.replay = &replayed;

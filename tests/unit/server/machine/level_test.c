@@ -45,6 +45,8 @@ static enum machine_err raise_level(uint32_t to)
 static enum etcd_error replay(void)
 {
     Holdfastpb__Replay change = HOLDFASTPB__REPLAY__INIT;
+    change.step_case = HOLDFASTPB__REPLAY__STEP_TXN;
+    change.txn = make_txn_empty(&rig.arena);
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_REPLAY;
     command.replay = &change;

@@ -1,0 +1,252 @@
+/* The cutover: stops every change to the source, copies the rest, and closes the target to
+ * `migrate`.
+ *
+ * The fence is an alarm, so it is ordered with all writes by the source's log and survives
+ * restarts. A linearizable read after it therefore returns the last revision that the source can
+ * ever acknowledge. Each run raises the alarm under its own ID, so that a run that aborts cannot
+ * lift the fence of one that succeeds. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "maintenance.pb-c.h"
+#include "proto/etcd_error.h"
+#include "tools/ctl/migrate/migrate.h"
+#include "tools/ctl/migrate/source.h"
+
+const struct flag migrate_max_pause_flag =
+    FLAG("max-pause", FLAG_DURATION, "30s", "abort a cutover that has stopped writes for this long",
+         .max = UINT32_MAX);
+
+/* ---- the commands for the operator ---- */
+
+/* Prints the flags that reach a cluster, except for the password. */
+static void connection_print(FILE *out, const struct ctl_args *args, bool as_source)
+{
+    const struct flag *const flags[] = { &ctl_cacert_flag, &ctl_cert_flag, &ctl_key_flag,
+                                         &ctl_user_flag };
+    fputs(as_source ? " --from" : " --endpoints", out);
+    for (size_t i = 0; i < args->endpoint_count; i++)
+        fprintf(out, "%c%.*s", i == 0 ? ' ' : ',', (int)args->endpoints[i].size,
+                (const char *)args->endpoints[i].data);
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+        struct slice value = ctl_flag_slice(args, flags[i]);
+        if (value.size == 0)
+            continue;
+        const uint8_t *colon =
+            flags[i] == &ctl_user_flag ? memchr(value.data, ':', value.size) : NULL;
+        fprintf(out, " --%s%s %.*s", as_source ? "from-" : "", flags[i]->name,
+                (int)(colon != NULL ? (size_t)(colon - value.data) : value.size),
+                (const char *)value.data);
+    }
+}
+
+static void disarm_print(const struct migration *m, FILE *out)
+{
+    fputs("    holdfastctl", out);
+    connection_print(out, &m->source_ctl.args, false);
+    fputs(" alarm disarm\n", out);
+    fflush(out);
+}
+
+static void completion_print(const struct migration *m)
+{
+    FILE *out = m->ctl->out;
+    fprintf(out,
+            "Cutover complete at revision %" PRId64 ", %" PRIu64 " ms after writes stopped.\n"
+            "Point all clients at the new cluster now, then stop the old one. Its %s alarm rejects "
+            "all writes.\n"
+            "To roll back, keeping everything written to the new cluster:\n",
+            m->revision, clock_now_ms() - m->cutover.stopped_ms,
+            m->cutover.source_is_etcd ? "CORRUPT" : "READONLY");
+    disarm_print(m, out);
+    fputs("    holdfastctl", out);
+    connection_print(out, &m->source_ctl.args, false);
+    fputs(" migrate", out);
+    connection_print(out, &m->ctl->args, true);
+    if (m->cutover.source_reopen_id != 0)
+        fprintf(out, " --reopen %" PRId64, m->cutover.source_reopen_id);
+    fputs(" --take-over\n", out);
+}
+
+/* ---- the fence on the source ---- */
+
+static bool alarm_set(struct migration *m, Etcdserverpb__AlarmType type, bool is_on,
+                      struct client_error *ret_why)
+{
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    request.memberid = (uint64_t)m->id;
+    request.alarm = type;
+    request.action = is_on ? ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE
+                           : ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    return migrate_call(m, m->source, &client_maintenance_alarm, &request.base, NULL, ret_why);
+}
+
+/* Only CORRUPT makes etcd refuse deletes and lease revocations, including those of expired leases;
+ * reads and watches continue (etcd: apply/corrupt.go). In 3.4 and 3.5, the first NOSPACE alarm
+ * replaces that behaviour with its own, and any client can cause one if the store is nearly full.
+ * So NOSPACE is raised beforehand. */
+static bool fence_raise(struct migration *m, struct client_error *ret_why)
+{
+    if (!m->cutover.source_is_etcd)
+        return alarm_set(m, ETCDSERVERPB__ALARM_TYPE__READONLY, true, ret_why);
+    return alarm_set(m, ETCDSERVERPB__ALARM_TYPE__NOSPACE, true, ret_why) &&
+           alarm_set(m, ETCDSERVERPB__ALARM_TYPE__CORRUPT, true, ret_why);
+}
+
+static bool fence_lift(struct migration *m, struct client_error *ret_why)
+{
+    if (!m->cutover.source_is_etcd)
+        return alarm_set(m, ETCDSERVERPB__ALARM_TYPE__READONLY, false, ret_why);
+    return alarm_set(m, ETCDSERVERPB__ALARM_TYPE__CORRUPT, false, ret_why) &&
+           alarm_set(m, ETCDSERVERPB__ALARM_TYPE__NOSPACE, false, ret_why);
+}
+
+/* Confirms that the source refuses a delete, here of an empty range, and then reads its revision.
+ */
+static bool fence_confirm(struct migration *m, int64_t *ret_revision, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    Etcdserverpb__DeleteRangeRequest request = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
+    enum etcd_error refusal = m->cutover.source_is_etcd ? ETCD_E_CORRUPT : ETCD_E_READ_ONLY;
+    request.key = request.range_end = pb_of_slice(slice_of_text("migrate"));
+    if (migrate_call(m, m->source, &client_kv_delete_range, &request.base, NULL, &why))
+        return ctl_fail(
+            ret_error, CTL_EXIT_ERROR,
+            "the source still accepts deletes; run migrate again, and do not disarm the "
+            "source's alarms during the cutover");
+    if (strcmp(why.message, etcd_error_text(refusal)) != 0)
+        return migrate_call_failed(&why, ret_error);
+    return migrate_revision_get(m, m->source, ret_revision, ret_error);
+}
+
+/* ---- the phases ---- */
+
+static bool prepare(struct migration *m, struct ctl_error *ret_error)
+{
+    struct migrate_cutover *c = &m->cutover;
+    Holdfastpb__ReplayResponse *source = NULL;
+    if (!migrate_state_get(m, m->source, &source, ret_error))
+        return false;
+    c->source_is_etcd = source == NULL;
+    if (source != NULL) {
+        c->source_reopen_id = source->cutover_revision != 0 ? source->migration_id : 0;
+        protobuf_c_message_free_unpacked(&source->base, NULL);
+    }
+    c->phase = MIGRATE_CHECKED;
+    return migrate_leases_tick(m, true, ret_error) && migrate_compaction_copy(m, ret_error) &&
+           migrate_target_check(m, true, ret_error) &&
+           migrate_revision_get(m, m->source, &m->source_revision, ret_error);
+}
+
+static bool writes_stop(struct migration *m, struct ctl_error *ret_error)
+{
+    struct migrate_cutover *c = &m->cutover;
+    struct client_error why;
+    fputs("Stopping writes on the old cluster. If this command is interrupted, run it again, or "
+          "re-enable them with:\n",
+          m->ctl->out);
+    disarm_print(m, m->ctl->out);
+    c->phase = MIGRATE_STOPPED;
+    c->stopped_ms = clock_now_ms();
+    c->deadline_ms = c->stopped_ms + ctl_flag_ms(&m->ctl->args, &migrate_max_pause_flag);
+    if (!fence_raise(m, &why))
+        return migrate_call_failed(&why, ret_error);
+    return fence_confirm(m, &c->last_revision, ret_error);
+}
+
+/* The target accepts this only if it could also accept a put. */
+static bool commit(struct migration *m, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    Holdfastpb__MigrationCutover cutover = HOLDFASTPB__MIGRATION_CUTOVER__INIT;
+    Holdfastpb__Replay step = HOLDFASTPB__REPLAY__INIT;
+    step.revision = m->cutover.last_revision;
+    step.step_case = HOLDFASTPB__REPLAY__STEP_CUTOVER;
+    step.cutover = &cutover;
+    m->cutover.phase = MIGRATE_COMMITTING;
+    if (migrate_target_change(m, &step, NULL, NULL, &why))
+        return true;
+    /* A repeated step succeeds if an earlier attempt did, so a refusal is conclusive. */
+    if (why.code == GRPC_ABORTED || strcmp(why.message, etcd_error_text(ETCD_E_NO_SPACE)) == 0 ||
+        strcmp(why.message, etcd_error_text(ETCD_E_NOT_NEXT_REVISION)) == 0)
+        m->cutover.phase = MIGRATE_STOPPED;
+    return migrate_call_failed(&why, ret_error);
+}
+
+static bool finish(struct migration *m, struct ctl_error *ret_error)
+{
+    int64_t source_revision = 0;
+    int64_t target_revision = 0;
+    if (!migrate_leases_tick(m, true, ret_error) || !migrate_compaction_copy(m, ret_error) ||
+        !migrate_target_check(m, false, ret_error) ||
+        !migrate_revision_get(m, m->target, &target_revision, ret_error) ||
+        !fence_confirm(m, &source_revision, ret_error))
+        return false;
+    if (source_revision != m->cutover.last_revision || target_revision != source_revision)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "writes stopped at revision %" PRId64 ", but the source is now at %" PRId64
+                        " and the target at %" PRId64
+                        "; keep clients away from the target, and run migrate again",
+                        m->cutover.last_revision, source_revision, target_revision);
+    if (!m->target_is_etcd && !commit(m, ret_error))
+        return false;
+    m->cutover.phase = MIGRATE_COMPLETE;
+    completion_print(m);
+    return true;
+}
+
+bool migrate_cutover_step(struct migration *m, struct ctl_error *ret_error)
+{
+    struct migrate_cutover *c = &m->cutover;
+    if (c->phase == MIGRATE_FOLLOWING && m->compare.passes > 0 &&
+        m->revision >= m->source_revision && !prepare(m, ret_error))
+        return false;
+    if (c->phase == MIGRATE_CHECKED && m->compare.passes > 0 && m->revision >= m->source_revision &&
+        !writes_stop(m, ret_error))
+        return false;
+    if (c->phase != MIGRATE_STOPPED)
+        return true;
+    if (clock_now_ms() >= c->deadline_ms)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the cutover did not finish within --max-pause; run it again when the "
+                        "clusters are less busy, or raise that limit");
+    return m->revision < c->last_revision || m->compare.passes == 0 || finish(m, ret_error);
+}
+
+static bool source_has_no_alarms(struct migration *m)
+{
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    if (!migrate_call(m, m->source, &client_maintenance_alarm, &request.base, &response, &why))
+        return false;
+    bool has_none = ((const Etcdserverpb__AlarmResponse *)response)->n_alarms == 0;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return has_none;
+}
+
+void migrate_cutover_abort(struct migration *m)
+{
+    struct migrate_cutover *c = &m->cutover;
+    struct client_error why;
+    FILE *out = m->ctl->errors;
+    if (c->phase == MIGRATE_COMMITTING) {
+        fputs("It is unknown whether the new cluster recorded the cutover, so the old one still "
+              "rejects writes.\nRun this command again to find out. To stay on the old cluster "
+              "instead, run:\n",
+              out);
+        disarm_print(m, out);
+        return;
+    }
+    if (c->phase != MIGRATE_STOPPED)
+        return;
+    c->deadline_ms = clock_now_ms(); /* each call gets --command-timeout, and no more */
+    if (fence_lift(m, &why) && source_has_no_alarms(m)) {
+        fputs("The cutover was aborted, and the old cluster accepts writes again.\n", out);
+        return;
+    }
+    fputs("The cutover was aborted, but the old cluster may still reject writes. Unless another "
+          "migrate command is cutting over\nor has done so, re-enable them with:\n",
+          out);
+    disarm_print(m, out);
+}
