@@ -1,6 +1,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "proto/etcd_error.h"
 #include "rpc/http/grpc_internal.h"
 
 struct arena *grpc_call_arena(struct grpc_call *call)
@@ -285,15 +286,9 @@ void grpc_call_reject(struct grpc_call *call, const struct http2_refusal *refusa
         http2_stream_refuse(&call->stream, refusal);
 }
 
-static uint64_t client_deadline_ms(const struct grpc_call *call)
-{
-    return call->deadline_ms == UINT64_MAX ? UINT64_MAX
-                                           : call->deadline_ms + GRPC_DEADLINE_GRACE_MS;
-}
-
 bool grpc_call_set_timer(struct grpc_call *call)
 {
-    uint64_t at_ms = client_deadline_ms(call);
+    uint64_t at_ms = call->deadline_ms;
     if (call->anonymous_until_ms != 0 && call->anonymous_until_ms < at_ms)
         at_ms = call->anonymous_until_ms;
     if (at_ms == UINT64_MAX || (call->timer.heap_i != 0 && call->timer.deadline_ms <= at_ms))
@@ -329,19 +324,22 @@ static bool deadline_is_postponed(struct grpc_call *call)
     return now_us >= server->deadlines_end_us && io_timer_set(io, &call->timer, io_now_ms(io) + 1);
 }
 
+/* The response may arrive just before the client's own timer fires. etcd's Go client would take
+ * DEADLINE_EXCEEDED or CANCELLED for the timeout of one attempt, and resend a write that may have
+ * committed. It does not resend one after UNAVAILABLE, which is also etcd's response. */
 void grpc_call_on_deadline(void *owner)
 {
     struct grpc_call *call = owner;
     if (deadline_is_postponed(call))
         return;
-    if (io_now_ms(call->server->options.io) < client_deadline_ms(call)) {
+    if (io_now_ms(call->server->options.io) < call->deadline_ms) {
         on_anonymous_deadline(call);
         return;
     }
-    grpc_call_count_end(call, GRPC_DEADLINE_EXCEEDED);
+    grpc_call_count_end(call, etcd_error_status(ETCD_E_TIMEOUT));
     grpc_call_cancel(call);
-    http2_stream_finish(&call->stream, GRPC_DEADLINE_EXCEEDED,
-                        slice_of_text("context deadline exceeded"));
+    http2_stream_finish(&call->stream, etcd_error_status(ETCD_E_TIMEOUT),
+                        slice_of_text(etcd_error_text(ETCD_E_TIMEOUT)));
 }
 
 void grpc_call_free(struct grpc_call *call)

@@ -239,13 +239,6 @@ size_t grpc_call_method(const struct grpc_call *call);
 /* Returns the client's deadline on the now_ms clock, or UINT64_MAX if there is none. */
 uint64_t grpc_call_deadline_ms(const struct grpc_call *call);
 
-/* The server ends a call this long after its deadline, so that the client times out first.
- * Otherwise a write could be applied twice:
- *   1. A put commits, but this member's disk stalls, so it does not respond.
- *   2. The member returns DEADLINE_EXCEEDED, a millisecond early by the client's clock.
- *   3. etcd's Go client treats that as the timeout of one attempt, and resends the put. */
-enum { GRPC_DEADLINE_GRACE_MS = 250 };
-
 /* Registers a cancellation callback. Required if a handler keeps the call beyond on_message. */
 void grpc_call_on_cancel(struct grpc_call *call, void (*fn)(void *owner, struct grpc_call *call),
                          void *owner);

@@ -662,7 +662,7 @@ void grpc_server_on_upload_time(void *owner)
         if (!is_uploading(call))
             continue;
         server->counters.calls_stalled++;
-        call_refuse(call, "200", GRPC_DEADLINE_EXCEEDED, "request timed out: no progress for %d s",
+        call_refuse(call, "200", GRPC_UNAVAILABLE, "request timed out: no progress for %d s",
                     GRPC_UPLOAD_STALL_MS / 1000);
     }
 }

@@ -18,7 +18,7 @@ from harness.http2 import (DATA, GRPC, HTTP, POST, RESET, WINDOW_UPDATE, attacke
 from harness.locks import LOCK, Service, lock_request
 from harness.metrics import MB, anon_bytes, metric, watches
 from harness.protobuf import number_field
-from harness.rpc import DEADLINE_S
+from harness.rpc import DEADLINE_S, TIMED_OUT
 
 MEMBER_STATS = POST + HTTP + field(b":path", b"/holdfastpb.Operations/MemberStats") + GRPC
 
@@ -270,7 +270,7 @@ def test_time_to_live_requests_leave_capacity_for_other_clients():
         assert 0 < metric(node, "holdfast_calls_open") < 8192 * 15 / 16
         with pytest.raises(grpc.RpcError) as waited:
             pb.LeaseStub(rpc.channel).LeaseTimeToLive(request, timeout=0.2)
-        assert waited.value.code().name == "DEADLINE_EXCEEDED"
+        assert waited.value.code().name in TIMED_OUT
 
 
 @pytest.mark.parametrize("method, request_type", [("Lease/LeaseTimeToLive", pb.LeaseTimeToLiveRequest),

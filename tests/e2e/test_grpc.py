@@ -6,7 +6,7 @@ import grpc
 import pytest
 
 from harness.cluster import WAIT_S, Cluster
-from harness.rpc import Client, Put, Range
+from harness.rpc import TIMED_OUT, Client, Put, Range
 
 
 def raw(client, path, payload=b"", timeout_s=WAIT_S):
@@ -116,9 +116,9 @@ def test_without_a_leader():
             cluster.nodes[1].kill()
             cluster.nodes[2].kill()
             code, _ = client.refused(Put(key=b"k", value=b"w"), timeout_s=0.3)
-            assert code == "DEADLINE_EXCEEDED"
+            assert code in TIMED_OUT
             code, _ = client.refused(Range(key=b"k"), timeout_s=0.3)
-            assert code == "DEADLINE_EXCEEDED"
+            assert code in TIMED_OUT
             assert client.get(b"k", serializable=True) == b"v"
             no_leader = ("UNAVAILABLE", "etcdserver: no leader")
             while client.refused(Range(key=b"k", serializable=False), timeout_s=0.3,

@@ -10,7 +10,7 @@ from harness.faults import Rpc
 from harness.locks import Service
 from harness.metrics import MB, anon_bytes
 from harness.protobuf import bytes_field, number_field, read_fields
-from harness.rpc import DEADLINE_S, Client, prefix_end
+from harness.rpc import DEADLINE_S, TIMED_OUT, Client, prefix_end
 
 
 def value_of(key_value):
@@ -67,7 +67,7 @@ def test_revoking_the_lease_releases_the_lock(client, service, prefix):
 def test_a_waiter_that_times_out_leaves_the_queue(client, service, prefix):
     key = service.lock(prefix)
     code, _ = service.refused("/v3lockpb.Lock/Lock", bytes_field(1, prefix), timeout_s=0.5)
-    assert code == "DEADLINE_EXCEEDED"
+    assert code in TIMED_OUT
     wait_for_keys(client, prefix + b"/", 1)
     assert client.prefix(prefix + b"/").kvs[0].key == key
 

@@ -14,6 +14,7 @@ from harness.auth import FLAGS, User, create_users
 from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, leader_of, run, wait_until
 from harness.http2 import AttackScenario, Attacker, fields, message
 from harness.metrics import metric
+from harness.rpc import TIMED_OUT
 
 BURST = 10  # wrong passwords for one user from one source
 JWT = ["--auth-token", "jwt,sign-method=RS256,priv-key=tests/fixtures/jwt/rsa.pem,ttl=10m"]
@@ -64,7 +65,7 @@ def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):
         flood(attacker, [("root", f"another guess {i}") for i in range(20)])
         with User(node.endpoint) as client, pytest.raises(grpc.RpcError) as refused:
             client.auth.Authenticate(pb.AuthenticateRequest(name="root", password="root's"), timeout=2)
-        assert refused.value.code().name in ("RESOURCE_EXHAUSTED", "DEADLINE_EXCEEDED")
+        assert refused.value.code().name in ("RESOURCE_EXHAUSTED", *TIMED_OUT)
         assert login_json(node, "127.0.0.1", "ann", "ann's") == 200
         assert login_json(node, "127.0.0.2", "root", "root's") == 200
 

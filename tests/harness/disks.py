@@ -53,6 +53,7 @@ def reads_everything(node):
                 key = page.kvs[-1].key + b"\0"
         except grpc.RpcError as error:
             assert error.code() != grpc.StatusCode.DEADLINE_EXCEEDED, node.log
+            assert error.details() != "etcdserver: request timed out", node.log
             return False
 
 

@@ -6,6 +6,7 @@ from etcd3 import etcdrpc as pb
 from harness.cluster import WAIT_S
 
 DEADLINE_S = WAIT_S  # for a response that must arrive
+TIMED_OUT = ("DEADLINE_EXCEEDED", "UNAVAILABLE")  # the client or the member may notice a deadline first
 Range, Put, Delete = pb.RangeRequest, pb.PutRequest, pb.DeleteRangeRequest
 Txn, Compaction, Compare, Op = pb.TxnRequest, pb.CompactionRequest, pb.Compare, pb.RequestOp
 METHODS = {Range: "Range", Put: "Put", Delete: "DeleteRange", Txn: "Txn", Compaction: "Compact"}

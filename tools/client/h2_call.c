@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "proto/etcd_error.h"
 
 enum { HEADER_COUNT_MAX = 12 };
 
@@ -245,6 +246,12 @@ static void call_finish_lost(struct client_h2 *h2, struct client_h2_result *resu
            "a truncated message is acceptable");
 }
 
+static void deadline_report(struct client_h2_result *ret_result)
+{
+    *ret_result = (struct client_h2_result){ .reached_server = true };
+    client_error_set(&ret_result->error, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
+}
+
 void client_h2_finish(struct client_h2 *h2, struct client_h2_result *ret_result)
 {
     *ret_result = (struct client_h2_result){ .reached_server = true };
@@ -253,7 +260,7 @@ void client_h2_finish(struct client_h2 *h2, struct client_h2_result *ret_result)
     } else if (h2->has_ended) {
         call_finish_lost(h2, ret_result);
     } else {
-        client_error_set(&ret_result->error, GRPC_DEADLINE_EXCEEDED, "context deadline exceeded");
+        deadline_report(ret_result);
     }
     h2->broken = h2->broken || !h2->call.closed; /* closing the connection cancels the call, too */
     h2->call.stream_id = 0;
@@ -295,6 +302,10 @@ void client_h2_call(struct client_h2 *h2, const struct client_h2_request *reques
     while (!client_h2_has_ended(h2) && socket_pump(h2, request->deadline_ms))
         continue;
     client_h2_finish(h2, ret_result);
+    /* The member's timer races with ours. Report an expired deadline the same way in both cases. */
+    if (clock_now_ms() >= request->deadline_ms &&
+        strcmp(ret_result->error.message, etcd_error_text(ETCD_E_TIMEOUT)) == 0)
+        deadline_report(ret_result);
     if (ret_result->error.code == GRPC_OK)
         message_check(h2, response, ret_result);
 }

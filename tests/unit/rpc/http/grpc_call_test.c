@@ -424,14 +424,15 @@ Test(grpc_call, client_stream)
     expect_body(r, message_of("0"));
 }
 
+/* etcd's Go client would resend a write after DEADLINE_EXCEEDED or CANCELLED. */
 Test(grpc_call, slow_deadline)
 {
     struct h2_request q = { .path = "/test.Echo/Hold", .timeout = "20m" };
     const struct h2_reply *r = call(&q, message_of(""));
-    cr_assert_eq(r->grpc_status, GRPC_DEADLINE_EXCEEDED);
-    cr_assert_str_eq(r->text, "context deadline exceeded");
+    cr_assert_eq(r->grpc_status, GRPC_UNAVAILABLE);
+    cr_assert_str_eq(r->text, "etcdserver: request timed out");
     q.timeout = "0n";
-    cr_assert_eq(call(&q, message_of(""))->grpc_status, GRPC_DEADLINE_EXCEEDED);
+    cr_assert_eq(call(&q, message_of(""))->grpc_status, GRPC_UNAVAILABLE);
     /* The deadline also applies while the message is still arriving. */
     q.timeout = "20m";
     q.path = "/test.Echo/Unary";
@@ -440,7 +441,7 @@ Test(grpc_call, slow_deadline)
     int32_t id = h2_client_call(client, &q, half, false);
     r = h2_client_wait(client, id);
     cr_assert(r);
-    cr_assert_eq(r->grpc_status, GRPC_DEADLINE_EXCEEDED);
+    cr_assert_eq(r->grpc_status, GRPC_UNAVAILABLE);
 }
 
 static bool three_are_cancelled(const struct grpc_counters *c)

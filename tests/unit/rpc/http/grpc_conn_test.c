@@ -518,7 +518,7 @@ Test(grpc_conn, one_slow_stream_is_not_a_stall)
     int32_t clock = h2_client_call(c, &hold, empty(), true);
     const struct h2_reply *r = h2_client_wait(c, clock);
     cr_assert(r);
-    cr_assert_eq(r->grpc_status, GRPC_DEADLINE_EXCEEDED, "the stall timeout has passed");
+    cr_assert_eq(r->grpc_status, GRPC_UNAVAILABLE, "the stall timeout has passed");
     cr_assert_eq(unary_status(c), GRPC_OK);
     nghttp2_settings_entry wide = { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, 1 << 20 };
     cr_assert(h2_client_settings(c, &wide, 1));

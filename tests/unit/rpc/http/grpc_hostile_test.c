@@ -431,7 +431,7 @@ Test(grpc_hostile, a_call_that_times_out_within_its_headers_ends_only_once)
     struct client c = client_open();
     c.stream = 1;
     send_frame(&c, NGHTTP2_HEADERS, 0, BYTES(FIELDS("X") "\0\x0cgrpc-timeout\0021m"));
-    fake_net_advance(&net, 1 + GRPC_DEADLINE_GRACE_MS);
+    fake_net_advance(&net, 1);
     send_frame(&c, NGHTTP2_CONTINUATION, NGHTTP2_FLAG_END_HEADERS, BYTES(""));
     cr_assert_eq(counters->calls_open, 0);
     request(&c, BYTES(FIELDS("U")), EMPTY);

@@ -240,12 +240,12 @@ Test(gateway, headers_become_metadata)
     post(fd, "/v3/token", "Authorization: abc.1\r\nGrpc-Metadata-hasleader: true\r\n", "{}");
     expect(fd, 403, "{\"code\":7,\"message\":\"abc.1 1\"}");
     post(fd, "/v3/hold", "Grpc-Timeout: 10m\r\n", "{}");
-    fake_net_advance(&net, 10);
+    fake_net_advance(&net, 9);
     turns();
-    cr_assert(held && !is_cancelled, "the client notices its deadline first");
-    fake_net_advance(&net, GRPC_DEADLINE_GRACE_MS);
+    cr_assert(held && !is_cancelled);
+    fake_net_advance(&net, 1);
     turns();
-    expect(fd, 504, "{\"code\":4,\"message\":\"context deadline exceeded\"}");
+    expect(fd, 503, "{\"code\":14,\"message\":\"etcdserver: request timed out\"}");
     client_close(fd);
 }
 
@@ -270,9 +270,9 @@ Test(gateway, a_waiting_request_stays_charged_for_its_memory)
     /* Only the decoded message is charged, which is three quarters the size of the text. */
     uint64_t counted = grpc_server_usage(server).request_bytes;
     cr_assert(counted > strlen(body) * 7 / 10 && counted < strlen(body) * 8 / 10);
-    fake_net_advance(&net, 10 + GRPC_DEADLINE_GRACE_MS);
+    fake_net_advance(&net, 10);
     turns();
-    expect(fd, 504, "{\"code\":4,\"message\":\"context deadline exceeded\"}");
+    expect(fd, 503, "{\"code\":14,\"message\":\"etcdserver: request timed out\"}");
     cr_assert_eq(grpc_server_usage(server).request_bytes, 0);
     client_close(fd);
 }
