@@ -96,7 +96,7 @@ def test_check_detects_missing_files(saved, backup):
     assert "must be between 1 and 365" in backup.ctl("backup", "verify", "--days", "0", check=False)
     assert "Latest restore point: " in backup.ctl("backup", "status")
     next(backup.root.glob("*/*/base/*/rows-*")).unlink()
-    assert "Nothing can be restored" in backup.ctl("backup", "status")
+    assert "Nothing can be restored" in backup.ctl("backup", "status", check=False)
     assert "-000000: the file is missing" in backup.ctl("backup", "check", check=False)
 
 
@@ -121,6 +121,23 @@ def test_a_base_backup_is_restorable_without_the_log_after_it(saved, backup, tmp
     restore = ["restore", "--data-dir", tmp_path / "restored", "--revision"]
     assert "the file is missing" in backup.ctl(*restore, "2", check=False)
     assert "Restored  revision 1\n" in backup.ctl(*restore, "1")
+    for command in ("verify", "check", "status"):
+        output = backup.ctl("backup", command, check=False)
+        assert "the log is missing entries" in output and "Error: problems found" in output
+
+
+def test_a_restore_point_is_created_only_once_it_is_archived(saved, backup, tmp_path):
+    shutil.copytree(backup.root, stale := tmp_path / "stale")
+    holdfastctl(saved.endpoints, "put", "later", "value")
+    mark = ["backup", "mark", "m", "--endpoints", saved.endpoints]
+    backup.ctl(*mark)
+    saved.nodes[0].kill()
+    assert "Passed    revision 3" in backup.ctl("backup", "drill", "--mark", "m")
+    saved.nodes[0].start().wait_ready()
+    refused = run([HOLDFASTCTL, *mark, "--repository", f"file://{stale}", "--keys", backup.members,
+                   "--archive-timeout", "300ms"], check=False)
+    assert refused.returncode == 1 and b"no restore point was created" in refused.stderr
+    assert not list(stale.glob("*/*/restore-points/*"))
 
 
 def test_segments_are_used_in_place_of_a_damaged_bundle(saved, backup):

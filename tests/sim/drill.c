@@ -10,8 +10,10 @@ enum {
     TIMEOUT_MS = 180000,
     FREE_BYTES = 100 << 20, /* just enough to avoid an alarm */
     FAULT_MS = 10000,
-    PUTS_MAX = 30,      /* upload attempts allowed in that time */
-    BASE_MS = 3600000,  /* --backup-base-interval */
+    PUTS_MAX = 30,     /* upload attempts allowed in that time */
+    BASE_MS = 3600000, /* --backup-base-interval */
+    JUMP_MS = 600000,
+    PAUSE_MS = 4000,
     SEGMENTS = 8,       /* enough for a segment bundle */
     HEAD_BYTES = 100,   /* a manifest has no content, so only its header is read */
     IN_TAR_BYTES = 600, /* within the first segment: a flip in the padding is harmless */
@@ -49,8 +51,9 @@ struct context {
     const struct drill *drill;
     struct scenario_run *scenario_run;
     struct fake_repository *fake_repository;
-    int64_t revision; /* newest acknowledged revision */
-    size_t bases;     /* base backups that the archive is expected to hold */
+    int64_t revision;       /* newest acknowledged revision */
+    size_t bases;           /* base backups that the archive is expected to hold */
+    int64_t true_offset_ms; /* the offset of a clock that is right */
 };
 
 /* ---- steps ---- */
@@ -101,11 +104,16 @@ static void begin(struct context *t)
     segment_add(t);
 }
 
+static void clocks_shift(struct context *t, int64_t ms)
+{
+    for (uint32_t i = 0; i < NODES; i++)
+        scenario_host(t->scenario_run, i)->clock_offset_ms += ms;
+}
+
 static void base_make_due(struct context *t)
 {
     t->bases++;
-    for (uint32_t i = 0; i < NODES; i++)
-        scenario_host(t->scenario_run, i)->clock_offset_ms += BASE_MS;
+    clocks_shift(t, BASE_MS);
 }
 
 /* Restores as if all members had just been lost. If revision is 0, the archive may be empty. */
@@ -335,6 +343,99 @@ static void test_rows_and_log(struct context *t)
 
 /* ---- table of drills ---- */
 
+/* ---- wrong clocks ---- */
+
+/* Returns the true time in the middle of a pause between writes. */
+static uint64_t pause_ms(struct context *t)
+{
+    struct sim_host *host = scenario_host(t->scenario_run, 0);
+    struct io *io = &host->proc->io;
+    scenario_advance(t->scenario_run, PAUSE_MS / 2);
+    uint64_t wall_ms =
+        (uint64_t)((int64_t)io->ops->wall_ms(io) - host->clock_offset_ms + t->true_offset_ms);
+    scenario_advance(t->scenario_run, PAUSE_MS / 2);
+    return wall_ms;
+}
+
+/* Expects revision `low` if it equals `high`, and otherwise a refusal that offers both. */
+static void expect_time(struct context *t, uint64_t wall_ms, int64_t low, int64_t high)
+{
+    char choices[160];
+    if (scenario_has_failed(t->scenario_run))
+        return;
+    struct fake_repository_restored r =
+        fake_repository_restore_time(t->scenario_run->sim, wall_ms, pause_ms(t));
+    const char *offered = strstr(r.messages, "--revision");
+    snprintf(choices, sizeof choices,
+             "--revision %lld to exclude every change that may be later, or --revision %lld to",
+             (long long)low, (long long)high);
+    scenario_expect(t->scenario_run,
+                    low == high ? r.is_ok && r.revision == low
+                                : !r.is_ok && strstr(r.messages, choices),
+                    "expected revisions %lld to %lld, but restored %lld: %s", (long long)low,
+                    (long long)high, (long long)r.revision, offered ? offered : r.messages);
+}
+
+static void test_clock_ahead(struct context *t)
+{
+    begin(t);
+    int64_t revision = t->revision;
+    uint64_t before_ms = pause_ms(t);
+    segment_add(t);
+    expect_time(t, before_ms, revision, revision);
+    clocks_shift(t, BASE_MS / 2);
+    segment_add(t);
+    uint64_t during_ms = pause_ms(t);
+    expect_time(t, during_ms, revision + 1, revision + 2); /* the last write is in the future */
+    clocks_shift(t, -BASE_MS / 2);
+    segment_add(t);
+    uint64_t after_ms = pause_ms(t);
+    segment_add(t);
+    expect_time(t, before_ms, revision, revision);
+    expect_time(t, during_ms, revision + 1, revision + 2);
+    expect_time(t, after_ms, revision + 1, revision + 3);
+}
+
+static void test_clock_behind(struct context *t)
+{
+    begin(t);
+    int64_t revision = t->revision;
+    t->true_offset_ms = 2 * JUMP_MS; /* so that the slow clock stays after the base backup */
+    clocks_shift(t, t->true_offset_ms);
+    uint64_t before_ms = pause_ms(t);
+    segment_add(t);
+    uint64_t during_ms = pause_ms(t);
+    clocks_shift(t, -JUMP_MS);
+    segment_add(t);
+    expect_time(t, before_ms, revision, revision + 2);
+    expect_time(t, during_ms, revision + 1, revision + 2);
+    clocks_shift(t, JUMP_MS);
+    segment_add(t);
+    uint64_t after_ms = pause_ms(t);
+    segment_add(t);
+    expect_time(t, during_ms, revision + 1, revision + 2);
+    expect_time(t, after_ms, revision + 3, revision + 3);
+}
+
+/* The second base backup is stamped earlier than a write that it contains. */
+static void test_backdated_base(struct context *t)
+{
+    begin(t);
+    int64_t revision = t->revision;
+    uint64_t wall_ms = pause_ms(t) + BASE_MS + JUMP_MS;
+    fake_repository_trap(t->fake_repository, FAKE_REPOSITORY_DOWN, ".seg");
+    write_one(t);
+    wait_until(t, is_trapped, "the fault was not triggered"); /* which defers the base backup */
+    scenario_advance(t->scenario_run, PAUSE_MS);
+    t->true_offset_ms = BASE_MS + 2 * JUMP_MS;
+    clocks_shift(t, t->true_offset_ms);
+    write_one(t);
+    clocks_shift(t, -2 * JUMP_MS);
+    t->bases++;
+    recover(t);
+    expect_time(t, wall_ms, revision, revision + 3); /* the first two writes share a segment */
+}
+
 static const struct drill drills[] = {
     { "killed-before-timeline", test_trap, "/timeline", FIRST,
       .fault = FAKE_REPOSITORY_KILL_BEFORE },
@@ -386,6 +487,9 @@ static const struct drill drills[] = {
     { "rolled-back-to-nothing", test_rolled_back, .stage = FIRST },
     { "two-leaders-old-first", test_old_leader_first, .stage = LOG },
     { "two-leaders-new-first", test_new_leader_first, .stage = LOG },
+    { "clock-ahead", test_clock_ahead, .stage = LOG },
+    { "clock-behind", test_clock_behind, .stage = LOG },
+    { "backdated-base", test_backdated_base, .stage = BASE },
 };
 
 const char *drill_name(size_t number)

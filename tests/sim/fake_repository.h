@@ -122,6 +122,10 @@ struct fake_repository_restored {
  * if an error does not correctly report what can still be restored. */
 struct fake_repository_restored fake_repository_restore(struct sim *sim);
 
+/* Restores to a time. Fails the run if the result differs from the members' state at its index. */
+struct fake_repository_restored fake_repository_restore_time(struct sim *sim, uint64_t wall_ms,
+                                                             uint64_t now_ms);
+
 /* Restores the latest state and compares it with the members' state at that index. Then damages the
  * repository and restores again. */
 void fake_repository_check(struct sim *sim);

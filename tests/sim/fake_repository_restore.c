@@ -102,6 +102,14 @@ struct fake_repository_restored fake_repository_restore(struct sim *sim)
     return r;
 }
 
+struct fake_repository_restored fake_repository_restore_time(struct sim *sim, uint64_t wall_ms,
+                                                             uint64_t now_ms)
+{
+    return restore(sim, "",
+                   (struct recovery_target){
+                       .kind = RECOVERY_TARGET_TIME, .wall_ms = wall_ms, .now_ms = now_ms });
+}
+
 /* Returns true if the message identifies the file. Only row files are listed in a manifest; any
  * other missing file may show up as a gap in the log or as a timeline without a manifest. */
 static bool names(const char *messages, const char *name, bool is_removed)

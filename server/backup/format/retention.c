@@ -21,16 +21,31 @@ static uint64_t period_of(uint64_t wall_ms, enum unit unit)
     return (shifted / 146097 * 400 + year) * 12 + (5 * of_year + 2) / 153;
 }
 
-/* Keeps the last base backup of each of the newest `count` periods that have one. */
-static void periods_keep(struct retention_base *bases, size_t base_count, enum unit unit,
-                         uint32_t count)
+/* Whether a base backup has an earlier time than one of its predecessors, and so may be newer than
+ * it claims. Times after the newest change are wrong themselves, and are ignored. */
+static bool is_backdated(const struct retention_base *bases, size_t number, uint64_t end_ms)
 {
+    for (size_t i = 0; i < number; i++)
+        if (bases[i].wall_ms > bases[number].wall_ms && bases[i].wall_ms <= end_ms)
+            return true;
+    return false;
+}
+
+/* Keeps the last base backup of each of the newest `count` periods that have one. A wrong time
+ * neither counts as a period nor splits one in two, since that would expire the oldest too soon. */
+static void periods_keep(struct retention_base *bases, size_t base_count, uint64_t end_ms,
+                         enum unit unit, uint32_t count)
+{
+    uint64_t counted = UINT64_MAX;
     for (size_t i = base_count; i > 0 && count > 0; i--) {
-        bool is_last = i == base_count ||
-                       period_of(bases[i - 1].wall_ms, unit) != period_of(bases[i].wall_ms, unit);
-        if (!is_last)
+        uint64_t period = period_of(bases[i - 1].wall_ms, unit);
+        if (i < base_count && period == period_of(bases[i].wall_ms, unit))
             continue;
         bases[i - 1].is_kept = true;
+        if (period == counted || bases[i - 1].wall_ms > end_ms ||
+            is_backdated(bases, i - 1, end_ms))
+            continue;
+        counted = period;
         count--;
     }
 }
@@ -49,16 +64,6 @@ static void restore_point_keep(struct retention_base *bases, size_t base_count, 
         bases[i - 1].log_kept_until = index;
 }
 
-/* Whether a base backup has an earlier time than one of its predecessors, and so may be newer than
- * it claims. Times after the newest change are wrong themselves, and are ignored. */
-static bool is_backdated(const struct retention_base *bases, size_t number, uint64_t end_ms)
-{
-    for (size_t i = 0; i < number; i++)
-        if (bases[i].wall_ms > bases[number].wall_ms && bases[i].wall_ms <= end_ms)
-            return true;
-    return false;
-}
-
 void retention_evaluate(const struct retention_rules *rules, uint64_t end_ms,
                         struct retention_base *bases, size_t base_count,
                         const struct retention_restore_point *restore_points,
@@ -74,9 +79,9 @@ void retention_evaluate(const struct retention_rules *rules, uint64_t end_ms,
         bases[i].is_kept = i >= first;
         bases[i].log_kept_until = i >= first ? UINT64_MAX : 0;
     }
-    periods_keep(bases, base_count, UNIT_DAY, rules->days);
-    periods_keep(bases, base_count, UNIT_WEEK, rules->weeks);
-    periods_keep(bases, base_count, UNIT_MONTH, rules->months);
+    periods_keep(bases, base_count, end_ms, UNIT_DAY, rules->days);
+    periods_keep(bases, base_count, end_ms, UNIT_WEEK, rules->weeks);
+    periods_keep(bases, base_count, end_ms, UNIT_MONTH, rules->months);
     for (size_t i = 0; i < restore_point_count; i++)
         restore_point_keep(bases, base_count, restore_points[i].index);
 }

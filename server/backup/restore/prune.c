@@ -5,6 +5,7 @@
 #include "server/backup/archiver/anomaly.h"
 #include "server/backup/format/meta.h"
 #include "server/backup/restore/catalog_remove.h"
+#include "server/backup/restore/timestamps.h"
 #include "server/backup/restore/verify.h"
 
 struct prune {
@@ -138,6 +139,30 @@ static bool restore_points_find(struct prune *p)
     return ok;
 }
 
+/* A base backup that was stamped by a slow clock is newer than it claims, and may not cover the
+ * start of the window. The log before it shows that. */
+static bool retention_apply(struct prune *p, uint64_t end_ms)
+{
+    const struct catalog *c = p->catalog;
+    for (;;) { /* each round but the last corrects the time of one base backup */
+        struct timestamps_before before;
+        size_t first = 0;
+        retention_evaluate(&p->options->rules, end_ms, p->bases, c->base_count, p->restore_points,
+                           p->restore_point_count);
+        while (p->bases[first].log_kept_until != UINT64_MAX)
+            first++;
+        if (first == 0)
+            return true;
+        struct retention_base *base = &p->bases[first];
+        if (!timestamps_scan_before(c, &p->options->worker_pool, base->index, base->wall_ms,
+                                    &before, p->error))
+            return false;
+        if (!timestamps_go_back(before.newest_ms, base->wall_ms))
+            return true;
+        base->wall_ms = before.newest_ms;
+    }
+}
+
 static bool retention_decide(struct prune *p)
 {
     const struct catalog *c = p->catalog;
@@ -148,9 +173,8 @@ static bool retention_decide(struct prune *p)
     for (size_t i = 0; i < c->base_count; i++)
         p->bases[i] = (struct retention_base){ .index = c->bases[i].pos.index,
                                                .wall_ms = c->bases[i].wall_ms };
-    retention_evaluate(&p->options->rules,
-                       end_ms < p->options->now_ms ? end_ms : p->options->now_ms, p->bases,
-                       c->base_count, p->restore_points, p->restore_point_count);
+    if (!retention_apply(p, end_ms < p->options->now_ms ? end_ms : p->options->now_ms))
+        return false;
     for (size_t i = c->base_count; i > 0 && p->bases[i - 1].log_kept_until == UINT64_MAX; i--)
         p->result.since_ms = c->bases[i - 1].wall_ms;
     for (size_t i = 0; i < c->base_count; i++) {

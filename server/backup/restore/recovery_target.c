@@ -4,6 +4,7 @@
 
 #include "server/backup/format/restore_point.h"
 #include "server/backup/restore/time_spec.h"
+#include "server/backup/restore/timestamps.h"
 
 const char *time_spec_format(uint64_t wall_ms, char text[TIME_SPEC_TEXT_BYTES])
 {
@@ -31,6 +32,7 @@ bool recovery_target_parse(const char *text, uint64_t now_ms, struct recovery_ta
         return true;
     }
     ret_target->kind = RECOVERY_TARGET_TIME;
+    ret_target->now_ms = now_ms;
     if (!time_spec_parse(text, now_ms, &ret_target->wall_ms))
         return error_set(error,
                          "invalid recovery target \"%.100s\": use a time such as "
@@ -67,6 +69,12 @@ static void fork_record(struct recovery_target *target, const struct timeline_re
     target->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
 }
 
+static bool is_in_timeline(const struct recovery_target *target, const struct catalog *c)
+{
+    return target->kind == RECOVERY_TARGET_TIME ? timestamps_timeline_has(c, target->wall_ms)
+                                                : recovery_target_follows(target, &c->bases[0]);
+}
+
 bool recovery_target_timeline_find(struct recovery_target *target, struct catalog *c)
 {
     uint64_t index;
@@ -76,7 +84,7 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
         fork_record(target, &c->first_newer);
     if (target->kind == RECOVERY_TARGET_RESTORE_POINT)
         return true; /* on another timeline, its index would name another entry */
-    while (found && !c->is_chosen && !recovery_target_follows(target, &c->bases[0])) {
+    while (found && !c->is_chosen && !is_in_timeline(target, c)) {
         struct timeline_record child;
         if (fetch_timeline(c->repository, &c->timeline.id, &child, c->error) != FETCH_OK ||
             !catalog_open_parent(c, &index, &found))

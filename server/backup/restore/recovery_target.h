@@ -22,6 +22,7 @@ enum recovery_target_kind {
 struct recovery_target {
     enum recovery_target_kind kind;
     uint64_t wall_ms; /* includes everything proposed up to this time */
+    uint64_t now_ms;  /* when that time was specified; 0: unknown */
     int64_t revision;
     uint64_t index; /* of the log entry */
     /* If nonzero, a child timeline forks off after this entry, so a replay of the parent fails

@@ -9,6 +9,7 @@
 #include "rpc/loop/loop.h"
 #include "server/backup/format/tail.h"
 #include "server/backup/format/timelines.h"
+#include "server/backup/restore/timestamps.h"
 #include "server/backup/restore/wait.h"
 #include "storage/kv/changes.h"
 
@@ -16,60 +17,22 @@ enum { CHANGES_ARENA_BYTES_MAX = 64 << 20 };
 
 /* ---- the plan ---- */
 
-enum { WINDOW_TEXT_BYTES = 320 };
+enum { EXTENT_TEXT_BYTES = 320 };
 
-static bool log_has(const struct catalog *c, uint64_t index)
+/* Promises nothing about the points in between, since only verify.h looks for gaps. */
+static const char *extent_text(const struct catalog *c, char text[EXTENT_TEXT_BYTES])
 {
-    struct segment head;
-    struct error error;
-    size_t i = catalog_find(c, index);
-    if (i == c->segment_count)
-        return false;
-    struct path_log file = c->segments[i].file;
-    if (file.last_index > 0)
-        return file.last_index >= index;
-    return fetch_log_header(c->repository, &c->timeline.id, file, &head, &error) == FETCH_OK &&
-           head.last.index >= index;
-}
-
-/* Pruning or a long outage leaves a gap that ends at a base backup, or at the file with its last
- * entry. Only that spot is checked; `backup check` finds other gaps. */
-static bool log_leads_to(const struct catalog *c, const struct base *base)
-{
-    uint64_t from = base[-1].pos.index;
-    uint64_t to = base->pos.index < c->last.last.index ? base->pos.index : c->last.last.index;
-    if (to <= from || !log_has(c, to))
-        return false;
-    uint64_t before = c->segments[catalog_find(c, to)].file.first_index - 1;
-    return before <= from || log_has(c, before);
-}
-
-/* Returns the oldest base backup after which the log is complete. */
-static const struct base *window_begin(const struct catalog *c)
-{
-    const struct base *base = &c->bases[c->base_count - 1];
-    while (base > c->bases && log_leads_to(c, base))
-        base--;
-    return base;
-}
-
-static const char *window_text(const struct catalog *c, char text[WINDOW_TEXT_BYTES])
-{
-    const struct base *begin = window_begin(c);
     const struct catalog_end end = catalog_end(c);
     char from[TIME_SPEC_TEXT_BYTES];
     char to[TIME_SPEC_TEXT_BYTES];
     char revision[32] = "";
-    char older[96] = "";
     if (end.revision > 0)
         snprintf(revision, sizeof revision, " to %" PRId64, end.revision);
-    if (begin > c->bases)
-        snprintf(older, sizeof older,
-                 ", and only isolated points before that, back to revision %" PRId64,
-                 c->bases[0].revision);
-    snprintf(text, WINDOW_TEXT_BYTES, "the recovery window is %s to %s, revisions %" PRId64 "%s%s",
-             time_spec_format(begin->wall_ms, from), time_spec_format(end.wall_ms, to),
-             begin->revision, revision, older);
+    snprintf(text, EXTENT_TEXT_BYTES,
+             "it spans %s to %s, revisions %" PRId64
+             "%s (`backup status` shows the recovery window)",
+             time_spec_format(c->bases[0].wall_ms, from), time_spec_format(end.wall_ms, to),
+             c->bases[0].revision, revision);
     return text;
 }
 
@@ -84,14 +47,17 @@ static bool is_after_end(const struct recovery_target *target, const struct cata
 bool plan_make(const struct catalog *c, const struct recovery_target *target, struct plan *ret_plan,
                struct error *error)
 {
-    char window[WINDOW_TEXT_BYTES];
+    char extent[EXTENT_TEXT_BYTES];
     struct plan plan = { .recovery_target = *target, .end = catalog_end(c) };
     for (size_t i = 0; i < c->base_count && recovery_target_follows(target, &c->bases[i]); i++)
         if (target->fork_index == 0 || c->bases[i].pos.index <= target->fork_index)
             plan.base = &c->bases[i];
+    if (plan.base == NULL && target->kind == RECOVERY_TARGET_TIME &&
+        timestamps_timeline_has(c, target->wall_ms))
+        plan.base = &c->bases[0];
     if (plan.base == NULL || is_after_end(target, &plan.end))
         return error_set(error, "the recovery target is outside the archive: %s",
-                         window_text(c, window));
+                         extent_text(c, extent));
     size_t i = catalog_find(c, plan.base->pos.index + 1);
     for (i = i < c->segment_count ? i : 0; i < c->segment_count; i++)
         plan.log_bytes += c->segments[i].bytes;
@@ -125,23 +91,19 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
 void plan_warn(const struct catalog *c, const struct plan *plan,
                void (*warn)(void *owner, const char *text), void *owner)
 {
-    char window[WINDOW_TEXT_BYTES];
+    char extent[EXTENT_TEXT_BYTES];
     struct error text;
     if (error_is_set(&c->damaged)) {
         error_set(&text, "%.600s; skipping this base backup", c->damaged.message);
         warn(owner, text.message);
     }
-    if (plan->recovery_target.kind != RECOVERY_TARGET_TIME)
+    if (plan->recovery_target.kind != RECOVERY_TARGET_TIME ||
+        plan->recovery_target.wall_ms <= plan->end.wall_ms)
         return;
-    if (plan->recovery_target.wall_ms > plan->end.wall_ms)
-        error_set(&text,
-                  "the archive ends before this time: %s. Either nothing was written later, or it "
-                  "was not archived",
-                  window_text(c, window));
-    else if (plan->base < &c->bases[c->base_count - 1] && plan->base < window_begin(c))
-        error_set(&text, "the archive may not cover this time: %s", window_text(c, window));
-    else
-        return;
+    error_set(&text,
+              "the archive ends before this time: %s. Either nothing was written later, or it "
+              "was not archived",
+              extent_text(c, extent));
     warn(owner, text.message);
 }
 
@@ -230,6 +192,12 @@ struct redo {
     size_t state;            /* the next base backup in the catalog */
     uint64_t relisted_index; /* the applied index at which the log was last relisted */
     bool is_stale;           /* the log must be listed again */
+    /* For a target that is a time (timestamps.h). */
+    uint64_t newest_ms;       /* the highest timestamp up to the applied entry */
+    int64_t ordered_revision; /* at the last entry whose timestamp was in order */
+    bool is_out_of_order;     /* the applied entry's timestamp is not */
+    int64_t revision_before;  /* of the current log file */
+    uint64_t next_ms;         /* of the entry at which the replay stopped; 0: none */
     /* For on_change: the entries of the current segment. */
     struct revision_source *sources;
     size_t source_count;
@@ -300,15 +268,39 @@ static void change_track(struct redo *p, uint64_t index, struct slice payload)
         p->result.lease_index = index;
 }
 
+static void time_track(struct redo *p, uint64_t wall_ms)
+{
+    if (wall_ms > p->newest_ms)
+        p->newest_ms = wall_ms;
+    p->is_out_of_order = p->newest_ms > p->options->recovery_target.wall_ms ||
+                         timestamps_go_back(p->newest_ms, wall_ms);
+    if (!p->is_out_of_order)
+        p->ordered_revision = replay_state(p->replay)->revision;
+}
+
+/* For an entry that the base backup contains, whose own revision is unknown. */
+static void time_track_applied(struct redo *p, uint64_t wall_ms)
+{
+    uint64_t target_ms = p->options->recovery_target.wall_ms;
+    int64_t oldest = p->options->catalog->bases[0].revision;
+    if (wall_ms > target_ms && p->newest_ms <= target_ms)
+        p->ordered_revision = p->revision_before > oldest ? p->revision_before : oldest;
+    time_track(p, wall_ms);
+}
+
 static bool entry_redo(struct redo *p, const struct entry_header *header, struct slice payload)
 {
-    if (header->pos.index <= replay_state(p->replay)->applied.index)
+    if (header->pos.index <= replay_state(p->replay)->applied.index) {
+        time_track_applied(p, header->wall_ms);
         return true; /* already in the base backup */
+    }
     uint64_t fork_index = p->options->recovery_target.fork_index;
     p->is_over =
         is_past_recovery_target(p, header) || (fork_index > 0 && header->pos.index > fork_index);
-    if (p->is_over)
+    if (p->is_over) {
+        p->next_ms = header->wall_ms;
         return true;
+    }
     if (p->sources != NULL && p->source_count == 0)
         replay_keep_history(p->replay); /* until changes_report has read it */
     int64_t before = replay_state(p->replay)->revision;
@@ -319,6 +311,7 @@ static bool entry_redo(struct redo *p, const struct entry_header *header, struct
         change_track(p, header->pos.index, payload);
     p->result.entries++;
     p->result.wall_ms = header->wall_ms;
+    time_track(p, header->wall_ms);
     if (p->sources != NULL && replay_state(p->replay)->revision > before)
         p->sources[p->source_count++] = (struct revision_source){ before + 1, *header };
     return true;
@@ -423,6 +416,7 @@ static bool segment_redo(struct redo *p, const struct segment *segment, struct s
         if (p->sources == NULL)
             return error_set(p->error, "out of memory");
     }
+    p->revision_before = segment->revision_before;
     bool ok = entries_redo(p, entries) && changes_report(p);
     free(p->sources);
     p->sources = NULL;
@@ -574,7 +568,14 @@ static bool end_check(struct redo *p)
             "the restore point was created on another timeline: it has revision %" PRId64
             ", but the archive has revision %" PRId64 " at its entry",
             target->revision, state->revision);
-    if (p->is_over || recovery_target_is_reached(p) || state->applied.index >= max_index)
+    if (p->is_over || recovery_target_is_reached(p))
+        return true;
+    /* The newest base backup may have changes that precede the target, but are not in the log. */
+    const struct catalog_end end = catalog_end(p->options->catalog);
+    if (target->kind == RECOVERY_TARGET_TIME && end.revision > state->revision &&
+        end.index > max_index)
+        max_index = end.index;
+    if (state->applied.index >= max_index)
         return true;
     snprintf(what, sizeof what,
              "the entries from %" PRIu64 " to %" PRIu64
@@ -599,6 +600,73 @@ static bool fork_check(struct redo *p)
                      state->revision, name, state->revision, name);
 }
 
+/* ---- times ---- */
+
+static struct worker_pool worker_pool_of(const struct redo_options *o)
+{
+    return o->handle_count > 0 ? (struct worker_pool){ o->loop, o->handles, o->handle_count }
+                               : (struct worker_pool){ o->loop, &o->catalog->repository, 1 };
+}
+
+/* A base backup that was stamped by a slow clock may already contain changes after the target. */
+static bool time_begin(struct redo *p)
+{
+    const struct catalog *c = p->options->catalog;
+    const struct worker_pool worker_pool = worker_pool_of(p->options);
+    const struct machine_state *state = replay_state(p->replay);
+    uint64_t wall_ms = p->options->recovery_target.wall_ms;
+    struct timestamps_before before;
+    if (!timestamps_scan_before(c, &worker_pool, state->applied.index, wall_ms, &before, p->error))
+        return false;
+    p->ordered_revision = before.revision > c->bases[0].revision ? before.revision
+                          : before.newest_ms > wall_ms           ? c->bases[0].revision
+                                                                 : state->revision;
+    p->newest_ms = before.newest_ms;
+    if (state->applied.index == c->bases[0].pos.index && c->bases[0].wall_ms > wall_ms)
+        p->newest_ms = c->bases[0].wall_ms;
+    p->is_out_of_order = p->newest_ms > wall_ms;
+    return true;
+}
+
+/* Replays up to the last entry that may precede the target, to learn its revision. */
+static bool fail_ambiguous_time(struct redo *p, uint64_t last_index)
+{
+    char time[TIME_SPEC_TEXT_BYTES];
+    struct redo_result replayed;
+    struct redo_options options = *p->options;
+    uint64_t fork_index = options.recovery_target.fork_index;
+    time_spec_format(options.recovery_target.wall_ms, time);
+    options.recovery_target = (struct recovery_target){
+        .kind = RECOVERY_TARGET_ENTRY,
+        .index = fork_index > 0 && fork_index < last_index ? fork_index : last_index,
+    };
+    options.progress = NULL;
+    options.on_change = NULL;
+    if (!redo_run(p->replay, &options, &replayed, p->error) && !replayed.is_broken)
+        return false;
+    return error_set(p->error,
+                     "the time %s is ambiguous, because a leader's clock was wrong and the log's "
+                     "timestamps are out of order: use --revision %" PRId64 " to exclude every "
+                     "change that may be later, or --revision %" PRId64 " to include every change "
+                     "that may be earlier; `holdfastctl blame` and `history` show those in between",
+                     time, p->ordered_revision, replay_state(p->replay)->revision);
+}
+
+static bool time_check(struct redo *p)
+{
+    const struct catalog *c = p->options->catalog;
+    const struct recovery_target *target = &p->options->recovery_target;
+    const struct worker_pool worker_pool = worker_pool_of(p->options);
+    uint64_t last_index = 0;
+    if (p->next_ms > 0 &&
+        !timestamps_scan_after(c, &worker_pool, replay_state(p->replay)->applied.index + 1,
+                               p->next_ms, target->wall_ms, &last_index, p->error))
+        return false;
+    if (last_index == 0 && target->now_ms > 0 && timestamps_go_back(p->next_ms, target->now_ms))
+        last_index = c->max_index;
+    return (last_index == 0 && !p->is_out_of_order) || fail_ambiguous_time(p, last_index);
+}
+
 bool redo_run(struct replay *replay, const struct redo_options *options,
               struct redo_result *ret_result, struct error *error)
 {
@@ -608,7 +676,9 @@ bool redo_run(struct replay *replay, const struct redo_options *options,
     struct reader readers[REDO_HANDLES_MAX];
     size_t reader_count = readers_init(readers, options);
     arena_init(&p.arena, CHANGES_ARENA_BYTES_MAX);
-    bool ok = log_redo(&p, readers, reader_count) && fork_check(&p) && end_check(&p) &&
+    bool is_time = options->recovery_target.kind == RECOVERY_TARGET_TIME;
+    bool ok = (!is_time || time_begin(&p)) && log_redo(&p, readers, reader_count) &&
+              fork_check(&p) && end_check(&p) && (!is_time || time_check(&p)) &&
               (!options->with_uncommitted || tails_redo(&p));
     arena_done(&p.arena);
     *ret_result = p.result;

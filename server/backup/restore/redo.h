@@ -6,7 +6,8 @@
  *
  * No reader succeeds with less than was requested. redo_run fails if it stops short of both its
  * target and the last entry that the catalog has ever seen, and a catalog fails at each of its
- * limits. redo_run also fails if the target may lie after recovery_target.fork_index.
+ * limits. redo_run also fails if the target may lie after recovery_target.fork_index, or is a time
+ * that the log's timestamps make ambiguous (timestamps.h).
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   memory: one segment per handle, plus one.
@@ -25,7 +26,7 @@ struct plan {
     struct catalog_end end;  /* of the archive */
 };
 
-/* Fails for a target outside the recovery window, and describes the window. A time after the last
+/* Fails for a target outside the archive, and says what the archive spans. A time after the last
  * change resolves to that change, because an idle cluster archives nothing. */
 bool plan_make(const struct catalog *catalog, const struct recovery_target *target,
                struct plan *ret_plan, struct error *error) MUST_USE;

@@ -24,7 +24,5 @@ enum sample_depth sample_of_log(const struct sample *sample, const struct catalo
 {
     if (sample_has_base(sample, sample_base_of(c, number)))
         return SAMPLE_WHOLE;
-    bool is_segment = c->segments[number].file.last_index == 0;
-    return is_segment && number + SAMPLE_HEADERS_MAX >= c->segment_count ? SAMPLE_HEADER
-                                                                         : SAMPLE_NAME;
+    return c->segments[number].file.last_index == 0 ? SAMPLE_HEADER : SAMPLE_NAME;
 }

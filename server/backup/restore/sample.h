@@ -3,7 +3,7 @@
  * A base backup and the log after it are read together, since a restore needs both. They are read
  * on the day after the base backup was taken, and then every `days` days. A daily verification thus
  * reads a sample, and covers everything within `days` days. The remaining files are checked for
- * gaps by name, and the newest ones by header.
+ * gaps: bundles by name, and segments by header, since their names do not say where they end.
  *
  * Thread: any; pure functions. */
 #ifndef SERVER_BACKUP_RESTORE_SAMPLE_H
@@ -11,17 +11,13 @@
 
 #include "server/backup/format/catalog.h"
 
-enum {
-    SAMPLE_HEADERS_MAX = 8192, /* over two hours, at one segment per second */
-};
-
 struct sample {
     uint32_t days;    /* 1: read everything; 0: only names and headers */
     uint64_t wall_ms; /* now */
 };
 
 enum sample_depth {
-    SAMPLE_NAME,
+    SAMPLE_NAME,   /* the name of a bundle */
     SAMPLE_HEADER, /* the header of a segment */
     SAMPLE_WHOLE,
 };

@@ -4,7 +4,14 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "base/array.h"
+#include "server/backup/format/retention.h"
+#include "server/backup/restore/redo.h"
+#include "server/backup/restore/timestamps.h"
 #include "storage/snapshot/format.h"
+
+/* A base backup may be complete before the last segments that precede it have been uploaded. */
+enum { UPLOAD_LAG_MS = 60000 };
 
 /* The chunks in all files of a base backup form one hash chain. */
 struct chain {
@@ -15,17 +22,25 @@ struct chain {
     bool has_last;
 };
 
+/* Consecutive intact log files, each of which continues the previous one. */
+struct log_run {
+    uint64_t first_index;
+    struct catalog_end end;
+    bool is_diverged; /* no entry is missing before it, but the checksums do not match */
+};
+
 struct verify {
     const struct verify_options *options;
     const struct catalog *catalog;
     struct verify_result result;
-    uint64_t total;          /* bytes of all objects */
-    bool *is_intact;         /* for each base backup */
-    struct segment last;     /* the last intact log file; last.last.index 0: none yet */
-    bool last_has_checksum;  /* more than its name was read */
-    uint64_t from_index;     /* the log has no gap after this entry */
-    uint64_t until_index;    /* reachable from the newest intact base backup; 0: there is none */
-    uint64_t base_index;     /* of that base backup */
+    uint64_t total;         /* bytes of all objects */
+    bool *is_intact;        /* for each base backup */
+    struct segment last;    /* the last intact log file; last.last.index 0: none yet */
+    bool last_has_checksum; /* more than its name was read */
+    struct log_run *runs;   /* in log order */
+    size_t run_count;
+    size_t run_capacity;
+    uint64_t newest_ms;      /* the highest timestamp so far */
     size_t first;            /* catalog position of the first log file to read */
     uint64_t relisted_index; /* the entry after which the log was last relisted */
     bool is_stale;           /* the log must be listed again */
@@ -232,51 +247,44 @@ static bool is_contiguous(const struct verify *v, const struct item *item)
            (segment->first_index == last->last.index + 1 && segment->prev_checksum == 0);
 }
 
-static void order_check(struct verify *v, const struct item *item)
+static bool run_extend(struct verify *v, const struct item *item)
 {
-    const struct segment *last = &v->last;
     const struct segment *segment = &item->segment;
-    bool is_in_window =
-        segment->wall_max_ms + v->options->window_ms > catalog_end(v->catalog).wall_ms;
-    if (last->last.index > 0 ? is_contiguous(v, item) : segment->first_index == 1)
-        return;
-    v->from_index = segment->first_index - 1;
-    if (last->last.index == 0 || !is_in_window)
-        return;
-    if (last->last.index + 1 >= segment->first_index)
-        problem(v, "%s: the file does not continue the previous segment",
-                path_segment(&segment->timeline, segment->first_index).text);
-    else
-        problem(v, "the log is missing entries %" PRIu64 " to %" PRIu64, last->last.index + 1,
-                segment->first_index - 1);
+    if (v->run_count == 0 || !is_contiguous(v, item)) {
+        if (!ARRAY_RESERVE(v->runs, v->run_capacity, v->run_count + 1))
+            return error_set(v->error, "out of memory");
+        v->runs[v->run_count] = (struct log_run){
+            .first_index = segment->first_index,
+            .is_diverged = v->run_count > 0 && segment->first_index <= v->last.last.index + 1,
+        };
+        v->run_count++;
+    }
+    v->runs[v->run_count - 1].end =
+        (struct catalog_end){ segment->revision, segment->wall_max_ms, segment->last.index };
+    return true;
 }
 
-/* Follows the log after the newest intact base backup up to its first gap. Call after
- * order_check. */
-static void until_advance(struct verify *v, const struct segment *segment)
+static void times_compare(struct verify *v, uint64_t earlier_ms, uint64_t later_ms)
 {
-    if (v->until_index == 0 || v->from_index > v->base_index ||
-        segment->last.index <= v->until_index)
+    struct verify_result *r = &v->result;
+    if (!timestamps_go_back(earlier_ms, later_ms))
         return;
-    v->until_index = segment->last.index;
-    v->result.until_ms = segment->last.index == v->catalog->last.last.index
-                             ? v->catalog->last.wall_max_ms
-                             : segment->wall_max_ms;
+    if (r->ambiguous_to_ms == 0 || later_ms < r->ambiguous_from_ms)
+        r->ambiguous_from_ms = later_ms;
+    if (earlier_ms > r->ambiguous_to_ms)
+        r->ambiguous_to_ms = earlier_ms;
 }
 
-/* Derives a header from names alone, assuming that a segment extends to the next file. */
+/* Derives a header from the name of a bundle. Its time is a lower bound. */
 static struct segment segment_of_name(const struct catalog *c, size_t number)
 {
     const struct path_log *file = &c->segments[number].file;
-    struct segment segment = { .timeline = c->timeline.id,
-                               .first_index = file->first_index,
-                               .last.index = file->last_index,
-                               .wall_max_ms = sample_base_of(c, number)->wall_ms };
-    if (file->last_index == 0)
-        segment.last.index = number + 1 < c->segment_count
-                                 ? c->segments[number + 1].file.first_index - 1
-                                 : file->first_index;
-    return segment;
+    if (file->last_index == c->last.last.index && file->first_index == c->last.first_index)
+        return c->last;
+    return (struct segment){ .timeline = c->timeline.id,
+                             .first_index = file->first_index,
+                             .last.index = file->last_index,
+                             .wall_max_ms = sample_base_of(c, number)->wall_ms };
 }
 
 static void segment_read(void *owner, struct repository *r, size_t number, void *item)
@@ -318,12 +326,15 @@ static bool segment_take(void *owner, size_t number, void *item)
         v->is_stale = catalog_mark_bad(v->options->catalog, file);
     if (segment->err != FETCH_OK)
         return err_report(v, segment->err, segment->why.message) && !v->is_stale;
-    order_check(v, segment);
-    until_advance(v, &segment->segment);
+    bool ok = run_extend(v, segment);
     free(segment->content);
     v->last = segment->segment;
     v->last_has_checksum = segment->depth != SAMPLE_NAME;
-    return true;
+    if (segment->depth != SAMPLE_NAME) {
+        times_compare(v, v->newest_ms, v->last.wall_min_ms);
+        v->newest_ms = v->last.wall_max_ms > v->newest_ms ? v->last.wall_max_ms : v->newest_ms;
+    }
+    return ok;
 }
 
 /* A missing segment may have been merged into a bundle (merge.h), and the segments of a damaged
@@ -331,7 +342,7 @@ static bool segment_take(void *owner, size_t number, void *item)
 static bool log_verify(struct verify *v)
 {
     struct catalog *c = v->options->catalog;
-    bool ok = read_all(v, c->segment_count, segment_read, segment_take);
+    bool ok = read_all(v, c->segment_count - v->first, segment_read, segment_take);
     while (v->is_stale) {
         v->is_stale = false;
         v->relisted_index = v->last.last.index;
@@ -344,17 +355,189 @@ static bool log_verify(struct verify *v)
     return ok;
 }
 
-/* ---- the whole timeline ---- */
+/* ---- what can be restored ---- */
 
-/* Returns the time of the oldest base backup from which the log reaches the newest change. */
-static uint64_t since_ms(const struct verify *v)
+/* Returns how far a replay from this base backup gets. Every statement about what can be restored
+ * is derived from this. */
+static struct catalog_end reach(const struct verify *v, const struct base *base)
+{
+    size_t i = v->run_count;
+    while (i > 0 && v->runs[i - 1].first_index > base->pos.index + 1)
+        i--;
+    if (i > 0 && v->runs[i - 1].end.index > base->pos.index)
+        return v->runs[i - 1].end;
+    return (struct catalog_end){ base->revision, base->wall_ms, base->pos.index };
+}
+
+/* Whether a replay that gets to `end` has every change up to `goal`. An idle cluster does not
+ * archive its last entries, which change nothing. */
+static bool arrives(const struct verify *v, struct catalog_end end, struct catalog_end goal)
+{
+    return end.index >= goal.index ||
+           (end.index >= v->last.last.index && end.revision == goal.revision);
+}
+
+/* Sets the recovery window, which ends where a replay from the newest intact base backup does. */
+static void window_find(struct verify *v)
 {
     const struct catalog *c = v->catalog;
-    for (size_t i = 0; i < c->base_count; i++)
-        if (v->is_intact[i] && c->bases[i].pos.index >= v->from_index)
-            return c->bases[i].wall_ms;
-    return 0;
+    size_t count = c->base_count;
+    while (count > 0 && !v->is_intact[count - 1])
+        count--;
+    if (count == 0)
+        return;
+    const struct catalog_end end = reach(v, &c->bases[count - 1]);
+    v->result.until_ms = end.wall_ms;
+    for (size_t i = count; i > 0 && end.index >= v->last.last.index; i--)
+        if (v->is_intact[i - 1] && arrives(v, reach(v, &c->bases[i - 1]), end))
+            v->result.since_ms = c->bases[i - 1].wall_ms;
 }
+
+/* Finds the base backup from which `backup prune` keeps the whole log. */
+static bool retained_base_find(struct verify *v, const struct base **ret_base)
+{
+    const struct catalog *c = v->catalog;
+    const struct retention_rules rules = { .window_ms = v->options->window_ms };
+    uint64_t end_ms = catalog_end(c).wall_ms, now_ms = v->options->sample.wall_ms;
+    struct retention_base *bases = calloc(c->base_count, sizeof *bases);
+    *ret_base = c->bases;
+    if (bases == NULL)
+        return error_set(v->error, "out of memory");
+    for (size_t i = 0; i < c->base_count; i++)
+        bases[i].wall_ms = c->bases[i].wall_ms;
+    retention_evaluate(&rules, now_ms > 0 && now_ms < end_ms ? now_ms : end_ms, bases,
+                       c->base_count, NULL, 0);
+    for (size_t i = 0; !bases[i].is_kept; i++)
+        (*ret_base)++;
+    free(bases);
+    return true;
+}
+
+static void gap_report(struct verify *v, uint64_t first_index, uint64_t last_index)
+{
+    problem(v, "the log is missing entries %" PRIu64 " to %" PRIu64, first_index, last_index);
+}
+
+static bool gaps_report(struct verify *v)
+{
+    const struct catalog *c = v->catalog;
+    const struct base *base, *newest = &c->bases[c->base_count - 1];
+    if (!retained_base_find(v, &base))
+        return false;
+    struct catalog_end end = reach(v, base);
+    for (size_t i = 0; i < v->run_count; i++) {
+        const struct log_run *run = &v->runs[i];
+        if (run->first_index <= base->pos.index + 1)
+            continue;
+        if (run->is_diverged)
+            problem(v, "%s: the file does not continue the previous segment",
+                    path_segment(&c->timeline.id, run->first_index).text);
+        else
+            gap_report(v, end.index + 1, run->first_index - 1);
+        end = run->end;
+    }
+    const struct catalog_end goal = { newest->revision, newest->wall_ms, newest->pos.index };
+    if (!arrives(v, end, goal) && v->options->sample.wall_ms > newest->wall_ms + UPLOAD_LAG_MS)
+        gap_report(v, end.index + 1, goal.index);
+    return true;
+}
+
+/* ---- restore points ---- */
+
+/* Returns the base backup that a restore starts from, or NULL. */
+static const struct base *base_before(const struct catalog *c, const struct restore_point *point)
+{
+    const struct base *base = NULL;
+    for (size_t i = 0; i < c->base_count; i++)
+        if (point->index > 0 ? c->bases[i].pos.index <= point->index
+                             : c->bases[i].revision <= point->revision)
+            base = &c->bases[i];
+    return base;
+}
+
+enum reachability { REACHABLE, UNREACHABLE, REACHABILITY_UNKNOWN };
+
+static enum reachability reachability_of(const struct verify *v, const struct restore_point *point)
+{
+    const struct catalog *c = v->catalog;
+    const struct base *base = base_before(c, point);
+    if (base == NULL)
+        return UNREACHABLE;
+    const struct catalog_end end = reach(v, base);
+    if (point->index > 0)
+        return end.index >= point->index ? REACHABLE : UNREACHABLE;
+    if (base->revision == point->revision || end.revision >= point->revision ||
+        (base + 1 < c->bases + c->base_count && end.index >= base[1].pos.index))
+        return REACHABLE;
+    return end.revision == 0 ? REACHABILITY_UNKNOWN : UNREACHABLE;
+}
+
+/* Headers need not have revisions, but those that do reveal a position from another history. */
+static bool revision_check(struct catalog *c, const struct restore_point *point,
+                           struct error *error)
+{
+    struct segment head = { .revision = point->revision };
+    const struct base *base = base_before(c, point);
+    if (point->index == base->pos.index)
+        head.revision_before = head.revision = base->revision;
+    else if (point->index > 0 && fetch_log_header(c->repository, &c->timeline.id,
+                                                  c->segments[catalog_find(c, point->index)].file,
+                                                  &head, error) != FETCH_OK)
+        return false;
+    return (head.revision_before <= point->revision &&
+            (head.revision == 0 || head.revision >= point->revision)) ||
+           error_set(error, "timeline %s has another revision at entry %" PRIu64,
+                     c->timeline.id.name, point->index);
+}
+
+bool verify_restore_point(struct catalog *c, const struct worker_pool *worker_pool,
+                          const struct restore_point *point, struct error *error)
+{
+    const struct verify_options options = {
+        .catalog = c, .worker_pool = *worker_pool, .problem = on_base_problem, .owner = error
+    };
+    struct verify v = {
+        .options = &options, .catalog = c, .relisted_index = UINT64_MAX, .error = error
+    };
+    const struct base *base = base_before(c, point);
+    if (base == NULL)
+        return error_set(error, "the oldest base backup is newer, at revision %" PRId64,
+                         c->bases[0].revision);
+    v.is_intact = calloc(c->base_count, sizeof *v.is_intact);
+    if (v.is_intact == NULL)
+        return error_set(error, "out of memory");
+    v.first = catalog_find(c, base->pos.index + 1);
+    bool ok = base_check_listing(&v, (size_t)(base - c->bases)) && v.result.problems == 0 &&
+              log_verify(&v);
+    if (ok && reachability_of(&v, point) != REACHABLE)
+        ok = error_set(error, "the archived log is complete only up to entry %" PRIu64,
+                       reach(&v, base).index);
+    free(v.is_intact);
+    free(v.runs);
+    return ok && revision_check(c, point, error);
+}
+
+/* `backup mark` creates a restore point after its log, which may be after the log was listed. */
+static bool restore_points_load(struct verify *v, struct restore_point **ret_points,
+                                size_t *ret_count)
+{
+    struct catalog *c = v->options->catalog;
+    struct error why;
+    bool is_stale = false;
+    enum fetch_err err =
+        restore_points_read(c->repository, &c->timeline.id, ret_points, ret_count, &why);
+    if (err != FETCH_OK) {
+        *ret_points = NULL;
+        *ret_count = 0;
+        return err_report(v, err, why.message);
+    }
+    for (size_t i = 0; i < *ret_count; i++)
+        is_stale |= (*ret_points)[i].index > c->last.last.index ||
+                    (*ret_points)[i].revision > catalog_end(c).revision;
+    return !is_stale || catalog_log_list(c) || error_set(v->error, "%s", c->error->message);
+}
+
+/* ---- the whole timeline ---- */
 
 static uint64_t total_bytes(const struct sample *sample, const struct catalog *c)
 {
@@ -376,22 +559,31 @@ bool verify_run(const struct verify_options *options, struct verify_result *ret_
     const struct catalog *c = options->catalog;
     v.is_intact = calloc(c->base_count, sizeof *v.is_intact);
     bool ok = v.is_intact != NULL || error_set(error, "out of memory");
+    struct restore_point *points = NULL;
+    size_t point_count = 0;
+    struct error why;
+    if (options->sample.wall_ms > 0)
+        times_compare(&v, c->last.wall_max_ms, options->sample.wall_ms);
+    ok = ok && restore_points_load(&v, &points, &point_count);
     v.total = total_bytes(&options->sample, c);
+    if (!plan_check_timeline(c, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST }, &why))
+        problem(&v, "%s", why.message);
     if (error_is_set(&c->damaged))
         problem(&v, "%s", c->damaged.message);
     for (size_t i = 0; i < c->damaged_log_count; i++)
         problem(&v, "%s: the file is damaged", path_log(&c->timeline.id, c->damaged_log[i]).text);
-    for (size_t i = 0; i < c->base_count && ok; i++) {
+    for (size_t i = 0; i < c->base_count && ok; i++)
         ok = base_verify(&v, i);
-        if (v.is_intact[i]) {
-            v.until_index = v.base_index = c->bases[i].pos.index;
-            v.result.until_ms = c->bases[i].wall_ms;
-        }
-    }
-    ok = ok && log_verify(&v);
+    ok = ok && log_verify(&v) && gaps_report(&v);
     if (ok)
-        v.result.since_ms = since_ms(&v);
+        window_find(&v);
+    for (size_t i = 0; i < point_count && ok; i++)
+        if (reachability_of(&v, &points[i]) == UNREACHABLE)
+            problem(&v, "%s: the restore point cannot be restored; remove it if it is not needed",
+                    path_restore_point(&c->timeline.id, points[i].name).text);
+    free(points);
     free(v.is_intact);
+    free(v.runs);
     *ret_result = v.result;
     return ok;
 }

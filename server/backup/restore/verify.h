@@ -1,9 +1,10 @@
 /* verify.h: reads a timeline, or today's sample of it (sample.h), and checks that a restore would
- * succeed: every file is intact, authentic and correctly named, and the log has no gap. Gaps before
- * the retention window are expected, since pruning creates them (prune.h).
+ * succeed: every file is intact, authentic and correctly named, the log has no gap, and every
+ * restore point can be reached. Gaps before the base backup that starts the retention window are
+ * expected, since pruning creates them (prune.h).
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
- * Bounds:   memory: one object per handle.
+ * Bounds:   memory: one object per handle, and 40 bytes per gap.
  * Errors:   defects in the backup are passed to `problem`. If the repository itself fails, the
  *           result is false, with a message in `error`. */
 #ifndef SERVER_BACKUP_RESTORE_VERIFY_H
@@ -11,6 +12,7 @@
 
 #include "base/error.h"
 #include "server/backup/format/catalog.h"
+#include "server/backup/format/restore_point.h"
 #include "server/backup/restore/sample.h"
 #include "server/backup/restore/worker_pool.h"
 
@@ -30,10 +32,18 @@ struct verify_result {
     size_t problems;
     uint64_t since_ms; /* start of the recovery window, assuming unread files are intact; 0: none */
     uint64_t until_ms; /* end of the recovery window; 0: none */
+    /* A clock was wrong, so times in this range may be ambiguous (timestamps.h); 0: no such range.
+     */
+    uint64_t ambiguous_from_ms;
+    uint64_t ambiguous_to_ms;
 };
 
 bool verify_run(const struct verify_options *options, struct verify_result *ret_result,
                 struct error *error) MUST_USE;
+
+/* Checks names and headers. False unless the files that lead to the restore point are present. */
+bool verify_restore_point(struct catalog *catalog, const struct worker_pool *worker_pool,
+                          const struct restore_point *restore_point, struct error *error) MUST_USE;
 
 /* Reads every file of one base backup. False unless all of it is authentic and complete. */
 bool verify_base(const struct worker_pool *worker_pool, const struct base *base,

@@ -42,6 +42,8 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
     char data_dir[SOURCE_PATH_BYTES + 8];
     if (!target_plan(s, &plan, ret_error) || !source_scratch_make(s, ret_error))
         return false;
+    if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     snprintf(data_dir, sizeof data_dir, "%s/drill", s->scratch);
     const struct recovery_options options = {
         .directory = { .loop = s->loop,

@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "base/array.h"
 #include "server/backup/format/timelines.h"
+#include "server/backup/restore/timestamps.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
@@ -106,6 +107,21 @@ static const struct base *next_base(const struct source *s)
     return NULL;
 }
 
+/* A base backup that was stamped by a slow clock may contain changes after `since`. */
+static bool base_rewind(struct source *s, const struct recovery_target *since, struct plan *plan)
+{
+    const struct worker_pool worker_pool = source_worker_pool(s);
+    for (; since->kind == RECOVERY_TARGET_TIME && plan->base > s->catalog.bases; plan->base--) {
+        struct timestamps_before before;
+        if (!timestamps_scan_before(&s->catalog, &worker_pool, plan->base->pos.index,
+                                    since->wall_ms, &before, &s->error))
+            return false;
+        if (before.newest_ms <= since->wall_ms)
+            break;
+    }
+    return true;
+}
+
 /* Replays the timeline from the last base backup before `since`, or else from the first one. After
  * a gap in the log, resumes at the next base backup. */
 static bool timeline_gather(struct history *h, struct source *s,
@@ -116,7 +132,8 @@ static bool timeline_gather(struct history *h, struct source *s,
                                            .index = base->pos.index };
     struct plan plan;
     if (!plan_make(&s->catalog, recovery_target_follows(since, base) ? since : &first, &plan,
-                   &s->error))
+                   &s->error) ||
+        !base_rewind(s, since, &plan))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
     plan.recovery_target = (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
     while (plan.base != NULL && !h->is_full) {

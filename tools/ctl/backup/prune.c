@@ -84,7 +84,7 @@ static void result_print(const struct ctl *ctl, const struct prune_result *resul
                 "Locked    %zu expired files are still under object lock; "
                 "a later run will remove them\n",
                 result->objects_locked);
-    fprintf(ctl->out, "Recoverable to any point in time since %s, and to every restore point\n",
+    fprintf(ctl->out, "Kept      everything since %s, and every restore point\n",
             time_spec_format(result->since_ms, since));
 }
 

@@ -5,12 +5,19 @@
 #include <inttypes.h>
 #include <sys/time.h>
 
+#include "base/clock.h"
 #include "operations.pb-c.h"
 #include "server/backup/archiver/anomaly.h"
 #include "tools/ctl/backup/services.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/commands.h"
+
+static const struct flag archive_timeout_flag =
+    FLAG("archive-timeout", FLAG_DURATION, "30s", "how long to wait for the archive to catch up",
+         .max = INT32_MAX);
+
+enum { POLL_MS = 200 };
 
 /* Sets the restore point to the cluster's current position. */
 static bool position_fetch(const struct source *s, struct restore_point *restore_point,
@@ -96,6 +103,46 @@ static bool position_choose(const struct source *s, struct restore_point *restor
     return restore_point->revision > 0 || position_fetch(s, restore_point, ret_error);
 }
 
+/* The cluster's position omits trailing entries that change nothing. If a base backup includes
+ * those, the log before it may be gone, so the restore point moves forward to that base backup. */
+static bool is_archived(struct source *s, struct restore_point *restore_point)
+{
+    const struct worker_pool worker_pool = source_worker_pool(s);
+    const struct base *base = &s->catalog.bases[s->catalog.base_count - 1];
+    const struct catalog_end end = catalog_end(&s->catalog);
+    if (restore_point->index > 0 && restore_point->index < base->pos.index &&
+        restore_point->revision == base->revision)
+        restore_point->index = base->pos.index;
+    if (restore_point->index > 0 ? end.index < restore_point->index
+                                 : end.revision > 0 && end.revision < restore_point->revision)
+        return error_set(&s->error, "the archive ends at entry %" PRIu64 ", before that position",
+                         end.index);
+    return verify_restore_point(&s->catalog, &worker_pool, restore_point, &s->error);
+}
+
+/* Opens the catalog again each time, since the leader may start a timeline or a base backup. */
+static bool archive_await(struct source *s, struct restore_point *restore_point,
+                          struct ctl_error *ret_error)
+{
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    const struct ctl_args *args = &s->ctl->args;
+    uint64_t deadline_ms = clock_now_ms() + ctl_flag_ms(args, &archive_timeout_flag);
+    for (;;) {
+        catalog_done(&s->catalog);
+        if (catalog_open(&s->catalog, s->repository, ctl_flag_text(args, &source_cluster_flag),
+                         ctl_flag_text(args, &source_timeline_flag), &s->error) &&
+            plan_check_timeline(&s->catalog, &latest, &s->error) && is_archived(s, restore_point))
+            return true;
+        if (clock_now_ms() >= deadline_ms)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "no restore point was created, because revision %" PRId64
+                            " cannot be restored from this repository: %.600s; check that the "
+                            "leader is archiving (/readyz?verbose), or raise --archive-timeout",
+                            restore_point->revision, s->error.message);
+        clock_sleep_ms(POLL_MS);
+    }
+}
+
 static bool record_write(struct source *s, const struct restore_point *restore_point,
                          struct ctl_error *ret_error)
 {
@@ -114,7 +161,8 @@ static enum ctl_exit backup_restore_point_run(struct ctl *ctl)
     struct restore_point created;
     bool ok = name_parse(ctl, &created, &error) && source_open(&s, ctl, &error) &&
               timeline_check(&s, &error) && services_back_up(&s, &created, &error) &&
-              position_choose(&s, &created, &error) && record_write(&s, &created, &error);
+              position_choose(&s, &created, &error) && archive_await(&s, &created, &error) &&
+              record_write(&s, &created, &error);
     source_close(&s);
     if (ok)
         fprintf(ctl->out, "Created a restore point at revision %" PRId64 ": %s\n", created.revision,
@@ -127,7 +175,9 @@ const struct ctl_command ctl_backup_restore_point_command = {
     .arguments = "<name> --repository <URL>",
     .summary = "Creates a named restore point, which is exempt from pruning",
     .details = "Uses the cluster's current position, or the revision given by --revision.\n"
+               "Waits until the repository can restore that position, and otherwise fails.\n"
                "With --services, it first backs up other services with the commands in that file.",
     .run = backup_restore_point_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &target_revision_flag, &backup_services_flag),
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &target_revision_flag, &backup_services_flag,
+                               &archive_timeout_flag),
 };

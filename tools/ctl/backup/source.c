@@ -173,6 +173,17 @@ void source_plan_warn(const struct source *s, const struct plan *plan)
     plan_warn(&s->catalog, plan, on_warning, s->ctl->errors);
 }
 
+void source_clock_print(const struct source *s, const struct verify_result *result)
+{
+    char from[TIME_SPEC_TEXT_BYTES], to[TIME_SPEC_TEXT_BYTES];
+    if (result->ambiguous_to_ms > 0)
+        fprintf(s->ctl->out,
+                "Clock     a leader's clock was wrong: times from %s to %s may be ambiguous,\n"
+                "          including any shown above; restore to those points with --revision\n",
+                time_spec_format(result->ambiguous_from_ms, from),
+                time_spec_format(result->ambiguous_to_ms, to));
+}
+
 void source_record_verification(const struct source *s, uint64_t restore_ms)
 {
     if (verification_put(s->repository, &s->catalog.timeline.id, source_now_ms(), restore_ms) !=

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/redo.h"
+#include "server/backup/restore/verify.h"
 #include "server/backup/restore/worker_pool.h"
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/cli/run.h"
@@ -71,6 +72,9 @@ bool source_recovery_target(const char *text, struct recovery_target *ret_target
 
 /* Prints the warnings of plan_warn. */
 void source_plan_warn(const struct source *s, const struct plan *plan);
+
+/* Prints the range of times that a wrong clock has made ambiguous, if there is one. */
+void source_clock_print(const struct source *s, const struct verify_result *result);
 
 /* Creates s->scratch as an empty directory, removing the previous one. */
 bool source_scratch_make(struct source *s, struct ctl_error *ret_error) MUST_USE;

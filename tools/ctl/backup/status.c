@@ -41,18 +41,20 @@ static void on_progress(void *owner, uint64_t bytes, uint64_t total)
 }
 
 /* Prints the recovery window, checking for gaps as `backup check` does. */
-static bool restorable_print(struct source *s, struct ctl_error *ret_error)
+static bool restorable_print(struct source *s, size_t *ret_problems, struct ctl_error *ret_error)
 {
     char time[TIME_SPEC_TEXT_BYTES];
     FILE *out = s->ctl->out;
     struct verify_result result;
     const struct verify_options options = { .catalog = &s->catalog,
                                             .worker_pool = source_worker_pool(s),
+                                            .sample = { .wall_ms = source_now_ms() },
                                             .problem = on_problem,
                                             .progress = on_progress,
                                             .owner = out };
     if (!verify_run(&options, &result, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    *ret_problems = result.problems;
     if (result.until_ms == 0) {
         fputs("Nothing can be restored: every base backup is missing files\n", out);
         return true;
@@ -63,6 +65,7 @@ static bool restorable_print(struct source *s, struct ctl_error *ret_error)
                 time_spec_format(result.since_ms, time));
     else
         fputs("; the log has a gap after it (run `backup check` for details)\n", out);
+    source_clock_print(s, &result);
     return true;
 }
 
@@ -127,13 +130,16 @@ static enum ctl_exit backup_status_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
+    size_t problems = 0;
     bool ok = source_open(&s, ctl, &error);
     if (ok) {
         totals_print(&s);
         object_lock_print(s.repository, ctl->out);
-        ok = restorable_print(&s, &error) && verification_print(&s, &error) &&
+        ok = restorable_print(&s, &problems, &error) && verification_print(&s, &error) &&
              restore_points_print(&s, &error) && alarm_print(&s, &error);
     }
+    if (ok && problems > 0)
+        ok = ctl_fail(&error, CTL_EXIT_ERROR, "problems found in the backup: %zu", problems);
     source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
@@ -142,6 +148,7 @@ const struct ctl_command ctl_backup_status_command = {
     .name = "backup status",
     .arguments = "--repository <URL>",
     .summary = "Shows a cluster's base backups, recovery window and restore points",
+    .details = "Exits with status 1 if the latest state or a restore point cannot be restored.",
     .run = backup_status_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
 };

@@ -2,6 +2,7 @@
 #include "server/backup/restore/verify.h"
 
 #include "base/number.h"
+#include "server/backup/format/meta.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
 
@@ -26,14 +27,28 @@ static void on_progress(void *owner, uint64_t bytes, uint64_t total)
     ctl_progress_show(&s->progress, "backup", bytes, total);
 }
 
-static bool verify(struct source *s, const struct sample *sample, struct verify_result *ret_result,
-                   struct ctl_error *ret_error)
+/* Without --window, expects no more than `backup prune` was told to keep. */
+static bool window_find(const struct source *s, uint64_t *ret_window_ms,
+                        struct ctl_error *ret_error)
+{
+    uint64_t pruned_ms = *ret_window_ms = ctl_flag_ms(&s->ctl->args, &source_window_flag);
+    if (ctl_flag_is_given(&s->ctl->args, &source_window_flag))
+        return true;
+    if (meta_read(s->repository, &s->catalog.timeline.id, META_WINDOW, &pruned_ms) != REPOSITORY_OK)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
+    if (pruned_ms < *ret_window_ms)
+        *ret_window_ms = pruned_ms;
+    return true;
+}
+
+static bool verify(struct source *s, const struct sample *sample, uint64_t window_ms,
+                   struct verify_result *ret_result, struct ctl_error *ret_error)
 {
     const struct verify_options options = {
         .catalog = &s->catalog,
         .worker_pool = source_worker_pool(s),
         .sample = *sample,
-        .window_ms = ctl_flag_ms(&s->ctl->args, &source_window_flag),
+        .window_ms = window_ms,
         .problem = on_problem,
         .progress = on_progress,
         .owner = s,
@@ -47,12 +62,12 @@ static bool verify(struct source *s, const struct sample *sample, struct verify_
 
 /* Returns how far to replay from a base backup. The log after one that is older than the recovery
  * window may have been pruned. */
-static struct recovery_target replay_target(const struct source *s, size_t number)
+static struct recovery_target replay_target(const struct source *s, size_t number,
+                                            uint64_t window_ms)
 {
     const struct catalog *c = &s->catalog;
     const struct base *base = &c->bases[number];
-    uint64_t window_ms = ctl_flag_ms(&s->ctl->args, &source_window_flag);
-    if (base->wall_ms + window_ms < catalog_end(c).wall_ms)
+    if (number + 1 < c->base_count && base->wall_ms + window_ms < catalog_end(c).wall_ms)
         return (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY, .index = base->pos.index };
     if (number + 1 == c->base_count)
         return (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST };
@@ -61,12 +76,13 @@ static struct recovery_target replay_target(const struct source *s, size_t numbe
 
 /* Replays the log from each base backup in today's sample to the next, which compares their
  * hashes. */
-static bool bases_replay(struct source *s, const struct sample *sample, struct ctl_error *ret_error)
+static bool bases_replay(struct source *s, const struct sample *sample, uint64_t window_ms,
+                         struct ctl_error *ret_error)
 {
     size_t count = 0, equal = 0;
     for (size_t i = 0; i < s->catalog.base_count; i++) {
         struct replay *replay;
-        const struct plan plan = { .recovery_target = replay_target(s, i),
+        const struct plan plan = { .recovery_target = replay_target(s, i, window_ms),
                                    .base = &s->catalog.bases[i] };
         if (!sample_has_base(sample, plan.base))
             continue;
@@ -96,6 +112,7 @@ static void result_print(const struct source *s, uint32_t days, const struct ver
                 days == 1 ? "Recoverable to any point in time" : "Nothing is missing",
                 time_spec_format(result->since_ms, since), time_spec_format(result->until_ms, end),
                 keys_can_verify(&s->keys) ? "" : " (not authenticated)");
+    source_clock_print(s, result);
 }
 
 /* days: as in struct sample. */
@@ -104,16 +121,18 @@ static enum ctl_exit run(struct ctl *ctl, uint32_t days)
     struct ctl_error error;
     struct source s = { 0 };
     struct verify_result result;
-    const struct sample sample = { .days = days, .wall_ms = source_now_ms() };
+    uint64_t window_ms = 0;
     bool replays = days > 0 && ctl_flag_bool(&ctl->args, &replay_flag);
-    bool ok = source_open(&s, ctl, &error) && verify(&s, &sample, &result, &error);
+    bool ok = source_open(&s, ctl, &error) && window_find(&s, &window_ms, &error);
+    const struct sample sample = { .days = days, .wall_ms = source_now_ms() };
+    ok = ok && verify(&s, &sample, window_ms, &result, &error);
     if (ok) {
         result_print(&s, days, &result);
         if (result.problems > 0)
             ok = ctl_fail(&error, CTL_EXIT_ERROR, "problems found in the backup: %zu",
                           result.problems);
         else
-            ok = !replays || bases_replay(&s, &sample, &error);
+            ok = !replays || bases_replay(&s, &sample, window_ms, &error);
         if (ok && result.objects > 0) /* the keys decrypted them */
             source_record_verification(&s, 0);
     }
@@ -149,7 +168,7 @@ const struct ctl_command ctl_backup_check_command = {
     .name = "backup check",
     .arguments = "--repository <URL>",
     .summary = "Quickly checks a backup for missing files",
-    .details = "Reads only the file listing and the headers of the newest files. Exits with\n"
+    .details = "Reads only the file listing and the headers of log segments. Exits with\n"
                "status 1 if anything is missing. Use `backup verify` to read the contents.",
     .run = backup_check_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag),

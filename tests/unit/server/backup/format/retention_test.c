@@ -103,3 +103,18 @@ Test(backup_retention, a_clock_in_the_past_deletes_nothing_in_the_window)
             cr_assert_eq(bases[i].log_kept_until, i >= 85 ? UINT64_MAX : 0, "%zu, %zu", wrong, i);
     }
 }
+
+Test(backup_retention, a_wrong_clock_does_not_use_up_the_daily_base_backups)
+{
+    static const uint64_t wrong_days[] = { 1, 9000 };
+    for (size_t i = 0; i < 2; i++) {
+        struct retention_base bases[] = { { .index = 1, .wall_ms = 500 * DAY_MS },
+                                          { .index = 2, .wall_ms = 501 * DAY_MS },
+                                          { .index = 3, .wall_ms = 502 * DAY_MS },
+                                          { .index = 4, .wall_ms = wrong_days[i] * DAY_MS },
+                                          { .index = 5, .wall_ms = 502 * DAY_MS + 1 } };
+        const struct retention_rules rules = { .days = 2 };
+        retention_evaluate(&rules, 502 * DAY_MS + 1, bases, 5, NULL, 0);
+        cr_assert(bases[1].is_kept && !bases[0].is_kept);
+    }
+}

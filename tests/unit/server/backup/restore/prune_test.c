@@ -327,3 +327,12 @@ Test(prune, refuses_a_catalog_with_duplicates_or_out_of_order)
         catalog_done(&catalog);
     }
 }
+
+/* The base backup claims to precede the window, but contains changes from within it. */
+Test(prune, a_base_backup_from_a_slow_clock_does_not_shorten_the_window)
+{
+    archive_rig_log(&rig, 10, 7 * DAY_MS);
+    archive_rig_base(&rig, 6 * DAY_MS - 1);
+    archive_rig_log(&rig, 10, 7 * DAY_MS);
+    cr_assert_eq(prune(DAY_MS, 99 * DAY_MS, true).since_ms, 5 * DAY_MS);
+}

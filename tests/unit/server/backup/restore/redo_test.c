@@ -1,4 +1,4 @@
-/* Tests what a recovery plan reports about the archive's recovery window. */
+/* Tests what a recovery plan reports about what the archive spans. */
 #include "server/backup/restore/redo.h"
 
 #include <criterion/criterion.h>
@@ -51,21 +51,10 @@ Test(redo, a_time_after_the_end_of_the_log_gets_a_warning)
     cr_assert_str_empty(message_for(2000));
     cr_assert_str_empty(message_for(8000));
     cr_assert(strstr(message_for(8001), "warning: the archive ends before this time"));
-    cr_assert(strstr(message_for(8001), "00:00:08.000Z, revisions 10 to 80. "));
+    cr_assert(strstr(message_for(8001), "00:00:08.000Z, revisions 10 to 80 "));
 }
 
-/* At first the log right after the oldest base backup is kept, as it would be for a restore
- * point. */
-Test(redo, the_window_starts_after_the_pruned_segments)
+Test(redo, a_time_before_the_first_base_backup_is_refused)
 {
-    static const uint64_t removed[] = { 21, 31, 11, 1 };
-    for (size_t i = 0; i < sizeof removed / sizeof removed[0]; i++) {
-        cr_assert_eq(
-            repository_remove(rig.repository, path_segment(&rig.timeline, removed[i]).text),
-            REPOSITORY_OK);
-        cr_assert(strstr(message_for(500), "revisions 40 to 80, and only isolated"), "%s",
-                  message_for(500));
-        cr_assert(strstr(message_for(3000), "warning: the archive may not cover this time"));
-        cr_assert_str_empty(message_for(5000));
-    }
+    cr_assert(strstr(message_for(500), "outside the archive: it spans "), "%s", message_for(500));
 }

@@ -111,7 +111,9 @@ Test(verify, a_missing_segment_is_a_problem_only_within_the_window)
     cr_assert_eq(repository_remove(rig.repository, path_segment(&rig.timeline, 6).text),
                  REPOSITORY_OK);
     cr_assert_eq(verify(2 * DAY_MS).problems, 1, "%s", problems);
-    cr_assert_eq(verify(DAY_MS).problems, 0, "%s", problems);
+    cr_assert_eq(verify(DAY_MS).problems, 1, "%s",
+                 problems); /* day 2 needs the first base backup */
+    cr_assert_eq(verify(0).problems, 0, "%s", problems);
 }
 
 /* One leader hit a gap and restarted the log after it. The next leader filled the gap. */
@@ -219,4 +221,103 @@ Test(verify, the_window_ends_at_the_first_gap_after_an_intact_base_backup)
     cr_assert_eq(check().until_ms, 2 * DAY_MS);
     lose(base_file_name(&bases[0], 0));
     cr_assert_eq(check().until_ms, 0);
+}
+
+/* ---- gaps next to base backups ---- */
+
+Test(verify, the_first_segment_after_a_base_backup_is_needed)
+{
+    lose(path_segment(&rig.timeline, 1));
+    cr_assert_eq(check().problems, 0, "%s", problems);
+    lose(path_segment(&rig.timeline, 6));
+    struct verify_result result = check();
+    cr_assert_str_eq(problems, "the log is missing entries 6 to 10\n");
+    cr_assert_eq(result.since_ms, 3 * DAY_MS);
+}
+
+Test(verify, a_gap_after_the_newest_base_backup_is_a_problem_in_any_window)
+{
+    archive_rig_log(&rig, 5, 4 * DAY_MS);
+    for (uint64_t index = 1; index <= 16; index += 5)
+        lose(path_segment(&rig.timeline, index));
+    struct verify_result result = verify(0);
+    cr_assert_str_eq(problems, "the log is missing entries 16 to 20\n");
+    cr_assert_eq(result.since_ms, 0);
+    cr_assert_eq(result.until_ms, 3 * DAY_MS);
+}
+
+Test(verify, a_log_that_ends_before_a_base_backup_shortens_the_window)
+{
+    lose(path_segment(&rig.timeline, 11));
+    lose(path_segment(&rig.timeline, 16));
+    struct verify_result result = verify_sample(14 * DAY_MS, (struct sample){ 0, 3 * DAY_MS });
+    cr_assert_str_eq(problems, ""); /* the segment may still be uploading */
+    cr_assert_eq(result.since_ms, 3 * DAY_MS);
+    verify_sample(14 * DAY_MS, (struct sample){ 0, 4 * DAY_MS });
+    cr_assert_str_eq(problems, "the log is missing entries 11 to 15\n");
+}
+
+Test(verify, a_timestamp_in_the_future_hides_no_gap)
+{
+    archive_rig_log(&rig, 5, 900 * DAY_MS);
+    lose(path_segment(&rig.timeline, 6));
+    struct verify_result result = verify_sample(14 * DAY_MS, (struct sample){ 0, 4 * DAY_MS });
+    cr_assert_eq(result.problems, 1, "%s", problems);
+    cr_assert_eq(result.ambiguous_from_ms, 4 * DAY_MS);
+    cr_assert_eq(result.ambiguous_to_ms, 900 * DAY_MS);
+}
+
+Test(verify, reports_the_times_that_a_wrong_clock_made_ambiguous)
+{
+    cr_assert_eq(check().ambiguous_to_ms, 0);
+    archive_rig_log(&rig, 5, 5 * DAY_MS);
+    archive_rig_log(&rig, 5, 4 * DAY_MS);
+    cr_assert_eq(check().ambiguous_from_ms, 4 * DAY_MS);
+    cr_assert_eq(check().ambiguous_to_ms, 5 * DAY_MS);
+}
+
+Test(verify, a_newer_timeline_without_a_base_backup_is_a_problem)
+{
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 20, .began_ms = 4 * DAY_MS });
+    archive_rig_log(&rig, 1, 4 * DAY_MS);
+    cr_assert_eq(check().problems, 1, "%s", problems);
+    cr_assert_not_null(strstr(problems, "has no base backup yet"), "%s", problems);
+}
+
+/* ---- restore points ---- */
+
+static bool is_restorable(uint64_t index, int64_t revision)
+{
+    struct catalog catalog;
+    struct error error = { 0 };
+    const struct restore_point point = { .index = index, .revision = revision };
+    archive_rig_catalog(&rig, &catalog);
+    bool is = verify_restore_point(&catalog, &rig.worker_pool, &point, &error);
+    catalog_done(&catalog);
+    cr_assert(is || error_is_set(&error));
+    return is;
+}
+
+Test(verify, a_restore_point_needs_a_base_backup_and_the_log_after_it)
+{
+    cr_assert(is_restorable(20, 20) && is_restorable(12, 12) && is_restorable(0, 12));
+    cr_assert_not(is_restorable(21, 21) || is_restorable(0, 21));
+    cr_assert_not(is_restorable(4, 4) || is_restorable(0, 4));
+    cr_assert_not(is_restorable(12, 3), "a position in another history");
+    lose(path_segment(&rig.timeline, 6));
+    cr_assert_not(is_restorable(12, 12) || is_restorable(0, 12));
+    cr_assert(is_restorable(5, 5) && is_restorable(20, 20));
+    lose(base_file_name(&bases[1], 0));
+    cr_assert_not(is_restorable(20, 20));
+}
+
+Test(verify, a_restore_point_reveals_that_the_last_segment_is_missing)
+{
+    struct error error;
+    const struct restore_point point = { .name = "m", .index = 20, .revision = 20 };
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &point, &error), FETCH_OK);
+    cr_assert_eq(check().problems, 0, "%s", problems);
+    lose(path_segment(&rig.timeline, 16));
+    cr_assert_eq(check().problems, 1, "%s", problems);
+    cr_assert_not_null(strstr(problems, "restore-points/m: "), "%s", problems);
 }
