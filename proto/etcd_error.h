@@ -70,6 +70,8 @@
       "restart with --standby-allow-no-auth, or use the control socket")                          \
     X(ETCD_E_MOVED, GRPC_UNAVAILABLE,                                                             \
       "holdfast: this cluster has been superseded by another and refuses writes")                 \
+    X(ETCD_E_DISARM_FENCE, GRPC_FAILED_PRECONDITION,                                              \
+      "holdfast: the MOVED alarm cannot be disarmed; run `holdfastctl unfence`")                  \
     X(ETCD_E_FORK, GRPC_FAILED_PRECONDITION,                                                      \
       "holdfast: this is a fork at a past point in time: it serves only reads and watches")       \
     X(ETCD_E_OLD_MEMBERS, GRPC_FAILED_PRECONDITION,                                               \

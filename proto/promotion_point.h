@@ -10,7 +10,6 @@ enum { PROMOTION_HASHES_MAX = 512 };
 
 struct promotion_point {
     struct raft_pos pos;
-    uint64_t timeline; /* a checksum of the name of the timeline that the standby last read */
     uint32_t hash_count;
     uint64_t hashes[PROMOTION_HASHES_MAX]; /* [i]: the state hash after entry pos.index - i */
 };

@@ -77,6 +77,7 @@ static enum raft_err check(const struct raft *r, const struct raft_event *event)
     case RAFT_EV_TICK:
     case RAFT_EV_READ:
     case RAFT_EV_LINK:
+    case RAFT_EV_RAISE_TERM:
     case RAFT_EV_STARTED:
     case RAFT_EV_LEADER_DEAD:
     case RAFT_EV_REPAIRED:
@@ -158,6 +159,10 @@ static void dispatch(struct raft *r, const struct raft_event *event)
         return;
     case RAFT_EV_FETCHED:
         raft_on_fetched(r, event);
+        return;
+    case RAFT_EV_RAISE_TERM:
+        if (event->term > r->term)
+            raft_become_follower(r, event->term, 0);
         return;
     case RAFT_EV_LINK:
         on_link(r, event->link.member, event->link.up);

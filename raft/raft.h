@@ -159,6 +159,9 @@ enum raft_event_type {
     /* Completes one of ready.fetches. Fails with RAFT_E_MESSAGE if the entries do not belong to
      * this log, which means that the log store is corrupt. */
     RAFT_EV_FETCHED,
+    /* Becomes a follower in `term`, if that is higher than the current term. This is always safe:
+     * it is what a message from that term would do. */
+    RAFT_EV_RAISE_TERM,
     /* The link to a member has come up or gone down. */
     RAFT_EV_LINK,
     /* This member has just started and is connected to a quorum, so it need not wait for an
@@ -197,6 +200,7 @@ struct raft_event {
             const struct raft_config_at *configs; /* one per RAFT_ENTRY_CONFIG, in order */
             uint32_t config_count;
         } propose;
+        uint64_t term;
         uint64_t persist_seq;
         struct raft_state_hash applied;
         uint64_t flushed_index;

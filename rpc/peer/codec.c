@@ -295,7 +295,6 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     for (size_t i = 0; i < query->point.hash_count; i++)
         put_le64(hashes + i * sizeof(uint64_t), query->point.hashes[i]);
     pb.point = query->kind >= PEER_JOIN_PROMOTE ? &point : NULL;
-    pb.timeline = query->point.timeline;
     pb.state_hashes = pb_of_slice(slice_of(hashes, query->point.hash_count * sizeof(uint64_t)));
     pb.n_peer_urls = query->peer_url_count;
     pb.peer_urls = urls;
@@ -316,8 +315,7 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
         .peer_url_count = (uint32_t)pb->n_peer_urls,
         .kind = (enum peer_join_kind)pb->kind,
         .first_term = pb->first_term,
-        .point = { .timeline = pb->timeline,
-                   .hash_count = (uint32_t)(pb->state_hashes.len / sizeof(uint64_t)) },
+        .point = { .hash_count = (uint32_t)(pb->state_hashes.len / sizeof(uint64_t)) },
     };
     if (pb->point)
         ret_query->point.pos = (struct raft_pos){ pb->point->term, pb->point->index };

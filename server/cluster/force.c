@@ -241,7 +241,7 @@ static void propose(struct node *node)
     if (f->bumped_term != node->status.term) {
         const struct start_mode *start = &node->options.start;
         uint64_t bump = start->kind == START_PROMOTED ? start->promoted.revision_bump : 0;
-        if (node_propose_bump(node, bump))
+        if (node_propose_bump(node, bump, start->kind == START_PROMOTED))
             f->bumped_term = node->status.term;
         return;
     }
@@ -289,7 +289,7 @@ static void force_on_turn(struct node *node)
     struct node_force *f = node->force;
     if (!node->new_cluster_due) {
         if (needs_auth_range(node) && is_idle_leader(node))
-            IGNORE(!node_propose_bump(node, 0), "retried in the next turn");
+            IGNORE(!node_propose_bump(node, 0, false), "retried in the next turn");
         return;
     }
     if (!is_recorded(node)) {

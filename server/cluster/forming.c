@@ -6,6 +6,7 @@
 #include "base/checksum.h"
 #include "base/log.h"
 #include "server/members/bootstrap.h"
+#include "server/members/epoch.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
@@ -95,9 +96,25 @@ static void start_first_election(struct node *node)
     node_core_start_at(node, io_now_ms(node->io) + FIRST_ELECTION_MS * (1 + rank));
 }
 
+/* Each member was restored separately, so the only random value that they share is the set of their
+ * incarnations. A member that is formed by a later set learns the term from its leader. */
+static void restored_epoch_begin(struct node *node)
+{
+    const struct bootstrap_record *record = &node->forming->bootstrap.durable;
+    struct raft_pos applied = machine_state(node->machine)->applied;
+    uint64_t random = 0;
+    if (!node_succession(node)->is_restored || node->new_cluster_due || record->index != 0 ||
+        raft_last_pos(node->raft).index != applied.index)
+        return;
+    for (uint32_t i = 0; i < record->count; i++)
+        random = checksum(slice_of(record->disks[i].incarnation, INCARNATION_BYTES), random);
+    node_raise_term(node, epoch_after(applied.term, random));
+}
+
 static void formed(struct node *node)
 {
     record_incarnations(node);
+    restored_epoch_begin(node);
     node->may_vote = true;
     peer_net_set_cluster_hash(node->peers, bootstrap_hello_hash(&node->forming->bootstrap));
     raft_set_may_vote(node->raft, true);

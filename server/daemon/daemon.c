@@ -367,7 +367,10 @@ static bool open_archive(struct daemon *d)
         .node = d->node,
         .keys = d->options.flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .base_interval_ms = d->options.flags->backup_base_interval_ms,
-        .begins_timeline = node_status(d->node).new_cluster_due && d->start.kind != START_PROMOTED,
+        .heartbeat_timeout_ms = (uint32_t)d->options.flags->backup_heartbeat_timeout_ms,
+        .has_lease = d->options.flags->backup_lease,
+        .supersedes = (uint32_t)d->options.flags->supersede_timeline,
+        .start_over = d->options.flags->start_over,
         .open = d->options.open_repository,
     };
     const struct options_urls *urls = &d->options.flags->backup_repositories;

@@ -46,7 +46,7 @@ enum {
     COLD_THREADS = COLD_JOBS_MAX + SERVICE_LEASE_CHECKS_MAX + READ_AHEAD_WINDOW_JOBS_MAX + 4,
     HANDSHAKE_THREADS = 2,
     STANDBY_THREADS = 2, /* its repository job, and its requests to the other initial members */
-    ARCHIVE_THREADS = 2, /* per archive: one for segments, one for base backups */
+    ARCHIVE_THREADS = 3, /* per archive: for timeline records, segments and base backups */
     PASSWORD_THREADS = 2,
     RECV_BUFFERS = 512,
     RECV_BUFFER_BYTES = 2048,
@@ -114,7 +114,7 @@ static void restart_with_copy(const struct options *flags, const char *why)
     fail(error.message);
 }
 
-static bool on_copy_wanted(void *owner, uint64_t cluster_id, const struct history_pos *own)
+static bool on_copy_wanted(void *owner, uint64_t cluster_id, const struct lineage_pos *own)
 {
     struct main *m = owner;
     return standby_copy_poll(&m->copy, cluster_id, own, io_now_ms(loop_io(m->loop)));
@@ -440,7 +440,7 @@ static bool standby_bootstrap_wait(struct main *m, const struct initial_copy_opt
 {
     bool ok = false;
     bool can_retry = true;
-    struct history_pos copy_pos;
+    struct lineage_pos copy_pos;
     for (bool is_first = true; can_retry && !m->is_stopping; is_first = false) {
         bootstrap_signals_allow(true);
         ok = initial_copy_standby(bootstrap, &copy_pos, &can_retry, error);
@@ -492,7 +492,7 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
 {
     struct error error;
     uint64_t cluster_id;
-    struct history_pos own, copy_pos;
+    struct lineage_pos own, copy_pos;
     if (!standby_copy_find_origin(loop_io(m->loop), &m->options, &cluster_id, &own, &error)) {
         fail(error.message);
         return EXIT_CODE_DIVERGED;

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "rpc/wire/addr.h"
@@ -256,6 +257,17 @@ static bool read_standby(struct options *o, struct error *error)
     return true;
 }
 
+static bool read_recovery(struct options *o, struct error *error)
+{
+    const char *history = o->start_over_text;
+    o->start_over = strtoull(history, NULL, 16);
+    if (history[0] != '\0' && (strlen(history) != 16 || strspn(history, "0123456789abcdef") != 16))
+        return error_set(error, "--start-over takes the ID of the history to give up, which has 16 "
+                                "hexadecimal digits; start without the flag to see it");
+    return o->backup_repositories.count > 0 || (!o->backup_lease && o->supersede_timeline == 0) ||
+           error_set(error, "--backup-lease and --supersede-timeline require --backup-repository");
+}
+
 static bool check(struct options *o, struct error *error)
 {
     static const char *const states[] = { "new", "existing", NULL };
@@ -340,7 +352,7 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
                     "into the file");
     }
     return set_derived_defaults(o, error) && check(o, error) && read_standby(o, error) &&
-           read_audit(o, error) && options_read_space(o, error);
+           read_recovery(o, error) && read_audit(o, error) && options_read_space(o, error);
 }
 
 void options_done(struct options *o)

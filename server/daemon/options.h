@@ -98,6 +98,11 @@ struct options {
     struct options_urls backup_repositories;
     const char *backup_keys; /* a file; "": nothing is encrypted or signed */
     uint64_t backup_base_interval_ms;
+    uint64_t backup_heartbeat_timeout_ms;
+    bool backup_lease;
+    uint64_t supersede_timeline; /* 0: none */
+    const char *start_over_text;
+    uint64_t start_over; /* a history ID; 0: none */
     bool pre_vote;
     struct options_tls client_tls;
     struct options_tls peer_tls;

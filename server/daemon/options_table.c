@@ -1,6 +1,7 @@
 /* Holdfast's flags and all known etcd server flags, grouped as in etcd and with etcd's defaults. */
 #include "server/auth/password.h"
 #include "server/backup/archiver/archives.h"
+#include "server/backup/format/object_path.h"
 #include "server/daemon/options_internal.h"
 #include "server/keyspace/check.h"
 #include "server/members/membership.h"
@@ -208,6 +209,16 @@ static const struct flag *const flags[] = {
            "key file for encrypting and signing backups, created by `holdfastctl backup init`"),
     OPTION(backup_base_interval_ms, "backup-base-interval", FLAG_DURATION, "24h",
            "interval between base backups", .min = 60 * 1000, .max = UINT32_MAX),
+    OPTION(backup_heartbeat_timeout_ms, "backup-heartbeat-timeout", FLAG_DURATION, "20s",
+           "time without a heartbeat in the repository after which this cluster counts as lost",
+           .min = 1000, .max = 3600 * 1000),
+    OPTION(backup_lease, "backup-lease", FLAG_BOOL, "false",
+           "stop serving while heartbeats fail, so that a promotion can never cause split brain"),
+    OPTION(supersede_timeline, "supersede-timeline", FLAG_UINT, "0",
+           "let a restored or forced cluster supersede the timeline with this number",
+           .max = TIMELINE_NUMBER_MAX),
+    OPTION(start_over_text, "start-over", FLAG_TEXT, "",
+           "bootstrap an empty cluster although it had a history, given by its ID"),
 
     IGNORED("wal-dir", FLAG_TEXT, "", "the journal is always stored in --data-dir"),
     IGNORED("max-snapshots", FLAG_TEXT, "5", SELF_TUNING),

@@ -3,8 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* More than the number of lost revisions that clients can have seen. */
-#define REVISION_BUMP ((uint64_t)1000000000)
+#include "server/machine/succession.h"
 
 void role_options_token(const struct role *role, const struct options *flags,
                         char token[ROLE_OPTIONS_TOKEN_BYTES_MAX])
@@ -42,7 +41,7 @@ struct start_mode role_options_start_mode(const struct role *role, const struct 
         .promoted = { .group = force ? NULL : group,
                       .first_term = role->first_term,
                       .point = role->point.pos,
-                      .revision_bump = role->bumps ? REVISION_BUMP : 0 },
+                      .revision_bump = role->bumps ? SUCCESSION_REVISION_BUMP : 0 },
     };
 }
 

@@ -57,7 +57,7 @@ void standby_copy_discard(const char *data_dir)
 }
 
 bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
-                              struct history_pos *ret_own, struct error *error)
+                              struct lineage_pos *ret_own, struct error *error)
 {
     static struct identity identity; /* 64 KiB */
     int fd = io->ops->dir_open(io, AT_FDCWD, flags->data_dir, 0);
@@ -78,7 +78,7 @@ bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64
 }
 
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
-                        const struct history_pos *own, struct history_pos *ret_pos,
+                        const struct lineage_pos *own, struct lineage_pos *ret_pos,
                         struct error *error)
 {
     struct paths p;
@@ -122,7 +122,7 @@ static void build_fail(struct standby_copy *c, const char *why, uint64_t now_ms)
               log_text("why", why));
 }
 
-bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct history_pos *own,
+bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct lineage_pos *own,
                        uint64_t now_ms)
 {
     if (c->is_building)
@@ -133,7 +133,7 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
         if (!c->is_ready)
             build_fail(c, c->error.message, now_ms);
     }
-    if (c->is_ready && history_pos_is_later(&c->copy_pos, own)) /* `own` may have advanced */
+    if (c->is_ready && lineage_pos_is_later(&c->copy_pos, own)) /* `own` may have advanced */
         return true;
     if (now_ms < c->retry_ms)
         return false;

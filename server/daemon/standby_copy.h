@@ -19,7 +19,7 @@
 
 #include "base/error.h"
 #include "server/daemon/options.h"
-#include "server/machine/history_id.h"
+#include "server/machine/lineage.h"
 
 struct standby_copy {
     const struct options *flags; /* borrowed */
@@ -30,24 +30,24 @@ struct standby_copy {
     uint32_t backoff_ms;
     /* Owned by the thread while is_building. */
     uint64_t cluster_id;
-    struct history_pos own;
-    struct history_pos copy_pos;
+    struct lineage_pos own;
+    struct lineage_pos copy_pos;
     bool is_ready;
     struct error error;
 };
 
 /* Runs step 1 in the background (see standby_copy_fn). Failures are logged and retried. */
-bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct history_pos *own,
+bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct lineage_pos *own,
                        uint64_t now_ms);
 
 /* Finds the cluster and history of a data directory that is too damaged to open. The position is
  * zero, because none of the data is usable. */
 bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
-                              struct history_pos *ret_own, struct error *error) MUST_USE;
+                              struct lineage_pos *ret_own, struct error *error) MUST_USE;
 
 /* Runs step 1, blocking. The resulting copy is newer than `own`. */
 bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
-                        const struct history_pos *own, struct history_pos *ret_pos,
+                        const struct lineage_pos *own, struct lineage_pos *ret_pos,
                         struct error *error) MUST_USE;
 
 /* Runs step 2. */

@@ -80,8 +80,8 @@ static enum machine_err alarm_raise(struct machine_write *w, uint32_t i,
 {
     struct machine_alarms *alarms = &w->m->alarms;
     uint8_t key[KEY_BYTES];
-    if (alarms->count == MACHINE_ALARMS_MAX)
-        return MACHINE_OK;
+    if (alarms->count + (alarm->type != MACHINE_ALARM_MOVED) >= MACHINE_ALARMS_MAX)
+        return MACHINE_OK; /* the last place is reserved for the fence */
     memmove(&alarms->items[i + 1], &alarms->items[i], (alarms->count - i) * sizeof *alarm);
     alarms->items[i] = *alarm;
     alarms->count++;
@@ -98,14 +98,46 @@ static enum machine_err alarm_clear(struct machine_write *w, uint32_t i)
     return machine_row_remove(w, MACHINE_TABLE_ALARMS, key_make(key, &alarm));
 }
 
+enum machine_err machine_alarm_raise_moved(struct machine_write *w, uint64_t member)
+{
+    const struct machine_alarm alarm = { member, MACHINE_ALARM_MOVED };
+    bool is_on;
+    if (machine_alarm_is_on(&w->m->alarms, 0, MACHINE_ALARM_MOVED))
+        return MACHINE_OK;
+    return alarm_raise(w, alarm_find(&w->m->alarms, &alarm, &is_on), &alarm);
+}
+
+enum machine_err machine_alarm_clear_moved(struct machine_write *w)
+{
+    const struct machine_alarm first = { 0, MACHINE_ALARM_MOVED };
+    enum machine_err err = MACHINE_OK;
+    bool is_on;
+    while (err == MACHINE_OK && machine_alarm_is_on(&w->m->alarms, 0, MACHINE_ALARM_MOVED))
+        err = alarm_clear(w, alarm_find(&w->m->alarms, &first, &is_on));
+    return err;
+}
+
+static enum machine_err moved_change(struct machine_write *w, const Holdfastpb__AlarmChange *r,
+                                     struct command_reply *reply)
+{
+    if (r->is_on && reply) {
+        reply->alarm.member = r->member_id;
+        reply->alarm.type = MACHINE_ALARM_MOVED;
+    } else if (reply && machine_alarm_is_on(&w->m->alarms, 0, MACHINE_ALARM_MOVED)) {
+        reply->error = ETCD_E_DISARM_FENCE;
+    }
+    return r->is_on ? succession_fence_raise(w, r->member_id) : MACHINE_OK;
+}
+
 enum machine_err machine_apply_alarm(struct machine_write *w, const Holdfastpb__Command *command,
                                      struct command_reply *reply)
 {
     const Holdfastpb__AlarmChange *r = command->alarm;
+    if (r->type == MACHINE_ALARM_MOVED)
+        return moved_change(w, r, reply);
     struct machine_alarm alarm = { r->member_id, (enum machine_alarm_type)r->type };
     bool is_known = r->type == MACHINE_ALARM_NOSPACE || r->type == MACHINE_ALARM_CORRUPT ||
-                    r->type == MACHINE_ALARM_DISK || r->type == MACHINE_ALARM_MOVED ||
-                    r->type == MACHINE_ALARM_READONLY;
+                    r->type == MACHINE_ALARM_DISK || r->type == MACHINE_ALARM_READONLY;
     /* The command may have been proposed before the member's removal was applied. Nothing would
      * ever clear such an alarm. */
     bool may_raise = is_known && !membership_is_removed(w->m->membership, alarm.member);

@@ -5,14 +5,11 @@
  *     transactions with a put in either branch, and lease grants.
  *   - CORRUPT makes that member reject its clients (server/api). The other members have the correct
  *     state and continue.
- *   - MOVED on any member means that another cluster has replaced this one, which therefore rejects
- *     all client writes.
+ *   - MOVED on any member means that the cluster is fenced (succession.h).
  *   - READONLY stops every change to keys, leases and users, including lease expiry, while reads
- * and watches continue. `holdfastctl migrate` raises it on its source, under its own ID.
+ *     and watches continue. `holdfastctl migrate` raises it on its source, under its own ID.
  *
- * Removing a member clears its alarms, except MOVED: the rest of the old cluster would otherwise
- * accept writes that never reach the new one. MOVED is cleared manually, and automatically in the
- * new cluster, which starts with none of the old members.
+ * Removing a member clears its alarms, except MOVED, which belongs to the whole cluster.
  *
  * Thread:   the event loop.
  * Bounds:   MACHINE_ALARMS_MAX; further alarms are not raised. */

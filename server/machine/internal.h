@@ -40,6 +40,7 @@ struct machine {
     struct machine_state state; /* machine_newest; includes a copy of the keyspace's state */
     struct machine_alarms alarms;
     struct replication_slots repl_slots;
+    struct succession succession;
     /* The entry being applied. It is decoded once, however many slices it takes. */
     const Holdfastpb__Command *command;
     struct arena command_arena;
@@ -66,8 +67,11 @@ typedef enum machine_err machine_apply_fn(struct machine_write *w,
 
 machine_apply_fn machine_apply_member_attributes; /* members.c */
 machine_apply_fn machine_apply_feature_level;
-machine_apply_fn machine_apply_alarm;     /* alarm.c */
-machine_apply_fn machine_apply_repl_slot; /* slot.c */
+machine_apply_fn machine_apply_alarm;          /* alarm.c */
+machine_apply_fn machine_apply_repl_slot;      /* slot.c */
+machine_apply_fn machine_apply_adopt_timeline; /* succession.c */
+machine_apply_fn machine_apply_fence;
+machine_apply_fn machine_apply_unfence;
 
 keyspace_load_fn machine_alarm_load;
 keyspace_load_fn replication_slot_load;
@@ -77,13 +81,31 @@ enum machine_err machine_apply_config(struct machine_write *w, uint64_t index) M
 
 enum machine_err machine_alarms_clear(struct machine_write *w) MUST_USE;
 
+/* The MOVED alarm mirrors the fence, so only succession.c changes it. */
+enum machine_err machine_alarm_raise_moved(struct machine_write *w, uint64_t member) MUST_USE;
+enum machine_err machine_alarm_clear_moved(struct machine_write *w) MUST_USE;
+
 /* Marks the timelines of all slots as ended. `restored_index` is the entry up to which this cluster
- * was restored from them, or 0 if it is a promoted standby. */
+ * was restored from them, or 0 if it was not. */
 enum machine_err replication_slots_end(struct machine_write *w, uint64_t restored_index) MUST_USE;
 
-/* Call after each entry that may start a new history: a leader's first entry, or a configuration.
- * `wall_ms` is when it was proposed. */
-enum machine_err machine_history_update(struct machine_write *w, uint64_t wall_ms) MUST_USE;
+/* Sets *ret_is_adopted if the slot names the timeline afterwards. */
+enum machine_err replication_slot_adopt(struct machine_write *w, const Holdfastpb__AdoptTimeline *r,
+                                        bool *ret_is_adopted) MUST_USE;
+
+bool succession_is_row(struct slice key);
+bool succession_load(struct succession *s, struct slice row) MUST_USE;
+
+/* Call with the first entry of each term, which may begin an epoch. If there is no history yet,
+ * `random` becomes its ID. */
+enum machine_err succession_on_term(struct machine_write *w, uint64_t random) MUST_USE;
+enum machine_err succession_on_bump(struct machine_write *w, const Holdfastpb__BumpRevision *bump)
+    MUST_USE;
+enum machine_err succession_on_restore(struct machine_write *w) MUST_USE;
+
+/* Raises the fence at the operator's request. */
+enum machine_err succession_fence_raise(struct machine_write *w, uint64_t member) MUST_USE;
+enum machine_err succession_fence_lift(struct machine_write *w) MUST_USE;
 
 /* Clears the alarms of removed members, or all alarms if this entry starts a new cluster. */
 enum machine_err machine_alarms_prune(struct machine_write *w, bool is_new_cluster) MUST_USE;

@@ -129,6 +129,11 @@ const struct replication_slots *replication_slots(const struct machine *m)
     return &m->repl_slots;
 }
 
+const struct succession *machine_succession(const struct machine *m)
+{
+    return &m->succession;
+}
+
 uint64_t machine_membership_changes(const struct machine *m)
 {
     return m->membership_changes;
@@ -329,6 +334,14 @@ bool machine_changes_auth(struct slice payload)
     return machine_payload_is(payload, HOLDFASTPB__COMMAND__COMMAND_AUTH);
 }
 
+static enum machine_err apply_bump_revision(struct machine_write *w,
+                                            const Holdfastpb__Command *command,
+                                            struct command_reply *reply)
+{
+    enum machine_err err = err_of(keyspace_apply_bump_revision(&w->entry, command, reply));
+    return err == MACHINE_OK ? succession_on_bump(w, command->bump_revision) : err;
+}
+
 static const struct {
     enum access_need need;
     keyspace_apply_fn *apply;
@@ -356,7 +369,14 @@ static const struct {
     [HOLDFASTPB__COMMAND__COMMAND_AUTH] = { ACCESS_ADMIN, keyspace_apply_auth, true },
     [HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY] = { ACCESS_ADMIN, keyspace_apply_token_key },
     [HOLDFASTPB__COMMAND__COMMAND_REPLAY] = { ACCESS_ADMIN, keyspace_apply_replay, true },
-    [HOLDFASTPB__COMMAND__COMMAND_BUMP_REVISION] = { ACCESS_ADMIN, keyspace_apply_bump_revision },
+    [HOLDFASTPB__COMMAND__COMMAND_BUMP_REVISION] = { ACCESS_ADMIN,
+                                                     .apply_cluster = apply_bump_revision },
+    [HOLDFASTPB__COMMAND__COMMAND_ADOPT_TIMELINE] = { ACCESS_ADMIN,
+                                                      .apply_cluster =
+                                                          machine_apply_adopt_timeline },
+    [HOLDFASTPB__COMMAND__COMMAND_FENCE] = { ACCESS_ADMIN, .apply_cluster = machine_apply_fence },
+    [HOLDFASTPB__COMMAND__COMMAND_UNFENCE] = { ACCESS_ADMIN,
+                                               .apply_cluster = machine_apply_unfence },
 };
 
 enum { COMMANDS = sizeof commands / sizeof commands[0] };
@@ -458,7 +478,7 @@ static enum machine_err apply_entry(struct machine_write *w, const struct entry_
 {
     switch (header->type) {
     case RAFT_ENTRY_NOOP:
-        return MACHINE_OK;
+        return succession_on_term(w, header->request_id);
     case RAFT_ENTRY_COMMAND:
         return apply_payload(w, reply);
     case RAFT_ENTRY_CONFIG:
@@ -490,8 +510,6 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
     };
     keyspace_write_begin(&w.entry);
     enum machine_err err = apply_entry(&w, header, reply);
-    if (err == MACHINE_OK && header->type != RAFT_ENTRY_COMMAND)
-        err = machine_history_update(&w, header->wall_ms);
     keyspace_write_end(&w.entry, err == MACHINE_OK);
     if (err == MACHINE_MORE)
         m->partial = header->pos;
@@ -516,7 +534,7 @@ enum machine_err machine_reset(struct machine *m, uint64_t bump_revisions)
     keyspace_write_begin(&w.entry);
     enum machine_err err = machine_alarms_clear(&w);
     if (err == MACHINE_OK)
-        err = replication_slots_end(&w, m->state.applied.index); /* restored up to here */
+        err = succession_on_restore(&w);
     if (err == MACHINE_OK)
         err = err_of(keyspace_reset(&w.entry, bump_revisions));
     keyspace_write_end(&w.entry, err == MACHINE_OK);

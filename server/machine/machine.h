@@ -22,6 +22,7 @@
 #include "server/machine/alarm.h"
 #include "server/machine/level.h"
 #include "server/machine/slot.h"
+#include "server/machine/succession.h"
 #include "server/members/membership.h"
 #include "storage/kv/kv.h"
 
@@ -81,6 +82,7 @@ const struct machine_state *machine_newest(const struct machine *m);
 
 const struct machine_alarms *machine_alarms(const struct machine *m);
 const struct replication_slots *replication_slots(const struct machine *m);
+const struct succession *machine_succession(const struct machine *m);
 
 /* Returns the feature level that the command needs, or UINT32_MAX if the payload is not a command.
  * The payload may be arbitrary bytes. */

@@ -82,7 +82,6 @@ enum machine_err machine_apply_config(struct machine_write *w, uint64_t index)
      * membership. */
     bool is_new_cluster = m->membership->begins_cluster;
     enum machine_err failed = machine_alarms_prune(w, is_new_cluster);
-    /* The archive must not continue the old cluster's timeline, even if no member remembers the
-     * promotion. */
-    return failed == MACHINE_OK && is_new_cluster ? replication_slots_end(w, 0) : failed;
+    /* A fence was meant for the old cluster. */
+    return failed == MACHINE_OK && is_new_cluster ? succession_fence_lift(w) : failed;
 }

@@ -3,7 +3,6 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "server/machine/internal.h"
-#include "server/members/epoch.h"
 
 /* A slot's row: key name; row index (8) | time (8) | base index (8) | base time (8) | flags (1) |
  * timeline. */
@@ -16,10 +15,7 @@ enum {
     AT_TIMELINE = 33,
     ROW_BYTES_MAX = AT_TIMELINE + REPL_SLOT_TIMELINE_BYTES_MAX,
 };
-enum { FLAG_ENDED = 1, FLAG_FAILOVER = 2 };
-
-/* The row of the history ID, which orders restores and promotions. No slot's name has a NUL. */
-static const uint8_t history_key[1] = { 0 };
+enum { FLAG_ENDED = 1 };
 
 /* Returns slots->count if there is no slot with this name. */
 static uint32_t slot_position(const struct replication_slots *slots, const char *name)
@@ -67,12 +63,8 @@ bool replication_slot_load(void *owner, struct slice key, struct slice row)
 {
     struct machine *m = owner;
     struct replication_slots *slots = &m->repl_slots;
-    if (key.size == sizeof history_key && key.data[0] == history_key[0]) {
-        if (row.size != HISTORY_ID_BYTES)
-            return false;
-        slots->history = history_id_decode(row.data);
-        return true;
-    }
+    if (succession_is_row(key))
+        return succession_load(&m->succession, row);
     if (slots->count == REPL_SLOTS_MAX || key.size > REPL_SLOT_NAME_BYTES_MAX ||
         row.size < AT_TIMELINE || row.size > ROW_BYTES_MAX)
         return false;
@@ -82,7 +74,6 @@ bool replication_slot_load(void *owner, struct slice key, struct slice row)
     slot->base_index = get_le64(row.data + AT_BASE_INDEX);
     slot->base_ms = get_le64(row.data + AT_BASE_TIME);
     slot->has_ended = row.data[AT_FLAGS] & FLAG_ENDED;
-    slot->is_failover = row.data[AT_FLAGS] & FLAG_FAILOVER;
     slice_copy_text(slot->timeline, slice_of(row.data + AT_TIMELINE, row.size - AT_TIMELINE));
     return true;
 }
@@ -95,8 +86,7 @@ static enum machine_err slot_write(struct machine_write *w, const struct replica
     put_le64(row + AT_WALL, slot->wall_ms);
     put_le64(row + AT_BASE_INDEX, slot->base_index);
     put_le64(row + AT_BASE_TIME, slot->base_ms);
-    row[AT_FLAGS] =
-        (uint8_t)((slot->has_ended ? FLAG_ENDED : 0) | (slot->is_failover ? FLAG_FAILOVER : 0));
+    row[AT_FLAGS] = slot->has_ended ? FLAG_ENDED : 0;
     memcpy(row + AT_TIMELINE, slot->timeline, timeline_bytes);
     return machine_row_put(w, MACHINE_TABLE_REPL_SLOTS, slice_of_text(slot->name),
                            slice_of(row, AT_TIMELINE + timeline_bytes));
@@ -106,10 +96,9 @@ static enum machine_err slot_write(struct machine_write *w, const struct replica
  * saw. */
 static bool may_advance(const struct replication_slot *slot, const Holdfastpb__ReplicationSlot *r)
 {
-    if (strcmp(slot ? slot->timeline : "", r->from_timeline) != 0)
-        return false;
-    return !slot || strcmp(r->timeline, r->from_timeline) != 0 || r->index > slot->index ||
-           (r->index == slot->index && r->base_index > slot->base_index);
+    return !slot->has_ended && strcmp(slot->timeline, r->timeline) == 0 &&
+           (r->index > slot->index ||
+            (r->index == slot->index && r->base_index > slot->base_index));
 }
 
 enum machine_err machine_apply_repl_slot(struct machine_write *w,
@@ -118,24 +107,39 @@ enum machine_err machine_apply_repl_slot(struct machine_write *w,
 {
     const Holdfastpb__ReplicationSlot *r = command->replication_slot;
     struct replication_slots *slots = &w->m->repl_slots;
-    struct slice name = slice_of_text(r->name);
-    struct slice timeline = slice_of_text(r->timeline);
-    (void)reply;
-    if (name.size == 0 || name.size > REPL_SLOT_NAME_BYTES_MAX ||
-        timeline.size > REPL_SLOT_TIMELINE_BYTES_MAX)
-        return MACHINE_OK;
     uint32_t i = slot_position(slots, r->name);
-    struct replication_slot *slot = i < slots->count ? &slots->items[i] : NULL;
-    if (!may_advance(slot, r) || (!slot && slots->count == REPL_SLOTS_MAX))
+    (void)reply;
+    if (i == slots->count || !may_advance(&slots->items[i], r))
         return MACHINE_OK;
-    if (!slot)
-        slot = slot_insert(slots, name);
-    slice_copy_text(slot->timeline, timeline);
+    struct replication_slot *slot = &slots->items[i];
     slot->index = r->index;
     slot->wall_ms = r->wall_ms;
     slot->base_index = r->base_index;
     slot->base_ms = r->base_ms;
-    slot->has_ended = slot->is_failover = false;
+    return slot_write(w, slot);
+}
+
+enum machine_err replication_slot_adopt(struct machine_write *w, const Holdfastpb__AdoptTimeline *r,
+                                        bool *ret_is_adopted)
+{
+    struct replication_slots *slots = &w->m->repl_slots;
+    struct slice name = slice_of_text(r->slot);
+    struct slice timeline = slice_of_text(r->timeline);
+    uint32_t i = slot_position(slots, r->slot);
+    struct replication_slot *slot = i < slots->count ? &slots->items[i] : NULL;
+    *ret_is_adopted = name.size > 0 && name.size <= REPL_SLOT_NAME_BYTES_MAX && timeline.size > 0 &&
+                      timeline.size <= REPL_SLOT_TIMELINE_BYTES_MAX &&
+                      strcmp(slot ? slot->timeline : "", r->from_timeline) == 0 &&
+                      (slot || slots->count < REPL_SLOTS_MAX);
+    if (!*ret_is_adopted || strcmp(r->timeline, r->from_timeline) == 0)
+        return MACHINE_OK;
+    if (!slot)
+        slot = slot_insert(slots, name);
+    slice_copy_text(slot->timeline, timeline);
+    slot->has_ended = false;
+    slot->index = r->begin_index;
+    slot->wall_ms = r->began_ms;
+    slot->base_index = slot->base_ms = 0;
     return slot_write(w, slot);
 }
 
@@ -145,7 +149,6 @@ enum machine_err replication_slots_end(struct machine_write *w, uint64_t restore
     enum machine_err err = MACHINE_OK;
     for (uint32_t i = 0; i < slots->count && err == MACHINE_OK; i++) {
         slots->items[i].has_ended = true;
-        slots->items[i].is_failover = restored_index == 0;
         if (restored_index > 0)
             slots->items[i].index = restored_index;
         err = slot_write(w, &slots->items[i]);
@@ -153,49 +156,11 @@ enum machine_err replication_slots_end(struct machine_write *w, uint64_t restore
     return err;
 }
 
-static bool have_all_ended(const struct replication_slots *slots)
-{
-    for (uint32_t i = 0; i < slots->count; i++)
-        if (!slots->items[i].has_ended)
-            return false;
-    return true;
-}
-
-static uint64_t time_after(uint64_t before_ms, uint64_t wall_ms)
-{
-    return wall_ms > before_ms ? wall_ms : before_ms + 1;
-}
-
-/* Restores, promotions and forced restarts all start an epoch, and the first two also end the
- * slots' timelines. A promotion does so only with its second entry, and looks like a forced restart
- * until then. */
-enum machine_err machine_history_update(struct machine_write *w, uint64_t wall_ms)
-{
-    struct replication_slots *slots = &w->m->repl_slots;
-    struct history_id *id = &slots->history;
-    uint64_t epoch = epoch_of(w->entry.pos.term);
-    uint64_t newest_ms = history_began_ms(id);
-    uint8_t row[HISTORY_ID_BYTES];
-    if (id->began_ms == 0 || (epoch != epoch_of(id->first_term) && have_all_ended(slots)))
-        *id = (struct history_id){ .began_ms = time_after(newest_ms, wall_ms),
-                                   .source_ms = id->began_ms,
-                                   .first_term = w->entry.pos.term,
-                                   .is_promoted = slots->count > 0 && slots->items[0].is_failover };
-    else if (epoch != epoch_of(w->m->state.applied.term))
-        id->forced_ms = time_after(newest_ms, wall_ms);
-    else
-        return MACHINE_OK;
-    history_id_encode(id, row);
-    return machine_row_put(w, MACHINE_TABLE_REPL_SLOTS, slice_of(history_key, sizeof history_key),
-                           slice_of(row, sizeof row));
-}
-
-struct slice replication_slot_command(const struct replication_slot *to, const char *from_timeline,
+struct slice replication_slot_command(const struct replication_slot *to,
                                       uint8_t bytes[REPL_SLOT_COMMAND_BYTES_MAX])
 {
     Holdfastpb__ReplicationSlot move = HOLDFASTPB__REPLICATION_SLOT__INIT;
     move.name = (char *)(uintptr_t)to->name; /* packing does not modify the strings */
-    move.from_timeline = (char *)(uintptr_t)from_timeline;
     move.timeline = (char *)(uintptr_t)to->timeline;
     move.index = to->index;
     move.wall_ms = to->wall_ms;

@@ -5,8 +5,8 @@
  * consumed yet are retained in the log (server/node/replica/flush.c), up to a cap. The slot is
  * replicated, so that the next leader knows where to continue.
  *
- * `timeline` names the history that the consumer writes. A cluster starts a new timeline when it is
- * restored, or when it has lost entries that were already consumed.
+ * `timeline` names the timeline that the consumer writes. A slot is created, and moved to another
+ * timeline, when the cluster adopts a timeline record (succession.h).
  *
  * Thread:   the event loop.
  * Bounds:   REPL_SLOTS_MAX; a command that would create another slot has no effect. */
@@ -17,7 +17,6 @@
 #include <stdint.h>
 
 #include "base/slice.h"
-#include "server/machine/history_id.h"
 
 enum {
     REPL_SLOTS_MAX = 8,
@@ -29,8 +28,7 @@ enum {
 struct replication_slot {
     char name[REPL_SLOT_NAME_BYTES_MAX + 1];
     char timeline[REPL_SLOT_TIMELINE_BYTES_MAX + 1];
-    bool has_ended;      /* this cluster derives from the timeline; a child continues it */
-    bool is_failover;    /* ended by a promotion: the timeline's writer must be fenced */
+    bool has_ended;      /* the timeline belongs to an earlier epoch, so a child continues it */
     uint64_t index;      /* the consumer has all entries up to this one */
     uint64_t wall_ms;    /* when that entry was proposed */
     uint64_t base_index; /* of its newest base backup; 0: none */
@@ -38,7 +36,6 @@ struct replication_slot {
 };
 
 struct replication_slots {
-    struct history_id history; /* that all of their timelines belong to */
     uint32_t count;
     struct replication_slot items[REPL_SLOTS_MAX]; /* sorted by name */
 };
@@ -52,8 +49,8 @@ const struct replication_slot *replication_slot_find(const struct replication_sl
 uint64_t replication_slots_next(const struct replication_slots *slots, const char *const *names,
                                 size_t name_count);
 
-/* Encodes the command that advances a slot from its current timeline, or creates it. */
-struct slice replication_slot_command(const struct replication_slot *to, const char *from_timeline,
+/* Encodes the command that advances a slot within its timeline. */
+struct slice replication_slot_command(const struct replication_slot *to,
                                       uint8_t bytes[REPL_SLOT_COMMAND_BYTES_MAX]);
 
 /* Whether a log entry advances a slot. Such an entry must not trigger archiving, since that would

@@ -1,5 +1,4 @@
-/* Persists the log position that a standby must reach before serving. Each restore, promotion or
- * forced restart begins a new history (history_id.h) in a new epoch, or term range (epoch.h). */
+/* Persists the log position that a standby must reach before serving. */
 #include "server/node/min_point.h"
 
 #include <errno.h>
@@ -19,7 +18,7 @@ enum {
     TERM_AT = 0,
     INDEX_AT = 8,
     HISTORY_AT = 16,
-    CHECK_AT = HISTORY_AT + HISTORY_ID_BYTES,
+    CHECK_AT = HISTORY_AT + LINEAGE_BYTES,
     RECORD_BYTES = CHECK_AT + 8,
 };
 
@@ -28,24 +27,24 @@ static const struct raft_pos unreadable = { .term = UINT64_MAX, .index = UINT64_
 
 struct node_min_point {
     struct node *node;
-    struct history_pos point;
+    struct lineage_pos point;
     uint64_t changes; /* to the point since startup */
     uint64_t durable_changes;
     uint64_t retry_ms;
-    struct history_id entered; /* the applied history, */
-    uint64_t entered_index;    /* and the index where it was first seen; 0: at startup */
+    struct lineage entered; /* the applied history, */
+    uint64_t entered_index; /* and the index where it was first seen; 0: at startup */
     bool is_saving;
     struct io_job save;
-    struct history_pos saving; /* owned by the running job, as are the next two */
+    struct lineage_pos saving; /* owned by the running job, as are the next two */
     uint64_t saving_changes;
     int save_err;
 };
 
-bool min_point_load(struct io *io, int dir_fd, struct history_pos *ret_point)
+bool min_point_load(struct io *io, int dir_fd, struct lineage_pos *ret_point)
 {
     uint8_t record[RECORD_BYTES] = { 0 };
     int64_t got = whole_file_load(io, dir_fd, MIN_POINT_FILE, record, sizeof record);
-    *ret_point = (struct history_pos){ .id = history_id_decode(record + HISTORY_AT),
+    *ret_point = (struct lineage_pos){ .id = lineage_decode(record + HISTORY_AT),
                                        .pos = { .term = get_le64(record + TERM_AT),
                                                 .index = get_le64(record + INDEX_AT) } };
     return got == -ENOENT || (got == sizeof record && get_le64(record + CHECK_AT) ==
@@ -58,7 +57,7 @@ static void save_run(struct io_job *job)
     uint8_t record[RECORD_BYTES];
     put_le64(record + TERM_AT, m->saving.pos.term);
     put_le64(record + INDEX_AT, m->saving.pos.index);
-    history_id_encode(&m->saving.id, record + HISTORY_AT);
+    lineage_encode(&m->saving.id, record + HISTORY_AT);
     put_le64(record + CHECK_AT, checksum(slice_of(record, CHECK_AT), 0));
     m->save_err = whole_file_replace(m->node->io, m->node->dir_fd, MIN_POINT_FILE,
                                      MIN_POINT_FILE ".new", slice_of(record, sizeof record));
@@ -78,10 +77,9 @@ static void save_done(struct io_job *job)
     work_end(&m->node->work, WORK_JOB);
 }
 
-struct history_pos node_history_applied(const struct node *node)
+struct lineage_pos node_lineage_applied(const struct node *node)
 {
-    return (struct history_pos){ node_repl_slots(node)->history,
-                                 node_machine_state(node)->applied };
+    return (struct lineage_pos){ *node_lineage(node), node_machine_state(node)->applied };
 }
 
 /* The point is invalidated or unreadable, so the standby cannot serve clients in any history. */
@@ -93,14 +91,14 @@ static bool is_invalid(const struct node_min_point *m)
 void node_min_point_begin(struct node *node)
 {
     struct node_min_point *m = node->min_point;
-    const struct history_pos applied = node_history_applied(node);
+    const struct lineage_pos applied = node_lineage_applied(node);
     if (node->options.start.kind == START_FORK)
         return;
     m->entered = applied.id;
     if (!min_point_load(node->io, node->dir_fd, &m->point)) {
         LOG_ERRORF("cannot read the file \"" MIN_POINT_FILE
                    "\": as a standby, this node will not serve clients");
-        m->point = (struct history_pos){ .id = applied.id, .pos = unreadable };
+        m->point = (struct lineage_pos){ .id = applied.id, .pos = unreadable };
     }
     if (node_is_read_only(node))
         node_min_point_raise_to(node, &applied);
@@ -108,11 +106,11 @@ void node_min_point_begin(struct node *node)
 
 /* The log may have entered a later history since the last turn. Entries are received before they
  * are applied, so the point's position may already belong to that history. */
-static struct history_pos current_point(const struct node *node)
+static struct lineage_pos current_point(const struct node *node)
 {
-    const struct history_pos point = node->min_point->point;
-    struct history_pos now = node_history_applied(node);
-    if (history_compare(&now.id, &point.id) != HISTORY_LATER)
+    const struct lineage_pos point = node->min_point->point;
+    struct lineage_pos now = node_lineage_applied(node);
+    if (lineage_compare(&now.id, &point.id) != LINEAGE_LATER)
         return point;
     if (epoch_of(point.pos.term) == epoch_of(now.pos.term) && position_is_newer(point.pos, now.pos))
         now.pos = point.pos;
@@ -128,25 +126,36 @@ bool node_min_point_is_reached(const struct node *node)
 {
     if (node->options.start.kind != START_STANDBY)
         return true;
-    const struct history_pos applied = node_history_applied(node), point = current_point(node);
+    const struct lineage_pos applied = node_lineage_applied(node), point = current_point(node);
     return !is_invalid(node->min_point) &&
-           history_compare(&applied.id, &point.id) == HISTORY_SAME &&
-           !history_pos_is_later(&point, &applied);
+           lineage_compare(&applied.id, &point.id) == LINEAGE_SAME &&
+           !lineage_pos_is_later(&point, &applied);
 }
 
-struct history_pos node_history_required(const struct node *node)
+struct lineage_pos node_lineage_required(const struct node *node)
 {
-    const struct history_pos applied = node_history_applied(node);
-    return history_pos_is_later(&applied, &node->min_point->point) ? applied
+    const struct lineage_pos applied = node_lineage_applied(node);
+    return lineage_pos_is_later(&applied, &node->min_point->point) ? applied
                                                                    : node->min_point->point;
 }
 
-void node_min_point_raise_to(struct node *node, const struct history_pos *point)
+void node_min_point_raise_to(struct node *node, const struct lineage_pos *point)
 {
     struct node_min_point *m = node->min_point;
-    if (is_invalid(m) || !history_pos_is_later(point, &m->point))
+    if (is_invalid(m) || !lineage_pos_is_later(point, &m->point))
         return;
     m->point = *point;
+    m->changes++;
+}
+
+/* An epoch gets its timeline number only after it has begun. Without that number, an abandoned
+ * epoch that was recorded earlier would seem later. */
+static void timeline_raise(struct node_min_point *m, const struct lineage *applied)
+{
+    if (lineage_compare(applied, &m->point.id) != LINEAGE_SAME ||
+        applied->timeline <= m->point.id.timeline)
+        return;
+    m->point.id = *applied;
     m->changes++;
 }
 
@@ -154,30 +163,27 @@ void node_min_point_raise_to(struct node *node, const struct history_pos *point)
  * Those are ignored, because the new history may never reach their positions. */
 void node_min_point_raise(struct node *node, struct raft_pos pos)
 {
-    const struct history_pos point = node->min_point->point;
-    const struct history_pos applied = node_history_applied(node);
-    if (history_compare(&point.id, &applied.id) == HISTORY_LATER &&
+    const struct lineage_pos point = node->min_point->point;
+    const struct lineage_pos applied = node_lineage_applied(node);
+    if (lineage_compare(&point.id, &applied.id) == LINEAGE_LATER &&
         (epoch_of(pos.term) != epoch_of(point.pos.term) ||
          epoch_of(pos.term) == epoch_of(applied.pos.term)))
         return;
-    node_min_point_raise_to(node, &(struct history_pos){ point.id, pos });
+    node_min_point_raise_to(node, &(struct lineage_pos){ point.id, pos });
 }
 
 /* Returns the history and the last position received. Only the history comes from the minimum
  * recovery point, because the standby may need an older base backup to reach that position.
  *
- * After a crash, the log may extend past a promotion that has not been applied. It may also extend
- * past a restore, but terms cannot distinguish that from a second restore to the same point. */
-struct history_pos node_history_received(const struct node *node)
+ * After a crash, the log may extend into an epoch that has not been applied. */
+struct lineage_pos node_lineage_received(const struct node *node)
 {
-    const struct history_pos applied = node_history_applied(node);
-    const struct history_id floor = node_history_required(node).id;
+    const struct lineage_pos applied = node_lineage_applied(node);
+    const struct lineage floor = node_lineage_required(node).id;
     const struct raft_pos last = raft_last_pos(node->raft);
-    bool has_entered = floor.is_promoted && epoch_of(last.term) == epoch_of(floor.first_term) &&
-                       epoch_of(last.term) != epoch_of(applied.pos.term);
-    if (has_entered || history_compare(&floor, &applied.id) == HISTORY_SAME)
-        return (struct history_pos){ floor, last };
-    return (struct history_pos){ .id = floor };
+    if (epoch_of(last.term) == floor.epoch || lineage_compare(&floor, &applied.id) == LINEAGE_SAME)
+        return (struct lineage_pos){ floor, last };
+    return (struct lineage_pos){ .id = floor };
 }
 
 bool node_min_point_is_durable(const struct node *node)
@@ -187,7 +193,7 @@ bool node_min_point_is_durable(const struct node *node)
 
 void node_min_point_invalidate(struct node *node)
 {
-    node_min_point_raise_to(node, &(struct history_pos){ node->min_point->point.id, invalidated });
+    node_min_point_raise_to(node, &(struct lineage_pos){ node->min_point->point.id, invalidated });
     node_want_turn(node);
 }
 
@@ -202,9 +208,10 @@ static void min_point_on_turn(struct node *node)
 {
     struct node_min_point *m = node->min_point;
     if (node->options.start.kind == START_STANDBY) {
-        const struct history_pos point = current_point(node), applied = node_history_applied(node);
+        const struct lineage_pos point = current_point(node), applied = node_lineage_applied(node);
         node_min_point_raise_to(node, &point);
-        if (history_compare(&applied.id, &m->entered) != HISTORY_SAME) {
+        timeline_raise(m, &applied.id);
+        if (lineage_compare(&applied.id, &m->entered) != LINEAGE_SAME) {
             m->entered = applied.id;
             m->entered_index = applied.pos.index;
         }

@@ -4,7 +4,7 @@
  * A standby's sources can be rolled back: deleting the newest files of a repository leaves a valid,
  * signed, but outdated history. The standby therefore records each history that it enters, and the
  * last change to users or roles that it has received. A demoted member records the start of the
- * history that superseded it. The point only moves forward in the order defined by history_id.h, is
+ * history that superseded it. The point only moves forward in the order defined by lineage.h, is
  * made durable before any role change, and outlives the data directory
  * (server/daemon/standby_data.h). Members keep it but are not bound by it; for forks it is zero.
  *
@@ -23,7 +23,7 @@ extern const struct node_module node_min_point_module;
 
 /* Reads the file from a data directory that is not in use. A missing file yields zero. Returns
  * false if it is unreadable. Blocks. */
-bool min_point_load(struct io *io, int dir_fd, struct history_pos *ret_point) MUST_USE;
+bool min_point_load(struct io *io, int dir_fd, struct lineage_pos *ret_point) MUST_USE;
 
 /* Call once, after recovery. */
 void node_min_point_begin(struct node *node);
@@ -31,20 +31,20 @@ void node_min_point_begin(struct node *node);
 struct raft_pos node_min_point(const struct node *node);
 bool node_min_point_is_reached(const struct node *node);
 
-struct history_pos node_history_applied(const struct node *node);
+struct lineage_pos node_lineage_applied(const struct node *node);
 
 /* Returns the position to compare other histories with: the applied state or the minimum recovery
  * point, whichever is later. */
-struct history_pos node_history_required(const struct node *node);
+struct lineage_pos node_lineage_required(const struct node *node);
 
 /* Returns the position that a new copy must be later than: the floor's history, as far as the log
  * has it. */
-struct history_pos node_history_received(const struct node *node);
+struct lineage_pos node_lineage_received(const struct node *node);
 
 /* Both ignore a position that is not later. `pos` refers to an entry for this node's log. The file
  * is written in the background. */
 void node_min_point_raise(struct node *node, struct raft_pos pos);
-void node_min_point_raise_to(struct node *node, const struct history_pos *point);
+void node_min_point_raise_to(struct node *node, const struct lineage_pos *point);
 bool node_min_point_is_durable(const struct node *node);
 
 /* For a standby whose state has diverged from the cluster's. Raises the point beyond any log, so

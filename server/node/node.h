@@ -222,10 +222,6 @@ bool node_log_read(struct node *node, struct node_log_read *read);
 /* Returns 0 if the entry is no longer in the log. */
 uint64_t node_log_term(const struct node *node, uint64_t index);
 
-/* Returns the last entry that this cluster inherited from its predecessor (server/members/epoch.h).
- * Returns `index` if that entry is the cluster's own, or if the log does not show it. */
-uint64_t node_log_branch_point(const struct node *node, uint64_t index);
-
 /* The state just after an entry. It is kept only for the newest entries; node_digest_at returns
  * false for older ones. */
 struct node_digest {
@@ -236,6 +232,14 @@ bool node_digest_at(const struct node *node, uint64_t index, struct node_digest 
 
 /* Whether this member is the leader and has applied everything committed before its term. */
 bool node_leads(const struct node *node);
+
+/* Makes this member a follower in `term`, if that is higher, so that the cluster begins an epoch.
+ */
+void node_raise_term(struct node *node, uint64_t term);
+
+/* On the leader, appends a revision bump, which is never forwarded to another leader. Returns false
+ * if the log has no capacity for it. */
+bool node_bump_revision(struct node *node, uint64_t by) MUST_USE;
 
 struct kv *node_kv(struct node *node);
 /* Returns the duration of the slowest journal write that was in progress at any time after since_us
@@ -255,6 +259,8 @@ bool node_has_corrupt_alarm(const struct node *node);
 uint64_t node_used_bytes(const struct node *node);
 const struct machine_alarms *node_alarms(const struct node *node);
 const struct replication_slots *node_repl_slots(const struct node *node);
+const struct succession *node_succession(const struct node *node);
+const struct lineage *node_lineage(const struct node *node);
 const struct membership *node_membership(const struct node *node); /* as applied */
 
 /* Stops the node after a failed read from `kv` (NULL for the current store). If a snapshot has

@@ -1,4 +1,6 @@
 /* The node's interface for services: writes, reads and status (node.h). */
+#include "server/node/replica/core.h"
+#include "server/node/replica/propose.h"
 #include "server/node/replica/state.h"
 
 void node_submit(struct node *node, struct request *request)
@@ -75,6 +77,28 @@ struct keyspace *node_keyspace(const struct node *node)
 const struct machine_alarms *node_alarms(const struct node *node)
 {
     return machine_alarms(node->machine);
+}
+
+const struct succession *node_succession(const struct node *node)
+{
+    return machine_succession(node->machine);
+}
+
+const struct lineage *node_lineage(const struct node *node)
+{
+    return &node_succession(node)->lineage;
+}
+
+void node_raise_term(struct node *node, uint64_t term)
+{
+    node_step(node, &(struct raft_event){ .type = RAFT_EV_RAISE_TERM, .term = term });
+    node_want_turn(node);
+}
+
+bool node_bump_revision(struct node *node, uint64_t by)
+{
+    node_want_turn(node);
+    return node_propose_bump(node, by, false);
 }
 
 const struct replication_slots *node_repl_slots(const struct node *node)

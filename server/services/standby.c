@@ -48,8 +48,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
                                                          .without_archive = r->without_archive,
                                                          .instead_of = r->instead_of,
                                                          .caller = caller_identity(call) });
-        if (r->checks_claim)
-            standby_check_claim(api->options.standby, r->instead_of);
+        if (r->is_dry_run)
+            standby_check_promotion(api->options.standby, r->instead_of);
         response.is_cancelled = r->cancels && standby_cancel_promotion(api->options.standby);
         struct standby_status status = standby_status(api->options.standby);
         response.is_standby = true;

@@ -17,8 +17,8 @@ static void initial_member_parse(const char *text, struct role *role)
     struct promotion_point *p = &role->point;
     char sign, data;
     int size;
-    if (sscanf(text, "founds %c%" SCNu64 " %c %" SCNx64 " %" SCNx64 " %" SCNx64 "%n", &sign,
-               &role->first_term, &data, &p->pos.term, &p->pos.index, &p->timeline, &size) != 6)
+    if (sscanf(text, "founds %c%" SCNu64 " %c %" SCNx64 " %" SCNx64 "%n", &sign, &role->first_term,
+               &data, &p->pos.term, &p->pos.index, &size) != 5)
         return;
     role->kind = ROLE_INITIAL_MEMBER;
     role->bumps = sign == '+';
@@ -33,9 +33,8 @@ static void initial_member_format(const struct role *role, char text[TEXT_BYTES_
 {
     const struct promotion_point *p = &role->point;
     struct buffer b = buffer_text(text, TEXT_BYTES_MAX);
-    buffer_add_format(&b, "founds %c%" PRIu64 " %c %" PRIx64 " %" PRIx64 " %" PRIx64,
-                      role->bumps ? '+' : '=', role->first_term, role->discards ? 'd' : 'k',
-                      p->pos.term, p->pos.index, p->timeline);
+    buffer_add_format(&b, "founds %c%" PRIu64 " %c %" PRIx64 " %" PRIx64, role->bumps ? '+' : '=',
+                      role->first_term, role->discards ? 'd' : 'k', p->pos.term, p->pos.index);
     for (uint32_t i = 0; i < p->hash_count; i++)
         buffer_add_format(&b, " %" PRIx64, p->hashes[i]);
     buffer_add_text(&b, "\n");

@@ -4,7 +4,7 @@
  * the identity to match (server/node/open.c). A crash leaves either the old role or the new one.
  *   (none)            a member
  *   follows           a standby
- *   founds +1000000 k TERM INDEX TIMELINE HASH...
+ *   founds +1000000 k TERM INDEX HASH...
  *                     an initial member of a promoted cluster that starts at the given term.
  *                     "+" bumps the revision; "k" keeps the data, "d" has yet to set it aside.
  *                     The rest is the promotion point, in hexadecimal.

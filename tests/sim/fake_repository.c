@@ -482,7 +482,11 @@ static size_t count_of(const struct fake_repository *v, const char *name)
 
 size_t fake_repository_timelines(const struct fake_repository *v)
 {
-    return count_of(v, "/timeline");
+    size_t count = 0;
+    uint32_t number;
+    for (size_t i = 0; i < v->count; i++)
+        count += path_parse_record(v->objects[i].name, &number);
+    return count;
 }
 
 size_t fake_repository_bases(const struct fake_repository *v)

@@ -376,7 +376,7 @@ static void test_another_state(struct scenario_run *s)
                         node_machine_state(node)->applied.term < node_min_point(node).term &&
                             !node_auth_is_known(node),
                         "%s replicates or serves clients", scenario_host(s, i)->name);
-        scenario_expect(s, node_history_required(node).id.is_promoted,
+        scenario_expect(s, node_lineage_required(node).id.epoch > 0,
                         "%s did not record its successor's history", scenario_host(s, i)->name);
         scenario_expect(s, node_min_point_is_invalidated(node) && node_min_point_is_durable(node),
                         "%s would forget its divergence on restart", scenario_host(s, i)->name);

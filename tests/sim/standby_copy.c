@@ -7,7 +7,6 @@
 #include "storage/disk/identity.h"
 #include "storage/disk/keyring.h"
 #include "storage/disk/role.h"
-#include "storage/disk/timeline_file.h"
 #include "storage/journal/journal.h"
 #include "tests/sim/fake_repository.h"
 
@@ -110,7 +109,7 @@ static bool directory_make(struct copy *c)
     journal_make(c);
     c->identity.cluster_id = c->base.timeline.cluster_id;
     ASSERT(identity_save(c->io, c->dir_fd, &c->identity) == IDENTITY_OK);
-    ASSERT(timeline_file_save(c->io, c->dir_fd, timeline_id_text(&c->base.timeline).text) == 0);
+
     ASSERT(role_save_at(c->io, c->dir_fd, &role) == 0);
     return true;
 }

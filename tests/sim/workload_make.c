@@ -125,7 +125,7 @@ static bool add_compare(struct workload *w, enum check_target target, uint32_t k
     const struct check_compare c = {
         .target = target, .relation = CHECK_EQUAL, .key = key, .operand = operand
     };
-    return check_history_compare(&w->history, &c);
+    return check_lineage_compare(&w->history, &c);
 }
 
 static uint32_t a_register(struct workload_process *p)
@@ -161,7 +161,7 @@ static bool make_compare(struct workload_process *p)
     c.operand += c.target == CHECK_MOD      ? known->mod_revision
                  : c.target == CHECK_CREATE ? known->create_revision
                                             : known->version;
-    return check_history_compare(&w->history, &c) &&
+    return check_lineage_compare(&w->history, &c) &&
            add_put(w, true, key, register_value(w), one_in(p, 4)) &&
            add_get(w, false, key, key + 1, 0);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/entry.h"
+#include "server/backup/format/timelines.h"
 #include "storage/snapshot/format.h"
 #include "tests/support/loop_fixture.h"
 
@@ -23,8 +24,6 @@ void archive_rig_begin(struct archive_rig *rig)
 {
     char url[128];
     struct error error;
-    uint8_t *bytes;
-    size_t size;
     *rig = (struct archive_rig){ .root = "/tmp/holdfast-archive-XXXXXX" };
     cr_assert_not_null(mkdtemp(rig->root));
     snprintf(url, sizeof url, "file://%s", rig->root);
@@ -32,22 +31,21 @@ void archive_rig_begin(struct archive_rig *rig)
     cr_assert_eq(repository_open(&rig->handles[1], url, &error), REPOSITORY_OK);
     rig->handles[0] = rig->repository;
     rig->worker_pool = (struct worker_pool){ loop_fixture_open(NULL), rig->handles, 2 };
-    const struct timeline_record timeline = timeline_begin(0xabc, "", 1000, 7);
-    rig->timeline = timeline.id;
-    cr_assert(timeline_pack(NULL, &timeline, &bytes, &size));
-    put(rig, path_timeline_object(&rig->timeline), bytes, size);
+    archive_rig_fork(rig, (struct timeline_record){ .began_ms = 1000 });
 }
 
 void archive_rig_fork(struct archive_rig *rig, struct timeline_record timeline)
 {
-    uint8_t *bytes;
-    size_t size;
-    timeline.parent = timeline_id_text(&rig->timeline);
-    timeline.id =
-        timeline_begin(rig->timeline.cluster_id, timeline.parent.text, timeline.began_ms, 0).id;
+    struct timeline_head head;
+    struct error error;
+    timeline.id.cluster_id = ARCHIVE_RIG_CLUSTER;
+    timeline.history = ARCHIVE_RIG_HISTORY;
+    if (rig->timeline.name[0] != '\0')
+        timeline.parent = timeline_id_text(&rig->timeline);
     timeline.begin_index = timeline.parent_index;
-    cr_assert(timeline_pack(NULL, &timeline, &bytes, &size));
-    put(rig, path_timeline_object(&timeline.id), bytes, size);
+    cr_assert(timelines_head(rig->repository, ARCHIVE_RIG_CLUSTER, &head, &error));
+    timeline_name(&timeline, timelines_next(&head, 0), 7);
+    cr_assert(timelines_append(rig->repository, &timeline, &error), "%s", error.message);
     rig->timeline = timeline.id;
     rig->index = timeline.parent_index;
     rig->checksum = 0;

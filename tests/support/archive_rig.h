@@ -7,6 +7,8 @@
 #include "server/backup/format/catalog.h"
 #include "server/backup/restore/worker_pool.h"
 
+enum { ARCHIVE_RIG_CLUSTER = 0xabc, ARCHIVE_RIG_HISTORY = 0xdef };
+
 struct archive_rig {
     char root[64];
     struct repository *repository;
@@ -23,8 +25,8 @@ struct archive_rig {
 void archive_rig_begin(struct archive_rig *rig);
 void archive_rig_end(struct archive_rig *rig);
 
-/* Starts a new timeline that forks from the current one after parent_index. Its ID is derived from
- * began_ms. Fills in the ID, the parent and begin_index. */
+/* Appends a timeline that forks from rig->timeline after parent_index. Fills in its name, number,
+ * history, parent and begin_index. */
 void archive_rig_fork(struct archive_rig *rig, struct timeline_record timeline);
 
 /* Appends a segment of `entries` entries, timestamped wall_ms. Entry i creates revision i. */

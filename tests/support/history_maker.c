@@ -84,7 +84,7 @@ size_t history_maker_cas(struct history_maker *m, uint32_t process, uint32_t key
     const struct check_compare c = {
         .target = CHECK_MOD, .relation = CHECK_EQUAL, .key = key, .operand = mod
     };
-    cr_assert(check_history_compare(&m->history, &c));
+    cr_assert(check_lineage_compare(&m->history, &c));
     step(m, true, CHECK_PUT, key, key + 1, text);
     step(m, false, CHECK_GET, key, key + 1, NULL);
     return op;

@@ -111,7 +111,7 @@ static struct check_op *last_op(struct check_history *h)
     return &h->ops[h->op_count - 1];
 }
 
-bool check_history_compare(struct check_history *h, const struct check_compare *compare)
+bool check_lineage_compare(struct check_history *h, const struct check_compare *compare)
 {
     ASSERT(compare->key < h->key_count);
     if (!ARRAY_RESERVE(h->compares, h->compare_capacity, h->compare_count + 1))

@@ -119,7 +119,7 @@ struct slice check_history_bytes(const struct check_history *h, uint32_t value);
 /* Starts an operation. Steps and compares added until the next call belong to it, and must be added
  * one branch at a time. Returns NULL if ops_max is reached or memory runs out. */
 struct check_op *check_history_invoke(struct check_history *h, uint64_t now_ns);
-bool check_history_compare(struct check_history *h, const struct check_compare *compare);
+bool check_lineage_compare(struct check_history *h, const struct check_compare *compare);
 bool check_history_step(struct check_history *h, bool branch, const struct check_step *step);
 
 /* Completes ops[i]. The key-value pairs of its response are added afterwards, one step at a

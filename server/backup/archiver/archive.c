@@ -13,6 +13,12 @@ const struct replication_slot *archive_slot(const struct archive *a)
     return replication_slot_find(node_repl_slots(a->options.node), a->options.slot);
 }
 
+uint64_t archive_leader_term(const struct archive *a)
+{
+    const struct node_status status = node_status(a->options.node);
+    return node_leads(a->options.node) && !status.new_cluster_due ? status.raft.term : 0;
+}
+
 /* ---- the slot ---- */
 
 static void on_slot_moved(struct request *request)
@@ -25,22 +31,18 @@ bool archive_slot_lags(const struct archive *a)
 {
     const struct replication_slot *slot = archive_slot(a);
     const struct replication_slot *wanted = &a->wanted;
-    if (wanted->timeline[0] == '\0')
-        return false;
-    return !slot || strcmp(slot->timeline, wanted->timeline) != 0 || slot->index < wanted->index ||
-           slot->base_index < wanted->base_index;
+    return slot && !slot->has_ended && strcmp(slot->timeline, wanted->timeline) == 0 &&
+           (slot->index < wanted->index || slot->base_index < wanted->base_index);
 }
 
 static void slot_turn(struct archive *a)
 {
-    const struct replication_slot *slot = archive_slot(a);
     bool is_due = archive_slot_lags(a) || (a->slot_needs_entry && a->wanted.timeline[0] != '\0');
     if (a->slot_in_flight || !is_due || !node_leads(a->options.node))
         return;
     a->slot_needs_entry = false;
     a->slot_request = (struct request){ .done = on_slot_moved };
-    a->slot_request.command =
-        replication_slot_command(&a->wanted, slot ? slot->timeline : "", a->slot_command);
+    a->slot_request.command = replication_slot_command(&a->wanted, a->slot_command);
     a->slot_in_flight = true;
     node_submit(a->options.node, &a->slot_request);
 }
@@ -50,7 +52,9 @@ static void slot_turn(struct archive *a)
 static void on_repository_job_end(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
-    const char *what = job == &a->ship.job ? "the log" : "a base backup";
+    const char *what = job == &a->ship.job     ? "the log"
+                       : job == &a->upload.job ? "a base backup"
+                                               : "the timeline records";
     if (a->is_stopped) {
         archive_on_job_end(a);
     } else if (!ok) {
@@ -86,6 +90,7 @@ struct archive *archive_open(const struct archive_options *options)
         return NULL;
     a->options = *options;
     a->opened_ms = options->io->ops->wall_ms(options->io);
+    chain_init(a);
     ship_init(a);
     upload_init(a);
     return a;
@@ -97,6 +102,7 @@ void archive_turn_end(struct archive *a)
         return;
     uint64_t now_ms = io_now_ms(a->options.io);
     a->wake_ms = UINT64_MAX;
+    chain_turn(a, now_ms);
     ship_turn(a, now_ms);
     upload_turn(a, now_ms);
     slot_turn(a);
@@ -106,18 +112,21 @@ void archive_turn_end(struct archive *a)
 void archive_stop(struct archive *a)
 {
     a->is_stopped = true;
+    chain_stop(a);
     ship_stop(a);
     upload_stop(a);
 }
 
 bool archive_is_idle(const struct archive *a)
 {
-    return !a->ship.job.is_running && !a->upload.job.is_running && !a->upload.is_reading;
+    return !a->chain.job.is_running && !a->ship.job.is_running && !a->upload.job.is_running &&
+           !a->upload.is_reading;
 }
 
 void archive_free(struct archive *a)
 {
     ASSERT(a->is_stopped && archive_is_idle(a));
+    chain_close(a);
     ship_close(a);
     upload_close(a);
     free(a);
@@ -178,7 +187,7 @@ struct archive_status archive_status(const struct archive *a)
     status.behind_ms = now_ms > since_ms ? now_ms - since_ms : 0;
     if (a->ship.step == SHIP_RUN && a->verified_ms > 0 && now_ms > a->verified_ms)
         status.verification_age_ms = now_ms - a->verified_ms;
-    status.fence_error = a->ship.fence.last_error.message;
+    status.fence_error = a->chain.health.last_error.message;
     status.failing_fence_checks = status.fence_error[0] != '\0';
     status.seen_ms = a->ship.observed.until_ms;
     status.has_alarm = a->ship.step != SHIP_IDLE && a->ship.observed.has_alarm;
@@ -188,5 +197,7 @@ struct archive_status archive_status(const struct archive *a)
         status.last_error = a->ship.job.last_error.message;
     else if (error_is_set(&a->upload.job.last_error))
         status.last_error = a->upload.job.last_error.message;
+    else if (a->ship.step != SHIP_RUN)
+        status.last_error = status.fence_error;
     return status;
 }

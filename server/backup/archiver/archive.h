@@ -2,7 +2,8 @@
  *
  * The leader ships committed entries in segments of one second or 1 MiB (ship.c), and periodically
  * uploads a base backup (upload.c). A replication slot (server/machine/slot.h) records how much
- * of the log the repository has, and members retain the rest. Clients never wait for the archive.
+ * of the log the repository has, and members retain the rest. The leader also appends
+ * timeline records and fences a superseded cluster (chain.h). Clients never wait for an upload.
  *
  * Owner:    the daemon.
  * Lifetime: archive_open; archive_stop before the node closes; archive_free afterwards.
@@ -26,10 +27,13 @@ struct archive_options {
     struct node *node;
     const char *url;                /* borrowed */
     const char *slot;               /* name of the replication slot; borrowed */
-    uint32_t position;              /* among the cluster's archives, from 0 */
+    const struct archive *first;    /* of the first repository, which decides; NULL: this one */
     const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
     uint64_t base_interval_ms;      /* between base backups */
-    bool begins_timeline;           /* the original cluster may still write the current one */
+    uint32_t heartbeat_timeout_ms;  /* server/backup/format/heartbeat.h */
+    bool has_lease;                 /* clients wait while heartbeats fail */
+    uint32_t supersedes;            /* a timeline that a new epoch may supersede; 0: none */
+    uint64_t start_over;            /* likewise, a history */
     archive_open_fn *open;          /* repository_open, or the simulator's */
 };
 

@@ -58,7 +58,7 @@ struct archives *archives_open(const struct archive_options *options, const char
     for (size_t i = 0; all && i < count; i++) {
         struct archive_options own = *options;
         own.url = urls[i];
-        own.position = (uint32_t)i;
+        own.first = all->items[0];
         own.slot = archives_slots[i];
         all->items[i] = archive_open(&own);
         if (all->items[i]) {

@@ -1,5 +1,5 @@
-/* fence_check.h: tracks whether the leader's checks for a promotion succeed in time. While they do
- * not, a superseded cluster keeps accepting writes, so the operator has to know.
+/* fence_check.h: tracks whether the leader's checks of the timeline records succeed in time. While
+ * they do not, a superseded cluster keeps accepting writes, so the operator has to know.
  *
  * Owner:    the archive (embedded).
  * Thread:   the loop's. */
@@ -9,7 +9,6 @@
 #include "base/error.h"
 #include "server/backup/format/fetch.h"
 
-/* The result arrives with the job that also uploads a segment, so this allows for a slow upload. */
 enum { FENCE_CHECK_GRACE_MS = 15000 };
 
 struct fence_check {

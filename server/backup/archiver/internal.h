@@ -1,12 +1,12 @@
-/* internal.h: the state shared by log shipping (ship.c) and base backups (upload.c). */
+/* internal.h: the state shared by the timeline chain (chain.c), log shipping (ship.c) and base
+ * backups (upload.c). */
 #ifndef SERVER_BACKUP_ARCHIVER_INTERNAL_H
 #define SERVER_BACKUP_ARCHIVER_INTERNAL_H
 
 #include "base/buffer.h"
 #include "base/error.h"
 #include "server/backup/archiver/anomaly.h"
-#include "server/backup/archiver/claim.h"
-#include "server/backup/archiver/fence_check.h"
+#include "server/backup/archiver/chain.h"
 #include "server/backup/archiver/repository_job.h"
 #include "server/node/log_reader.h"
 
@@ -14,7 +14,6 @@ enum {
     ARCHIVE_SEGMENT_MS = 1000,
     ARCHIVE_IDLE_MS = 12000, /* longer than the usual pause between an application's writes */
     ARCHIVE_SCAN_MS = 60000, /* between scans of the repository */
-    ARCHIVE_CLAIM_MS = 3000, /* between checks for a promotion claim while shipping */
     ARCHIVE_SEGMENT_BYTES = 1 << 20,
     ARCHIVE_SEGMENT_BYTES_MAX = 4 << 20, /* larger segments catch up faster after a backlog */
 };
@@ -23,27 +22,21 @@ enum {
 
 enum upload_step {
     UPLOAD_IDLE,
-    UPLOAD_EXPORT,   /* waiting for a snapshot of this member */
-    UPLOAD_TIMELINE, /* storing the timeline record */
-    UPLOAD_READ,     /* reading chunks until they fill a file */
-    UPLOAD_FILE,     /* uploading the file */
-    UPLOAD_END,      /* uploading the manifest */
+    UPLOAD_EXPORT, /* waiting for a snapshot of this member */
+    UPLOAD_READ,   /* reading chunks until they fill a file */
+    UPLOAD_FILE,   /* uploading the file */
+    UPLOAD_END,    /* uploading the manifest */
 };
 
 struct upload {
     struct repository_job job;
     enum upload_step step;
     bool is_cancelled; /* no longer needed: it stops at the next step */
-    struct timeline_record timeline;
-    bool begins_timeline;
-    bool is_superseded; /* the timeline was not started, because this cluster is fenced */
+    struct timeline_id timeline;
     bool is_name_taken; /* by an object that this upload did not write */
     uint8_t *object;    /* packed, and not yet known to be stored; owned */
     size_t object_bytes;
-    struct claim claim; /* this cluster's, after a promotion */
-    bool has_next;      /* another upload is queued, for next_timeline */
-    struct timeline_record next_timeline;
-    bool next_begins_timeline;
+    bool has_next; /* another upload is queued */
     struct base base;
     struct node_export export;
     struct snapshot_read read;
@@ -67,6 +60,7 @@ enum ship_step {
     SHIP_IDLE,    /* this member is not the leader */
     SHIP_SCAN,    /* scanning the repository for the end of the timeline */
     SHIP_BEGIN,   /* waiting for the snapshot after which the log resumes */
+    SHIP_FORK,    /* waiting for a new timeline (chain.h) */
     SHIP_RUN,     /* uploading segments */
     SHIP_COMPARE, /* comparing another writer's segment with the log */
 };
@@ -82,17 +76,13 @@ struct scan_target {
 struct scan_result {
     bool has_timeline; /* it exists and can be continued; otherwise see `why` */
     struct error why;
-    struct history_id history; /* from the timeline record */
-    struct segment last;       /* the newest segment up to the slot, or the timeline's start */
-    bool is_complete;          /* no segment has been lost since the last scan */
-    bool has_base;             /* a base backup at least as recent as the slot's */
-    struct base base;          /* the newest base backup, if has_base */
-    uint64_t verified_ms;      /* time of the last verification, or the timeline's start */
-    bool is_superseded;        /* valid even if the job has failed */
-    bool is_checked;           /* likewise: the fence check has completed */
-    bool is_alarm_read;        /* the anomaly alarms could be read */
+    struct segment last;  /* the newest segment up to the slot, or the timeline's start */
+    bool is_complete;     /* no segment has been lost since the last scan */
+    bool has_base;        /* a base backup at least as recent as the slot's */
+    struct base base;     /* the newest base backup, if has_base */
+    uint64_t verified_ms; /* time of the last verification, or the timeline's start */
+    bool is_alarm_read;   /* the anomaly alarms could be read */
     struct anomaly_alarm alarm;
-    struct error why_not_current; /* unset: readers choose this timeline */
 };
 
 /* What this leader has observed in the repository. Unlike scan_result, jobs never write it. */
@@ -124,11 +114,7 @@ struct ship {
     struct scan_target expected;
     struct scan_result found;
     struct observed_state observed;
-    struct fence_check fence;
     uint64_t scan_ms;         /* time of the next scan */
-    uint64_t claim_ms;        /* time of the next check for a claim */
-    bool checks_claim;        /* the running segment job also checks for a claim */
-    uint64_t resume_ms;       /* earliest next scan while fenced and unable to continue */
     struct segment previous;  /* the last segment known to be ours; last.index 0: none */
     struct segment segment;   /* being uploaded */
     bool is_slot_only;        /* `segment` has only slot updates */
@@ -149,6 +135,7 @@ struct ship {
 struct archive {
     struct archive_options options;
     struct archive_counters counters;
+    struct chain chain;
     struct ship ship;
     struct upload upload;
     /* The slot's target value. The replicated slot catches up as its commands commit. */
@@ -158,11 +145,8 @@ struct archive {
     bool slot_in_flight;
     bool slot_needs_entry; /* write it even if it is up to date, to advance the log */
     uint64_t opened_ms;    /* wall clock */
-    struct request moved_request;
-    uint8_t moved_command[MACHINE_ALARM_COMMAND_BYTES_MAX];
-    bool is_fencing;
-    uint64_t verified_ms; /* time of the last verification, or the timeline's start */
-    uint64_t wake_ms;     /* when the next turn is needed */
+    uint64_t verified_ms;  /* time of the last verification, or the timeline's start */
+    uint64_t wake_ms;      /* when the next turn is needed */
     bool is_stopped;
 };
 
@@ -180,22 +164,21 @@ static inline struct archive *archive_of(const struct repository_job *job)
 /* Returns the current slot, or NULL if there is none yet. */
 const struct replication_slot *archive_slot(const struct archive *a);
 
+/* Returns this member's term if it leads a cluster that has formed, or else 0. */
+uint64_t archive_leader_term(const struct archive *a);
+
 /* Whether the slot has yet to reach `wanted`. */
 bool archive_slot_lags(const struct archive *a);
 
 void ship_init(struct archive *a);
 void ship_turn(struct archive *a, uint64_t now_ms);
-/* Raises the MOVED alarm: this cluster is superseded, and refuses writes from now on. */
-void ship_raise_moved(struct archive *a);
 void ship_stop(struct archive *a);
 void ship_close(struct archive *a);
 
 void upload_init(struct archive *a);
-/* Queues a base backup of the timeline, and cancels a running one of another timeline. If
- * `begins_timeline` is set, the timeline record is stored first. */
-void upload_begin(struct archive *a, const struct timeline_record *timeline, bool begins_timeline);
-/* Whether the snapshot is taken and the timeline exists, so that shipping can resume after
- * base.pos. */
+/* Queues a base backup of the timeline that is being shipped. */
+void upload_begin(struct archive *a);
+/* Whether the snapshot is taken, so that shipping can resume after base.pos. */
 bool upload_has_position(const struct upload *u);
 bool upload_is_over(const struct upload *u);
 void upload_turn(struct archive *a, uint64_t now_ms);

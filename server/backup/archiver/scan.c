@@ -1,7 +1,6 @@
 /* Scans the repository for the objects of a timeline, to detect any that it has lost. */
 
 #include "server/backup/archiver/internal.h"
-#include "server/backup/format/timelines.h"
 #include "server/backup/format/verification.h"
 
 /* The last segment that starts at or before an entry. */
@@ -112,42 +111,12 @@ static bool verification_age_find(struct repository_job *job,
     return true;
 }
 
-static void current_check(struct repository_job *job, const struct timelines *t,
-                          const struct timeline_id *id, struct error *why)
-{
-    struct error error;
-    const struct timeline_record *current =
-        timelines_current(t, job->repository, id->cluster_id, &error);
-    if (!current)
-        error_set(why, "standbys and restores find no current timeline: %.500s", error.message);
-    else if (strcmp(current->id.name, id->name) != 0)
-        error_set(why, "this cluster writes timeline %s, but standbys and restores use %s",
-                  id->name, current->id.name);
-}
-
-/* An unreadable record is an error only if the others do not prove a promotion. */
-static bool fence_find(struct repository_job *job, const struct timeline_id *id,
-                       struct scan_result *found)
-{
-    struct timelines t;
-    bool is_readable = timelines_read(&t, job->repository, id->cluster_id, &job->error);
-    found->is_superseded = timelines_is_superseded(&t, id);
-    found->is_checked = is_readable || found->is_superseded;
-    if (is_readable && !found->is_superseded && timelines_find(&t, id))
-        current_check(job, &t, id, &found->why_not_current);
-    timelines_done(&t);
-    return found->is_checked;
-}
-
 bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
                    const struct scan_target *expected, struct scan_result *ret_found)
 {
     struct timeline_record timeline;
     struct last_segment last;
     *ret_found = (struct scan_result){ .has_timeline = false };
-    /* The fence comes first, so that nothing else that is wrong with the timeline can hide it. */
-    if (!fence_find(job, id, ret_found))
-        return false;
     enum fetch_err err = fetch_timeline(job->repository, id, &timeline, &ret_found->why);
     if (err == FETCH_OK) {
         if (!verification_age_find(job, &timeline, &ret_found->verified_ms) ||
@@ -161,7 +130,6 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
                                  last.new_segments >= expected->new_segments;
         if (!inherited_gap_find(job, id, expected, ret_found))
             return false;
-        ret_found->history = timeline.history;
         ret_found->last.last.index = timeline.begin_index;
         if (last.first_index > 0)
             err = fetch_segment_header(job->repository, id, last.first_index, &ret_found->last,

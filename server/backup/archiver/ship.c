@@ -5,13 +5,11 @@
  *   1. SHIP_SCAN     Read the segment that ends at the slot's index.
  *   2. SHIP_RUN      Upload the next segment, provided that the previous one still exists.
  *   3. SHIP_COMPARE  Another writer has stored a segment at this index. If it matches our log,
- *                    continue after it. Otherwise start a new timeline (SHIP_BEGIN). */
+ *                    continue after it. Otherwise start a new timeline (SHIP_FORK). */
 #include <stdlib.h>
 
 #include "base/log.h"
 #include "server/backup/archiver/internal.h"
-#include "server/backup/format/timelines.h"
-#include "server/members/epoch.h"
 
 static void log_close(struct ship *s)
 {
@@ -45,67 +43,13 @@ static bool ship_from(struct archive *a, uint64_t next_index)
 
 /* ---- starting a new timeline, or resuming after a gap ---- */
 
-/* A timeline starts with a base backup, and so does the log after a gap. */
-static void begin_with_base(struct archive *a, const struct timeline_record *timeline,
-                            bool begins_timeline)
+/* Requests a timeline that shares this one's log up to `index`. Shipping starts over once the slot
+ * names it. */
+static void fork_after(struct archive *a, uint64_t index)
 {
     log_close(&a->ship);
-    a->ship.step = SHIP_BEGIN;
-    upload_begin(a, timeline, begins_timeline);
-}
-
-/* Returns the term of the first entry after the fork. A restored cluster lacks that entry, but its
- * epoch is later than all previous terms. */
-static uint64_t first_term(const struct archive *a, uint64_t parent_index)
-{
-    uint64_t term = node_log_term(a->options.node, parent_index + 1);
-    return term != 0 ? term : epoch_of(node_status(a->options.node).raft.term) * EPOCH_TERMS;
-}
-
-static bool is_fenced(const struct archive *a)
-{
-    return a->is_fencing ||
-           machine_alarm_is_on(node_alarms(a->options.node), 0, MACHINE_ALARM_MOVED);
-}
-
-static void pause_fenced(struct archive *a)
-{
-    struct ship *s = &a->ship;
-    LOG_WARNF("archiving is paused: the timeline cannot be continued, and a fenced cluster does "
-              "not start a new one",
-              log_text("timeline", s->timeline.name));
-    log_close(s);
-    s->step = SHIP_SCAN;
-    s->resume_ms = io_now_ms(a->options.io) + ARCHIVE_SCAN_MS;
-}
-
-/* Starts a timeline that shares the history of `parent` (may be NULL) up to parent_index. */
-static void begin_timeline(struct archive *a, const char *parent, uint64_t parent_index)
-{
-    struct io *io = a->options.io;
-    uint64_t cluster_id = node_status(a->options.node).cluster_id;
-    const struct replication_slot *slot = archive_slot(a);
-    struct timeline_record timeline =
-        timeline_begin(cluster_id, parent ? parent : "", io->ops->wall_ms(io), io->ops->random(io));
-    timeline.archive = a->options.position;
-    timeline.history = node_repl_slots(a->options.node)->history;
-    timeline.continues = slot && !slot->has_ended;
-    if (timeline.continues && is_fenced(a)) {
-        pause_fenced(a);
-        return;
-    }
-    if (parent) {
-        struct node_digest digest = { 0 };
-        timeline.parent_index = parent_index;
-        timeline.parent_term = node_log_term(a->options.node, parent_index);
-        timeline.is_failover = slot && slot->is_failover;
-        timeline.first_term = first_term(a, parent_index);
-        if (node_digest_at(a->options.node, parent_index, &digest))
-            timeline.parent_hash = digest.state_hash;
-    }
-    LOG_INFOF("starting a new timeline", log_text("timeline", timeline.id.name),
-              log_text("parent", timeline.parent.text));
-    begin_with_base(a, &timeline, true);
+    a->ship.step = SHIP_FORK;
+    chain_fork(a, index);
 }
 
 static void on_divergence(struct archive *a)
@@ -113,99 +57,40 @@ static void on_divergence(struct archive *a)
     struct ship *s = &a->ship;
     LOG_WARNF("the archived log has diverged from this cluster's; starting a new timeline",
               log_text("timeline", s->timeline.name), log_number("index", s->theirs.first_index));
-    begin_timeline(a, timeline_id_text(&s->timeline).text, s->theirs.first_index - 1);
+    fork_after(a, s->theirs.first_index - 1);
 }
 
 /* The log was trimmed before it was archived, because the repository was unreachable for too
  * long. */
 static void on_gap(struct archive *a)
 {
-    const struct timeline_record timeline = { .id = a->ship.timeline };
     a->counters.gaps++;
     LOG_WARNF("log entries were trimmed before they were archived: point-in-time recovery has a "
               "gap until the next base backup",
               log_number("from_index", log_reader_next(a->ship.log)));
-    begin_with_base(a, &timeline, false);
+    log_close(&a->ship);
+    a->ship.step = SHIP_BEGIN;
+    upload_begin(a);
 }
 
-/* Retries after the snapshot or the timeline record failed. A record that was signed may still
- * appear later, so the leader does not return to the parent timeline. */
-static void begin_again(struct archive *a)
-{
-    const struct upload *u = &a->upload;
-    if (u->begins_timeline && u->timeline.continues && !u->is_superseded)
-        begin_timeline(a, u->timeline.parent.text, u->timeline.parent_index);
-    else
-        a->ship.step = SHIP_SCAN;
-}
-
-/* Once the base backup's snapshot is taken, resumes shipping after it, or after the fork. */
+/* Once the base backup's snapshot is taken, resumes shipping after it. */
 static void begin_turn(struct archive *a)
 {
     struct ship *s = &a->ship;
     const struct upload *u = &a->upload;
     if (!upload_has_position(u)) {
         if (upload_is_over(u))
-            begin_again(a);
+            s->step = SHIP_SCAN;
         return;
     }
-    uint64_t begin = u->timeline.begin_index;
-    s->timeline = u->timeline.id;
-    s->previous = (struct segment){ .last = { node_log_term(a->options.node, begin), begin } };
-    if (begin == u->base.pos.index)
-        s->previous.revision = u->base.revision;
-    s->begin_index = begin;
+    s->previous = (struct segment){ .last = u->base.pos, .revision = u->base.revision };
+    s->begin_index = u->base.pos.index;
     s->slot_index = 0;
-    if (!ship_from(a, begin + 1))
+    if (!ship_from(a, s->begin_index + 1))
         return; /* retried in the next turn */
-    a->options.begins_timeline = false;
-    a->wanted = (struct replication_slot){ .index = begin, .wall_ms = u->base.wall_ms };
-    memcpy(a->wanted.name, a->options.slot, strlen(a->options.slot) + 1);
-    memcpy(a->wanted.timeline, timeline_id_text(&s->timeline).text, sizeof a->wanted.timeline);
-}
-
-/* ---- fencing ---- */
-
-static void on_moved(struct request *request)
-{
-    struct archive *a = LIST_ENTRY(request, struct archive, moved_request);
-    a->is_fencing = false; /* after a failure, the next scan raises the alarm again */
-}
-
-/* Any further write to this cluster would be lost. Archiving continues, to save the last writes. */
-void ship_raise_moved(struct archive *a)
-{
-    const struct machine_alarm alarm = { node_status(a->options.node).member_id,
-                                         MACHINE_ALARM_MOVED };
-    if (is_fenced(a))
-        return;
-    LOG_WARNF("this cluster has been superseded by a promotion and now refuses writes",
-              log_text("timeline", a->ship.timeline.name));
-    a->moved_request = (struct request){ .done = on_moved };
-    a->moved_request.command = machine_alarm_command(&alarm, true, a->moved_command);
-    a->is_fencing = true;
-    node_submit(a->options.node, &a->moved_request);
-}
-
-/* Call before a job that checks the fence, which is skipped if the repository cannot be opened. */
-static void fence_begin(struct ship *s, uint64_t now_ms)
-{
-    s->found.is_checked = false;
-    error_clear(&s->found.why);
-    fence_check_expect(&s->fence, now_ms);
-}
-
-/* A promotion from another timeline would not fence this cluster, so the check also fails for as
- * long as readers do not choose this one. */
-static void fence_end(struct archive *a, const char *why)
-{
-    const struct scan_result *found = &a->ship.found;
-    if (!found->is_checked)
-        fence_check_fail(&a->ship.fence, why);
-    else if (error_is_set(&found->why_not_current))
-        fence_check_fail(&a->ship.fence, found->why_not_current.message);
-    else
-        fence_check_succeed(&a->ship.fence, io_now_ms(a->options.io) + ARCHIVE_SCAN_MS);
+    a->wanted.index = s->begin_index;
+    a->wanted.wall_ms = u->base.wall_ms;
+    a->wanted.base_index = a->wanted.base_ms = 0;
 }
 
 /* ---- SHIP_SCAN ---- */
@@ -249,22 +134,13 @@ static void on_scanned(struct repository_job *job, bool ok)
     struct archive *a = archive_of(job);
     struct ship *s = &a->ship;
     const struct replication_slot *slot = archive_slot(a);
-    fence_end(a, job->error.message);
-    if (s->found.is_superseded)
-        ship_raise_moved(a);
     if (!ok || s->step != SHIP_SCAN || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
         return;
     observed_update(&s->observed, &s->expected, &s->found);
     if (!s->found.has_timeline) {
         LOG_WARNF("the timeline cannot be continued; starting a new one",
                   log_text("timeline", s->timeline.name), log_text("why", s->found.why.message));
-        begin_timeline(a, slot->timeline, slot->index);
-        return;
-    }
-    /* A forced cluster may have restarted before it started its timeline. */
-    if (history_compare(&s->found.history, &node_repl_slots(a->options.node)->history) !=
-        HISTORY_SAME) {
-        begin_timeline(a, slot->timeline, node_log_branch_point(a->options.node, slot->index));
+        fork_after(a, slot->index);
         return;
     }
     s->previous = s->found.last;
@@ -284,24 +160,11 @@ static void scan_turn(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
     const struct replication_slot *slot = archive_slot(a);
-    if (node_machine_state(a->options.node)->applied.term != s->term)
-        return; /* a restore or promotion may be about to change the history ID */
-    if (now_ms < s->resume_ms && is_fenced(a)) {
-        if (s->resume_ms < a->wake_ms)
-            a->wake_ms = s->resume_ms;
+    if (!slot || slot->has_ended || !repository_job_may_begin(&s->job, now_ms, &a->wake_ms) ||
+        !timeline_id_parse(slot->timeline, &s->timeline))
         return;
-    }
-    if (!repository_job_may_begin(&s->job, now_ms, &a->wake_ms))
-        return;
-    if (!slot || slot->has_ended || a->options.begins_timeline ||
-        !timeline_id_parse(slot->timeline, &s->timeline)) {
-        begin_timeline(a, slot ? slot->timeline : NULL,
-                       slot ? node_log_branch_point(a->options.node, slot->index) : 0);
-        return;
-    }
     a->wanted = *slot;
     s->expected.slot = *slot;
-    fence_begin(s, now_ms);
     repository_job_begin(&s->job, scan_run, on_scanned);
 }
 
@@ -322,53 +185,12 @@ static bool gap_find(struct repository_job *job)
     return err != FETCH_FAILED;
 }
 
-/* Whether a rival of the promotion that started this timeline may still store its record. */
-static bool is_contested(struct repository *r, const struct timeline_record *timeline)
-{
-    struct claim claim;
-    struct timeline_id parent;
-    struct error ignored;
-    return timeline->is_failover && timeline_id_parse(timeline->parent.text, &parent) &&
-           (!claim_find(r, &parent, &claim, &ignored) || claim.number > 1);
-}
-
-/* Whether a claim on this timeline, or on an ancestor that this cluster wrote, cannot be ruled out.
- * The walk ends because a parent's name sorts before its child's. */
-static bool may_be_claimed(struct repository *r, struct timeline_id id)
-{
-    struct claim claim;
-    struct timeline_record timeline;
-    struct error ignored;
-    while (claim_find(r, &id, &claim, &ignored) && claim.number == 0 &&
-           fetch_timeline(r, &id, &timeline, &ignored) == FETCH_OK) {
-        if (!timeline.continues)
-            return is_contested(r, &timeline);
-        if (!timeline_id_parse(timeline.parent.text, &id) || strcmp(id.name, timeline.id.name) >= 0)
-            break;
-    }
-    return true;
-}
-
-/* Every write is lost once this cluster is superseded, so a busy cluster does not wait for the next
- * scan. A promotion starts with a claim, and ruling out a claim is cheaper than reading all
- * timeline records. */
-static bool is_superseded(struct repository_job *job)
-{
-    struct ship *s = &archive_of(job)->ship;
-    bool is = false;
-    s->found.is_checked =
-        !may_be_claimed(job->repository, s->timeline) ||
-        timelines_check_superseded(job->repository, &s->timeline, &is, &s->found.why);
-    return is;
-}
-
 static bool put_run(struct repository_job *job)
 {
     struct ship *s = &archive_of(job)->ship;
     uint8_t *bytes;
     size_t size;
     s->has_conflict = false;
-    s->found.is_superseded = s->checks_claim && is_superseded(job);
     if (!gap_find(job) || s->is_after_gap)
         return s->is_after_gap;
     if (!segment_pack(repository_keys(job->repository), &s->segment, s->batch.entries,
@@ -412,10 +234,6 @@ static void on_put(struct repository_job *job, bool ok)
         log_close(s); /* leadership was lost, or the archive is stopping */
         return;
     }
-    if (s->checks_claim)
-        fence_end(a, error_is_set(&s->found.why) ? s->found.why.message : job->error.message);
-    if (s->found.is_superseded)
-        ship_raise_moved(a);
     bool is_put = ok && !s->has_conflict && !s->is_after_gap;
     log_reader_return(s->log, is_put ? s->segment.last.index + 1 : s->segment.first_index);
     s->waits_since_ms = 0;
@@ -481,8 +299,7 @@ static bool is_due(struct archive *a, uint64_t now_ms)
 static bool slot_has_begin(const struct archive *a)
 {
     const struct replication_slot *slot = archive_slot(a);
-    return a->ship.begin_index == 0 || (slot && strcmp(slot->timeline, a->wanted.timeline) == 0 &&
-                                        slot->index >= a->ship.begin_index);
+    return a->ship.begin_index == 0 || slot->index >= a->ship.begin_index;
 }
 
 /* Ends the batch at the slot's index. If the repository has less than the slot claims, the log may
@@ -526,11 +343,6 @@ static void run_turn(struct archive *a, uint64_t now_ms)
             .prev_checksum = s->previous.checksum,
             .state_hash = s->batch.digest.state_hash,
         };
-        s->checks_claim = now_ms >= s->claim_ms;
-        if (s->checks_claim) {
-            s->claim_ms = now_ms + ARCHIVE_CLAIM_MS;
-            fence_begin(s, now_ms);
-        }
         repository_job_begin(&s->job, put_run, on_put);
         break;
     case LOG_READER_AGAIN:
@@ -612,13 +424,17 @@ void ship_init(struct archive *a)
     archive_job_init(&a->ship.job, a);
 }
 
-/* Another leader may have shipped in the meantime, so each term starts with a scan. */
+/* Another leader may have shipped in the meantime, so each term starts with a scan. So does each
+ * timeline. */
 static bool leads(struct archive *a)
 {
     struct ship *s = &a->ship;
-    bool leads = node_leads(a->options.node) && !node_status(a->options.node).new_cluster_due;
-    uint64_t term = leads ? node_status(a->options.node).raft.term : 0;
-    if (term == s->term)
+    const struct replication_slot *slot = archive_slot(a);
+    uint64_t term = archive_leader_term(a);
+    bool leads = term != 0;
+    bool has_moved =
+        a->wanted.timeline[0] != '\0' && (!slot || strcmp(slot->timeline, a->wanted.timeline) != 0);
+    if (term == s->term && !has_moved)
         return leads;
     if (s->job.is_running)
         return false; /* the job still uses log entries */
@@ -626,7 +442,6 @@ static bool leads(struct archive *a)
     leadership_forget(a);
     s->term = term;
     s->observed = (struct observed_state){ 0 };
-    s->fence = (struct fence_check){ .due_ms = leads ? io_now_ms(a->options.io) : 0 };
     s->expected = (struct scan_target){ .new_segments = 0 };
     s->slot_only = (struct segment){ 0 };
     s->step = leads ? SHIP_SCAN : SHIP_IDLE;
@@ -638,9 +453,9 @@ void ship_turn(struct archive *a, uint64_t now_ms)
 {
     if (!leads(a))
         return;
-    fence_check_turn(&a->ship.fence, now_ms);
     switch (a->ship.step) {
     case SHIP_IDLE:
+    case SHIP_FORK:
         break;
     case SHIP_SCAN:
         scan_turn(a, now_ms);

@@ -6,7 +6,6 @@
 #include "base/buffer.h"
 #include "base/log.h"
 #include "server/backup/archiver/internal.h"
-#include "server/backup/format/timelines.h"
 #include "server/backup/format/verification.h"
 #include "server/node/replica/export_limit.h"
 
@@ -51,18 +50,14 @@ static bool is_busy(const struct upload *u)
 
 /* A running upload of the same timeline finishes first. Otherwise a repository that is too slow for
  * the log, and so keeps getting gaps, would never receive a complete base backup. */
-void upload_begin(struct archive *a, const struct timeline_record *timeline, bool begins_timeline)
+void upload_begin(struct archive *a)
 {
-    struct upload *u = &a->upload;
-    u->has_next = true;
-    u->next_timeline = *timeline;
-    u->next_begins_timeline = begins_timeline;
-    u->is_cancelled |= strcmp(u->timeline.id.name, timeline->id.name) != 0;
+    a->upload.has_next = true;
 }
 
 bool upload_has_position(const struct upload *u)
 {
-    return !u->has_next && u->step > UPLOAD_TIMELINE;
+    return !u->has_next && u->step > UPLOAD_EXPORT;
 }
 
 bool upload_is_over(const struct upload *u)
@@ -71,17 +66,6 @@ bool upload_is_over(const struct upload *u)
 }
 
 /* ---- the snapshot ---- */
-
-/* Returns the entry after which the timeline's log starts. A standby can switch to a new timeline
- * only if that has every entry since the fork. */
-static uint64_t log_begin(const struct upload *u, uint64_t applied_index)
-{
-    const struct timeline_record *timeline = &u->timeline;
-    bool has_fork_entry =
-        u->begins_timeline && timeline->parent.text[0] != '\0' &&
-        node_log_term(archive_of(&u->job)->options.node, timeline->parent_index) != 0;
-    return has_fork_entry ? timeline->parent_index : applied_index;
-}
 
 static void on_exported(struct node_export *x)
 {
@@ -93,7 +77,7 @@ static void on_exported(struct node_export *x)
         return;
     }
     u->base = (struct base){
-        .timeline = u->timeline.id,
+        .timeline = u->timeline,
         .snapshot_id = x->source_id,
         .pos = x->state.applied,
         .revision = x->state.revision,
@@ -101,8 +85,7 @@ static void on_exported(struct node_export *x)
         .state_hash = machine_state_hash(&x->state),
     };
     u->exported_ms = io_now_ms(io);
-    u->timeline.begin_index = log_begin(u, x->state.applied.index);
-    u->step = u->begins_timeline ? UPLOAD_TIMELINE : UPLOAD_READ;
+    u->step = UPLOAD_READ;
 }
 
 static void export_begin(struct archive *a)
@@ -111,8 +94,7 @@ static void export_begin(struct archive *a)
     u->chunks = buffer_growable(FILE_BUFFER_BYTES);
     if (!buffer_reserve(&u->chunks, FILE_BUFFER_BYTES))
         return; /* retried in the next turn */
-    u->timeline = u->next_timeline;
-    u->begins_timeline = u->next_begins_timeline;
+    u->timeline = a->ship.timeline;
     u->has_next = u->is_cancelled = u->has_last = u->is_name_taken = false;
     anomaly_begin(&u->anomaly);
     u->next_seq = 0;
@@ -123,7 +105,7 @@ static void export_begin(struct archive *a)
     node_export_begin(a->options.node, &u->export);
 }
 
-/* ---- the timeline record ---- */
+/* ---- objects ---- */
 
 static bool pack_failed(struct repository_job *job)
 {
@@ -144,98 +126,16 @@ static bool object_put(struct repository_job *job, const struct object_path *nam
     return true;
 }
 
-/* Prepares the claim to store if this cluster has none yet (claim.h). */
-static void claim_prepare(struct upload *u)
+/* Whether the slot has moved to another timeline, which needs a base backup more than this one. */
+static bool timeline_is_left(const struct archive *a)
 {
-    const struct node *node = archive_of(&u->job)->options.node;
-    const struct membership_member *self =
-        membership_by_id(node_membership(node), node_status(node).member_id);
-    u->claim = (struct claim){ .standby_id = node_status(node).member_id,
-                               .first_term = u->timeline.first_term,
-                               .claimed_ms = u->timeline.began_ms };
-    if (self)
-        claim_set_holder(&u->claim, self->name, self->peer.count > 0 ? self->peer.urls[0] : "");
-}
-
-static bool timeline_claim(struct repository_job *job)
-{
-    struct upload *u = &archive_of(job)->upload;
-    struct timeline_id parent;
-    struct error error;
-    if (!u->timeline.is_failover || strcmp(archive_of(job)->options.slot, ARCHIVE_SLOT) != 0 ||
-        !timeline_id_parse(u->timeline.parent.text, &parent))
-        return true;
-    if (!claim_confirm(job->repository, &parent, &u->claim, &u->timeline.is_preempted, &error))
-        return error_set(&job->error, "%.600s", error.message);
-    u->timeline.is_failover = !u->timeline.is_preempted;
-    return true;
-}
-
-/* The cluster may not have noticed a promotion yet. */
-static bool fence_check(struct repository_job *job)
-{
-    struct upload *u = &archive_of(job)->upload;
-    struct timeline_id parent;
-    u->is_superseded = false;
-    return !u->timeline.continues || !timeline_id_parse(u->timeline.parent.text, &parent) ||
-           timelines_check_superseded(job->repository, &parent, &u->is_superseded, &job->error);
-}
-
-static bool record_put(struct repository_job *job)
-{
-    struct upload *u = &archive_of(job)->upload;
-    struct object_path name = path_timeline_object(&u->timeline.id);
-    if (!u->object && !timeline_pack(repository_keys(job->repository), &u->timeline, &u->object,
-                                     &u->object_bytes))
-        return pack_failed(job);
-    return object_put(job, &name);
-}
-
-static bool timeline_run(struct repository_job *job)
-{
-    struct upload *u = &archive_of(job)->upload;
-    return fence_check(job) && (u->is_superseded || (timeline_claim(job) && record_put(job)));
-}
-
-static void on_timeline(struct repository_job *job, bool ok)
-{
-    struct upload *u = &archive_of(job)->upload;
-    u->is_cancelled |= u->is_superseded || u->is_name_taken;
-    if (u->is_superseded)
-        ship_raise_moved(archive_of(job));
-    if (!ok || u->is_superseded)
-        return;
-    u->step = UPLOAD_READ;
-    if (!u->timeline.is_preempted)
-        return;
-    LOG_WARNF("another standby was also promoted and takes precedence: this cluster is superseded");
-    ship_raise_moved(archive_of(job));
-}
-
-/* No rows are uploaded until the slot names the timeline. A timeline with content is thus always
- * one that the cluster adopted: a leader that crashes or is partitioned leaves at most an empty
- * one. */
-static bool slot_has_timeline(const struct archive *a)
-{
-    const struct upload *u = &a->upload;
     const struct replication_slot *slot = archive_slot(a);
-    return !u->begins_timeline ||
-           (slot && strcmp(slot->timeline, timeline_id_text(&u->timeline.id).text) == 0);
-}
-
-/* Whether leadership was lost before the slot named this timeline. The new leader starts
- * another. */
-static bool timeline_is_abandoned(const struct archive *a)
-{
-    const struct upload *u = &a->upload;
-    return u->step >= UPLOAD_TIMELINE && !slot_has_timeline(a) && a->ship.step != SHIP_BEGIN &&
-           strcmp(a->wanted.timeline, timeline_id_text(&u->timeline.id).text) != 0;
+    return !slot || strcmp(slot->timeline, timeline_id_text(&a->upload.timeline).text) != 0;
 }
 
 /* ---- the export, which pins the store ---- */
 
-/* Repository jobs use only data that was already read, so this need not wait for them. A timeline
- * whose record is being stored still starts, and gets its base backup from the next attempt. */
+/* Repository jobs use only data that was already read, so this need not wait for them. */
 static void export_abort(struct archive *a, const char *why, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
@@ -450,8 +350,6 @@ static void on_end(struct repository_job *job, bool ok)
     findings_report(a, &u->anomaly);
     if (u->verified_ms > 0)
         a->verified_ms = u->verified_ms;
-    else if (u->begins_timeline)
-        a->verified_ms = u->timeline.began_ms;
     LOG_INFOF("base backup complete", log_number("revision", (uint64_t)u->base.revision),
               log_number("rows", u->base.row_count), log_number("bytes", u->base.file_bytes));
     if (strcmp(a->wanted.timeline, timeline_id_text(&u->base.timeline).text) == 0) {
@@ -475,12 +373,11 @@ static bool is_due(const struct archive *a)
 
 static void idle_turn(struct archive *a, uint64_t now_ms)
 {
-    const struct timeline_record timeline = { .id = a->ship.timeline };
     if (!node_leads(a->options.node))
         a->upload.has_next = false;
     if (!a->upload.has_next && is_due(a)) {
         if (now_ms >= a->upload.retry_ms)
-            upload_begin(a, &timeline, false);
+            upload_begin(a);
         else if (a->upload.retry_ms < a->wake_ms)
             a->wake_ms = a->upload.retry_ms;
     }
@@ -504,7 +401,7 @@ void upload_turn(struct archive *a, uint64_t now_ms)
     if (is_busy(u) || !repository_job_may_begin(&u->job, now_ms, &a->wake_ms))
         return;
     if (u->step != UPLOAD_IDLE &&
-        (u->is_cancelled || timeline_is_abandoned(a) || !export_renew(a, now_ms)))
+        (u->is_cancelled || timeline_is_left(a) || !export_renew(a, now_ms)))
         upload_end(u);
     switch (u->step) {
     case UPLOAD_IDLE:
@@ -512,14 +409,8 @@ void upload_turn(struct archive *a, uint64_t now_ms)
         break;
     case UPLOAD_EXPORT:
         break;
-    case UPLOAD_TIMELINE:
-        if (u->timeline.is_failover)
-            claim_prepare(u);
-        repository_job_begin(&u->job, timeline_run, on_timeline);
-        break;
     case UPLOAD_READ:
-        if (slot_has_timeline(a))
-            read_begin(u);
+        read_begin(u);
         break;
     case UPLOAD_FILE:
         file_turn(a, now_ms);

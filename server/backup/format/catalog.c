@@ -172,8 +172,16 @@ static bool timeline_read(struct catalog *c, const struct timeline_id *id)
     return bases_list(c);
 }
 
+/* A number selects the timeline that has it in the chain, not one that lost the race for it. */
 static bool named_read(struct catalog *c, const struct timeline_list *list, const char *timeline)
 {
+    struct timeline_record record;
+    char *end;
+    unsigned long long number = strtoull(timeline, &end, 10);
+    if (*end == '\0' && number > 0 && number <= TIMELINE_NUMBER_MAX)
+        return fetch_record(c->repository, list->items[0].cluster_id, (uint32_t)number, &record,
+                            c->error) == FETCH_OK &&
+               timeline_read(c, &record.id);
     for (size_t i = 0; i < list->count; i++)
         if (strcmp(timeline, list->items[i].name) == 0)
             return timeline_read(c, &list->items[i]);
@@ -181,30 +189,26 @@ static bool named_read(struct catalog *c, const struct timeline_list *list, cons
                      list->items[list->count - 1].name);
 }
 
-/* A new timeline may not have a base backup yet. It is reported as `newer` only if its record is
- * valid, so that a planted directory cannot stand in for it. */
-static bool current_read(struct catalog *c, struct timeline_list *list)
+/* A new timeline may not have a base backup yet. */
+static bool current_read(struct catalog *c, const struct timeline_list *list)
 {
-    struct timelines records;
-    bool ok = timelines_read(&records, c->repository, list->items[0].cluster_id, c->error);
-    size_t count = timelines_rank(&records, list->items, list->count);
-    if (ok && count == 0)
-        ok = error_set(c->error, "every timeline of the cluster is superseded, and the current "
-                                 "one is missing: choose one with --timeline");
-    for (size_t i = count; i > 0 && ok && c->base_count == 0; i--) {
-        const struct timeline_id *id = &list->items[i - 1];
-        ok = timeline_read(c, id);
-        const struct timeline_record *record = timelines_find(&records, id);
-        if (c->base_count > 0 || !record)
-            continue;
+    struct timeline_record record;
+    if (!timelines_current(c->repository, list->items[0].cluster_id, &record, c->error))
+        return error_set(c->error,
+                         "%.700s. To read a timeline regardless, name it with --timeline; the "
+                         "newest directory is %s",
+                         c->error->message, list->items[list->count - 1].name);
+    while (timeline_read(c, &record.id)) {
+        const struct timeline_record child = record;
+        enum fetch_err err =
+            c->base_count == 0 ? timelines_parent(c->repository, &record, c->error) : FETCH_ABSENT;
+        if (err != FETCH_OK)
+            return err == FETCH_ABSENT;
         if (c->newer.name[0] == '\0')
-            c->newer = *id;
-        c->first_newer = *record;
+            c->newer = child.id;
+        c->first_newer = child;
     }
-    if (ok && c->base_count > 0)
-        ok = timelines_check_choice(&records, c->repository, &c->timeline.id, c->error);
-    timelines_done(&records);
-    return ok;
+    return false;
 }
 
 static bool timeline_choose(struct catalog *c, struct timeline_list *list, const char *timeline)

@@ -57,9 +57,9 @@ struct catalog {
     struct segment last;      /* the last segment; last.index 0: none */
 };
 
-/* `cluster` is a cluster ID in hexadecimal, or "" for the only cluster. `timeline` is a timeline
- * name, or "" for the current timeline (timelines.h) or, while that has no base backup, the next in
- * rank. */
+/* `cluster` is a cluster ID in hexadecimal, or "" for the only cluster. `timeline` is a timeline's
+ * name or number, or "" for the current timeline (timelines.h) or, while that has no base backup,
+ * its nearest ancestor that has one. */
 bool catalog_open(struct catalog *c, struct repository *repository, const char *cluster,
                   const char *timeline, struct error *error) MUST_USE;
 /* Likewise for the current timeline, with a window that starts after its newest base backup. */

@@ -265,21 +265,41 @@ bool fetch_log_salvage(struct repository *r, const struct timeline_id *timeline,
     return ok;
 }
 
-enum fetch_err fetch_timeline(struct repository *r, const struct timeline_id *id,
-                              struct timeline_record *ret_timeline, struct error *error)
+static enum fetch_err record_get(struct repository *r, const char *name, uint64_t cluster_id,
+                                 uint32_t number, struct timeline_record *ret_timeline,
+                                 struct error *error)
 {
     uint8_t *bytes;
     size_t size;
-    struct object_path name = path_timeline_object(id);
-    enum fetch_err failed = object_get(r, name.text, CONTAINER_PREFIX_BYTES, &bytes, &size, error);
+    enum fetch_err failed = object_get(r, name, CONTAINER_PREFIX_BYTES, &bytes, &size, error);
     if (failed != FETCH_OK)
         return failed;
     enum container_err err =
         timeline_unpack(repository_keys(r), slice_of(bytes, size), ret_timeline);
     free(bytes);
-    if (err == CONTAINER_OK && !timeline_is(&ret_timeline->id, id))
+    if (err == CONTAINER_OK &&
+        (ret_timeline->id.cluster_id != cluster_id || ret_timeline->number != number ||
+         timeline_number(&ret_timeline->id) > number))
         err = CONTAINER_E_MISMATCH;
-    return err_report(name.text, err, error);
+    return err_report(name, err, error);
+}
+
+enum fetch_err fetch_record(struct repository *r, uint64_t cluster_id, uint32_t number,
+                            struct timeline_record *ret_timeline, struct error *error)
+{
+    return record_get(r, path_record(cluster_id, number).text, cluster_id, number, ret_timeline,
+                      error);
+}
+
+enum fetch_err fetch_timeline(struct repository *r, const struct timeline_id *id,
+                              struct timeline_record *ret_timeline, struct error *error)
+{
+    struct object_path name = path_timeline_object(id);
+    enum fetch_err err =
+        record_get(r, name.text, id->cluster_id, timeline_number(id), ret_timeline, error);
+    if (err != FETCH_OK || timeline_is(&ret_timeline->id, id))
+        return err;
+    return err_report(name.text, CONTAINER_E_MISMATCH, error);
 }
 
 enum fetch_err fetch_base(struct repository *r, const struct timeline_id *timeline, uint64_t index,

@@ -58,6 +58,11 @@ enum fetch_err fetch_log_file(struct repository *r, const struct timeline_id *ti
                               struct path_log log, struct segment *ret_segment, uint8_t **ret_bytes,
                               size_t *ret_size, struct error *error) MUST_USE;
 
+/* Reads a record of the chain (timelines.h). */
+enum fetch_err fetch_record(struct repository *r, uint64_t cluster_id, uint32_t number,
+                            struct timeline_record *ret_timeline, struct error *error) MUST_USE;
+
+/* Reads the record that started a timeline. */
 enum fetch_err fetch_timeline(struct repository *r, const struct timeline_id *id,
                               struct timeline_record *ret_timeline, struct error *error) MUST_USE;
 

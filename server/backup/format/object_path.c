@@ -9,8 +9,9 @@
 
 #define CLUSTER "%016" PRIx64
 #define NUMBER  "%020" PRIu64
+#define RECORDS "timelines"
 
-enum { CLUSTER_DIGITS = 16, NUMBER_DIGITS = 20, CLAIM_DIGITS = 4 };
+enum { CLUSTER_DIGITS = 16, NUMBER_DIGITS = 20, RECORD_DIGITS = 8 };
 
 PRINTF_FORMAT(1, 2) static struct object_path name_of(const char *format, ...)
 {
@@ -48,8 +49,20 @@ struct object_path path_dir(const struct timeline_id *timeline, const char *dir)
                    dir[0] != '\0' ? "/" : "");
 }
 
+struct object_path path_records(uint64_t cluster_id)
+{
+    return name_of(CLUSTER "/" RECORDS "/", cluster_id);
+}
+
+struct object_path path_record(uint64_t cluster_id, uint32_t number)
+{
+    return name_of(CLUSTER "/" RECORDS "/%0*" PRIu32, cluster_id, RECORD_DIGITS, number);
+}
+
 struct object_path path_timeline_object(const struct timeline_id *timeline)
 {
+    if (timeline_number(timeline) > 0)
+        return path_record(timeline->cluster_id, timeline_number(timeline));
     return name_of(CLUSTER "/%s/timeline", timeline->cluster_id, timeline->name);
 }
 
@@ -95,12 +108,6 @@ struct object_path path_numbered(const struct timeline_id *timeline, const char 
     return name_of(CLUSTER "/%s/%s/" NUMBER, timeline->cluster_id, timeline->name, dir, n);
 }
 
-struct object_path path_claim(const struct timeline_id *timeline, uint32_t number)
-{
-    return name_of(CLUSTER "/%s/claim/%0*" PRIu32, timeline->cluster_id, timeline->name,
-                   CLAIM_DIGITS, number);
-}
-
 /* ---- parsing ---- */
 
 /* Parses exactly `digits` digits followed by `end`. Returns the rest, or NULL on a mismatch. */
@@ -130,7 +137,13 @@ static const char *timeline_read(const char *name, struct timeline_id *ret_timel
         return NULL;
     memcpy(ret_timeline->name, at, size);
     ret_timeline->name[size] = '\0';
-    return at + size;
+    return strcmp(ret_timeline->name, RECORDS) != 0 ? at + size : NULL;
+}
+
+uint32_t timeline_number(const struct timeline_id *timeline)
+{
+    uint64_t number;
+    return number_read(timeline->name, RECORD_DIGITS, 10, "-", &number) ? (uint32_t)number : 0;
 }
 
 bool path_parse_cluster(const char *dir, uint64_t *ret_cluster_id)
@@ -198,14 +211,13 @@ bool path_parse_base(const char *name, uint64_t *ret_index)
            is_canonical(name, path_base_manifest(&timeline, *ret_index));
 }
 
-bool path_parse_claim(const char *name, uint32_t *ret_number)
+bool path_parse_record(const char *name, uint32_t *ret_number)
 {
-    struct timeline_id timeline;
-    uint64_t number = 0;
-    const char *at = after_dir(name, "/claim/", &timeline);
-    at = at != NULL ? number_read(at, CLAIM_DIGITS, 10, "", &number) : NULL;
+    uint64_t cluster_id, number = 0;
+    const char *at = number_read(name, CLUSTER_DIGITS, 16, "/" RECORDS "/", &cluster_id);
+    at = at != NULL ? number_read(at, RECORD_DIGITS, 10, "", &number) : NULL;
     *ret_number = (uint32_t)number;
-    return at != NULL && is_canonical(name, path_claim(&timeline, *ret_number));
+    return at != NULL && number > 0 && is_canonical(name, path_record(cluster_id, *ret_number));
 }
 
 bool path_parse_numbered(const char *name, const char *dir, uint64_t *ret_number)

@@ -1,6 +1,6 @@
-/* object_path.h: the names of archive objects in a repository. Below <cluster>/<timeline>/ are:
+/* object_path.h: the names of archive objects in a repository. The timeline records (timelines.h)
+ * are <cluster>/timelines/<number>. Below <cluster>/<timeline>/ are:
  *
- *   timeline                       the timeline record (timeline.h)
  *   log/<first index>.seg          a log segment (segment.h)
  *   bundles/<first>-<last>.tar     a segment bundle (bundle.h)
  *   tail/<number>                  the log tail of a demoted member (tail.h)
@@ -8,7 +8,8 @@
  *   base/<index>/manifest          written last: the base backup is complete
  *   restore-points/<name>          a restore point (restore_point.h)
  *   verifications/<Unix ms>        a verification record (verification.h)
- *   claim/<number>                 a promotion claim (server/backup/archiver/claim.h)
+ *   heartbeats/<number>            a heartbeat (heartbeat.h)
+ *   timeline                       the record of a timeline that is not in the chain
  *   <key>/<number>                 state kept by `backup prune` (meta.h)
  *
  * A base backup is named after its last entry rather than its revision, because leases and users
@@ -27,7 +28,7 @@
 
 enum { TIMELINE_NAME_BYTES_MAX = REPL_SLOT_TIMELINE_BYTES_MAX - 17 }; /* without the cluster ID */
 
-enum { PATH_CLAIM_MAX = 9999 }; /* a claim number has four digits */
+enum { TIMELINE_NUMBER_MAX = 99999999 }; /* eight digits */
 
 struct timeline_id {
     uint64_t cluster_id;
@@ -37,7 +38,10 @@ struct timeline_id {
 /* Returns false if the name is too long for a timeline. */
 bool timeline_id_of(uint64_t cluster_id, const char *name, struct timeline_id *ret_timeline);
 
-/* A timeline ID as text: "1c5e9a07d3b2f481/20261221T040102Z-0badcafe". */
+/* Returns the number at the start of the name; 0: the timeline is not in the chain. */
+uint32_t timeline_number(const struct timeline_id *timeline);
+
+/* A timeline ID as text: the cluster ID, a slash and the name. */
 struct timeline_text {
     char text[REPL_SLOT_TIMELINE_BYTES_MAX + 1];
 };
@@ -50,6 +54,9 @@ struct object_path {
 
 /* Returns a subdirectory of the timeline, or its own directory for "". Ends with a slash. */
 struct object_path path_dir(const struct timeline_id *timeline, const char *dir);
+struct object_path path_records(uint64_t cluster_id); /* ends with a slash */
+struct object_path path_record(uint64_t cluster_id, uint32_t number);
+/* Returns the path of the record that started the timeline. */
 struct object_path path_timeline_object(const struct timeline_id *timeline);
 struct object_path path_segment(const struct timeline_id *timeline, uint64_t first_index);
 /* A log file: a segment or a bundle. */
@@ -64,19 +71,18 @@ struct object_path path_base_manifest(const struct timeline_id *timeline, uint64
 struct object_path path_restore_point(const struct timeline_id *timeline, const char *name);
 struct object_path path_verification(const struct timeline_id *timeline, uint64_t wall_ms);
 struct object_path path_numbered(const struct timeline_id *timeline, const char *dir, uint64_t n);
-struct object_path path_claim(const struct timeline_id *timeline, uint32_t number);
 
 /* Returns false if this is not the directory of a cluster. */
 bool path_parse_cluster(const char *dir, uint64_t *ret_cluster_id);
 /* Extracts the timeline from an object name. Returns false if the name is not in a timeline. */
 bool path_parse_timeline(const char *name, struct timeline_id *ret_timeline);
 /* Each returns false unless the name is that of a segment, a bundle, a base backup file, a manifest
- * or a claim, respectively. */
+ * or a timeline record, respectively. */
 bool path_parse_segment(const char *name, uint64_t *ret_first_index);
 bool path_parse_bundle(const char *name, struct path_log *ret_log);
 bool path_parse_base_file(const char *name, uint64_t *ret_index);
 bool path_parse_base(const char *name, uint64_t *ret_index);
-bool path_parse_claim(const char *name, uint32_t *ret_number);
+bool path_parse_record(const char *name, uint32_t *ret_number);
 /* Extracts the number of a numbered object in this subdirectory of a timeline. Returns
  * false if the name has another form, or the number exceeds INT64_MAX. */
 bool path_parse_numbered(const char *name, const char *dir, uint64_t *ret_number);

@@ -3,43 +3,29 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/assert.h"
+#include "base/log.h"
 #include "server/backup/format/private.h"
 
-/* Returns the time in a timeline's name, or 0 if it has none. */
-static time_t seconds_of(const char *text)
+void timeline_name(struct timeline_record *timeline, uint32_t number, uint32_t random)
 {
-    struct timeline_id timeline;
-    struct tm utc = { 0 };
-    if (!timeline_id_parse(text, &timeline) ||
-        sscanf(timeline.name, "%4d%2d%2dT%2d%2d%2dZ", &utc.tm_year, &utc.tm_mon, &utc.tm_mday,
-               &utc.tm_hour, &utc.tm_min, &utc.tm_sec) != 6)
-        return 0;
-    utc.tm_year -= 1900;
-    utc.tm_mon -= 1;
-    return timegm(&utc);
+    ASSERT(number <= TIMELINE_NUMBER_MAX);
+    timeline->number = number;
+    snprintf(timeline->id.name, sizeof timeline->id.name, "%08" PRIu32 "-%016" PRIx64 "-%08" PRIx32,
+             number, timeline->history, random);
 }
 
-struct timeline_record timeline_begin(uint64_t cluster_id, const char *parent, uint64_t began_ms,
-                                      uint64_t random)
+struct timeline_summary timeline_summarize(const struct timeline_record *timeline)
 {
-    struct timeline_record timeline = { .id.cluster_id = cluster_id, .began_ms = began_ms };
-    time_t seconds = (time_t)(began_ms / 1000);
-    time_t before = seconds_of(parent);
-    struct tm utc;
-    snprintf(timeline.parent.text, sizeof timeline.parent.text, "%s", parent);
-    if (seconds <= before)
-        seconds = before + 1;
-    char when[32] = "";
-    if (gmtime_r(&seconds, &utc) == NULL ||
-        strftime(when, sizeof when, "%Y%m%dT%H%M%SZ", &utc) == 0)
-        snprintf(when, sizeof when, "%" PRIu64, began_ms);
-    int size = snprintf(timeline.id.name, sizeof timeline.id.name, "%s-%08" PRIx32, when,
-                        (uint32_t)random);
-    ASSERT(size > 0 && (size_t)size < sizeof timeline.id.name);
-    return timeline;
+    struct timeline_summary summary;
+    char time[LOG_TIME_BYTES];
+    bool is_first = !timeline->continues && timeline->number == timeline_number(&timeline->id);
+    log_time_format(timeline->began_ms, time);
+    snprintf(summary.text, sizeof summary.text, "timeline %" PRIu32 " (%s by %s, %s, at %s)",
+             timeline->number, is_first ? epoch_reason_name(timeline->reason) : "continuation",
+             timeline->writer, timeline->writer_url, time);
+    return summary;
 }
 
 bool timeline_pack(const struct backup_keys *keys, const struct timeline_record *timeline,
@@ -47,21 +33,24 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
 {
     Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
     Holdfastpb__ArchiveTimeline m = HOLDFASTPB__ARCHIVE_TIMELINE__INIT;
-    uint8_t history[HISTORY_ID_BYTES];
-    history_id_encode(&timeline->history, history);
-    m.history = (ProtobufCBinaryData){ .len = sizeof history, .data = history };
     m.cluster_id = timeline->id.cluster_id;
     m.name = (char *)(uintptr_t)timeline->id.name; /* packing only reads the strings */
+    m.number = timeline->number;
+    m.history = timeline->history;
+    m.epoch = timeline->epoch;
+    m.reason = timeline->reason;
+    m.continues = timeline->continues;
     m.parent = (char *)(uintptr_t)timeline->parent.text;
     m.parent_index = timeline->parent_index;
-    m.begin_index = timeline->begin_index;
-    m.began_ms = timeline->began_ms;
-    m.is_failover = timeline->is_failover;
-    m.is_preempted = timeline->is_preempted;
-    m.continues = timeline->continues;
-    m.archive = timeline->archive;
-    m.first_term = timeline->first_term;
     m.parent_term = timeline->parent_term;
+    m.begin_index = timeline->begin_index;
+    m.first_revision = timeline->first_revision;
+    m.began_ms = timeline->began_ms;
+    m.lease_ms = timeline->lease_ms;
+    m.applied_index = timeline->applied_index;
+    m.writer_id = timeline->writer_id;
+    m.writer = (char *)(uintptr_t)timeline->writer;
+    m.writer_url = (char *)(uintptr_t)timeline->writer_url;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_TIMELINE;
     head.timeline = &m;
     bool ok = private_hash_pack(keys, timeline->parent_hash, &m.private_parent_hash) &&
@@ -70,32 +59,47 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     return ok;
 }
 
+/* The text ends up in messages, and an unsigned repository may contain anything. */
+static bool text_copy(char *to, size_t size, const char *from)
+{
+    size_t bytes = strlen(from);
+    if (bytes >= size)
+        return false;
+    memcpy(to, from, bytes + 1);
+    repository_text_sanitize(to);
+    return true;
+}
+
 enum container_err timeline_unpack(const struct backup_keys *keys, struct slice bytes,
                                    struct timeline_record *ret_timeline)
 {
     Holdfastpb__ArchiveObject *head;
+    struct timeline_record *t = ret_timeline;
     enum container_err err =
         object_header(keys, bytes, HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_TIMELINE, &head);
     if (err != CONTAINER_OK)
         return err;
     const Holdfastpb__ArchiveTimeline *m = head->timeline;
-    *ret_timeline = (struct timeline_record){ .parent_index = m->parent_index,
-                                              .parent_term = m->parent_term,
-                                              .begin_index = m->begin_index,
-                                              .began_ms = m->began_ms,
-                                              .is_failover = m->is_failover,
-                                              .is_preempted = m->is_preempted,
-                                              .continues = m->continues,
-                                              .archive = m->archive,
-                                              .first_term = m->first_term };
-    err = private_hash_unpack(keys, m->private_parent_hash, &ret_timeline->parent_hash);
-    if (m->history.len == HISTORY_ID_BYTES)
-        ret_timeline->history = history_id_decode(m->history.data);
-    size_t parent_bytes = strlen(m->parent);
-    bool ok = timeline_id_of(m->cluster_id, m->name, &ret_timeline->id) &&
-              parent_bytes < sizeof ret_timeline->parent.text;
-    if (ok)
-        memcpy(ret_timeline->parent.text, m->parent, parent_bytes + 1);
+    *t = (struct timeline_record){ .number = m->number,
+                                   .history = m->history,
+                                   .epoch = m->epoch,
+                                   .reason = (enum epoch_reason)m->reason,
+                                   .continues = m->continues,
+                                   .parent_index = m->parent_index,
+                                   .parent_term = m->parent_term,
+                                   .begin_index = m->begin_index,
+                                   .first_revision = m->first_revision,
+                                   .began_ms = m->began_ms,
+                                   .lease_ms = m->lease_ms,
+                                   .applied_index = m->applied_index,
+                                   .writer_id = m->writer_id };
+    err = private_hash_unpack(keys, m->private_parent_hash, &t->parent_hash);
+    bool ok = m->reason < EPOCH_REASON_COUNT && m->first_revision >= 0 &&
+              m->first_revision <= TIMELINE_REVISION_MAX && m->epoch <= TIMELINE_EPOCH_MAX &&
+              m->lease_ms <= UINT32_MAX && timeline_id_of(m->cluster_id, m->name, &t->id) &&
+              text_copy(t->parent.text, sizeof t->parent.text, m->parent) &&
+              text_copy(t->writer, sizeof t->writer, m->writer) &&
+              text_copy(t->writer_url, sizeof t->writer_url, m->writer_url);
     object_header_free(head);
     return ok ? err : CONTAINER_E_DAMAGED;
 }

@@ -1,8 +1,10 @@
-/* timeline.h: the timeline record, which describes one uninterrupted history in the archive.
+/* timeline.h: the timeline record, which says where a timeline comes from and who started it.
  *
- * A timeline starts with a base backup and continues with the log. A restored or promoted cluster
- * starts a new timeline that names its parent, as does a cluster whose log has diverged from its
- * timeline. Two histories therefore never mix.
+ * A timeline is a directory of the archive with one uninterrupted log and its base backups. Each
+ * epoch starts one (server/machine/lineage.h), and so does a cluster that cannot continue its
+ * present one, for example because a segment's name is occupied. Two logs therefore never mix.
+ *
+ * Records are signed, but not encrypted: members, which cannot decrypt, have to read them.
  *
  * Thread:   any; no state.
  * Errors:   as in container.h. */
@@ -11,35 +13,52 @@
 
 #include "server/backup/format/object.h"
 #include "server/backup/format/object_path.h"
+#include "server/machine/lineage.h"
+
+enum { TIMELINE_WRITER_BYTES = 64, TIMELINE_WRITER_URL_BYTES = 160 };
+
+/* Successors add to these numbers, so larger ones count as damage. */
+#define TIMELINE_REVISION_MAX (INT64_MAX / 4)
+#define TIMELINE_EPOCH_MAX    ((uint64_t)1 << 42)
 
 struct timeline_record {
     struct timeline_id id;
-    struct timeline_text parent; /* "": a new cluster */
+    /* Its position in the chain (timelines.h), or 0 if it is not part of it. This is the number in
+     * the timeline's name, unless the record confirms a timeline that an earlier one started. */
+    uint32_t number;
+    uint64_t history;
+    uint64_t epoch;
+    enum epoch_reason reason;
+    bool continues;              /* the epoch began on an earlier timeline */
+    struct timeline_text parent; /* "": none */
     uint64_t parent_index;       /* the last entry that it shares with the parent */
     uint64_t parent_term;        /* of that entry; 0: unknown */
+    uint64_t parent_hash;        /* of the state at parent_index; 0: unknown or unreadable */
     uint64_t begin_index;        /* its own log starts after this entry */
+    int64_t first_revision;      /* the cluster raises its revision to this before it serves */
     uint64_t began_ms;
-    bool is_failover;     /* a promotion: the parent's cluster must refuse writes */
-    bool is_preempted;    /* another promotion won, so this cluster must refuse writes too */
-    bool continues;       /* started by the parent's own cluster, not by a restore or promotion */
-    uint64_t first_term;  /* of the entry after parent_index; 0: unknown */
-    uint64_t parent_hash; /* of the state at parent_index; 0: unknown or unreadable */
-    uint32_t archive;     /* the position of its repository among the cluster's, from 0 */
-    struct history_id history;
+    uint64_t lease_ms;      /* of its cluster, or an earlier one, before its first heartbeat */
+    uint64_t applied_index; /* of the writer, when it made the record */
+    uint64_t writer_id;     /* a member or standby */
+    char writer[TIMELINE_WRITER_BYTES];
+    char writer_url[TIMELINE_WRITER_URL_BYTES];
 };
 
-/* Returns the history that a reader would enter with this timeline. A preempted cluster succeeds
- * nothing, so it has none. */
-static inline struct history_id timeline_history_id(const struct timeline_record *timeline)
+static inline struct lineage timeline_lineage(const struct timeline_record *timeline)
 {
-    return timeline->is_preempted ? (struct history_id){ 0 } : timeline->history;
+    return (struct lineage){ timeline->history, timeline->epoch, timeline->number, 0 };
 }
 
-/* Creates the record of a child of `parent`, which may be "". The name is unique and sorts by time:
- * "20261221T040102Z-1c5e9a07". It always sorts after the parent's, even if the clocks of two
- * regions differ, because the newest timeline wins. */
-struct timeline_record timeline_begin(uint64_t cluster_id, const char *parent, uint64_t began_ms,
-                                      uint64_t random);
+/* Gives the record its number, and the timeline a name: the number, the history ID and a random
+ * suffix, as in "00000003-1c5e9a07d3b2f481-0badcafe". Every object of the archive is signed with
+ * that name. The suffix separates timelines that competed for a number. */
+void timeline_name(struct timeline_record *timeline, uint32_t number, uint32_t random);
+
+/* For messages: "timeline 3 (promotion by s1, http://s1:2380, at 2026-12-21T04:01:02.345Z)". */
+struct timeline_summary {
+    char text[TIMELINE_WRITER_BYTES + TIMELINE_WRITER_URL_BYTES + 96];
+};
+struct timeline_summary timeline_summarize(const struct timeline_record *timeline);
 
 /* The caller frees *ret_bytes. Returns false if out of memory. */
 bool timeline_pack(const struct backup_keys *keys, const struct timeline_record *timeline,

@@ -151,8 +151,8 @@ static enum journal_err reset_write(const struct directory *d, struct journal *j
     const struct journal_batch batch = {
         .reset = JOURNAL_RESET_DROP,
         .reset_pos = applied,
-        /* A restored cluster starts a new epoch (epoch.h). */
-        .hard = { .term = d->is_replica ? applied.term : epoch_next(applied.term),
+        /* The members of a restored cluster agree on its epoch when they form it (forming.c). */
+        .hard = { .term = d->is_replica ? applied.term : epoch_after(applied.term, 0),
                   .commit = applied.index },
         .prev = applied,
     };

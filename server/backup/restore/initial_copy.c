@@ -7,7 +7,6 @@
 #include "server/backup/restore/fallback.h"
 #include "server/backup/restore/trust.h"
 #include "server/backup/restore/worker_pool.h"
-#include "storage/disk/timeline_file.h"
 
 enum { MEMTABLE_BYTES = 32 << 20 }; /* no more than the node needs later */
 
@@ -71,12 +70,6 @@ static bool store_make(struct copy *s, const struct directory *d, struct raft_po
     return ok;
 }
 
-static bool timeline_save(struct copy *s, const struct directory *d)
-{
-    int err = timeline_file_save(d->io, d->dir_fd, timeline_id_text(&s->catalog.timeline.id).text);
-    return err == 0 || error_set(s->error, "cannot write %.200s: %s", d->path, strerror(-err));
-}
-
 static bool directory_make(struct copy *s)
 {
     const struct directory_options options = {
@@ -87,8 +80,7 @@ static bool directory_make(struct copy *s)
     struct directory d;
     struct raft_pos applied;
     directory_open_copy(&d, &options, s->catalog.timeline.id.cluster_id, s->error);
-    bool ok = directory_begin(&d) && store_make(s, &d, &applied) && timeline_save(s, &d) &&
-              directory_finish(&d, applied);
+    bool ok = directory_begin(&d) && store_make(s, &d, &applied) && directory_finish(&d, applied);
     directory_done(&d);
     return ok;
 }
@@ -100,27 +92,27 @@ static void copy_done(struct copy *s)
     worker_pool_handles_close(s->handles);
 }
 
-struct history_pos initial_copy_newest_base(const struct catalog *c)
+struct lineage_pos initial_copy_newest_base(const struct catalog *c)
 {
     struct timeline_record timeline;
     struct error ignored;
-    struct history_pos base = { .pos = c->bases[c->base_count - 1].pos };
+    struct lineage_pos base = { .pos = c->bases[c->base_count - 1].pos };
     if (fetch_timeline(c->repository, &c->timeline.id, &timeline, &ignored) == FETCH_OK)
-        base.id = timeline_history_id(&timeline);
+        base.id = timeline_lineage(&timeline);
     return base;
 }
 
-static bool base_check(struct copy *s, struct history_pos *ret_base)
+static bool base_check(struct copy *s, struct lineage_pos *ret_base)
 {
     *ret_base = initial_copy_newest_base(&s->catalog);
-    return history_pos_is_later(ret_base, &s->options->replaces) ||
+    return lineage_pos_is_later(ret_base, &s->options->replaces) ||
            error_set(s->error,
                      "the newest base backup, of timeline %s, is not later than this standby's "
                      "data: repair the repository, or delete the data directory to accept it",
                      s->catalog.timeline.id.name);
 }
 
-bool initial_copy_standby(const struct initial_copy_options *options, struct history_pos *ret_made,
+bool initial_copy_standby(const struct initial_copy_options *options, struct lineage_pos *ret_made,
                           bool *ret_can_retry, struct error *error)
 {
     struct copy s = { .options = options, .error = error };

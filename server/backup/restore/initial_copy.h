@@ -14,16 +14,16 @@ struct initial_copy_options {
     const char *cluster;            /* "": the only one in the repository */
     const char *data_dir;
     const char *encryption_key;  /* of the data directory, as for operator_keys_read; "": none */
-    struct history_pos replaces; /* the copy must be later than this; zero: an initial copy */
+    struct lineage_pos replaces; /* the copy must be later than this; zero: an initial copy */
 };
 
 /* Returns the base backup that initial_copy_standby would copy. Without a readable timeline record,
  * its history ID is zero, so it replaces nothing. */
-struct history_pos initial_copy_newest_base(const struct catalog *c);
+struct lineage_pos initial_copy_newest_base(const struct catalog *c);
 
 /* Copies the newest base backup. Sets *ret_can_retry if there is none yet, or if the repository is
  * unreachable. */
-bool initial_copy_standby(const struct initial_copy_options *options, struct history_pos *ret_made,
+bool initial_copy_standby(const struct initial_copy_options *options, struct lineage_pos *ret_made,
                           bool *ret_can_retry, struct error *error) MUST_USE;
 
 /* `target` is a recovery target (recovery_target.h) or the name of a restore point. The fork also

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "server/backup/archiver/anomaly.h"
+#include "server/backup/format/heartbeat.h"
 #include "server/backup/format/meta.h"
 #include "server/backup/restore/catalog_remove.h"
 #include "server/backup/restore/timestamps.h"
@@ -421,7 +422,10 @@ bool prune_run(const struct prune_options *options, struct prune_result *ret_res
     struct prune p = { .options = options, .catalog = options->catalog, .error = error };
     bool ok = order_check(&p) && alarm_check(&p) && window_check(&p) && restore_points_find(&p) &&
               retention_decide(&p) && replacements_verify(&p) && bases_remove(&p) &&
-              log_remove(&p) && verifications_remove(&p) && meta_commit(&p);
+              log_remove(&p) && verifications_remove(&p) &&
+              (options->is_dry ||
+               heartbeats_prune(p.catalog->repository, &p.catalog->timeline.id, error)) &&
+              meta_commit(&p);
     free(p.old_log);
     free(p.bases);
     free(p.restore_points);

@@ -64,7 +64,7 @@ bool recovery_target_follows(const struct recovery_target *target, const struct 
  * so it remains a valid target. */
 static void fork_record(struct recovery_target *target, const struct timeline_record *child)
 {
-    bool is_restore = !child->continues && !child->is_failover && !child->is_preempted;
+    bool is_restore = !child->continues && child->reason == EPOCH_RESTORE;
     bool is_earlier = target->kind != RECOVERY_TARGET_TIME || target->wall_ms < child->began_ms;
     target->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
 }

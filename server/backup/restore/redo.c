@@ -8,7 +8,6 @@
 #include "command.pb-c.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/format/tail.h"
-#include "server/backup/format/timelines.h"
 #include "server/backup/restore/timestamps.h"
 #include "server/backup/restore/wait.h"
 #include "storage/kv/changes.h"
@@ -69,17 +68,10 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
                          struct error *error)
 {
     char time[TIME_SPEC_TEXT_BYTES];
-    struct timeline_record newer, present;
-    bool is_abandoned = false;
     if (target->kind == RECOVERY_TARGET_REVISION || target->kind == RECOVERY_TARGET_RESTORE_POINT ||
         c->newer.name[0] == '\0')
         return true;
-    if (fetch_timeline(c->repository, &c->newer, &newer, error) != FETCH_OK)
-        return false;
-    if ((target->kind == RECOVERY_TARGET_TIME && target->wall_ms < c->first_newer.began_ms) ||
-        (fetch_timeline(c->repository, &c->timeline.id, &present, error) == FETCH_OK &&
-         timelines_is_abandoned(c->repository, &newer, &present, &is_abandoned) == REPOSITORY_OK &&
-         is_abandoned))
+    if (target->kind == RECOVERY_TARGET_TIME && target->wall_ms < c->first_newer.began_ms)
         return true;
     return error_set(error,
                      "the cluster started a new timeline at %s, which has no base backup yet: try "

@@ -10,10 +10,6 @@
 #include "base/error.h"
 #include "server/backup/restore/directory.h"
 
-/* Far enough above any revision that clients have seen that no watch can confuse old and new
- * ones. */
-#define RESTORE_BUMP_REVISIONS ((uint64_t)1000000000)
-
 enum restore_stage {
     RESTORE_CHECK_FILE, /* checks the file's hash */
     RESTORE_READ_ROWS,  /* reads all rows, before anything is written */

@@ -4,38 +4,12 @@
 
 #include "server/backup/format/catalog.h"
 #include "server/backup/format/timelines.h"
+#include "server/members/epoch.h"
 
 static void match_add(struct archive_cursor *cursor, struct raft_pos pos)
 {
     if (pos.term != 0 && cursor->match_count < ARCHIVE_CURSOR_MATCHES_MAX)
         cursor->matches[cursor->match_count++] = pos;
-}
-
-/* Terms distinguish a timeline from its ancestors (server/members/epoch.h), but not from its
- * siblings (lineage.h). */
-static const struct timeline_record *timeline_at(const struct timelines *timelines,
-                                                 const struct timeline_record *timeline,
-                                                 struct raft_pos at, struct archive_cursor *cursor,
-                                                 bool *ret_diverged)
-{
-    cursor->last_index = UINT64_MAX;
-    cursor->match_count = 0;
-    for (size_t depth = 0;
-         timeline && at.index < timeline->parent_index && depth < timelines->count; depth++) {
-        cursor->last_index = timeline->parent_index;
-        match_add(cursor, (struct raft_pos){ timeline->parent_term, timeline->parent_index });
-        timeline = timelines_parent(timelines, timeline);
-    }
-    if (!timeline)
-        return NULL;
-    *ret_diverged = at.index > timeline->parent_index && at.term < timeline->first_term;
-    cursor->timeline = timeline->id;
-    cursor->fork_index = timeline->parent_index;
-    cursor->first_term = timeline->first_term;
-    cursor->fork_hash = timeline->parent_hash;
-    cursor->is_failover = timeline->is_failover;
-    cursor->parent = timeline->parent;
-    return timeline;
 }
 
 static enum cursor_err log_missing(struct raft_pos at, struct error *error)
@@ -47,17 +21,17 @@ static enum cursor_err log_missing(struct raft_pos at, struct error *error)
 /* A timeline may end before its child forks off, if its cluster was lost with entries that only the
  * promoted standby had. Other standbys then need a base backup of a later timeline, once there is
  * one. */
-static enum cursor_err gap_check(struct repository *r, const struct timelines *timelines,
-                                 const struct timeline_record *current,
+static enum cursor_err gap_check(struct repository *r, struct timeline_record later,
                                  const struct timeline_record *timeline, struct raft_pos at,
                                  struct error *error)
 {
-    for (const struct timeline_record *later = current; later != timeline;
-         later = timelines_parent(timelines, later)) {
+    while (strcmp(later.id.name, timeline->id.name) != 0) {
         struct base base;
-        enum fetch_err err = fetch_base_newest(r, &later->id, UINT64_MAX, &base, error);
+        enum fetch_err err = fetch_base_newest(r, &later.id, UINT64_MAX, &base, error);
         if (err != FETCH_ABSENT)
             return err == FETCH_OK ? log_missing(at, error) : ARCHIVE_CURSOR_FAILED;
+        if (timelines_parent(r, &later, error) != FETCH_OK)
+            return ARCHIVE_CURSOR_FAILED;
     }
     return ARCHIVE_CURSOR_OK;
 }
@@ -119,43 +93,65 @@ static enum cursor_err base_find(struct repository *r, struct raft_pos at,
     return err == FETCH_FAILED ? ARCHIVE_CURSOR_FAILED : ARCHIVE_CURSOR_OK;
 }
 
-static bool history_check(const struct timeline_record *current, const struct history_id *own,
+static bool lineage_check(const struct timeline_record *current, const struct lineage *own,
                           struct error *error)
 {
-    const struct history_id history = timeline_history_id(current);
-    return history_compare(&history, own) != HISTORY_NOT_LATER ||
-           error_set(error,
-                     "timeline %s does not continue this standby's data, and does not belong to a "
-                     "later history: the repository may have been rolled back. Repair it, or stop "
-                     "the standby and delete its data directory to accept that timeline",
-                     current->id.name);
+    const struct lineage lineage = timeline_lineage(current);
+    if (lineage_compare(&lineage, own) != LINEAGE_NOT_LATER)
+        return true;
+    return error_set(error,
+                     "timeline %s does not continue this standby's data: %s. To accept that "
+                     "timeline, and give up this data, stop the standby and move its data "
+                     "directory away",
+                     current->id.name,
+                     current->history != own->history
+                         ? "it belongs to another history"
+                         : "it is an earlier one, so the repository may have been rolled back");
 }
 
-enum cursor_err archive_cursor_find(struct repository *r, uint64_t cluster_id,
-                                    struct history_id own, struct raft_pos at,
-                                    struct archive_cursor *ret_cursor, struct error *error)
+/* An entry has been superseded if the timeline that holds its index is of another epoch. */
+enum cursor_err archive_cursor_find_to(struct repository *r, const struct timeline_record *target,
+                                       struct lineage own, struct raft_pos at,
+                                       struct archive_cursor *ret_cursor, struct error *error)
 {
-    struct timelines timelines;
-    enum cursor_err err = ARCHIVE_CURSOR_FAILED;
-    bool has_diverged = false;
-    const struct timeline_record *current =
-        timelines_read(&timelines, r, cluster_id, error)
-            ? timelines_current(&timelines, r, cluster_id, error)
-            : NULL;
-    if (current && history_check(current, &own, error)) {
-        ret_cursor->history = current->history;
-        ret_cursor->base_revision = 0;
-        const struct timeline_record *timeline =
-            timeline_at(&timelines, current, at, ret_cursor, &has_diverged);
-        err = !timeline      ? log_missing(at, error)
-              : has_diverged ? ARCHIVE_CURSOR_DIVERGED
-                             : file_find(r, timeline, at, ret_cursor, error);
-        if (err == ARCHIVE_CURSOR_OK && ret_cursor->listed_index <= at.index)
-            err = timeline == current ? base_find(r, at, ret_cursor, error)
-                                      : gap_check(r, &timelines, current, timeline, at, error);
-    }
-    timelines_done(&timelines);
-    return err;
+    struct timeline_record timeline = *target, child;
+    struct archive_cursor *c = ret_cursor;
+    if (!lineage_check(target, &own, error))
+        return ARCHIVE_CURSOR_FAILED;
+    enum fetch_err found = timelines_locate(r, &timeline, at.index, &child, error);
+    if (found != FETCH_OK && found != FETCH_ABSENT)
+        return ARCHIVE_CURSOR_FAILED;
+    c->target = *target;
+    c->base_revision = 0;
+    c->match_count = 0;
+    c->last_index = child.number > 0 ? child.parent_index : UINT64_MAX;
+    match_add(c, (struct raft_pos){ child.parent_term, child.parent_index });
+    if (found == FETCH_ABSENT)
+        return log_missing(at, error);
+    c->timeline = timeline.id;
+    c->epoch = timeline.epoch;
+    c->fork_index = timeline.parent_index;
+    c->fork_hash = timeline.parent_hash;
+    uint64_t epoch =
+        at.index > timeline.parent_index ? timeline.epoch : epoch_of(timeline.parent_term);
+    bool is_known = at.index > timeline.parent_index || timeline.parent_term != 0;
+    if (is_known && epoch_of(at.term) != epoch)
+        return ARCHIVE_CURSOR_DIVERGED;
+    enum cursor_err err = file_find(r, &timeline, at, c, error);
+    if (err != ARCHIVE_CURSOR_OK || c->listed_index > at.index)
+        return err;
+    return child.number == 0 ? base_find(r, at, c, error)
+                             : gap_check(r, *target, &timeline, at, error);
+}
+
+enum cursor_err archive_cursor_find(struct repository *r, uint64_t cluster_id, struct lineage own,
+                                    struct raft_pos at, struct archive_cursor *ret_cursor,
+                                    struct error *error)
+{
+    struct timeline_record current;
+    return timelines_current(r, cluster_id, &current, error)
+               ? archive_cursor_find_to(r, &current, own, at, ret_cursor, error)
+               : ARCHIVE_CURSOR_FAILED;
 }
 
 enum archive_cursor_end archive_cursor_check_end(const struct archive_cursor *cursor,

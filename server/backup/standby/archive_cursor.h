@@ -24,16 +24,14 @@ enum cursor_err {
 };
 
 struct archive_cursor {
-    struct history_id history; /* of the current timeline */
+    struct timeline_record target; /* the timeline that it leads to, normally the current one */
     struct timeline_id timeline;
-    struct path_log file; /* the file with the next entry, or the next file to be written */
-    uint64_t last_index;  /* a child timeline continues after this entry; UINT64_MAX: none */
-    uint64_t fork_index;  /* where this timeline forks off its parent */
-    uint64_t first_term;  /* of the entry after the fork; 0: unknown */
-    struct segment end;   /* the last segment, or only the timeline's start if it has none */
-    uint64_t fork_hash;   /* of the state at the fork; 0: unknown */
-    bool is_failover;     /* the fork is a promotion */
-    struct timeline_text parent;
+    struct path_log file;       /* the file with the next entry, or the next file to be written */
+    uint64_t last_index;        /* a child timeline continues after this entry; UINT64_MAX: none */
+    uint64_t fork_index;        /* where this timeline forks off its parent */
+    uint64_t epoch;             /* of this timeline */
+    struct segment end;         /* the last segment, or only the timeline's start if it has none */
+    uint64_t fork_hash;         /* of the state at the fork; 0: unknown */
     uint64_t listed_index;      /* the timeline's last readable entry when it was listed */
     struct path_log unreadable; /* a listed file that may hold later entries; zero: none */
     int64_t base_revision;      /* of a base backup beyond the end of the current log; 0: none */
@@ -44,11 +42,16 @@ struct archive_cursor {
 };
 
 /* Locates the entry after `at`. Sets `error` for ARCHIVE_CURSOR_GONE and ARCHIVE_CURSOR_FAILED.
- * If the current timeline's history is neither `own` nor a later one, returns
+ * If the current timeline's epoch is neither `own` nor a later one, returns
  * ARCHIVE_CURSOR_FAILED and leaves *ret_cursor unchanged. */
-enum cursor_err archive_cursor_find(struct repository *r, uint64_t cluster_id,
-                                    struct history_id own, struct raft_pos at,
-                                    struct archive_cursor *ret_cursor, struct error *error)
+enum cursor_err archive_cursor_find(struct repository *r, uint64_t cluster_id, struct lineage own,
+                                    struct raft_pos at, struct archive_cursor *ret_cursor,
+                                    struct error *error) MUST_USE;
+
+/* Likewise, on the way to `target` rather than to the current timeline. */
+enum cursor_err archive_cursor_find_to(struct repository *r, const struct timeline_record *target,
+                                       struct lineage own, struct raft_pos at,
+                                       struct archive_cursor *ret_cursor, struct error *error)
     MUST_USE;
 
 enum archive_cursor_end {

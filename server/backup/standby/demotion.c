@@ -5,8 +5,10 @@
 #include "base/block.h"
 #include "base/log.h"
 #include "server/backup/format/catalog.h"
+#include "server/backup/format/heartbeat.h"
 #include "server/backup/format/tail.h"
 #include "server/backup/format/timelines.h"
+#include "server/members/epoch.h"
 #include "server/node/min_point.h"
 
 enum {
@@ -63,6 +65,17 @@ static uint64_t first_wanted(const struct demotion *d, const struct replication_
     return slot->index + 1 > d->next_index ? slot->index + 1 : d->next_index;
 }
 
+/* A restored directory is never discarded automatically, and a cluster that is about to append a
+ * record of its own is not superseded yet. */
+static bool may_be_demoted(const struct node *node)
+{
+    const struct succession *own = node_succession(node);
+    bool is_unrecorded = own->lineage.unrecorded > 0;
+    bool is_deciding = own->fence.index != 0 ? own->fence.supersedes != 0
+                                             : is_unrecorded && node_status(node).raft.leader != 0;
+    return !own->is_restored && !(is_unrecorded && own->reason == EPOCH_RESTORE) && !is_deciding;
+}
+
 static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake_ms)
 {
     const struct replication_slot *slot =
@@ -71,11 +84,9 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
     if (now_ms < d->job.not_before_ms)
         *ret_wake_ms = d->job.not_before_ms;
     d->last_term = node_log_term(d->config->node, node_status(d->config->node).last_index);
-    d->history = node_history_required(d->config->node).id;
-    /* Until a restored cluster has a leader, its state has the history ID of its source. */
-    bool is_restored = slot && slot->has_ended && !slot->is_failover;
-    return now_ms >= d->job.not_before_ms && should_check(d, now_ms) && slot && !is_restored &&
-           timeline_id_parse(slot->timeline, &d->timeline) &&
+    d->own = node_lineage_required(d->config->node).id;
+    return now_ms >= d->job.not_before_ms && should_check(d, now_ms) && slot &&
+           may_be_demoted(d->config->node) && timeline_id_parse(slot->timeline, &d->timeline) &&
            entries_collect(d, first_wanted(d, slot));
 }
 
@@ -126,27 +137,44 @@ static bool tail_save(struct demotion *d, struct repository *r, struct error *er
     return true;
 }
 
-/* The successor may be this member's own cluster, in which case its log has entries of that
- * term. */
+/* A member that was down may not know yet that its own cluster has begun an epoch: either its log
+ * shows that, or the cluster has lifted its fence, which keeps its members. */
+static enum fetch_err own_cluster_find(const struct demotion *d, struct repository *r,
+                                       struct timeline_record timeline, struct error *error)
+{
+    uint64_t epoch = epoch_of(d->last_term);
+    enum fetch_err err = FETCH_OK;
+    if (epoch != d->own.epoch && epoch > timeline.epoch)
+        return FETCH_OK;
+    while (err == FETCH_OK && timeline.epoch != epoch)
+        err =
+            timeline.reason == EPOCH_UNFENCE ? timelines_parent(r, &timeline, error) : FETCH_ABSENT;
+    return err;
+}
+
+/* The member waits for the successor's first heartbeat. Until then the successor may never form,
+ * and the operator may want this cluster back. */
 static bool check_run(struct repository_job *job)
 {
     struct demotion *d = job->options.owner;
     struct repository *r = job->repository;
     struct error *error = &job->error;
-    struct timeline_record successor;
-    bool has_one;
+    struct timeline_head head;
+    struct heartbeat heartbeat;
     d->is_superseded = false;
-    if (!timelines_find_successor(r, &d->timeline, &successor, &has_one, error))
+    if (!timelines_head(r, d->timeline.cluster_id, &head, error))
         return false;
-    if (!has_one || d->last_term >= successor.first_term)
+    d->successor = (struct lineage_pos){ timeline_lineage(&head.current),
+                                         { .term = epoch_first_term(head.current.epoch) } };
+    if (lineage_compare(&d->successor.id, &d->own) != LINEAGE_LATER)
         return true;
-    d->successor =
-        (struct history_pos){ timeline_history_id(&successor), { .term = successor.first_term } };
-    if (history_compare(&d->successor.id, &d->history) == HISTORY_NOT_LATER)
-        return error_set(error,
-                         "timeline %s supersedes this member's, but does not belong to a later "
-                         "history: to follow it, stop this member and delete its data directory",
-                         successor.id.name);
+    enum fetch_err own = own_cluster_find(d, r, head.current, error);
+    if (own != FETCH_ABSENT)
+        return own == FETCH_OK;
+    if (!heartbeat_find(r, &head.current.id, &heartbeat, error))
+        return false;
+    if (heartbeat.number == 0)
+        return true;
     d->is_superseded = tail_save(d, r, error);
     return d->is_superseded;
 }
@@ -188,10 +216,7 @@ static bool has_entered_cluster(const struct node *node)
 
 void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state)
 {
-    *d = (struct demotion){ .config = config,
-                            .state = state,
-                            .change = { .config = config, .lineage = &d->lineage },
-                            .lineage = { .io = config->io, .data_dir = config->data_dir } };
+    *d = (struct demotion){ .config = config, .state = state, .change.config = config };
     role_job_init(&d->job, config, d);
 }
 

@@ -25,12 +25,11 @@ struct demotion {
     enum demotion_state state;
     struct repository_job job;
     struct role_change change;
-    struct lineage lineage;
     uint64_t leaderless_ms; /* when the leader was lost; 0: there is a leader */
     uint64_t opened_ms;
     uint64_t scanned_ms;
     struct timeline_id timeline; /* from the slot; may be outdated after a restart */
-    struct history_id history;   /* of node_history_required */
+    struct lineage own;          /* of node_lineage_required */
     uint64_t last_term;          /* of the newest entry in the log */
     struct raft_entry *entries;  /* that the archive may lack; referenced */
     size_t entry_count;
@@ -40,7 +39,7 @@ struct demotion {
     /* Results of the job. */
     struct segment tail;          /* the last part that was stored; last.index 0: none */
     bool is_superseded;           /* and the entries are saved; false after a failure */
-    struct history_pos successor; /* the start of the successor cluster */
+    struct lineage_pos successor; /* the start of the successor cluster */
 };
 
 void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state);

@@ -3,7 +3,6 @@
 #include "server/backup/standby/promotion.h"
 #include "server/cluster/admit.h"
 #include "server/cluster/force.h"
-#include "server/members/epoch.h"
 
 enum { RESEND_MS = 500 };
 
@@ -43,12 +42,12 @@ static void send_begin(struct initial_member *m)
     io_job_start(m->config->io, &m->job, IO_POOL_REMOTE, send_run, send_done);
 }
 
-/* Without a claim, standbys of one group that are promoted concurrently can start different
+/* Without the repository, standbys of one group that are promoted concurrently can start different
  * clusters, none of which may reach a quorum. The one with the highest term wins. */
 static bool yield_to_rival(struct initial_member *m)
 {
     uint64_t own = m->role.first_term;
-    return !epoch_is_claimed(own) && node_promotion_request(m->config->node)->first_term > own &&
+    return node_promotion_request(m->config->node)->first_term > own &&
            node_force_withdraw(m->config->node);
 }
 

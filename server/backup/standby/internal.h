@@ -1,10 +1,11 @@
-/* internal.h: the state of the standby role. read.c follows the archive, standby.c chooses the next
- * step, and status.c reports. One job runs at a time, apart from those of the log receiver. */
+/* internal.h: the state of the standby role. read.c follows the archive, succeed.c stores the
+ * record of a promotion, standby.c chooses the next step, and status.c reports. One job runs at a
+ * time, apart from those of the log receiver. */
 #ifndef SERVER_BACKUP_STANDBY_INTERNAL_H
 #define SERVER_BACKUP_STANDBY_INTERNAL_H
 
 #include "proto/entry.h"
-#include "server/backup/archiver/claim.h"
+#include "server/backup/archiver/successor.h"
 #include "server/backup/standby/archive_cursor.h"
 #include "server/backup/standby/backfill.h"
 #include "server/backup/standby/log_receiver.h"
@@ -35,17 +36,28 @@ struct pending_promotion {
     uint64_t archive_timeout_ms; /* after this long, it proceeds without an unreachable archive */
     struct node_caller caller;   /* its name is in caller_name */
     uint8_t caller_name[ENTRY_USER_BYTES_MAX];
-    char instead_of[CLAIM_NAME_BYTES];
-    struct error refusal; /* why the last one was abandoned */
+    char instead_of[TIMELINE_WRITER_BYTES];
+    uint64_t lease_end_ms; /* of the old cluster, once the record is stored */
+    struct error refusal;  /* why the last one was abandoned */
 };
 
-/* The state of standby_check_claim. */
-struct claim_dry_run {
+/* The state of standby_check_promotion. */
+struct promotion_dry_run {
     bool is_requested; /* its job has not started */
     bool is_running;
-    char instead_of[CLAIM_NAME_BYTES];
+    char instead_of[TIMELINE_WRITER_BYTES];
     struct raft_pos applied;  /* the entry whose timeline is checked */
     struct error check_error; /* the last result */
+};
+
+/* What a job needs in order to judge the current timeline on behalf of a promotion. */
+struct promotion_view {
+    bool is_active; /* the operator has requested a promotion, or its dry run */
+    uint64_t standby_id;
+    uint64_t epoch;           /* of the applied state */
+    uint64_t requested_index; /* the applied index when it was requested */
+    uint64_t fence_index;     /* of a switchover; 0: none */
+    char instead_of[TIMELINE_WRITER_BYTES];
 };
 
 struct standby {
@@ -53,7 +65,7 @@ struct standby {
     enum standby_state state;
     const char *replace_reason; /* static; for STANDBY_REPLACING */
     struct pending_promotion promotion;
-    struct claim_dry_run dry_run;
+    struct promotion_dry_run dry_run;
     struct late_join late_join;
     struct role next_role; /* ROLE_MEMBER: none */
     struct role_change change;
@@ -73,10 +85,9 @@ struct standby {
     bool has_followed;     /* since startup */
     /* Owned by the repository job while it runs. */
     uint64_t cluster_id;          /* copied from the node, which the job must not access */
-    struct history_id history;    /* of node_history_required */
+    struct lineage own;           /* of node_lineage_required */
     struct raft_pos at;           /* the job reads the entry after this one */
     struct archive_cursor cursor; /* where that entry is in the archive */
-    struct lineage lineage;       /* whether that continues this standby's data */
     bool needs_rescan;            /* the timeline must be looked up again */
     uint64_t scanned_ms;
     bool seeks_restored;  /* at the end of the archive, look for restored_id */
@@ -84,13 +95,13 @@ struct standby {
     bool seeks_base;      /* the log has ended before a base backup or the minimum recovery point */
     bool has_conflict;    /* by the last segment: the job only finds newest_base */
     /* Set after ARCHIVE_CURSOR_GONE and ARCHIVE_CURSOR_DIVERGED; zero: none. */
-    struct history_pos newest_base;
+    struct lineage_pos newest_base;
     enum cursor_err cursor_err;
     enum fetch_err err;
-    struct claim ours;               /* the claim to store */
-    char replaced[CLAIM_NAME_BYTES]; /* the standby whose claim it replaces */
-    struct claim claim;              /* the claim in effect */
-    bool finds_claim;                /* the job only looks up the holder */
+    struct promotion_view view;
+    struct successor successor; /* the promotion's record; epoch 0: not made yet */
+    struct error verdict;       /* why the promotion is refused; unset: it is not */
+    bool is_recorded;           /* the record is the current one */
     struct pending_segment pending_segment;
     struct backfill backfill;
 };
@@ -111,6 +122,26 @@ void standby_done(struct standby *s);
 
 /* Records an archive failure, and schedules a retry. */
 void standby_fail(struct standby *s, const char *why);
+
+/* Abandons the promotion, and tells the operator why. */
+void standby_refuse(struct standby *s, const char *why);
+
+/* ---- succeed.c ---- */
+
+/* Fills in `view` for the next job. */
+void succeed_view_update(struct standby *s, const char *instead_of);
+
+/* In a job: locates the entry after `at` on the way to the timeline that this standby follows. */
+enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
+                                    struct archive_cursor *ret_cursor) MUST_USE;
+
+/* Returns false, and says why, if the promotion in `view` must not supersede this timeline. */
+bool succeed_check(const struct promotion_view *view, const struct timeline_record *current,
+                   struct error *why) MUST_USE;
+
+/* Starts the job that stores the record. If it becomes current, next_role gets its first term. */
+void succeed_begin(struct standby *s);
+void succeed_dry_run_begin(struct standby *s);
 
 /* ---- read.c ---- */
 

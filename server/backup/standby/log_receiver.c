@@ -94,12 +94,11 @@ static void fail(struct log_receiver *t, const char *why)
     candidate_select(t, t->candidate + 1);
 }
 
-/* A history is the cluster's life from one bootstrap, restore, promotion or forced restart to the
- * next. The standby's is read again here, since the archive may have changed it. */
+/* The standby's lineage is read again here, since the archive may have changed it. */
 static bool shares_history(const struct log_receiver *t)
 {
     return t->has_history &&
-           history_compare(&t->history, &node_repl_slots(t->options.node)->history) == HISTORY_SAME;
+           lineage_compare(&t->history, node_lineage(t->options.node)) == LINEAGE_SAME;
 }
 
 static void succeed(struct log_receiver *t)
@@ -145,10 +144,8 @@ static void open_run(struct io_job *job)
     free(content);
 }
 
-/* Equal terms do not prove continuity (lineage.h). A member remembers only recent state hashes;
- * further back, it must belong to the standby's own history, or the standby has to read the
- * archive. Timeline names would not do, because the repository's writer can provoke a new one at
- * any time. */
+/* A member remembers only recent state hashes. Further back, it must belong to the standby's own
+ * epoch, or the standby has to read the archive. */
 static bool continues_state(const struct log_receiver *t)
 {
     const struct segment *segment = &t->pending_segment.segment;
@@ -171,8 +168,8 @@ static const char *why_rejected(const struct log_receiver *t)
         return "it belongs to a promoted cluster, which the archive has yet to confirm";
     if (!continues_state(t))
         return "its log is not known to continue this standby's data";
-    const struct history_id floor = node_history_required(t->options.node).id;
-    if (t->has_history && history_compare(&t->history, &floor) == HISTORY_NOT_LATER)
+    const struct lineage floor = node_lineage_required(t->options.node).id;
+    if (t->has_history && lineage_compare(&t->history, &floor) == LINEAGE_NOT_LATER)
         return "its history has been superseded";
     return NULL;
 }
@@ -219,9 +216,9 @@ static void on_response(struct peer_log_request *request, const struct peer_log_
     struct log_receiver *t = LIST_ENTRY(request, struct log_receiver, request);
     t->is_querying = false;
     t->is_caught_up = response->is_caught_up;
-    t->has_history = response->history.size == HISTORY_ID_BYTES;
+    t->has_history = response->history.size == LINEAGE_BYTES;
     if (t->has_history)
-        t->history = history_id_decode(response->history.data);
+        t->history = lineage_decode(response->history.data);
     probe_record(t->options.probe, t->url, response);
     if (response->refusal[0] != '\0') {
         fail(t, response->refusal);

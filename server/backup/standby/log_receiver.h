@@ -19,7 +19,7 @@
 #include "rpc/peer/log.h"
 #include "server/backup/standby/pending_segment.h"
 #include "server/backup/standby/probe.h"
-#include "server/machine/history_id.h"
+#include "server/machine/lineage.h"
 
 struct log_receiver_options {
     struct io *io;
@@ -50,7 +50,7 @@ struct log_receiver {
     bool is_querying;
     bool is_caught_up; /* according to the response being processed */
     bool has_history;
-    struct history_id history; /* the member's, according to that response */
+    struct lineage history; /* the member's, according to that response */
     bool is_stopped;
     struct peer_log_request request;
     /* Owned by the job while it runs. */

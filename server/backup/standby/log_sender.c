@@ -7,6 +7,7 @@
 #include "server/node/auth_state.h"
 #include "server/node/follow.h"
 #include "server/node/log_reader.h"
+#include "server/node/suspend.h"
 
 struct query {
     struct log_sender *log_sender;
@@ -64,15 +65,25 @@ static const char *why_unconfirmed(const struct query *q)
     return q->lacks_read_index ? "it cannot confirm that it is up to date" : NULL;
 }
 
+/* An epoch that may yet be refused must not make a standby stop serving clients. A promoted or
+ * forced cluster that serves clients without a record is real, however. */
+static bool is_tentative(const struct node *node)
+{
+    const struct succession *own = node_succession(node);
+    return own->lineage.unrecorded > 0 && own->reason != EPOCH_PROMOTION &&
+           (own->reason != EPOCH_FORCE || own->fence.index != 0 ||
+            node_status(node).new_cluster_due || node_suspension(node) != NULL);
+}
+
 /* Even a refusal names the history (the cluster's life from one bootstrap, restore, promotion or
  * forced restart to the next) and the auth epoch (probe.h). Applied state needs no leader. */
 static void response_send(struct node *node, uint64_t reader,
                           const struct peer_log_response *response)
 {
     struct peer_log_response sent = *response;
-    uint8_t history[HISTORY_ID_BYTES];
-    if (node_auth_refusal(node) != ETCD_E_CORRUPT) {
-        history_id_encode(&node_repl_slots(node)->history, history);
+    uint8_t history[LINEAGE_BYTES];
+    if (node_auth_refusal(node) != ETCD_E_CORRUPT && !is_tentative(node)) {
+        lineage_encode(node_lineage(node), history);
         sent.history = slice_of(history, sizeof history);
         sent.applied = node_machine_state(node)->applied;
         sent.auth_epoch = node_auth_epoch(node);

@@ -11,8 +11,8 @@
 
 static bool lacks_position(const struct probe *p, const struct probe_report *report)
 {
-    const struct history_pos own = node_history_applied(p->node);
-    return history_pos_is_later(&report->applied, &own);
+    const struct lineage_pos own = node_lineage_applied(p->node);
+    return lineage_pos_is_later(&report->applied, &own);
 }
 
 /* Auth epochs are comparable only within a history, which a restore, promotion or forced restart
@@ -20,10 +20,10 @@ static bool lacks_position(const struct probe *p, const struct probe_report *rep
  * so the position must be one that the standby can reach. */
 static bool lacks_auth(const struct probe *p, const struct probe_report *report)
 {
-    const struct history_pos own = node_history_applied(p->node);
-    enum history_order order = history_compare(&report->applied.id, &own.id);
-    if (order != HISTORY_SAME)
-        return order == HISTORY_LATER;
+    const struct lineage_pos own = node_lineage_applied(p->node);
+    enum lineage_order order = lineage_compare(&report->applied.id, &own.id);
+    if (order != LINEAGE_SAME)
+        return order == LINEAGE_LATER;
     return epoch_of(report->applied.pos.term) == epoch_of(own.pos.term) &&
            lacks_position(p, report) && report->auth_epoch > node_auth_epoch(p->node);
 }
@@ -32,8 +32,8 @@ static bool lacks_auth(const struct probe *p, const struct probe_report *report)
  * never reach it. */
 static bool is_new(const struct probe *p, const struct probe_report *report)
 {
-    enum history_order order = history_compare(&report->applied.id, &p->raised.applied.id);
-    return order != HISTORY_SAME || report->auth_epoch > p->raised.auth_epoch;
+    enum lineage_order order = lineage_compare(&report->applied.id, &p->raised.applied.id);
+    return order != LINEAGE_SAME || report->auth_epoch > p->raised.auth_epoch;
 }
 
 static void point_raise(struct probe *p, const struct probe_report *report)
@@ -50,16 +50,16 @@ static void clients_refuse(struct probe *p, const struct probe_report *report)
 
 void probe_record(struct probe *p, const char *url, const struct peer_log_response *response)
 {
-    if (response->history.size != HISTORY_ID_BYTES)
+    if (response->history.size != LINEAGE_BYTES)
         return;
     const struct probe_report report = {
-        .applied = { history_id_decode(response->history.data), response->applied },
+        .applied = { lineage_decode(response->history.data), response->applied },
         .auth_epoch = response->auth_epoch,
         .at_ms = io_now_ms(p->io),
     };
-    const struct history_pos floor = node_history_required(p->node);
-    enum history_order order = history_compare(&report.applied.id, &floor.id);
-    if (order == HISTORY_NOT_LATER)
+    const struct lineage_pos floor = node_lineage_required(p->node);
+    enum lineage_order order = lineage_compare(&report.applied.id, &floor.id);
+    if (order == LINEAGE_NOT_LATER)
         return;
     if (!p->is_ahead) {
         p->ahead = report;
@@ -67,7 +67,7 @@ void probe_record(struct probe *p, const char *url, const struct peer_log_respon
     }
     if (!lacks_auth(p, &report) || !is_new(p, &report))
         return;
-    if (order == HISTORY_LATER) {
+    if (order == LINEAGE_LATER) {
         LOG_WARNF(
             "a member has a later history: this standby serves no clients until it has caught up",
             log_text("url", url));

@@ -37,7 +37,7 @@ struct probe_member {
 
 /* What a member has reported. */
 struct probe_report {
-    struct history_pos applied;
+    struct lineage_pos applied;
     uint64_t auth_epoch;
     uint64_t at_ms;
 };

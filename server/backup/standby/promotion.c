@@ -1,6 +1,5 @@
 #include "server/backup/standby/promotion.h"
 
-#include "base/checksum.h"
 #include "base/log.h"
 #include "server/members/epoch.h"
 
@@ -21,30 +20,18 @@ bool promotion_request(const struct role_config *config, const char *url,
     return config->send_request(url, config->filter, query, TIMEOUT_MS, ret_response, &error);
 }
 
-/* A timeline and a position identify the data (lineage.h). */
-uint64_t promotion_term_without_claim(const struct membership *initial_members,
-                                      const struct promotion_point *point)
-{
-    uint64_t initial_member =
-        initial_members->member_count > 0 ? initial_members->members[0].id : 0;
-    return epoch_unilateral(point->pos.term, initial_member ^ point->timeline ^
-                                                 (point->pos.term << 32) ^ point->pos.index);
-}
-
-void promotion_point_make(const struct node *node, const char *timeline,
-                          struct promotion_point *ret_point)
+void promotion_point_make(const struct node *node, struct promotion_point *ret_point)
 {
     struct promotion_point *p = ret_point;
     struct node_digest digest;
-    *p = (struct promotion_point){ .pos = node_machine_state(node)->applied,
-                                   .timeline = checksum(slice_of_text(timeline), 0) };
+    *p = (struct promotion_point){ .pos = node_machine_state(node)->applied };
     while (p->hash_count < PROMOTION_HASHES_MAX && p->hash_count < p->pos.index &&
            node_digest_at(node, p->pos.index - p->hash_count, &digest))
         p->hashes[p->hash_count++] = digest.state_hash;
 }
 
 /* A state hash vouches only for what precedes it. Entries beyond the point must also belong to its
- * timeline and epoch, or they could be those of a restore that started there and was abandoned. */
+ * epoch, or they could be those of a restore that started there and was abandoned. */
 const char *promotion_compare(const struct promotion_point *point,
                               const struct promotion_point *own, uint64_t hash_at_point)
 {
@@ -52,8 +39,7 @@ const char *promotion_compare(const struct promotion_point *point,
     if (point->hash_count == 0 || own->hash_count == 0)
         return "it has no state hash to compare";
     if (own->pos.index > point->pos.index) {
-        if (own->timeline != point->timeline ||
-            epoch_of(own->pos.term) != epoch_of(point->pos.term))
+        if (epoch_of(own->pos.term) != epoch_of(point->pos.term))
             return differs;
         if (hash_at_point == 0)
             return "it is too far ahead of the promoted standby to compare their histories";

@@ -5,8 +5,7 @@
  * may be down. If the others have formed a cluster without this standby, their responses say so.
  *
  * The standby that the operator promoted defines the new cluster's history, by its promotion point.
- * The repository may show each standby something different, and a term and index do not identify an
- * entry across restores (server/members/epoch.h). Therefore:
+ * The repository may show each standby something different. Therefore:
  *   - another standby keeps its data only if promotion_compare proves that it belongs to that
  *     history. Otherwise it sets the data aside, and joins with an empty log;
  *   - no standby campaigns until its log has reached the promotion point.
@@ -31,15 +30,8 @@ bool promotion_request(const struct role_config *config, const char *url,
                        struct peer_join_query *query, struct peer_join_response *ret_response)
     MUST_USE;
 
-/* Returns the first term of a promotion without a claim. Standbys that are promoted concurrently
- * get the same term only if they have the same data. Terms are public, so no state hash goes into
- * it. */
-uint64_t promotion_term_without_claim(const struct membership *initial_members,
-                                      const struct promotion_point *point);
-
 /* Computes the promotion point of this standby, whose whole log must be applied. */
-void promotion_point_make(const struct node *node, const char *timeline,
-                          struct promotion_point *ret_point);
+void promotion_point_make(const struct node *node, struct promotion_point *ret_point);
 
 /* Returns NULL if the data that ends at `own` provably belongs to the history of `point`, or else
  * the reason why not. `hash_at_point` is its state hash at the index of `point`, or 0 if

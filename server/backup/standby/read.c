@@ -1,5 +1,4 @@
-/* How a standby follows and backfills the archive. A history is the cluster's life from one
- * bootstrap, restore, promotion or forced restart to the next (server/machine/history_id.h). */
+/* How a standby follows and backfills the archive. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,10 +35,10 @@ static void restored_find(struct standby *s)
 }
 
 /* Returns zero if no base backup can be read. */
-static struct history_pos newest_base_find(const struct standby *s)
+static struct lineage_pos newest_base_find(const struct standby *s)
 {
     struct catalog c;
-    struct history_pos pos = { 0 };
+    struct lineage_pos pos = { 0 };
     char cluster[17];
     struct error ignored;
     snprintf(cluster, sizeof cluster, "%016" PRIx64, s->cluster_id);
@@ -49,23 +48,6 @@ static struct history_pos newest_base_find(const struct standby *s)
     return pos;
 }
 
-/* Positions in another history say nothing about the standby's log. */
-static enum cursor_err timeline_find(struct standby *s)
-{
-    enum cursor_err err = archive_cursor_find(s->job.repository, s->cluster_id, s->history, s->at,
-                                              &s->cursor, &s->job.error);
-    if (err == ARCHIVE_CURSOR_FAILED || (s->cursor.match_count == 0 && err != ARCHIVE_CURSOR_OK))
-        return err;
-    struct error error;
-    enum cursor_err verdict = lineage_check(&s->lineage, s->job.repository, &s->cursor, &error);
-    if (verdict != ARCHIVE_CURSOR_OK)
-        s->cursor.match_count = 0;
-    if (verdict == ARCHIVE_CURSOR_OK || err != ARCHIVE_CURSOR_OK)
-        return err;
-    s->job.error = error;
-    return verdict;
-}
-
 static bool segment_run(struct repository_job *job)
 {
     struct standby *s = job->options.owner;
@@ -73,7 +55,7 @@ static bool segment_run(struct repository_job *job)
     size_t size;
     s->cursor_err = s->has_conflict ? ARCHIVE_CURSOR_DIVERGED : ARCHIVE_CURSOR_OK;
     if (s->needs_rescan && !s->has_conflict)
-        s->cursor_err = timeline_find(s);
+        s->cursor_err = succeed_cursor_find(s, s->at, &s->cursor);
     if (s->cursor_err == ARCHIVE_CURSOR_DIVERGED || s->cursor_err == ARCHIVE_CURSOR_GONE ||
         s->seeks_base)
         s->newest_base = newest_base_find(s);
@@ -100,8 +82,8 @@ static bool segment_run(struct repository_job *job)
  * changes until the new copy is ready; standby_turn_end then restarts the process. */
 static void copy_request(struct standby *s, const char *why)
 {
-    const struct history_pos own = node_history_received(s->config->node);
-    if (history_pos_is_later(&s->newest_base, &own) &&
+    const struct lineage_pos own = node_lineage_received(s->config->node);
+    if (lineage_pos_is_later(&s->newest_base, &own) &&
         (!s->config->copy || s->config->copy(s->config->owner, s->cluster_id, &own))) {
         s->state = STANDBY_REPLACING;
         s->replace_reason = why;
@@ -118,13 +100,27 @@ static void on_log_missing(struct standby *s)
                         "with a new copy");
 }
 
-/* Only a later history overrules the members. If the standby has followed the old cluster past the
+static bool leads_to(const struct standby *s, enum lineage_order order)
+{
+    const struct lineage target = timeline_lineage(&s->cursor.target);
+    return lineage_compare(&target, node_lineage(s->config->node)) == order;
+}
+
+/* Only a later epoch overrules the members. If the standby has followed the old cluster past the
  * fork, the entries since its last flush may be all that is wrong, and a restart discards them.
  * Otherwise it needs a new copy. */
 static void on_diverged(struct standby *s, uint64_t now_ms)
 {
-    if (history_compare(&s->cursor.history, &node_repl_slots(s->config->node)->history) !=
-        HISTORY_LATER) {
+    if (s->promotion.state == PROMOTION_BY_PEER) { /* the record is that of the other standby */
+        s->promotion.archive_timeout_ms = 0;
+        standby_fail(s, "this standby is ahead of the one that was promoted");
+        return;
+    }
+    if (s->view.is_active && !succeed_check(&s->view, &s->cursor.target, &s->job.error)) {
+        standby_refuse(s, s->job.error.message);
+        return;
+    }
+    if (!leads_to(s, LINEAGE_LATER)) {
         error_set(&s->job.error,
                   "timeline %s does not continue this standby's data, and it needs a newer base "
                   "backup",
@@ -201,7 +197,7 @@ static bool awaits_member(const struct standby *s)
 static bool is_rolled_back(const struct standby *s)
 {
     const struct node *node = s->config->node;
-    struct raft_pos timeline_start = { .term = s->cursor.first_term };
+    struct raft_pos timeline_start = { .term = epoch_first_term(s->cursor.epoch) };
     return node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN && !node_min_point_is_reached(node) &&
            position_is_newer(node_min_point(node), timeline_start);
 }
@@ -305,12 +301,10 @@ static bool has_progressed(const struct standby *s)
                                       ARCHIVE_CURSOR_END_REACHED);
 }
 
-/* A timeline that merely continues the standby's history is no reason to stop following members. */
-static bool precedes_later_history(const struct standby *s)
+/* A timeline that merely continues the standby's epoch is no reason to stop following members. */
+static bool precedes_later_epoch(const struct standby *s)
 {
-    return s->cursor.last_index != UINT64_MAX &&
-           history_compare(&s->cursor.history, &node_repl_slots(s->config->node)->history) !=
-               HISTORY_SAME;
+    return s->cursor.last_index != UINT64_MAX && !leads_to(s, LINEAGE_SAME);
 }
 
 static void segment_done(struct repository_job *job, bool ok)
@@ -320,7 +314,7 @@ static void segment_done(struct repository_job *job, bool ok)
     s->has_conflict = false;
     if (s->needs_rescan && s->cursor_err == ARCHIVE_CURSOR_OK) {
         s->scanned_ms = now_ms;
-        s->epoch_min = precedes_later_history(s) ? UINT64_MAX : epoch_of(s->cursor.first_term);
+        s->epoch_min = precedes_later_epoch(s) ? UINT64_MAX : s->cursor.epoch;
     }
     if (s->err == FETCH_OK || s->err == FETCH_ABSENT)
         s->responded_ms = now_ms;
@@ -356,9 +350,9 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     /* Entries from a member may have advanced the standby into the middle of a file. */
     bool has_jumped = has_advanced(s) && at.index + 1 != s->cursor.file.first_index;
     s->cluster_id = node_status(s->config->node).cluster_id;
-    s->history = node_history_required(s->config->node).id;
+    s->own = node_lineage_required(s->config->node).id;
     s->at = at;
-    lineage_capture(&s->lineage, s->config->node);
+    succeed_view_update(s, s->promotion.instead_of);
     s->needs_rescan |=
         has_jumped || at.index >= s->cursor.last_index || now_ms >= s->scanned_ms + RESCAN_MS;
     s->seeks_restored =

@@ -25,9 +25,7 @@ bool role_await_min_point(const struct role_config *config)
 static void save_run(struct io_job *job)
 {
     struct role_change *change = LIST_ENTRY(job, struct role_change, job);
-    change->err = change->lineage ? lineage_save_own(change->lineage) : 0;
-    if (change->err == 0)
-        change->err = role_save(change->config->io, change->config->data_dir, &change->role);
+    change->err = role_save(change->config->io, change->config->data_dir, &change->role);
 }
 
 static const char *restart_reason(enum role_kind kind)
@@ -81,8 +79,6 @@ void role_change_begin(struct role_change *change, const struct role *role)
 {
     if (!role_await_min_point(change->config))
         return;
-    if (change->lineage)
-        lineage_capture(change->lineage, change->config->node);
     change->role = *role;
     change->is_running = true;
     io_job_start(change->config->io, &change->job, IO_POOL_REMOTE, save_run, save_done);

@@ -9,7 +9,6 @@
 #define SERVER_BACKUP_STANDBY_ROLE_H
 
 #include "server/backup/archiver/repository_job.h"
-#include "server/backup/standby/lineage.h"
 #include "storage/disk/role.h"
 
 enum { ROLE_POLL_MS = 200, ROLE_RETRY_MS = 2000 };
@@ -22,7 +21,7 @@ typedef bool promotion_request_fn(const char *url, struct wire_filter *filter,
 /* Builds a new copy of the cluster next to the data directory, in the background. Call it
  * repeatedly. Returns true once a verified copy that is later than `own` is ready; a restart with
  * EXIT_CODE_DIVERGED swaps it in. */
-typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct history_pos *own);
+typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct lineage_pos *own);
 
 /* All pointers are borrowed. */
 struct role_config {
@@ -53,7 +52,6 @@ bool role_await_min_point(const struct role_config *config);
 
 struct role_change {
     const struct role_config *config;
-    struct lineage *lineage; /* optional: a member's own timeline is saved before the role */
     void (*on_failure)(struct role_change *change, const char *why); /* optional */
     /* The rest is initially zero. */
     struct role role; /* being saved; ROLE_MEMBER: no change has started */

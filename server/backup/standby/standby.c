@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "server/backup/standby/internal.h"
 #include "server/cluster/admit.h"
+#include "server/members/epoch.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
 
@@ -68,7 +69,7 @@ static void point_hash_keep(struct standby *s)
         s->promotion.hash_at_point = digest.state_hash;
 }
 
-/* The repository can delay a claim for as long as it likes, so a promotion's caller must stay
+/* The repository can delay a record for as long as it likes, so a promotion's caller must stay
  * authorised until the new role is being saved. */
 static bool is_revocable(const struct standby *s)
 {
@@ -118,39 +119,20 @@ static bool late_join_turn(struct standby *s, uint64_t now_ms)
     return true;
 }
 
-/* ---- the promotion claim (claim.h) ---- */
-
-/* Whether another promotion has completed since this one was requested, and the archive now leads
- * to its cluster. The operator did not intend to supersede that cluster. */
-static bool is_preempted(const struct standby *s)
-{
-    return s->promotion.instead_of[0] == '\0' && s->cursor.is_failover &&
-           s->cursor.fork_index >= s->promotion.applied_index;
-}
-
-static bool claim_run(struct repository_job *job)
-{
-    struct standby *s = job->options.owner;
-    struct timeline_id parent;
-    return s->finds_claim ? timeline_id_parse(s->cursor.parent.text, &parent) &&
-                                claim_find(s->job.repository, &parent, &s->claim, &s->job.error)
-                          : claim_take(s->job.repository, &s->cursor.timeline, &s->ours,
-                                       s->replaced, &s->claim, &s->job.error);
-}
+/* ---- promotion ---- */
 
 static void promotion_abandon(struct standby *s)
 {
     s->promotion.state = PROMOTION_NONE;
     s->promotion.fence = (struct raft_pos){ 0 };
+    s->promotion.lease_end_ms = 0;
     s->next_role = (struct role){ .kind = ROLE_MEMBER };
 }
 
-/* If the winner is in this group, it will promote this standby soon. */
-static void refuse(struct standby *s)
+void standby_refuse(struct standby *s, const char *why)
 {
-    claim_explain(&s->claim, s->finds_claim, &s->promotion.refusal);
-    LOG_WARNF("promotion refused: another standby was promoted first",
-              log_text("other", s->claim.name), log_text("peer-url", s->claim.peer_url));
+    error_set(&s->promotion.refusal, "%s", why);
+    LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
     promotion_abandon(s);
 }
 
@@ -160,10 +142,9 @@ static bool promotion_is_authorised(struct standby *s)
     enum etcd_error denial = node_authorise_admin(s->config->node, &s->promotion.caller);
     if (denial == ETCD_OK)
         return true;
-    error_set(&s->promotion.refusal, "the caller may not promote this standby: %s",
-              etcd_error_text(denial));
-    LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
-    promotion_abandon(s);
+    struct error why;
+    error_set(&why, "the caller may not promote this standby: %s", etcd_error_text(denial));
+    standby_refuse(s, why.message);
     return false;
 }
 
@@ -173,72 +154,9 @@ static bool fence_holds(struct standby *s)
 {
     if (s->promotion.fence.index == 0 || standby_has_fence(s, s->promotion.fence))
         return true;
-    error_set(&s->promotion.refusal, "the fence of this switchover no longer holds: the old "
-                                     "cluster accepts writes again, or has been superseded");
-    LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
-    promotion_abandon(s);
+    standby_refuse(s, "the fence of this switchover no longer holds: the old cluster accepts "
+                      "writes again, or has been superseded");
     return false;
-}
-
-static void claim_done(struct repository_job *job, bool ok)
-{
-    struct standby *s = job->options.owner;
-    if (!ok)
-        standby_fail(s, s->job.error.message);
-    else if (s->finds_claim || s->claim.standby_id != s->ours.standby_id)
-        refuse(s);
-    else
-        s->next_role.first_term = s->claim.first_term;
-}
-
-static void claim_begin(struct standby *s)
-{
-    const struct membership_member *self = membership_by_name(s->config->group, s->config->name);
-    struct io *io = s->config->io;
-    uint64_t term = node_machine_state(s->config->node)->applied.term;
-    s->ours = (struct claim){ .standby_id = node_status(s->config->node).member_id,
-                              .first_term = claim_first_term(term, s->promotion.instead_of),
-                              .claimed_ms = io->ops->wall_ms(io) };
-    claim_set_holder(&s->ours, s->config->name,
-                     self && self->peer.count > 0 ? self->peer.urls[0] : "");
-    memcpy(s->replaced, s->promotion.instead_of, sizeof s->replaced);
-    s->finds_claim = is_preempted(s);
-    repository_job_begin(&s->job, claim_run, claim_done);
-}
-
-/* `cursor` may be out of date while the standby follows a member, so the timeline is
- * looked up. */
-static bool dry_run_check(struct repository_job *job)
-{
-    struct standby *s = job->options.owner;
-    struct archive_cursor cursor;
-    error_set(&s->job.error, "its log has diverged from the current timeline");
-    return archive_cursor_find(s->job.repository, s->cluster_id, s->history, s->dry_run.applied,
-                               &cursor, &s->job.error) == ARCHIVE_CURSOR_OK &&
-           archive_cursor_check_end(&cursor, UINT64_MAX, &s->job.error) ==
-               ARCHIVE_CURSOR_END_REACHED &&
-           claim_check(s->job.repository, &cursor.timeline, s->ours.standby_id, s->replaced,
-                       &s->job.error);
-}
-
-static void dry_run_done(struct repository_job *job, bool ok)
-{
-    struct standby *s = job->options.owner;
-    s->dry_run.is_running = false;
-    error_set(&s->dry_run.check_error, "%s", ok ? "" : s->job.error.message);
-}
-
-static void dry_run_begin(struct standby *s)
-{
-    struct node_status status = node_status(s->config->node);
-    s->dry_run.is_requested = false;
-    s->dry_run.is_running = true;
-    s->cluster_id = status.cluster_id;
-    s->ours.standby_id = status.member_id;
-    s->history = node_history_required(s->config->node).id;
-    s->dry_run.applied = node_machine_state(s->config->node)->applied;
-    memcpy(s->replaced, s->dry_run.instead_of, sizeof s->replaced);
-    repository_job_begin(&s->job, dry_run_check, dry_run_done);
 }
 
 /* Applies the rule of promotion.h to the whole log, including what no source has confirmed since
@@ -249,7 +167,7 @@ static void initial_member_role_begin(struct standby *s)
     struct promotion_point own;
     if (!node_follow_commit_all(s->config->node) || !role_await_min_point(s->config))
         return;
-    promotion_point_make(s->config->node, s->lineage.saved.text, &own);
+    promotion_point_make(s->config->node, &own);
     const char *why = s->promotion.state == PROMOTION_BY_PEER
                           ? promotion_compare(&next->point, &own, s->promotion.hash_at_point)
                           : NULL;
@@ -259,7 +177,7 @@ static void initial_member_role_begin(struct standby *s)
     if (s->promotion.state != PROMOTION_BY_PEER)
         next->point = own;
     if (next->first_term == 0)
-        next->first_term = promotion_term_without_claim(s->config->group, &own);
+        next->first_term = epoch_after(own.pos.term, s->config->io->ops->random(s->config->io));
     role_change_begin(&s->change, &s->next_role);
 }
 
@@ -272,7 +190,12 @@ static void role_advance(struct standby *s, uint64_t now_ms)
         (!promotion_is_authorised(s) || (next->first_term == 0 && !fence_holds(s))))
         return;
     if (next->kind == ROLE_INITIAL_MEMBER && next->first_term == 0 && !timed_out) {
-        claim_begin(s);
+        if (node_follow_commit_all(s->config->node))
+            succeed_begin(s);
+        return;
+    }
+    if (now_ms < s->promotion.lease_end_ms) {
+        s->job.not_before_ms = s->promotion.lease_end_ms;
         return;
     }
     if (next->kind == ROLE_INITIAL_MEMBER)
@@ -305,7 +228,7 @@ static void follow_turn(struct standby *s, uint64_t now_ms)
     if (s->pending_segment.block)
         standby_read_feed(s);
     else if (s->dry_run.is_requested)
-        dry_run_begin(s);
+        succeed_dry_run_begin(s);
     else if (now_ms >= s->job.not_before_ms && node_follow_is_applied(s->config->node))
         follow_step(s, now_ms);
     if (is_busy(s))
@@ -343,11 +266,9 @@ void standby_init(struct standby *s, const struct role_config *config)
     s->config = config;
     s->late_join.config = config;
     s->change = (struct role_change){ .config = config, .on_failure = on_role_change_failure };
-    s->lineage = (struct lineage){ .io = config->io, .data_dir = config->data_dir };
     s->needs_rescan = true;
     s->opened_ms = s->progress_ms = s->responded_ms = io_now_ms(config->io);
     role_job_init(&s->job, config, s);
-    lineage_load(&s->lineage);
     probe_init(&s->probe, config->io, config->node, config->members, config->member_count);
     log_receiver_init(&s->log_receiver,
                       &(struct log_receiver_options){ .io = config->io,
@@ -382,7 +303,7 @@ void standby_done(struct standby *s)
 
 /* ---- operator requests ---- */
 
-void standby_check_claim(struct standby *s, const char *instead_of)
+void standby_check_promotion(struct standby *s, const char *instead_of)
 {
     s->dry_run.is_requested = true;
     snprintf(s->dry_run.instead_of, sizeof s->dry_run.instead_of, "%s", instead_of);
@@ -408,6 +329,7 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     if (!standby_is_promoting(s)) {
         s->empty_polls = s->promotion_empty_polls = 0; /* confirm the end of the archive again */
         s->backfill_ms = 0;
+        s->needs_rescan = true;
         s->promotion.applied_index = node_machine_state(s->config->node)->applied.index;
     }
     s->promotion.state = PROMOTION_REQUESTED;
@@ -430,7 +352,7 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
 bool standby_cancel_promotion(struct standby *s)
 {
     if (!standby_is_promoting(s) || is_busy(s) || s->next_role.kind != ROLE_INITIAL_MEMBER ||
-        s->next_role.first_term != 0 || is_preempted(s))
+        s->next_role.first_term != 0)
         return false;
     LOG_WARNF("promotion cancelled; this standby keeps following");
     promotion_abandon(s);

@@ -27,14 +27,14 @@ struct standby_status {
     const char *members_error; /* why it follows no member; "": it does, or is not trying */
     const char *last_error;    /* why it cannot follow the archive; "": it can */
     const char *refusal;       /* why its last promotion was abandoned; "": it was not */
-    bool is_checking;          /* standby_check_claim has no result yet */
+    bool is_checking;          /* standby_check_promotion has no result yet */
     const char *check_error;   /* the last result of that check; "": it passed */
 };
 struct standby_status standby_status(const struct standby *s);
 
-/* Starts a dry run of taking the promotion claim (claim_check). standby_status reports the
- * result. */
-void standby_check_claim(struct standby *s, const char *instead_of);
+/* Starts a dry run of a promotion, which reads the repository but writes nothing. standby_status
+ * reports the result. */
+void standby_check_promotion(struct standby *s, const char *instead_of);
 
 /* Whether the standby has applied the log up to `fence`, where a switchover stopped writes, and
  * writes are still stopped. fence.term only serves to check that it is the same cluster (epoch.h).
@@ -53,7 +53,7 @@ struct standby_promotion {
 };
 
 /* Reads the rest of the archive, and restarts the process to form a cluster with the rest of the
- * group. If another standby was promoted first (claim.h), this one keeps following. Fails if the
+ * group. If another standby was promoted first, this one keeps following. Fails if the
  * standby has diverged from the cluster. */
 void standby_promote(struct standby *s, const struct standby_promotion *promotion);
 

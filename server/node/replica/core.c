@@ -71,7 +71,7 @@ static void adjust_hard_state(const struct node *node, struct raft_hard_state *h
         return;
     uint64_t first = node_promoted_group(node)
                          ? node->options.start.promoted.first_term
-                         : epoch_unilateral(hard->term, node->identity.member_id);
+                         : epoch_after(hard->term, node->io->ops->random(node->io));
     if (hard->term < first) /* otherwise the initial members have already voted */
         *hard = (struct raft_hard_state){ .term = first };
 }

@@ -84,7 +84,10 @@ struct node_propose {
 static bool propose_single(struct node *node, struct batch *b, enum raft_entry_type type,
                            struct slice payload)
 {
-    batch_add(b, (struct entry_header){ .type = type }, payload);
+    struct entry_header header = { .type = type };
+    if (type == RAFT_ENTRY_NOOP && machine_succession(node->machine)->lineage.history == 0)
+        header.request_id = node->io->ops->random(node->io) | 1; /* may become the history ID */
+    batch_add(b, header, payload);
     bool is_proposed = batch_propose(node, b);
     if (is_proposed)
         node_commit_notice_await(node, raft_last_pos(node->raft).index);
@@ -115,10 +118,11 @@ bool node_propose_level(struct node *node, uint32_t level)
     return propose_small(node, &command);
 }
 
-bool node_propose_bump(struct node *node, uint64_t by)
+bool node_propose_bump(struct node *node, uint64_t by, bool is_promotion)
 {
     Holdfastpb__BumpRevision raise = HOLDFASTPB__BUMP_REVISION__INIT;
     raise.by = by;
+    raise.is_promotion = is_promotion;
     raise.auth_random = node->io->ops->random(node->io);
     Holdfastpb__Command command = PB_COMMAND(BUMP_REVISION, bump_revision, &raise);
     return propose_small(node, &command);

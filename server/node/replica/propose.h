@@ -16,7 +16,8 @@ void node_propose_on_applied(struct node *node);
 bool node_propose_has_noop(struct node *node);
 /* These return false if Raft does not accept the entry now. */
 bool node_propose_level(struct node *node, uint32_t level);
-bool node_propose_bump(struct node *node, uint64_t by); /* also starts a new auth range */
+bool node_propose_bump(struct node *node, uint64_t by,
+                       bool is_promotion); /* also starts a new auth range */
 bool node_propose_config(struct node *node, const struct membership *next);
 
 /* Handlers for forwarded requests and the responses to them; see peer_handlers. */

@@ -56,7 +56,7 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
         .handles = s->handles,
         .handle_count = REDO_HANDLES_MAX,
         .plan = &plan,
-        .bump_revisions = RESTORE_BUMP_REVISIONS,
+        .bump_revisions = SUCCESSION_REVISION_BUMP,
         .progress = on_progress,
         .owner = &s->progress,
     };

@@ -7,7 +7,6 @@
 
 #include "base/arena.h"
 #include "base/array.h"
-#include "server/backup/format/timelines.h"
 #include "server/backup/restore/timestamps.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/text.h"
@@ -189,36 +188,15 @@ static bool promotion_find(struct catalog *c, uint64_t *ret_fork_index)
     if (!plan_check_timeline(c, &(struct recovery_target){ .kind = RECOVERY_TARGET_LATEST },
                              c->error))
         return false;
-    while (found && timeline.continues && !timeline.is_failover)
+    while (found && timeline.continues)
         if (fetch_timeline(c->repository, &c->timeline.id, &timeline, c->error) != FETCH_OK ||
             !catalog_open_parent_any(c, ret_fork_index, &found))
             return false;
-    if (!found || !timeline.is_failover)
+    if (!found || timeline.reason != EPOCH_PROMOTION)
         return error_set(c->error, "the cluster in this repository was not created by a failover");
     return c->base_count > 0 ||
            error_set(c->error, "timeline %s of the old cluster has no readable base backup",
                      c->timeline.id.name);
-}
-
-/* Warns if the old cluster continued on further timelines, whose changes are not listed. */
-static void continuations_warn(struct history *h, struct source *s)
-{
-    const struct timeline_id *old = &s->catalog.timeline.id;
-    struct timelines all;
-    if (!timelines_read(&all, s->repository, old->cluster_id, &s->error))
-        missing_warn(h, s->error.message);
-    for (size_t i = 0; i < all.count; i++) {
-        const struct timeline_record *timeline = &all.items[i].record;
-        if (!timeline->continues || timeline->is_failover ||
-            strcmp(timeline->parent.text, timeline_id_text(old).text) != 0)
-            continue;
-        error_set(&s->error,
-                  "after entry %" PRIu64 " the old cluster wrote to timeline %s; read it with "
-                  "`holdfastctl blame \"\" --timeline %s`",
-                  timeline->parent_index, timeline->id.name, timeline->id.name);
-        missing_warn(h, s->error.message);
-    }
-    timelines_done(&all);
 }
 
 /* Collects the changes that the old cluster appended to its timeline after the promotion. */
@@ -226,7 +204,6 @@ static bool lost_gather(struct history *h, struct source *s, struct ctl_error *r
 {
     if (!promotion_find(&s->catalog, &h->first_index))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
-    continuations_warn(h, s);
     const struct recovery_target fork = { .kind = RECOVERY_TARGET_ENTRY, .index = h->first_index };
     if (!recovery_target_follows(&fork, &s->catalog.bases[0]))
         missing_warn(h, "the old cluster's first base backup is newer than the promotion");

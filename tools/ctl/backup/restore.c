@@ -42,7 +42,7 @@ static bool bump_choose(struct source *s, const struct plan *plan, uint64_t *ret
     if (ctl_flag_is_given(&s->ctl->args, &new_member_bump_flag))
         return bump > 0 ||
                ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--bump-revision must be greater than 0");
-    return catalog_bump_find(&s->catalog, plan->base, RESTORE_BUMP_REVISIONS, ret_bump) ||
+    return catalog_bump_find(&s->catalog, plan->base, SUCCESSION_REVISION_BUMP, ret_bump) ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
                     "%s; pass --bump-revision to avoid reading other timelines", s->error.message);
 }

@@ -117,7 +117,7 @@ bool source_open_parent(struct source *s, uint64_t *ret_index, bool *ret_found,
                   "cannot read the changes that precede revision %" PRId64
                   " of timeline %s: %.600s",
                   first.revision, first.timeline.name, s->error.message);
-    else if ((first.revision - revision) % (int64_t)RESTORE_BUMP_REVISIONS != 0)
+    else if ((first.revision - revision) % (int64_t)SUCCESSION_REVISION_BUMP != 0)
         error_set(&s->gap,
                   "cannot read revisions %" PRId64 " to %" PRId64
                   ", between timeline %s and the first base backup of timeline %s",

@@ -5,7 +5,7 @@
 
 #include "cluster.pb-c.h"
 #include "maintenance.pb-c.h"
-#include "server/backup/restore/snapshot_restore.h"
+#include "server/machine/succession.h"
 #include "tools/ctl/cli/probe.h"
 #include "tools/ctl/cluster/old_cluster.h"
 #include "tools/ctl/cluster/state.h"
@@ -72,7 +72,7 @@ static bool standby_call_fenced(const struct ctl *ctl, enum standby_action actio
     request.promotes = action == STANDBY_PROMOTE || request.keeps_revisions;
     request.fence_index = fence.index;
     request.fence_term = fence.term;
-    request.checks_claim = action == STANDBY_CHECK;
+    request.is_dry_run = action == STANDBY_CHECK;
     request.cancels = action == STANDBY_CANCEL;
     request.without_archive = ctl_flag_bool(&ctl->args, &without_archive_flag);
     request.instead_of = (char *)(uintptr_t)ctl_flag_slice(&ctl->args, &instead_of_flag).data;
@@ -310,7 +310,7 @@ static bool promote(const struct ctl *ctl, struct ctl_error *ret_error)
         fputs("Warning: authentication is disabled in the new cluster, which will serve anonymous "
               "clients. If it was enabled in the old cluster, the backup was rolled back.\n",
               ctl->errors);
-    int64_t min_revision = last.revision + (keeps ? 0 : (int64_t)RESTORE_BUMP_REVISIONS);
+    int64_t min_revision = last.revision + (keeps ? 0 : (int64_t)SUCCESSION_REVISION_BUMP);
     if (!outcome_check(&outcome, min_revision, ret_error))
         return false;
     /* This standby, or another in its group, may have received more since the last poll. */

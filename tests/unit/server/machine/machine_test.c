@@ -391,28 +391,6 @@ Test(machine, a_moved_cluster_rejects_writes_until_a_promotion)
     cr_assert_eq(put("k", "v"), ETCD_OK);
 }
 
-/* A restart between a promotion and the first archived file must not continue the old timeline. */
-Test(machine, a_promotion_ends_the_timelines_of_the_archives)
-{
-    const struct replication_slots *slots = replication_slots(rig.machine);
-    Holdfastpb__ReplicationSlot slot = HOLDFASTPB__REPLICATION_SLOT__INIT;
-    Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    slot.name = (char[]){ "archive" };
-    slot.timeline = (char[]){ "a/b" };
-    slot.index = 1;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_REPLICATION_SLOT;
-    command.replication_slot = &slot;
-    members_change(2, 0);
-    cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
-    members_change(3, 2);
-    members_change(0, 1);
-    cr_assert_not(replication_slot_find(slots, "archive")->has_ended);
-    change_members(4, 3, true);
-    cr_assert(replication_slot_find(slots, "archive")->has_ended);
-    cr_assert(replication_slot_find(slots, "archive")->is_failover);
-    cr_assert_eq(replication_slot_find(slots, "archive")->index, 1);
-}
-
 Test(machine, an_unknown_command_or_level_is_fatal)
 {
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;

@@ -6,7 +6,6 @@
 
 #include "server/keyspace/auth.h"
 #include "server/keyspace/users.h"
-#include "server/members/epoch.h"
 #include "tests/support/machine_rig.h"
 
 static struct machine_rig rig;
@@ -23,19 +22,28 @@ static void done(void)
 
 TestSuite(replication_slot, .init = setup, .fini = done);
 
+static void apply(struct slice payload)
+{
+    Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
+    cr_assert_not_null(command);
+    cr_assert_eq(machine_command_level(payload), 1);
+    cr_assert_eq(machine_rig_apply(&rig, command, NULL), MACHINE_OK);
+    holdfastpb__command__free_unpacked(command, NULL);
+}
+
 static void move(const char *name, const char *from_timeline, const char *timeline, uint64_t index)
 {
     struct replication_slot to = { .index = index, .wall_ms = 1000 + index };
-    uint8_t bytes[REPL_SLOT_COMMAND_BYTES_MAX];
+    const struct timeline_adoption adoption = { name, from_timeline, timeline, .begin_index = index,
+                                                .began_ms = to.wall_ms };
+    uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX];
     snprintf(to.name, sizeof to.name, "%s", name);
     snprintf(to.timeline, sizeof to.timeline, "%s", timeline);
-    struct slice payload = replication_slot_command(&to, from_timeline, bytes);
-    cr_assert(machine_advances_slot(payload));
-    cr_assert_eq(machine_command_level(payload), 1);
-    Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
-    cr_assert_not_null(command);
-    cr_assert_eq(machine_rig_apply(&rig, command, NULL), MACHINE_OK);
-    holdfastpb__command__free_unpacked(command, NULL);
+    bool is_advance = strcmp(from_timeline, timeline) == 0;
+    struct slice payload = is_advance ? replication_slot_command(&to, bytes)
+                                      : succession_adopt_command(&adoption, bytes);
+    cr_assert_eq(machine_advances_slot(payload), is_advance);
+    apply(payload);
 }
 
 static const struct replication_slot *slot(const char *name)
@@ -56,6 +64,7 @@ Test(replication_slot, advances_only_on_its_current_timeline)
         { "backward, by a deposed leader", "a", "a", 15, 20 },
         { "on a timeline that has ended", "b", "b", 30, 20 },
         { "to a new timeline, which may start earlier", "a", "b", 12, 12 },
+        { "to another one, by a deposed leader", "a", "c", 40, 12 },
         { "a late update on the old timeline", "a", "a", 40, 12 },
     };
     move("archive", "", "a", 10);
@@ -78,7 +87,7 @@ Test(replication_slot, the_slowest_consumer_retains_the_log)
 
 Test(replication_slot, survives_a_restart)
 {
-    move("standby", "", "", 30);
+    move("standby", "", "a", 30);
     move("archive", "", "line", 20);
     machine_rig_restart(&rig);
     cr_assert_eq(replication_slots(rig.machine)->count, 2);
@@ -112,41 +121,8 @@ Test(replication_slot, a_restored_cluster_continues_no_timeline)
     cr_assert_eq(slot("archive")->index, applied_index, "the next timeline continues from there");
     cr_assert_eq(machine_state(rig.machine)->revision, revision + 1000);
     cr_assert_eq(machine_state(rig.machine)->compact_revision, revision + 1000);
-    cr_assert_not(slot("archive")->is_failover, "the old cluster may still be needed");
     machine_rig_restart(&rig);
     cr_assert(slot("archive")->has_ended);
     move("archive", "line", "next", 25);
     cr_assert_not(slot("archive")->has_ended);
-}
-
-static struct history_id noop_apply(uint64_t term, uint64_t wall_ms)
-{
-    const struct entry_header header = {
-        .type = RAFT_ENTRY_NOOP,
-        .pos = { term, machine_state(rig.machine)->applied.index + 1 },
-        .wall_ms = wall_ms,
-    };
-    cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
-    cr_assert_eq(machine_apply(rig.machine, &header, slice_of(NULL, 0), NULL), MACHINE_OK);
-    machine_batch_end(rig.machine);
-    machine_rig_restart(&rig);
-    return replication_slots(rig.machine)->history;
-}
-
-Test(replication_slot, each_epoch_starts_a_later_history_even_if_the_clock_is_behind)
-{
-    const struct history_id first = noop_apply(1, 3000);
-    move("archive", "", "line", 20);
-    const struct history_id elected = noop_apply(EPOCH_TERMS - 1, 4000);
-    cr_assert_eq(history_compare(&elected, &first), HISTORY_SAME);
-    const struct history_id forced = noop_apply(EPOCH_TERMS, 5000);
-    cr_assert(forced.began_ms == first.began_ms && forced.forced_ms == 5000);
-    cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
-    cr_assert_eq(machine_reset(rig.machine, 0), MACHINE_OK);
-    machine_batch_end(rig.machine);
-    const struct history_id restored = noop_apply(2 * EPOCH_TERMS, 10);
-    cr_assert(restored.began_ms == 5001 && restored.source_ms == first.began_ms);
-    cr_assert_eq(history_compare(&restored, &forced), HISTORY_LATER);
-    const struct history_id reelected = noop_apply(2 * EPOCH_TERMS + 1, 9000);
-    cr_assert_eq(history_compare(&reelected, &restored), HISTORY_SAME);
 }

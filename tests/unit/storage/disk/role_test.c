@@ -25,13 +25,13 @@ static const struct {
 } rows[] = {
     { "", { .kind = ROLE_MEMBER } },
     { "follows\n", { .kind = ROLE_STANDBY } },
-    { "founds +1000000 k 0 0 0\n",
+    { "founds +1000000 k 0 0\n",
       { .kind = ROLE_INITIAL_MEMBER, .first_term = 1000000, .bumps = true } },
-    { "founds =2000000 d 3 2f 7 a1 b2\n",
+    { "founds =2000000 d 3 2f a1 b2\n",
       { .kind = ROLE_INITIAL_MEMBER,
         .first_term = 2000000,
         .discards = true,
-        .point = { { 3, 47 }, 7, 2, { 0xa1, 0xb2 } } } },
+        .point = { { 3, 47 }, 2, { 0xa1, 0xb2 } } } },
     { "joins 4f2a\n", { .kind = ROLE_JOINER, .member_id = 0x4f2a } },
 };
 
@@ -48,7 +48,6 @@ Test(role, is_saved_as_a_line_of_text)
         cr_assert_eq(role.discards, rows[i].role.discards);
         cr_assert_eq(role.point.pos.term, rows[i].role.point.pos.term);
         cr_assert_eq(role.point.pos.index, rows[i].role.point.pos.index);
-        cr_assert_eq(role.point.timeline, rows[i].role.point.timeline);
         cr_assert_eq(role.point.hash_count, rows[i].role.point.hash_count);
         cr_assert_arr_eq(role.point.hashes, rows[i].role.point.hashes, sizeof role.point.hashes);
         cr_assert_eq(role.first_term, rows[i].role.first_term);

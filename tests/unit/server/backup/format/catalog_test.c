@@ -3,6 +3,7 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
+#include "server/backup/format/timelines.h"
 #include "tests/support/archive_rig.h"
 
 enum { STEP = 1000 };
@@ -12,14 +13,12 @@ static struct archive_rig rig;
 /* Starts a timeline with this cluster ID, whose log continues after `revision`. */
 static void timeline_add(uint64_t cluster_id, const char *parent, uint64_t revision)
 {
-    uint8_t *bytes;
-    size_t size;
-    const struct timeline_record timeline = timeline_begin(cluster_id, parent, 1000, revision);
-    cr_assert(timeline_pack(NULL, &timeline, &bytes, &size));
-    cr_assert_eq(repository_put(rig.repository, path_timeline_object(&timeline.id).text,
-                                REPOSITORY_IF_ABSENT, slice_of(bytes, size)),
-                 REPOSITORY_OK);
-    free(bytes);
+    static uint32_t number = 1;
+    struct error error;
+    struct timeline_record timeline = { .id.cluster_id = cluster_id };
+    strcpy(timeline.parent.text, parent);
+    timeline_name(&timeline, ++number, 0);
+    cr_assert(timelines_append(rig.repository, &timeline, &error));
     rig.timeline = timeline.id;
     rig.index = revision;
     archive_rig_log(&rig, 10, 1000);

@@ -3,16 +3,16 @@
 
 #include <criterion/criterion.h>
 
-static const struct timeline_id timeline = { 0x1c5e9a07d3b2f481, "20261221T040102Z-0badcafe" };
-#define TIMELINE "1c5e9a07d3b2f481/20261221T040102Z-0badcafe"
+static const struct timeline_id timeline = { 0x1c5e9a07d3b2f481,
+                                             "00000003-00000000000000ab-0badcafe" };
+#define TIMELINE "1c5e9a07d3b2f481/00000003-00000000000000ab-0badcafe"
 
 Test(object_path, paths_are_stable)
 {
-    cr_assert_str_eq(path_timeline_object(&timeline).text, TIMELINE "/timeline");
+    cr_assert_str_eq(path_timeline_object(&timeline).text, "1c5e9a07d3b2f481/timelines/00000003");
     cr_assert_str_eq(path_segment(&timeline, 4711).text, TIMELINE "/log/00000000000000004711.seg");
     cr_assert_str_eq(path_base_manifest(&timeline, 99).text,
                      TIMELINE "/base/00000000000000000099/manifest");
-    cr_assert_str_eq(path_claim(&timeline, 2).text, TIMELINE "/claim/0002");
     cr_assert_str_eq(path_dir(&timeline, "log").text, TIMELINE "/log/");
     cr_assert_str_eq(timeline_id_text(&timeline).text, TIMELINE);
 }
@@ -26,7 +26,8 @@ Test(object_path, paths_round_trip)
     cr_assert(path_parse_base(path_base_manifest(&timeline, 99).text, &index));
     cr_assert_eq(index, 99);
     uint32_t number;
-    cr_assert(path_parse_claim(path_claim(&timeline, 2).text, &number));
+    cr_assert(path_parse_record(path_record(7, 2).text, &number));
+    cr_assert_not(path_parse_timeline(path_record(7, 2).text, &read));
     cr_assert_eq(number, 2);
     cr_assert(timeline_id_parse(TIMELINE, &read));
     cr_assert_eq(read.cluster_id, timeline.cluster_id);

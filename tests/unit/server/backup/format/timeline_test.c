@@ -1,35 +1,34 @@
-/* Timeline names sort in the order in which the timelines succeed each other. */
 #include "server/backup/format/timeline.h"
 
 #include <criterion/criterion.h>
+#include <stdlib.h>
 
-static const char parent[] = "0000000000000abc/20261221T235959Z-ffffffff";
-
-Test(timeline, sorts_after_its_parent)
+static enum container_err round_trip(const struct timeline_record *t, struct timeline_record *ret)
 {
-    enum { HALF_A_DAY_MS = 12 * 3600 * 1000 };
-    static const uint64_t parent_ms = 1797897599000; /* 2026-12-21T23:59:59Z */
-    static const struct {
-        const char *rule;
-        uint64_t began_ms;
-        const char *name;
-    } rows[] = {
-        { "the name uses the wall clock", parent_ms + 2000, "20261222T000001Z-00000007" },
-        { "unless the parent started in the same second", parent_ms, "20261222T000000Z-00000007" },
-        { "or the parent's clock was ahead", parent_ms - HALF_A_DAY_MS,
-          "20261222T000000Z-00000007" },
-    };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct timeline_record timeline = timeline_begin(0xabc, parent, rows[i].began_ms, 7);
-        cr_assert_str_eq(timeline.id.name, rows[i].name, "%s", rows[i].rule);
-        cr_assert_str_eq(timeline.parent.text, parent);
-        cr_assert_eq(timeline.began_ms, rows[i].began_ms);
-    }
+    uint8_t *bytes;
+    size_t size;
+    cr_assert(timeline_pack(NULL, t, &bytes, &size));
+    enum container_err err = timeline_unpack(NULL, slice_of(bytes, size), ret);
+    free(bytes);
+    return err;
 }
 
-Test(timeline, may_have_no_parent)
+Test(timeline, its_name_has_its_number_and_history)
 {
-    struct timeline_record timeline = timeline_begin(0xabc, "", 1000, 7);
-    cr_assert_str_eq(timeline.id.name, "19700101T000001Z-00000007");
-    cr_assert_str_eq(timeline.parent.text, "");
+    struct timeline_record t = { .history = 0x1c5e9a07d3b2f481 };
+    timeline_name(&t, 3, 0xbadcafe);
+    cr_assert_str_eq(t.id.name, "00000003-1c5e9a07d3b2f481-0badcafe");
+    cr_assert_eq(timeline_number(&t.id), 3);
+}
+
+Test(timeline, a_record_is_safe_to_print_and_to_add_to)
+{
+    struct timeline_record read,
+        t = { .reason = EPOCH_PROMOTION, .writer = "s\033[1", .writer_url = "u" };
+    timeline_name(&t, 2, 0);
+    cr_assert_eq(round_trip(&t, &read), CONTAINER_OK);
+    cr_assert_str_eq(timeline_summarize(&read).text,
+                     "timeline 2 (promotion by s?[1, u, at 1970-01-01T00:00:00.000Z)");
+    t.epoch = UINT64_MAX;
+    cr_assert_eq(round_trip(&t, &read), CONTAINER_E_DAMAGED);
 }

@@ -1,29 +1,28 @@
-/* The fence, restores and standbys agree on which timelines are superseded and which is current. */
+/* Tests the chain of timeline records, and the heartbeats of a timeline. */
 #include "server/backup/format/timelines.h"
 
 #include <criterion/criterion.h>
-#include <stdio.h>
+#include <stdlib.h>
 
-#include "server/backup/archiver/claim.h"
-#include "server/backup/archiver/internal.h"
-#include "server/backup/repository/kind.h"
-#include "server/backup/standby/archive_cursor.h"
+#include "server/backup/archiver/successor.h"
+#include "server/backup/format/heartbeat.h"
+#include "server/members/epoch.h"
 #include "tests/support/archive_rig.h"
 
-enum { FORK = 20, MANY = 70 };
-enum reason { CONTINUED, PROMOTED, PREEMPTED, RESTORED };
-
 static struct archive_rig rig;
-static struct timeline_id first;
-static uint64_t now_ms;
+static struct timeline_id first, second;
+static struct error error;
 
+/* Timeline 2 forks from timeline 1 after entry 20, and timeline 1 goes on to entry 30. */
 static void setup(void)
 {
     archive_rig_begin(&rig);
-    archive_rig_log(&rig, FORK, 1);
+    first = rig.timeline;
+    archive_rig_log(&rig, 20, 1);
     archive_rig_base(&rig, 1);
     archive_rig_log(&rig, 10, 1);
-    first = rig.timeline;
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 20, .epoch = 1 });
+    second = rig.timeline;
 }
 
 static void teardown(void)
@@ -33,312 +32,124 @@ static void teardown(void)
 
 TestSuite(timelines, .init = setup, .fini = teardown);
 
-static struct timeline_id record_add(struct timeline_id parent, enum reason reason, uint64_t index)
+static struct timeline_head head_read(void)
 {
-    now_ms += 10000;
-    rig.timeline = parent;
-    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = now_ms,
-                                                     .parent_index = index,
-                                                     .continues = reason == CONTINUED,
-                                                     .is_failover = reason == PROMOTED,
-                                                     .is_preempted = reason == PREEMPTED });
-    return rig.timeline;
+    struct timeline_head head;
+    cr_assert(timelines_head(rig.repository, ARCHIVE_RIG_CLUSTER, &head, &error));
+    return head;
 }
 
-static struct timeline_id timeline_add(struct timeline_id parent, enum reason reason,
-                                       uint64_t index)
+static void plant(struct object_path name, struct slice bytes)
 {
-    record_add(parent, reason, index);
-    archive_rig_base(&rig, now_ms);
-    archive_rig_log(&rig, 1, now_ms);
-    return rig.timeline;
-}
-
-static bool is_superseded(struct timeline_id id)
-{
-    struct error error = { 0 };
-    bool result;
-    cr_assert(timelines_check_superseded(rig.repository, &id, &result, &error), "%s",
-              error.message);
-    return result;
-}
-
-static void expect_successor(struct timeline_id id, struct timeline_id expected)
-{
-    struct error error = { 0 };
-    struct timeline_record successor;
-    bool has_successor;
-    cr_assert(is_superseded(id));
-    cr_assert(timelines_find_successor(rig.repository, &id, &successor, &has_successor, &error));
-    cr_assert(has_successor);
-    cr_assert_str_eq(successor.id.name, expected.name);
-}
-
-static void expect_current(struct timeline_id expected)
-{
-    struct error error = { 0 };
-    struct catalog catalog;
-    struct archive_cursor history;
-    cr_assert_not(is_superseded(expected));
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert_str_eq(catalog.timeline.id.name, expected.name, "a restore");
-    catalog_done(&catalog);
-    cr_assert_eq(archive_cursor_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                     (struct raft_pos){ 1, 100 }, &history, &error),
-                 ARCHIVE_CURSOR_OK, "%s", error.message);
-    cr_assert_str_eq(history.timeline.name, expected.name, "a standby");
-}
-
-Test(timelines, slow_a_promotion_supersedes_continuations_at_any_index)
-{
-    struct timeline_id promoted = timeline_add(first, PROMOTED, FORK);
-    for (uint64_t index = FORK - 1; index <= FORK + 1; index++) {
-        expect_successor(timeline_add(first, CONTINUED, index), promoted);
-        expect_current(promoted);
-    }
-}
-
-Test(timelines, slow_many_continuations_do_not_hide_a_promotion)
-{
-    struct timeline_id promoted = timeline_add(first, PROMOTED, FORK);
-    struct timeline_id last = first;
-    for (int i = 0; i < MANY; i++)
-        last = record_add(last, CONTINUED, FORK);
-    last = timeline_add(last, CONTINUED, FORK);
-    expect_successor(last, promoted);
-    expect_current(promoted);
-}
-
-Test(timelines, a_promotion_supersedes_siblings_of_its_parent)
-{
-    struct timeline_id left = timeline_add(first, CONTINUED, FORK);
-    struct timeline_id promoted = timeline_add(left, PROMOTED, FORK);
-    expect_successor(timeline_add(first, CONTINUED, FORK), promoted);
-    expect_current(promoted);
-}
-
-Test(timelines, only_one_promotion_from_an_incarnation_wins)
-{
-    struct timeline_id continued = timeline_add(first, CONTINUED, FORK);
-    struct timeline_id winner = timeline_add(continued, PROMOTED, FORK);
-    expect_successor(timeline_add(first, PROMOTED, FORK), winner);
-    struct timeline_id loser = timeline_add(continued, PREEMPTED, FORK);
-    expect_successor(timeline_add(loser, CONTINUED, FORK), winner);
-    expect_current(winner);
-}
-
-Test(timelines, a_promoted_cluster_continues_and_fails_back)
-{
-    struct timeline_id promoted = timeline_add(first, PROMOTED, FORK);
-    struct timeline_id continued = timeline_add(promoted, CONTINUED, FORK);
-    expect_current(continued);
-    struct timeline_id back = timeline_add(continued, PROMOTED, FORK);
-    expect_successor(continued, back);
-    expect_current(back);
-}
-
-Test(timelines, slow_a_restore_of_a_superseded_timeline_becomes_current)
-{
-    timeline_add(first, PROMOTED, FORK);
-    for (uint64_t index = FORK - 1; index <= FORK + 1; index++) {
-        struct timeline_id restored = timeline_add(first, RESTORED, index);
-        expect_current(restored);
-        expect_current(timeline_add(restored, CONTINUED, index));
-    }
-}
-
-Test(timelines, a_restore_stays_current_when_the_old_cluster_continues)
-{
-    struct timeline_id restored = timeline_add(first, RESTORED, FORK);
-    cr_assert_not(is_superseded(timeline_add(first, CONTINUED, FORK)),
-                  "a restore fences no cluster");
-    expect_current(restored);
-}
-
-Test(timelines, a_promotion_without_a_base_backup_is_reported)
-{
-    struct catalog catalog;
-    char planted[REPOSITORY_NAME_BYTES_MAX];
-    struct timeline_id promoted = record_add(first, PROMOTED, FORK);
-    timeline_add(first, CONTINUED, FORK);
-    snprintf(planted, sizeof planted, "%.16s/z/timeline", timeline_id_text(&first).text);
-    cr_assert_eq(repository_put(rig.repository, planted, REPOSITORY_IF_ABSENT, slice_of_text("x")),
+    cr_assert_eq(repository_put(rig.repository, name.text, REPOSITORY_REPLACE, bytes),
                  REPOSITORY_OK);
-    archive_rig_catalog(&rig, &catalog);
-    cr_assert_str_eq(catalog.timeline.id.name, first.name);
-    cr_assert_str_eq(catalog.newer.name, promoted.name);
-    catalog_done(&catalog);
 }
 
-Test(timelines, an_empty_continuation_does_not_hide_the_later_log_of_its_parent)
+Test(timelines, one_of_two_competitors_gets_the_number)
 {
-    struct error error = { 0 };
-    struct archive_cursor history;
-    record_add(first, CONTINUED, FORK);
-    record_add(first, CONTINUED, FORK);
-    cr_assert_eq(archive_cursor_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                     (struct raft_pos){ 1, FORK }, &history, &error),
-                 ARCHIVE_CURSOR_OK, "%s", error.message);
-    cr_assert_str_eq(history.timeline.name, first.name);
-    cr_assert_eq(archive_cursor_check_end(&history, FORK, &error), ARCHIVE_CURSOR_END_AHEAD);
-    expect_current(timeline_add(first, CONTINUED, FORK));
-}
-
-static struct timeline_id promotion_add(struct timeline_id parent, const char *instead_of)
-{
-    now_ms += 10000;
-    rig.timeline = parent;
-    archive_rig_fork(&rig,
-                     (struct timeline_record){ .began_ms = now_ms,
-                                               .parent_index = FORK,
-                                               .is_failover = true,
-                                               .first_term = claim_first_term(1, instead_of) });
-    return rig.timeline;
-}
-
-Test(timelines, an_overruled_promotion_loses_whenever_its_record_appears)
-{
-    struct timeline_id continued = record_add(first, CONTINUED, FORK);
-    struct timeline_id before = promotion_add(first, "");
-    struct timeline_id winner = promotion_add(continued, "s1");
-    struct timeline_id after = promotion_add(continued, "");
-    cr_assert_not(is_superseded(winner));
-    expect_successor(before, winner);
-    expect_successor(after, winner);
-}
-
-/* Adds a timeline of the second archive, starting at entry FORK + 10, where `first` ends. */
-static struct timeline_id other_archive_add(struct timeline_id parent, bool continues)
-{
-    rig.timeline = parent;
-    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 50000,
-                                                     .parent_index = FORK + 10,
-                                                     .continues = continues,
-                                                     .archive = 1 });
-    archive_rig_log(&rig, 1, 50000);
-    archive_rig_base(&rig, 50000);
-    return rig.timeline;
-}
-
-static void first_extend(void)
-{
-    rig.timeline = first;
-    rig.index = FORK + 10;
-    archive_rig_log(&rig, 5, 60000);
-}
-
-static void expect_restore_refused(struct timeline_id copied)
-{
-    struct error error = { 0 };
-    struct catalog catalog;
-    cr_assert_not(catalog_open(&catalog, rig.repository, "", "", &error));
-    cr_assert(strstr(error.message, copied.name) && strstr(error.message, "--timeline"), "%s",
-              error.message);
-    catalog_done(&catalog);
-    cr_assert(catalog_open(&catalog, rig.repository, "", first.name, &error), "%s", error.message);
-    catalog_done(&catalog);
-}
-
-static bool leader_warns(struct timeline_id id)
-{
-    struct repository_job repository_job = { .repository = rig.repository };
-    struct scan_result found;
-    cr_assert(
-        scan_timeline(&repository_job, &id, &(struct scan_target){ .new_segments = 0 }, &found));
-    return error_is_set(&found.why_not_current);
-}
-
-Test(timelines, a_copy_from_another_archive_is_refused)
-{
-    struct error error;
-    struct archive_cursor history;
-    cr_assert_not(leader_warns(first));
-    struct timeline_id copied =
-        other_archive_add((struct timeline_id){ first.cluster_id, "0" }, false);
-    first_extend();
-    expect_restore_refused(copied);
-    cr_assert_eq(archive_cursor_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                     (struct raft_pos){ 1, 100 }, &history, &error),
-                 ARCHIVE_CURSOR_FAILED);
-    cr_assert(leader_warns(first));
-    cr_assert_eq(repository_remove(rig.repository, path_timeline_object(&copied).text),
-                 REPOSITORY_OK);
-    expect_restore_refused(copied);
-}
-
-static struct timeline_id restore_add(uint32_t archive)
-{
-    now_ms += 10000;
-    rig.timeline = first;
-    archive_rig_fork(&rig, (struct timeline_record){
-                               .began_ms = now_ms, .parent_index = FORK, .archive = archive });
-    return rig.timeline;
-}
-
-/* The second restore undoes the first, whose log is longer. Each has a timeline in both archives.
- */
-Test(timelines, an_empty_copy_does_not_revive_an_undone_restore)
-{
-    struct error error;
-    struct archive_cursor history;
-    struct timeline_id undone = restore_add(1);
-    archive_rig_base(&rig, now_ms);
-    archive_rig_log(&rig, 30, now_ms);
-    timeline_add(first, RESTORED, FORK);
-    restore_add(1);
-    expect_restore_refused(undone);
-    cr_assert_eq(archive_cursor_find(rig.repository, first.cluster_id, (struct history_id){ 0 },
-                                     (struct raft_pos){ 1, 5 }, &history, &error),
-                 ARCHIVE_CURSOR_FAILED);
-}
-
-/* The new timeline's parent is in another repository, and is older than `first`. */
-Test(timelines, a_repository_may_change_its_position_in_the_list)
-{
-    struct timeline_id moved =
-        other_archive_add((struct timeline_id){ first.cluster_id, "0" }, true);
-    expect_current(moved);
-    cr_assert_not(leader_warns(moved));
-}
-
-Test(timelines, the_leader_warns_of_a_restore_that_has_become_current)
-{
-    timeline_add(first, RESTORED, FORK);
-    cr_assert(leader_warns(first));
-}
-
-static const struct repository_kind *real_kind;
-static size_t listings;
-
-static enum repository_err counted_list(struct repository *r, const char *prefix, const char *after,
-                                        repository_visit_fn *visit, void *owner)
-{
-    listings++;
-    return real_kind->list(r, prefix, after, visit, owner);
-}
-
-/* Each listing may read the whole directory, so one per subdirectory would be quadratic. */
-Test(timelines, planted_directories_cost_no_extra_listings)
-{
-    char name[REPOSITORY_NAME_BYTES_MAX];
-    struct timeline_id promoted = timeline_add(first, PROMOTED, FORK);
-    for (int i = 0; i < MANY; i++) {
-        snprintf(name, sizeof name, "%.16s/0-%d/x", timeline_id_text(&first).text, i);
-        cr_assert_eq(repository_put(rig.repository, name, REPOSITORY_REPLACE, slice_of_text("x")),
-                     REPOSITORY_OK);
+    const struct timeline_head head = head_read();
+    struct timeline_record rivals[2] = { head.current, head.current };
+    for (uint32_t i = 0; i < 2; i++) {
+        timeline_name(&rivals[i], timelines_next(&head, 0), i);
+        cr_assert(timelines_append(rig.repository, &rivals[i], &error));
     }
-    real_kind = rig.repository->kind;
-    struct repository_kind counted = *real_kind;
-    counted.list = counted_list;
-    rig.repository->kind = &counted;
-    cr_expect(is_superseded(first));
-    cr_expect_eq(listings, 0);
-    counted.list_dirs = NULL; /* like an exec: repository */
-    cr_expect(is_superseded(first));
-    cr_expect_eq(listings, 1);
-    counted.list_page_objects = 2; /* like S3, which skips the rest of both timelines */
-    cr_expect(is_superseded(first));
-    cr_expect_eq(listings, 1 + 3);
-    rig.repository->kind = real_kind;
-    expect_successor(first, promoted);
+    cr_assert_str_eq(head_read().current.id.name, rivals[0].id.name);
+    cr_assert_eq(fetch_timeline(rig.repository, &rivals[1].id, &rivals[0], &error), FETCH_DAMAGED);
+    cr_assert_eq(timelines_next(&head, 7), 8, "numbers are not reused after a rollback");
+}
+
+Test(timelines, an_entry_is_held_by_the_newest_ancestor_that_forked_before_it)
+{
+    static const struct {
+        uint64_t index;
+        uint32_t holder, child;
+    } rows[] = { { 19, 1, 2 }, { 20, 2, 3 }, { 24, 2, 3 }, { 25, 3, 0 } };
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 25 });
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct timeline_record child, t = head_read().current;
+        cr_assert_eq(timelines_locate(rig.repository, &t, rows[i].index, &child, &error), FETCH_OK);
+        cr_assert(t.number == rows[i].holder && child.number == rows[i].child, "row %zu", i);
+    }
+}
+
+Test(timelines, readers_do_not_skip_a_file_that_is_not_the_record_of_its_number)
+{
+    uint8_t *copy;
+    size_t size;
+    struct catalog c;
+    cr_assert_eq(repository_get_whole(rig.repository, path_timeline_object(&first).text, 1 << 16,
+                                      &copy, &size),
+                 REPOSITORY_OK);
+    const struct slice files[] = { slice_of_text("junk"), slice_of(copy, size) };
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        plant(path_record(ARCHIVE_RIG_CLUSTER, 3), files[i]);
+        const struct timeline_head head = head_read();
+        cr_assert(head.current.number == 2 && head.number_max == 3);
+        cr_assert_not(catalog_open(&c, rig.repository, "", "", &error));
+        cr_assert(strstr(error.message, "timelines/00000003"), "%s", error.message);
+        catalog_done(&c);
+    }
+    cr_assert(catalog_open(&c, rig.repository, "", "1", &error));
+    catalog_done(&c);
+    free(copy);
+}
+
+Test(timelines, a_timeline_without_a_base_backup_is_reported)
+{
+    struct catalog c;
+    archive_rig_catalog(&rig, &c);
+    cr_assert_str_eq(c.timeline.id.name, first.name);
+    cr_assert_str_eq(c.newer.name, second.name);
+    catalog_done(&c);
+}
+
+Test(timelines, only_the_newest_heartbeat_is_kept)
+{
+    struct heartbeat found, own = { .timeout_ms = 7, .is_lease = true }, next_leader = { 0 };
+    for (int i = 0; i < 3; i++)
+        cr_assert(heartbeat_put(rig.repository, &second, &own, &error));
+    cr_assert(heartbeat_find(rig.repository, &second, &found, &error));
+    cr_assert(found.number == 3 && found.timeout_ms == 7 && found.is_lease);
+    cr_assert(heartbeat_put(rig.repository, &second, &next_leader, &error));
+    plant(path_numbered(&second, "heartbeats", 1), slice_of_text("not removed"));
+    cr_assert(heartbeats_prune(rig.repository, &second, &error));
+    cr_assert_str_eq(archive_rig_names(&rig, "heartbeats"), "4 ");
+    plant(path_numbered(&second, "heartbeats", 5), slice_of_text("junk"));
+    cr_assert_not(heartbeat_find(rig.repository, &second, &found, &error));
+}
+
+static struct successor succeed(uint64_t parent_epoch, int64_t revision)
+{
+    const struct timeline_head head = head_read();
+    struct successor s = { .record = { .id.cluster_id = ARCHIVE_RIG_CLUSTER,
+                                       .history = ARCHIVE_RIG_HISTORY,
+                                       .epoch = 9,
+                                       .parent_index = 25,
+                                       .parent_term = epoch_first_term(parent_epoch) + 1,
+                                       .first_revision = revision } };
+    cr_assert(successor_complete(&s, rig.repository, &head, &error), "%s", error.message);
+    return s;
+}
+
+Test(timelines, a_successor_starts_above_the_revisions_of_the_timeline_that_it_gives_up)
+{
+    const int64_t bump = (int64_t)SUCCESSION_REVISION_BUMP;
+    cr_assert_eq(succeed(1, 25).record.first_revision, 25, "a switchover keeps its revisions");
+    cr_assert_str_eq(succeed(0, 25).record.parent.text, timeline_id_text(&first).text);
+    cr_assert_eq(succeed(0, 25).record.first_revision, bump + 25);
+    rig.index = (uint64_t)bump + 20;
+    archive_rig_log(&rig, 10, 1);
+    cr_assert_eq(succeed(0, bump + 25).record.first_revision, 2 * bump + 25);
+}
+
+Test(timelines, a_lease_outlasts_a_successor_that_never_ran)
+{
+    struct heartbeat heartbeat = { .timeout_ms = 7, .is_lease = true };
+    cr_assert_eq(succeed(1, 0).wait_ms, 0);
+    cr_assert(heartbeat_put(rig.repository, &second, &heartbeat, &error));
+    struct successor s = succeed(1, 0);
+    cr_assert_eq(s.wait_ms, 7);
+    s.record.epoch = 8;
+    cr_assert(timelines_append(rig.repository, &s.record, &error));
+    cr_assert_eq(succeed(1, 0).wait_ms, 7);
 }

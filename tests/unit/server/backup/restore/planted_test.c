@@ -180,18 +180,6 @@ Test(planted, malformed_names_are_not_records)
     cr_assert_eq(value, 8);
 }
 
-Test(planted, an_empty_timeline_stays_abandoned)
-{
-    bool is_abandoned;
-    const struct timeline_record used = { .id = rig.timeline };
-    const struct timeline_record empty = timeline_begin(rig.timeline.cluster_id, "", 9000, 1);
-    plant(path_segment(&empty.id, 1));
-    plant(path_base_manifest(&empty.id, 1));
-    cr_assert_eq(timelines_is_abandoned(rig.repository, &empty, &used, &is_abandoned),
-                 REPOSITORY_OK);
-    cr_assert(is_abandoned);
-}
-
 static void bundles_plant(uint64_t count)
 {
     char path[1024];

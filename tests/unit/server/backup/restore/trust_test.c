@@ -39,9 +39,10 @@ Test(trust, without_keys_no_timeline_may_be_signed)
 {
     uint8_t *bytes;
     size_t size;
-    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 3000000 });
+    archive_rig_log(&rig, 1, 1);
     expect(NULL, NULL);
-    const struct timeline_record timeline = timeline_begin(rig.timeline.cluster_id, "", 2000000, 1);
+    struct timeline_record timeline = { .id = rig.timeline };
+    timeline_name(&timeline, 0, 1);
     cr_assert(timeline_pack(&(struct backup_keys){ .can_sign = true }, &timeline, &bytes, &size));
     cr_assert_eq(repository_put(rig.repository, path_timeline_object(&timeline.id).text,
                                 REPOSITORY_IF_ABSENT, slice_of(bytes, size)),

@@ -12,7 +12,7 @@ enum { FORK = 20, NEW_TERM = 1000001 };
 static struct archive_rig rig;
 static struct timeline_id old, new;
 
-/* The old cluster writes ten more entries after the fork, and then starts another timeline. */
+/* The old cluster writes ten more entries after the fork. */
 static void setup(void)
 {
     archive_rig_begin(&rig);
@@ -23,15 +23,12 @@ static void setup(void)
                                                      .parent_index = FORK,
                                                      .parent_term = 1,
                                                      .parent_hash = 99,
-                                                     .first_term = NEW_TERM,
-                                                     .is_failover = true });
+                                                     .epoch = 1,
+                                                     .reason = EPOCH_PROMOTION });
     new = rig.timeline;
     rig.term = NEW_TERM;
     archive_rig_log(&rig, 10, 1);
     archive_rig_log(&rig, 10, 1);
-    rig.timeline = old;
-    archive_rig_fork(&rig, (struct timeline_record){
-                               .began_ms = 3000000, .parent_index = 30, .continues = true });
 }
 
 static void teardown(void)
@@ -44,7 +41,7 @@ TestSuite(archive_cursor, .init = setup, .fini = teardown);
 static enum cursor_err find(struct raft_pos at, struct archive_cursor *ret_history)
 {
     struct error error = { 0 };
-    return archive_cursor_find(rig.repository, old.cluster_id, (struct history_id){ 0 }, at,
+    return archive_cursor_find(rig.repository, old.cluster_id, (struct lineage){ 0 }, at,
                                ret_history, &error);
 }
 
@@ -136,22 +133,27 @@ Test(archive_cursor, reports_a_base_backup_beyond_the_end_of_the_log)
     cr_assert_eq(history.base_revision, 0);
 }
 
-/* The abandoning leader's clock was ahead of the next leader's. */
-Test(archive_cursor, skips_an_abandoned_timeline)
+/* The sibling's terms are lower, so only the epoch shows that the standby is not on its path. */
+Test(archive_cursor, a_superseded_epoch_has_diverged_wherever_its_successor_forks)
 {
-    struct archive_cursor history;
+    struct archive_cursor cursor;
     rig.timeline = old;
-    archive_rig_fork(&rig, (struct timeline_record){ .began_ms = 9000000,
-                                                     .parent_index = FORK,
-                                                     .parent_term = 1,
-                                                     .first_term = NEW_TERM,
-                                                     .is_failover = true });
-    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &history), ARCHIVE_CURSOR_OK);
-    cr_assert_str_eq(history.timeline.name, new.name);
-    rig.term = NEW_TERM;
-    archive_rig_log(&rig, 10, 1); /* no longer abandoned */
-    cr_assert_eq(find((struct raft_pos){ NEW_TERM, 25 }, &history), ARCHIVE_CURSOR_OK);
-    cr_assert_str_eq(history.timeline.name, rig.timeline.name);
+    archive_rig_fork(&rig,
+                     (struct timeline_record){ .parent_index = 30, .parent_term = 1, .epoch = 7 });
+    cr_assert_eq(find((struct raft_pos){ 1, 25 }, &cursor), ARCHIVE_CURSOR_OK);
+    for (uint64_t index = 25; index <= 35; index += 5)
+        cr_assert_eq(find((struct raft_pos){ NEW_TERM, index }, &cursor), ARCHIVE_CURSOR_DIVERGED);
+}
+
+Test(archive_cursor, refuses_another_history_and_an_earlier_epoch)
+{
+    static const struct lineage own[] = { { 99, 0, 1, 0 }, { ARCHIVE_RIG_HISTORY, 5, 3, 0 } };
+    struct archive_cursor cursor;
+    struct error error;
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
+        cr_assert_eq(archive_cursor_find(rig.repository, old.cluster_id, own[i],
+                                         (struct raft_pos){ 1, 5 }, &cursor, &error),
+                     ARCHIVE_CURSOR_FAILED);
 }
 
 static enum archive_cursor_end end_check(uint64_t index)

@@ -1,0 +1,443 @@
+#include "server/backup/archiver/chain.h"
+
+#include "base/checksum.h"
+#include "base/log.h"
+#include "server/backup/archiver/internal.h"
+#include "server/members/epoch.h"
+#include "server/node/suspend.h"
+
+enum {
+    HEARTBEATS_PER_TIMEOUT = 4,
+    BUSY_CHECK_MS = 2000, /* every write is lost once the cluster is superseded */
+    OBSERVE_MS = 1000,
+    /* Clients wait this long for an unresponsive repository when a member starts, and when a
+     * cluster has been promoted or forced. */
+    PATIENCE_MS = 3000,
+};
+
+static bool decides(const struct archive *a)
+{
+    return a->options.first == NULL;
+}
+
+static uint64_t heartbeat_interval_ms(const struct archive *a)
+{
+    return a->options.heartbeat_timeout_ms / HEARTBEATS_PER_TIMEOUT;
+}
+
+static void wake_at(struct archive *a, uint64_t at_ms)
+{
+    if (at_ms < a->wake_ms)
+        a->wake_ms = at_ms;
+}
+
+/* ---- suspension ---- */
+
+static const char *why_unrecorded(const struct archive *a)
+{
+    const struct chain_term *t = &a->chain.now;
+    if (t->awaited != 0)
+        return "waiting for the lease of the superseded cluster to expire";
+    if (t->observed.record != 0)
+        return "waiting to see whether another cluster is still writing the current timeline";
+    return "waiting to store a timeline record in the backup repository";
+}
+
+/* A bootstrap or restore has no writes before its record, unless it ran without a repository. */
+static bool waits_for_record(const struct archive *a)
+{
+    const struct node *node = a->options.node;
+    const struct succession *own = node_succession(node);
+    return own->lineage.unrecorded > 0 && !a->chain.now.is_waived &&
+           !succession_has_writes(own, node_machine_state(node)->revision);
+}
+
+static const char *why_suspended(const struct archive *a)
+{
+    const struct chain_term *t = &a->chain.now;
+    uint64_t now_ms = io_now_ms(a->options.io);
+    if (node_succession(a->options.node)->fence.index != 0)
+        return NULL; /* clients get the fence's error instead */
+    if (waits_for_record(a))
+        return why_unrecorded(a);
+    if (a->options.has_lease && now_ms >= t->lease_ms)
+        return "the lease in the backup repository cannot be renewed";
+    if (!t->has_result && now_ms < a->chain.opened_ms + PATIENCE_MS)
+        return "checking the backup repository for a promotion";
+    return NULL;
+}
+
+static void waiver_update(struct archive *a, uint64_t now_ms)
+{
+    struct chain_term *t = &a->chain.now;
+    const struct succession *own = node_succession(a->options.node);
+    if (!decides(a) || own->lineage.unrecorded == 0 || own->fence.index != 0 || t->is_waived ||
+        t->awaited != 0 || t->observed.record != 0 ||
+        (own->reason != EPOCH_PROMOTION && own->reason != EPOCH_FORCE))
+        return;
+    t->is_waived = now_ms >= t->reached_ms + PATIENCE_MS;
+    if (t->is_waived)
+        LOG_WARNF("cannot store a timeline record: serving clients without one. Another cluster "
+                  "may still be accepting writes, and this one will be fenced if it is current");
+    else
+        wake_at(a, t->reached_ms + PATIENCE_MS);
+}
+
+/* ---- acting on a verdict ---- */
+
+static void on_submitted(struct request *request)
+{
+    struct archive *a = LIST_ENTRY(request, struct archive, chain.request);
+    a->chain.is_submitting = false; /* after a failure, the next check repeats it */
+}
+
+static void submit(struct archive *a, struct slice command)
+{
+    struct chain *c = &a->chain;
+    c->request = (struct request){ .command = command, .done = on_submitted };
+    c->is_submitting = true;
+    node_submit(a->options.node, &c->request);
+}
+
+static void adoption_submit(struct archive *a, const struct timeline_record *record)
+{
+    const struct timeline_text timeline = timeline_id_text(&record->id);
+    const struct timeline_adoption adoption = {
+        .slot = a->options.slot,
+        .from_timeline = a->chain.check.view.timeline.text,
+        .timeline = timeline.text,
+        .epoch = record->epoch,
+        .begin_index = record->begin_index,
+        .began_ms = record->began_ms,
+        .number = decides(a) ? record->number : 0,
+        .applied_index = record->applied_index,
+    };
+    LOG_INFOF(strcmp(timeline.text, adoption.from_timeline) != 0 ? "starting a new timeline"
+                                                                 : "confirming the timeline",
+              log_text("timeline", record->id.name), log_text("parent", record->parent.text));
+    submit(a, succession_adopt_command(&adoption, a->chain.command));
+}
+
+/* A promoted standby has already waited for the lease. Any other leader that finds its cluster's
+ * record cannot know how long ago it was stored. */
+static bool lease_is_over(struct archive *a, uint64_t now_ms)
+{
+    struct chain_term *t = &a->chain.now;
+    const struct chain_check *c = &a->chain.check;
+    const struct timeline_record *record = &c->head.current;
+    bool has_waited = record->reason == EPOCH_PROMOTION || c->view.has_timeline;
+    uint64_t wait_ms = c->has_appended ? c->next.wait_ms : has_waited ? 0 : record->lease_ms;
+    if (t->awaited != record->number && wait_ms > 0) {
+        LOG_INFOF("waiting for the lease of the superseded cluster to expire",
+                  log_number("ms", wait_ms));
+        t->awaited = record->number;
+        t->awaited_ms = now_ms + wait_ms;
+    }
+    if (now_ms < t->awaited_ms && t->awaited_ms < t->check_ms)
+        t->check_ms = t->awaited_ms;
+    return now_ms >= t->awaited_ms;
+}
+
+static void adopt(struct archive *a, uint64_t now_ms)
+{
+    struct node *node = a->options.node;
+    struct chain_term *t = &a->chain.now;
+    const struct timeline_record *record = &a->chain.check.head.current;
+    int64_t revision = node_machine_state(node)->revision;
+    if (decides(a) && !lease_is_over(a, now_ms))
+        return;
+    if (!decides(a) || revision >= record->first_revision) {
+        adoption_submit(a, record);
+        return;
+    }
+    if (node_bump_revision(node, (uint64_t)(record->first_revision - revision)))
+        t->bump_index = node_status(node).last_index;
+    t->check_ms = now_ms;
+}
+
+/* A fence that the leader has raised needs no further entry, unless it refuses a request. */
+static void fence_raise(struct archive *a, enum chain_verdict verdict)
+{
+    const struct chain_check *c = &a->chain.check;
+    const struct fence *fence = &c->view.own.fence;
+    struct error why;
+    if (fence->is_from_repository && !fence->is_lift_requested)
+        return;
+    chain_rule_explain(&c->view, &c->head, verdict, c->revision, &why);
+    why.message[FENCE_REASON_BYTES - 1] = '\0';
+    LOG_WARNF("this cluster is fenced", log_text("why", why.message));
+    submit(a, succession_fence_command(&c->view.own.lineage, c->next.record.writer_id, why.message,
+                                       a->chain.command));
+}
+
+/* A live timeline fences this cluster for good. If it merely waited, a forgotten test restore would
+ * supersede the real cluster during that one's next outage. */
+static void observe(struct archive *a, uint64_t now_ms)
+{
+    struct chain_term *t = &a->chain.now;
+    const struct chain_sighting *s = &a->chain.check.sighting;
+    t->check_ms = now_ms + OBSERVE_MS;
+    if (t->observed.record == 0) {
+        LOG_INFOF("waiting to see whether another cluster is still writing the current timeline; "
+                  "--supersede-timeline skips this",
+                  log_number("timeline", s->record));
+        t->observed = *s;
+        t->observed_ms = now_ms;
+    } else if (s->record != t->observed.record ||
+               s->heartbeat.number != t->observed.heartbeat.number) {
+        t->observed.record = 0;
+        fence_raise(a, CHAIN_START_IF_DEAD);
+    }
+}
+
+/* Every leader of this epoch chooses the same term, so that the cluster begins only one epoch. */
+static void epoch_begin(struct archive *a)
+{
+    const struct succession *own = &a->chain.check.view.own;
+    LOG_WARNF("beginning a new epoch, in order to supersede the current timeline",
+              log_number("timeline", a->chain.check.head.current.number));
+    node_raise_term(
+        a->options.node,
+        epoch_after(a->chain.now.term, checksum_u64(own->lineage.history, own->fence.index)));
+}
+
+static void verdict_execute(struct archive *a, uint64_t now_ms)
+{
+    const struct chain_check *c = &a->chain.check;
+    if (c->verdict != CHAIN_START_IF_DEAD)
+        a->chain.now.observed.record = 0;
+    if (c->has_appended && c->next.record.number == 0) {
+        adoption_submit(a, &c->next.record);
+        return;
+    }
+    switch (c->verdict) {
+    case CHAIN_ADOPT:
+        adopt(a, now_ms);
+        break;
+    case CHAIN_START_IF_DEAD:
+        observe(a, now_ms);
+        break;
+    case CHAIN_NEW_EPOCH:
+        epoch_begin(a);
+        break;
+    case CHAIN_SUPERSEDED:
+        fence_raise(a, CHAIN_SUPERSEDED);
+        break;
+    case CHAIN_START:
+    case CHAIN_CONFIRM: /* the record that was just appended has vanished */
+    case CHAIN_CURRENT:
+    case CHAIN_FENCED:
+    case CHAIN_UNKNOWN:
+        break;
+    }
+}
+
+/* ---- checks ---- */
+
+static bool needs_timeline(const struct archive *a)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    return slot && strcmp(slot->timeline, a->chain.now.fork_of.text) == 0;
+}
+
+static struct chain_view view_of(const struct archive *a)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    const struct archive *first = a->options.first;
+    struct chain_view v = { .own = *node_succession(a->options.node),
+                            .has_timeline = slot && !slot->has_ended,
+                            .needs_timeline = needs_timeline(a),
+                            .decides = decides(a),
+                            .is_confirmed = first && first->chain.now.is_current &&
+                                            !error_is_set(&first->chain.health.last_error),
+                            .supersedes = a->options.supersedes,
+                            .start_over = a->options.start_over };
+    if (slot)
+        memcpy(v.timeline.text, slot->timeline, sizeof v.timeline.text);
+    if (first) /* only the first repository can lift the fence */
+        v.own.fence.is_lift_requested = false;
+    return v;
+}
+
+/* Whether the state has changed since the last check began, which makes its verdict obsolete. */
+static bool view_is_stale(const struct archive *a)
+{
+    const struct chain_view *v = &a->chain.check.view;
+    const struct succession *own = node_succession(a->options.node);
+    const struct replication_slot *slot = archive_slot(a);
+    return own->lineage.timeline != v->own.lineage.timeline ||
+           own->fence.index != v->own.fence.index ||
+           (v->decides && own->fence.is_lift_requested != v->own.fence.is_lift_requested) ||
+           own->fence.supersedes != v->own.fence.supersedes ||
+           needs_timeline(a) != v->needs_timeline ||
+           strcmp(slot ? slot->timeline : "", v->timeline.text) != 0;
+}
+
+static bool check_run(struct repository_job *job)
+{
+    struct chain *c = &archive_of(job)->chain;
+    return chain_check_run(&c->check, &c->heartbeat, job->repository, &job->error);
+}
+
+static void health_update(struct archive *a, bool ok, uint64_t now_ms)
+{
+    struct chain *c = &a->chain;
+    struct error why = ok ? c->check.heartbeat_error : c->job.error;
+    if (ok && c->check.verdict == CHAIN_UNKNOWN)
+        chain_rule_explain(&c->check.view, &c->check.head, CHAIN_UNKNOWN, 0, &why);
+    else if (ok)
+        c->now.reached_ms = now_ms;
+    if (!ok || error_is_set(&why))
+        fence_check_fail(&c->health, why.message);
+    else
+        fence_check_succeed(&c->health, now_ms + heartbeat_interval_ms(a));
+}
+
+/* The lease counts from before the heartbeat, and ends one interval before a successor stops
+ * waiting, which allows for clocks that run at different rates. */
+static void on_checked(struct repository_job *job, bool ok)
+{
+    struct archive *a = archive_of(job);
+    struct chain_term *t = &a->chain.now;
+    const struct chain_check *c = &a->chain.check;
+    uint64_t now_ms = io_now_ms(a->options.io);
+    if (archive_leader_term(a) != c->term)
+        return;
+    health_update(a, ok, now_ms);
+    t->is_current = ok && c->verdict == CHAIN_CURRENT;
+    if (c->beats && ok)
+        t->heartbeat_ms = c->began_ms + heartbeat_interval_ms(a);
+    if (c->beats && t->is_current)
+        t->lease_ms = c->began_ms + a->options.heartbeat_timeout_ms - heartbeat_interval_ms(a);
+    t->check_ms = ok ? c->began_ms + heartbeat_interval_ms(a) : now_ms;
+    if (ok && !view_is_stale(a))
+        verdict_execute(a, now_ms);
+    t->has_result |= !ok || c->verdict != CHAIN_SUPERSEDED;
+}
+
+static void successor_describe(struct archive *a, struct successor *s, const struct chain_view *v)
+{
+    const struct node *node = a->options.node;
+    const struct replication_slot *slot = archive_slot(a);
+    struct raft_pos fork = slot ? v->own.fork : (struct raft_pos){ 0 };
+    if (v->has_timeline) {
+        fork.index = v->needs_timeline ? a->chain.now.fork_index : slot->index;
+        fork.term = node_log_term(node, fork.index);
+    }
+    successor_prepare(s, a->options.io, node,
+                      membership_by_id(node_membership(node), node_status(node).member_id),
+                      v->timeline.text, fork);
+    s->record.continues = v->has_timeline;
+    s->record.lease_ms = a->options.has_lease ? a->options.heartbeat_timeout_ms : 0;
+}
+
+static void check_begin(struct archive *a, uint64_t now_ms)
+{
+    struct chain_term *t = &a->chain.now;
+    struct chain_check *c = &a->chain.check;
+    uint32_t timeout_ms = t->observed.heartbeat.number > 0 ? t->observed.heartbeat.timeout_ms
+                                                           : a->options.heartbeat_timeout_ms;
+    const struct replication_slot *slot = archive_slot(a);
+    if (c->term != t->term || (slot && strcmp(slot->timeline, c->view.timeline.text) != 0))
+        t->heartbeat_ms = a->chain.heartbeat.number = 0;
+    *c = (struct chain_check){ .view = view_of(a), .term = t->term, .began_ms = now_ms };
+    const struct succession *own = &c->view.own;
+    successor_describe(a, &c->next, &c->view);
+    c->beats = decides(a) && own->lineage.unrecorded == 0 && c->view.has_timeline &&
+               own->fence.index == 0 && now_ms >= t->heartbeat_ms;
+    c->saves_writes =
+        own->fence.index != 0 && !own->fence.is_lift_requested &&
+        (c->view.has_timeline
+             ? c->view.needs_timeline
+             : own->fork.index > 0 &&
+                   succession_has_writes(own, node_machine_state(a->options.node)->revision));
+    if (now_ms >= t->observed_ms + timeout_ms)
+        c->dead = t->observed;
+    fence_check_expect(&a->chain.health, now_ms);
+    repository_job_begin(&a->chain.job, check_run, on_checked);
+}
+
+static uint64_t check_due_ms(const struct archive *a)
+{
+    const struct chain *c = &a->chain;
+    uint64_t due_ms = c->now.check_ms;
+    bool is_busy = node_log_progress(a->options.node).index > c->check.next.record.applied_index;
+    if (view_is_stale(a))
+        return 0;
+    if (decides(a) && is_busy && c->check.began_ms + BUSY_CHECK_MS < due_ms)
+        due_ms = c->check.began_ms + BUSY_CHECK_MS;
+    if (c->now.is_current && decides(a) && c->now.heartbeat_ms > c->check.began_ms &&
+        c->now.heartbeat_ms < due_ms)
+        due_ms = c->now.heartbeat_ms;
+    return due_ms;
+}
+
+/* ---- turns ---- */
+
+static const char *suspension(void *owner)
+{
+    return why_suspended(owner);
+}
+
+void chain_init(struct archive *a)
+{
+    if (decides(a))
+        node_suspend_when(a->options.node, suspension, a);
+    archive_job_init(&a->chain.job, a);
+    a->chain.opened_ms = io_now_ms(a->options.io);
+    a->chain.heartbeat = (struct heartbeat){ .timeout_ms = a->options.heartbeat_timeout_ms,
+                                             .is_lease = a->options.has_lease };
+}
+
+static void term_update(struct archive *a, uint64_t now_ms)
+{
+    struct chain *c = &a->chain;
+    uint64_t term = archive_leader_term(a);
+    if (term == c->now.term)
+        return;
+    c->now = (struct chain_term){ .term = term, .reached_ms = now_ms };
+    c->health = (struct fence_check){ .due_ms = term != 0 ? now_ms : 0 };
+}
+
+void chain_turn(struct archive *a, uint64_t now_ms)
+{
+    struct chain *c = &a->chain;
+    term_update(a, now_ms);
+    if (c->now.term == 0)
+        return;
+    waiver_update(a, now_ms);
+    if (!c->now.has_result && now_ms < c->opened_ms + PATIENCE_MS)
+        wake_at(a, c->opened_ms + PATIENCE_MS);
+    if (!decides(a) && why_suspended(a->options.first)) {
+        c->health.due_ms = 0;
+        return;
+    }
+    fence_check_turn(&c->health, now_ms);
+    if (c->is_submitting ||
+        node_machine_state(a->options.node)->applied.index < c->now.bump_index ||
+        !repository_job_may_begin(&c->job, now_ms, &a->wake_ms))
+        return;
+    if (now_ms >= check_due_ms(a))
+        check_begin(a, now_ms);
+    else
+        wake_at(a, check_due_ms(a));
+}
+
+void chain_fork(struct archive *a, uint64_t index)
+{
+    a->chain.now.fork_of = timeline_id_text(&a->ship.timeline);
+    a->chain.now.fork_index = index;
+    a->wake_ms = 0;
+}
+
+/* A stopping leader must not serve clients that it had suspended, so that function stays until the
+ * node is gone. */
+void chain_stop(struct archive *a)
+{
+    repository_job_stop(&a->chain.job);
+}
+
+void chain_close(struct archive *a)
+{
+    repository_job_close(&a->chain.job);
+}

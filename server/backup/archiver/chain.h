@@ -1,0 +1,96 @@
+/* chain.h: the leader's part in the chain of timeline records (server/backup/format/timelines.h).
+ *
+ * Every few seconds, the leader writes a heartbeat, reads the current record, and does what
+ * chain_rule.h says. It has a job of its own, so that a slow upload does not delay a fence. Each
+ * check starts from the replicated state and the repository, so a new leader needs no handover:
+ *   1. It appends a record, and reads the chain again to see whether that became current.
+ *   2. It waits for the lease of the superseded cluster, if there is one.
+ *   3. It bumps the revision, if the record says so.
+ *   4. It replicates the record (server/machine/succession.h). Log shipping then uses the timeline.
+ *
+ * A new epoch serves no clients until step 4. After a promotion or forced restart, that is waived
+ * if the repository is unreachable; the cluster then appends its record later, or is fenced.
+ *
+ * A fenced cluster appends nothing. If it needs a timeline in order to save its writes, it starts
+ * one with the number 0, which is outside the chain.
+ *
+ * Owner:    the archive (embedded).
+ * Thread:   the loop's; the repository is used in jobs.
+ * Errors:   failed checks are retried, and reported through `health`. */
+#ifndef SERVER_BACKUP_ARCHIVER_CHAIN_H
+#define SERVER_BACKUP_ARCHIVER_CHAIN_H
+
+#include "server/backup/archiver/chain_rule.h"
+#include "server/backup/archiver/fence_check.h"
+#include "server/backup/archiver/repository_job.h"
+#include "server/backup/archiver/successor.h"
+#include "server/backup/format/heartbeat.h"
+
+/* The last sign of life of a timeline. */
+struct chain_sighting {
+    uint32_t record; /* its number; 0: none */
+    struct heartbeat heartbeat;
+};
+
+/* One check. The job owns it while it runs. */
+struct chain_check {
+    struct chain_view view;
+    struct successor next;      /* to append if the verdict says so */
+    bool beats;                 /* it writes a heartbeat first */
+    bool saves_writes;          /* while fenced, it needs a timeline outside the chain */
+    struct chain_sighting dead; /* this has not changed for its timeout */
+    uint64_t term;
+    uint64_t began_ms;
+    /* Results. */
+    struct error heartbeat_error;
+    struct timeline_head head;
+    enum chain_verdict verdict;
+    struct chain_sighting sighting; /* for CHAIN_START_IF_DEAD */
+    int64_t revision; /* likewise, and for CHAIN_SUPERSEDED: of the current timeline */
+    bool has_appended;
+};
+
+/* What a member knows in one term as leader. */
+struct chain_term {
+    uint64_t term;         /* 0: it does not lead */
+    uint64_t reached_ms;   /* when a check last had a verdict, or else when the term began */
+    bool has_result;       /* a check has succeeded or failed */
+    bool is_waived;        /* the epoch serves clients without a record */
+    bool is_current;       /* according to the last check */
+    uint64_t check_ms;     /* time of the next check */
+    uint64_t heartbeat_ms; /* time of the next heartbeat */
+    uint64_t lease_ms;     /* end of the lease */
+    struct chain_sighting observed;
+    uint64_t observed_ms; /* when that was first seen */
+    uint32_t awaited;     /* the record whose predecessor's lease ends at awaited_ms */
+    uint64_t awaited_ms;
+    uint64_t bump_index;          /* of the last revision bump that it proposed */
+    struct timeline_text fork_of; /* see chain_fork */
+    uint64_t fork_index;
+};
+
+struct chain {
+    struct repository_job job;
+    struct chain_term now;
+    struct chain_check check;
+    struct heartbeat heartbeat; /* the last one written; the job owns it while it runs */
+    struct fence_check health;
+    uint64_t opened_ms;
+    struct request request;
+    uint8_t command[SUCCESSION_COMMAND_BYTES_MAX];
+    bool is_submitting;
+};
+
+void chain_init(struct archive *a);
+void chain_turn(struct archive *a, uint64_t now_ms);
+void chain_stop(struct archive *a);
+void chain_close(struct archive *a);
+
+/* Requests a new timeline that shares the slot's up to `index`. The slot shows when it exists. */
+void chain_fork(struct archive *a, uint64_t index);
+
+/* Runs a check, in its job (chain_check.c). */
+bool chain_check_run(struct chain_check *check, struct heartbeat *heartbeat, struct repository *r,
+                     struct error *error) MUST_USE;
+
+#endif

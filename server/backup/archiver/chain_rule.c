@@ -1,0 +1,158 @@
+#include "server/backup/archiver/chain_rule.h"
+
+#include <inttypes.h>
+
+#include "server/members/epoch.h"
+
+static bool is_recorded(const struct chain_view *v)
+{
+    return v->own.lineage.unrecorded == 0;
+}
+
+static bool is_slot_timeline(const struct chain_view *v, const struct timeline_record *record)
+{
+    return strcmp(v->timeline.text, timeline_id_text(&record->id).text) == 0;
+}
+
+static bool is_own(const struct chain_view *v, const struct timeline_record *record)
+{
+    return record->history == v->own.lineage.history && record->epoch == v->own.lineage.epoch;
+}
+
+/* The slot covers an epoch whose predecessor was never recorded. */
+static bool is_parent(const struct chain_view *v, const struct timeline_record *record)
+{
+    return !v->has_timeline && record->history == v->own.lineage.history && v->own.fork.index > 0 &&
+           (record->epoch == epoch_of(v->own.fork.term) || is_slot_timeline(v, record));
+}
+
+/* Returns the highest number that this cluster has seen in this repository. */
+static uint32_t known_number(const struct chain_view *v)
+{
+    struct timeline_id id;
+    if (v->decides)
+        return v->own.lineage.timeline;
+    return timeline_id_parse(v->timeline.text, &id) ? timeline_number(&id) : 0;
+}
+
+/* Whether the fence stays, however the chain looks. */
+static bool is_held(const struct chain_view *v)
+{
+    return v->own.fence.index != 0 && !v->own.fence.is_lift_requested;
+}
+
+/* Both flags name what they give up, and apply only to a new epoch, so one that is left in a
+ * service file does no harm later. */
+static bool is_authorised(const struct chain_view *v, const struct timeline_record *current)
+{
+    if (v->own.fence.supersedes == current->number)
+        return true;
+    return !is_recorded(v) &&
+           (v->supersedes == current->number ||
+            (v->start_over == current->history && current->history != v->own.lineage.history));
+}
+
+/* A leader may crash between appending a record and replicating it, and a promoted standby appends
+ * its record before its cluster exists. That record has the wrong fork if another standby of the
+ * group was further ahead, and was elected. */
+static bool is_adoptable(const struct chain_view *v, const struct timeline_record *current)
+{
+    if (!v->has_timeline)
+        return current->applied_index >= v->own.fork.index;
+    if (current->number <= known_number(v))
+        return false;
+    if (is_slot_timeline(v, current))
+        return v->decides;
+    return current->continues && strcmp(current->parent.text, v->timeline.text) == 0;
+}
+
+static enum chain_verdict own_rule(const struct chain_view *v,
+                                   const struct timeline_record *current)
+{
+    bool is_stale = v->decides && current->number < known_number(v);
+    bool is_new = !v->decides || current->number > known_number(v);
+    if (is_new && is_adoptable(v, current))
+        return CHAIN_ADOPT;
+    if (is_held(v))
+        return CHAIN_FENCED;
+    if (!v->has_timeline || v->needs_timeline || !is_slot_timeline(v, current))
+        return CHAIN_START;
+    return is_stale || v->own.fence.is_lift_requested ? CHAIN_CONFIRM : CHAIN_CURRENT;
+}
+
+bool chain_rule_is_tie(const struct chain_view *v, const struct timeline_head *head)
+{
+    return v->decides && is_recorded(v) && head->current.number == known_number(v) &&
+           !is_own(v, &head->current);
+}
+
+/* A record that lost the race for a number is still validly signed, so a tie counts as a rollback
+ * unless the other cluster has really run. */
+static enum chain_verdict foreign_rule(const struct chain_view *v, const struct timeline_head *head,
+                                       bool has_run)
+{
+    const struct timeline_record *current = &head->current;
+    bool is_earlier = current->number < known_number(v) || (chain_rule_is_tie(v, head) && !has_run);
+    if (!v->decides && is_held(v))
+        return CHAIN_FENCED;
+    if (!v->decides)
+        return v->is_confirmed || is_parent(v, current) ? CHAIN_START : CHAIN_UNKNOWN;
+    if (is_authorised(v, current))
+        return v->has_timeline ? CHAIN_NEW_EPOCH : CHAIN_START;
+    if (!is_earlier && !is_parent(v, current))
+        return CHAIN_SUPERSEDED;
+    if (is_held(v))
+        return CHAIN_FENCED;
+    if (current->history != v->own.lineage.history)
+        return CHAIN_UNKNOWN;
+    return is_recorded(v) || v->own.reason == EPOCH_PROMOTION ? CHAIN_START : CHAIN_START_IF_DEAD;
+}
+
+/* An unreadable record may be a promotion, so nothing is appended after it, unless it is this
+ * cluster's own. It may also be planted, so it raises no fence. */
+enum chain_verdict chain_rule(const struct chain_view *v, const struct timeline_head *head,
+                              bool has_run)
+{
+    enum chain_verdict verdict = is_held(v) ? CHAIN_FENCED : CHAIN_START;
+    if (head->current.number > 0)
+        verdict = is_own(v, &head->current) ? own_rule(v, &head->current)
+                                            : foreign_rule(v, head, has_run);
+    if (!error_is_set(&head->unreadable))
+        return verdict;
+    if (!is_recorded(v) && !v->has_timeline && v->supersedes == head->number_max)
+        return CHAIN_START;
+    bool is_uncertain = head->number_max > known_number(v) || !v->has_timeline;
+    return is_uncertain && verdict != CHAIN_SUPERSEDED && verdict != CHAIN_FENCED ? CHAIN_UNKNOWN
+                                                                                  : verdict;
+}
+
+static const char *conflict_text(const struct chain_view *v, const struct timeline_record *current,
+                                 enum chain_verdict verdict)
+{
+    if (verdict == CHAIN_START_IF_DEAD)
+        return "is still being written by a running cluster";
+    if (current->history != v->own.lineage.history)
+        return "is current, and belongs to another history";
+    return is_recorded(v) ? "has superseded this cluster"
+                          : "is current, and this cluster does not continue it";
+}
+
+void chain_rule_explain(const struct chain_view *v, const struct timeline_head *head,
+                        enum chain_verdict verdict, int64_t revision, struct error *text)
+{
+    const struct timeline_record *current = &head->current;
+    if (verdict == CHAIN_UNKNOWN && error_is_set(&head->unreadable))
+        error_set(text, "%s", head->unreadable.message);
+    else if (verdict == CHAIN_UNKNOWN)
+        error_set(text,
+                  "%s is current in this repository, and belongs to another cluster with the same "
+                  "ID: check --backup-repository",
+                  timeline_summarize(current).text);
+    else
+        error_set(text,
+                  "%s %s. To use this cluster instead, and give up the writes that only that "
+                  "timeline has (revisions up to %" PRId64 " or later), run "
+                  "`holdfastctl unfence --supersede-timeline %" PRIu32 "`",
+                  timeline_summarize(current).text, conflict_text(v, current, verdict), revision,
+                  current->number);
+}

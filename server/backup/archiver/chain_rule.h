@@ -1,0 +1,61 @@
+/* chain_rule.h: what a cluster may do, given the end of its chain of timeline records
+ * (server/backup/format/timelines.h). This is the rule that prevents split brain.
+ *
+ * A cluster may serve clients while the current record is of its own epoch. A new epoch has to
+ * append one first, and superseding another cluster in that way is always deliberate:
+ *
+ *   the current record is              a promotion    a restore or forced restart   a bootstrap
+ *   absent                             appends        appends                       appends
+ *   of the epoch that it forked from   appends        appends if that is not live
+ *   any other                          is fenced, unless the operator has named what to supersede
+ *
+ * A current record with a lower number than the cluster has seen means that the repository was
+ * rolled back. That must not stop the cluster, which appends a record again.
+ *
+ * Only the first repository decides. In the others, the cluster follows that decision.
+ *
+ * Thread:   any; no state, and no I/O. */
+#ifndef SERVER_BACKUP_ARCHIVER_CHAIN_RULE_H
+#define SERVER_BACKUP_ARCHIVER_CHAIN_RULE_H
+
+#include "server/backup/format/timelines.h"
+#include "server/machine/succession.h"
+
+/* A copy of the leader's state and flags. */
+struct chain_view {
+    struct succession own;
+    struct timeline_text timeline; /* the slot's; "": there is no slot */
+    bool has_timeline;             /* that timeline belongs to this epoch */
+    bool needs_timeline;           /* it cannot be continued */
+    bool decides;                  /* this is the first repository */
+    bool is_confirmed;             /* otherwise: this epoch is current in the first one */
+    uint32_t supersedes;           /* --supersede-timeline; 0: none */
+    uint64_t start_over;           /* --start-over; 0: none */
+};
+
+enum chain_verdict {
+    CHAIN_CURRENT,       /* the slot names the current timeline */
+    CHAIN_ADOPT,         /* the current record is this cluster's, but its state lacks it */
+    CHAIN_START,         /* append a new timeline */
+    CHAIN_START_IF_DEAD, /* likewise, unless the current one is live */
+    CHAIN_CONFIRM,       /* append the current timeline again */
+    CHAIN_NEW_EPOCH,     /* begin an epoch, which will supersede the current timeline */
+    CHAIN_SUPERSEDED,    /* raise the fence */
+    CHAIN_FENCED,        /* leave the fence as it is */
+    CHAIN_UNKNOWN,       /* the repository needs the operator's attention */
+};
+
+/* `has_run` says whether the current timeline has a heartbeat. It matters only if
+ * chain_rule_is_tie. */
+enum chain_verdict chain_rule(const struct chain_view *view, const struct timeline_head *head,
+                              bool has_run);
+
+/* Whether another epoch's record has taken the place of this cluster's. */
+bool chain_rule_is_tie(const struct chain_view *view, const struct timeline_head *head);
+
+/* Explains CHAIN_SUPERSEDED, CHAIN_UNKNOWN, or CHAIN_START_IF_DEAD for a timeline that is live, and
+ * says what the operator can do. `revision` is the newest that the current timeline has used. */
+void chain_rule_explain(const struct chain_view *view, const struct timeline_head *head,
+                        enum chain_verdict verdict, int64_t revision, struct error *text);
+
+#endif

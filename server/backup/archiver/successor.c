@@ -1,0 +1,113 @@
+#include "server/backup/archiver/successor.h"
+
+#include <stdio.h>
+
+#include "server/backup/format/heartbeat.h"
+#include "server/members/epoch.h"
+
+/* A standby can switch to a new timeline only if that has every entry since the fork, so its log
+ * starts there if the node still has it. */
+void successor_prepare(struct successor *s, struct io *io, const struct node *node,
+                       const struct membership_member *writer, const char *parent,
+                       struct raft_pos fork)
+{
+    const struct succession *own = node_succession(node);
+    const struct machine_state *state = node_machine_state(node);
+    const struct node_status status = node_status(node);
+    struct timeline_record *t = &s->record;
+    struct node_digest digest;
+    bool has_fork = parent[0] != '\0' && node_log_term(node, fork.index) != 0;
+    *s = (struct successor){ .known = own->lineage.timeline,
+                             .random = (uint32_t)io->ops->random(io) };
+    *t = (struct timeline_record){ .id.cluster_id = status.cluster_id,
+                                   .history = own->lineage.history,
+                                   .epoch = own->lineage.epoch,
+                                   .reason = own->reason,
+                                   .parent_index = fork.index,
+                                   .parent_term = fork.term,
+                                   .begin_index = has_fork ? fork.index : state->applied.index,
+                                   .first_revision = state->revision,
+                                   .began_ms = io->ops->wall_ms(io),
+                                   .applied_index = state->applied.index,
+                                   .writer_id = status.member_id };
+    snprintf(t->parent.text, sizeof t->parent.text, "%s", parent);
+    if (has_fork && node_digest_at(node, fork.index, &digest))
+        t->parent_hash = digest.state_hash;
+    if (!writer)
+        return;
+    snprintf(t->writer, sizeof t->writer, "%.*s", (int)sizeof t->writer - 1, writer->name);
+    if (writer->peer.count > 0)
+        snprintf(t->writer_url, sizeof t->writer_url, "%.*s", (int)sizeof t->writer_url - 1,
+                 writer->peer.urls[0]);
+}
+
+/* The node's slot may name an earlier timeline of the epoch, or one in another repository. It
+ * stands if the chain has no better one. */
+static bool parent_find(struct timeline_record *t, struct repository *r,
+                        struct timeline_record candidate, struct error *error)
+{
+    enum fetch_err err = FETCH_OK;
+    while (err == FETCH_OK && (candidate.epoch != epoch_of(t->parent_term) ||
+                               candidate.parent_index > t->parent_index))
+        err = timelines_parent(r, &candidate, error);
+    if (err == FETCH_OK && t->parent_term != 0)
+        t->parent = timeline_id_text(&candidate.id);
+    return err != FETCH_FAILED;
+}
+
+/* Every timeline starts above the revisions of those before it, so only the current one matters.
+ * The margin covers what its cluster has not archived. */
+static bool revision_raise(struct timeline_record *t, struct repository *r,
+                           const struct timeline_record *current, struct error *error)
+{
+    const int64_t bump = (int64_t)SUCCESSION_REVISION_BUMP;
+    int64_t used;
+    bool is_empty;
+    if (!timelines_end_find(r, current, &used, &is_empty, error))
+        return false;
+    if (t->first_revision < used + bump / 2)
+        t->first_revision += ((used + bump / 2 - t->first_revision) / bump + 1) * bump;
+    return true;
+}
+
+static bool lease_find(struct successor *s, struct repository *r,
+                       const struct timeline_record *current, struct error *error)
+{
+    struct heartbeat heartbeat;
+    if (!heartbeat_find(r, &current->id, &heartbeat, error))
+        return false;
+    if (heartbeat.number == 0)
+        s->wait_ms = current->lease_ms;
+    else
+        s->wait_ms = heartbeat.is_lease ? heartbeat.timeout_ms : 0;
+    if (s->wait_ms > s->record.lease_ms)
+        s->record.lease_ms = s->wait_ms;
+    return true;
+}
+
+bool successor_complete(struct successor *s, struct repository *r, const struct timeline_head *head,
+                        struct error *error)
+{
+    const struct timeline_record *current = &head->current;
+    struct timeline_record *t = &s->record;
+    uint32_t number = timelines_next(head, s->known);
+    if (number == 0)
+        return error_set(error, "%s has the highest possible number: remove it",
+                         path_record(t->id.cluster_id, head->number_max).text);
+    timeline_name(t, number, s->random);
+    s->wait_ms = 0;
+    if (current->number == 0 || t->continues)
+        return true;
+    if (current->history != t->history)
+        return lease_find(s, r, current, error);
+    if (!parent_find(t, r, *current, error))
+        return false;
+    if (current->epoch == t->epoch) { /* it corrects the record of a promoted standby */
+        if (current->first_revision > t->first_revision)
+            t->first_revision = current->first_revision;
+        return true;
+    }
+    bool is_ancestor = current->epoch == epoch_of(t->parent_term) || current->number < s->known;
+    return (is_ancestor || revision_raise(t, r, current, error)) &&
+           lease_find(s, r, current, error);
+}

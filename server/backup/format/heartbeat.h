@@ -1,0 +1,35 @@
+/* heartbeat.h: the sign of life that a leader writes to its timeline, whether or not it is busy.
+ *
+ * Heartbeats are numbered, and carry no time. An observer concludes that a timeline is not live if
+ * the number stays the same for the heartbeat's timeout, measured on the observer's own clock.
+ * Each is a new object, because a repository may forbid overwrites. The leader removes the previous
+ * one if it is allowed to, and `backup prune` removes the rest.
+ *
+ * Thread:   that of the repository handle; blocking.
+ * Errors:   false, with a message in `error`. */
+#ifndef SERVER_BACKUP_FORMAT_HEARTBEAT_H
+#define SERVER_BACKUP_FORMAT_HEARTBEAT_H
+
+#include "base/error.h"
+#include "server/backup/format/object_path.h"
+
+struct heartbeat {
+    uint64_t number;     /* 0: none */
+    uint32_t timeout_ms; /* the leader writes several in this time */
+    bool is_lease;       /* the cluster stops serving within the timeout if it cannot write one */
+};
+
+/* Reads the newest heartbeat. Fails if that is damaged, since it may announce a lease. */
+bool heartbeat_find(struct repository *r, const struct timeline_id *timeline,
+                    struct heartbeat *ret_heartbeat, struct error *error) MUST_USE;
+
+/* Writes the next heartbeat. heartbeat->number is that of the caller's last one, or 0 if that is
+ * unknown, and is updated. */
+bool heartbeat_put(struct repository *r, const struct timeline_id *timeline,
+                   struct heartbeat *heartbeat, struct error *error) MUST_USE;
+
+/* Removes all heartbeats but the newest, except those that are locked. */
+bool heartbeats_prune(struct repository *r, const struct timeline_id *timeline, struct error *error)
+    MUST_USE;
+
+#endif

@@ -1,0 +1,199 @@
+/* A promoted standby appends a timeline record before its cluster exists. Standbys in different
+ * regions share nothing but the repository, so this decides between them, and between a switchover
+ * and its abort, before any of them accepts a write. */
+#include <stdio.h>
+
+#include "base/log.h"
+#include "server/backup/format/heartbeat.h"
+#include "server/backup/standby/internal.h"
+#include "server/members/epoch.h"
+#include "server/node/min_point.h"
+
+void succeed_view_update(struct standby *s, const char *instead_of)
+{
+    const struct node *node = s->config->node;
+    s->view = (struct promotion_view){ .is_active = s->promotion.state == PROMOTION_REQUESTED,
+                                       .standby_id = node_status(node).member_id,
+                                       .epoch = node_lineage(node)->epoch,
+                                       .requested_index = s->promotion.applied_index,
+                                       .fence_index = s->promotion.fence.index };
+    snprintf(s->view.instead_of, sizeof s->view.instead_of, "%s", instead_of);
+}
+
+/* Only the operator can know that another standby will never come up. This standby's own record is
+ * that of an attempt that a restart has ended. */
+static bool is_overridden(const struct promotion_view *v, const struct timeline_record *record)
+{
+    return v->is_active &&
+           (record->writer_id == v->standby_id ||
+            (v->instead_of[0] != '\0' && strcmp(record->writer, v->instead_of) == 0));
+}
+
+/* A promotion that replaces one whose cluster never archived anything continues that one's parent,
+ * which may have later entries. */
+enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
+                                    struct archive_cursor *ret_cursor)
+{
+    struct repository *r = s->job.repository;
+    struct error *error = &s->job.error;
+    struct timeline_record target;
+    int64_t revision;
+    bool is_unused = false;
+    if (!timelines_current(r, s->cluster_id, &target, error))
+        return ARCHIVE_CURSOR_FAILED;
+    if (target.epoch != s->own.epoch && is_overridden(&s->view, &target) &&
+        (!timelines_end_find(r, &target, &revision, &is_unused, error) ||
+         (is_unused && timelines_parent(r, &target, error) == FETCH_FAILED)))
+        return ARCHIVE_CURSOR_FAILED;
+    return archive_cursor_find_to(r, &target, s->own, at, ret_cursor, error);
+}
+
+bool succeed_check(const struct promotion_view *v, const struct timeline_record *current,
+                   struct error *why)
+{
+    const struct timeline_summary summary = timeline_summarize(current);
+    if (current->epoch != v->epoch)
+        return is_overridden(v, current) ||
+               error_set(why,
+                         "%s came first. This standby will follow or join that cluster "
+                         "automatically. Only if that one is also lost, run: standby promote "
+                         "--instead-of=%s",
+                         summary.text, current->writer);
+    if (v->fence_index > 0 && current->applied_index >= v->fence_index)
+        return error_set(why, "the switchover was aborted: the old cluster has stored %s",
+                         summary.text);
+    /* The operator meant to supersede the cluster that the standby was following at the time. */
+    bool is_unexpected = !current->continues && current->parent.text[0] != '\0' &&
+                         current->parent_index >= v->requested_index;
+    return !is_unexpected || v->instead_of[0] != '\0' ||
+           error_set(why,
+                     "%s came first, and is now the primary cluster. This standby follows it. "
+                     "Promote this standby again only if that cluster is also lost",
+                     summary.text);
+}
+
+static bool head_read(struct standby *s, struct timeline_head *ret_head)
+{
+    if (!timelines_head(s->job.repository, s->cluster_id, ret_head, &s->job.error))
+        return false;
+    if (error_is_set(&ret_head->unreadable))
+        return error_set(&s->job.error, "%s", ret_head->unreadable.message);
+    return ret_head->current.history == s->own.history ||
+           error_set(&s->job.error,
+                     "the current timeline does not belong to this standby's history");
+}
+
+/* ---- the record ---- */
+
+/* An earlier attempt whose response was lost counts only if no entry has been applied since. */
+static bool is_stored(const struct standby *s, const struct timeline_record *current)
+{
+    return current->epoch == s->successor.record.epoch &&
+           current->writer_id == s->view.standby_id &&
+           current->parent_index == s->successor.record.parent_index;
+}
+
+/* Within a group, the highest epoch wins (initial_member.c), so this one is chosen to be above that
+ * of the current record, and of any promotion without one. */
+static bool record_run(struct repository_job *job)
+{
+    struct standby *s = job->options.owner;
+    struct timeline_record *record = &s->successor.record;
+    struct timeline_head head;
+    if (!head_read(s, &head))
+        return false;
+    if (!is_stored(s, &head.current)) {
+        if (!succeed_check(&s->view, &head.current, &s->verdict))
+            return true;
+        uint64_t epoch = head.current.epoch > s->view.epoch ? head.current.epoch : s->view.epoch;
+        record->epoch = epoch_of(epoch_far_after(epoch_first_term(epoch), s->successor.random));
+        if (!successor_complete(&s->successor, job->repository, &head, &job->error) ||
+            !timelines_append(job->repository, record, &job->error) || !head_read(s, &head))
+            return false;
+    } else {
+        s->successor.wait_ms = head.current.lease_ms;
+    }
+    s->is_recorded = is_stored(s, &head.current);
+    return true;
+}
+
+/* If another writer took the number, the next attempt judges that record. A switchover has fenced
+ * the old cluster, so it need not wait for a lease. */
+static void record_done(struct repository_job *job, bool ok)
+{
+    struct standby *s = job->options.owner;
+    if (!ok) {
+        standby_fail(s, job->error.message);
+    } else if (error_is_set(&s->verdict)) {
+        standby_refuse(s, s->verdict.message);
+    } else if (s->is_recorded) {
+        s->next_role.first_term = epoch_first_term(s->successor.record.epoch);
+        if (s->view.fence_index == 0 && s->successor.wait_ms > 0) {
+            LOG_INFOF("waiting for the lease of the old cluster to expire",
+                      log_number("ms", s->successor.wait_ms));
+            s->promotion.lease_end_ms = io_now_ms(s->config->io) + s->successor.wait_ms;
+        }
+    }
+}
+
+static void job_prepare(struct standby *s, const char *instead_of)
+{
+    s->cluster_id = node_status(s->config->node).cluster_id;
+    s->own = node_lineage_required(s->config->node).id;
+    succeed_view_update(s, instead_of);
+}
+
+void succeed_begin(struct standby *s)
+{
+    const struct role_config *config = s->config;
+    struct timeline_record *record = &s->successor.record;
+    uint64_t attempted = record->epoch;
+    job_prepare(s, s->promotion.instead_of);
+    successor_prepare(
+        &s->successor, config->io, config->node, membership_by_name(config->group, config->name),
+        timeline_id_text(&s->cursor.timeline).text, node_machine_state(config->node)->applied);
+    s->successor.known = s->own.timeline;
+    record->epoch = attempted;
+    record->reason = EPOCH_PROMOTION;
+    record->first_revision += s->next_role.bumps ? (int64_t)SUCCESSION_REVISION_BUMP : 0;
+    s->is_recorded = false;
+    error_clear(&s->verdict);
+    repository_job_begin(&s->job, record_run, record_done);
+}
+
+/* ---- the dry run ---- */
+
+/* `cursor` may be out of date while the standby follows a member, so the timeline is looked up. */
+static bool dry_run(struct repository_job *job)
+{
+    struct standby *s = job->options.owner;
+    struct archive_cursor cursor;
+    struct timeline_head head;
+    struct heartbeat heartbeat;
+    if (!head_read(s, &head) || !succeed_check(&s->view, &head.current, &job->error) ||
+        !heartbeat_find(job->repository, &head.current.id, &heartbeat, &job->error))
+        return false;
+    enum cursor_err err = succeed_cursor_find(s, s->dry_run.applied, &cursor);
+    if (err == ARCHIVE_CURSOR_DIVERGED)
+        return error_set(&job->error, "its log has diverged from the current timeline");
+    return err == ARCHIVE_CURSOR_OK &&
+           archive_cursor_check_end(&cursor, UINT64_MAX, &job->error) == ARCHIVE_CURSOR_END_REACHED;
+}
+
+static void dry_run_done(struct repository_job *job, bool ok)
+{
+    struct standby *s = job->options.owner;
+    s->dry_run.is_running = false;
+    error_set(&s->dry_run.check_error, "%s", ok ? "" : job->error.message);
+}
+
+void succeed_dry_run_begin(struct standby *s)
+{
+    s->dry_run.is_requested = false;
+    s->dry_run.is_running = true;
+    s->dry_run.applied = node_machine_state(s->config->node)->applied;
+    job_prepare(s, s->dry_run.instead_of);
+    s->view.is_active = true;
+    s->view.requested_index = s->dry_run.applied.index;
+    repository_job_begin(&s->job, dry_run, dry_run_done);
+}

@@ -1,0 +1,49 @@
+#include "server/machine/lineage.h"
+
+#include "base/bytes.h"
+
+enum { AT_HISTORY = 0, AT_EPOCH = 8, AT_TIMELINE = 16, AT_UNRECORDED = 20 };
+
+const char *epoch_reason_name(enum epoch_reason reason)
+{
+    static const char *const names[EPOCH_REASON_COUNT] = {
+        [EPOCH_BOOTSTRAP] = "bootstrap",  [EPOCH_RESTORE] = "restore",
+        [EPOCH_FORCE] = "forced restart", [EPOCH_PROMOTION] = "promotion",
+        [EPOCH_UNFENCE] = "lifted fence",
+    };
+    return names[reason];
+}
+
+enum lineage_order lineage_compare(const struct lineage *other, const struct lineage *own)
+{
+    if (other->history != own->history)
+        return own->history == 0 ? LINEAGE_LATER : LINEAGE_NOT_LATER;
+    if (other->epoch == own->epoch)
+        return LINEAGE_SAME;
+    bool is_later = other->timeline != own->timeline ? other->timeline > own->timeline
+                                                     : other->unrecorded > own->unrecorded;
+    return is_later ? LINEAGE_LATER : LINEAGE_NOT_LATER;
+}
+
+bool lineage_pos_is_later(const struct lineage_pos *other, const struct lineage_pos *own)
+{
+    enum lineage_order order = lineage_compare(&other->id, &own->id);
+    return order == LINEAGE_LATER ||
+           (order == LINEAGE_SAME && position_is_newer(other->pos, own->pos));
+}
+
+void lineage_encode(const struct lineage *id, uint8_t bytes[LINEAGE_BYTES])
+{
+    put_le64(bytes + AT_HISTORY, id->history);
+    put_le64(bytes + AT_EPOCH, id->epoch);
+    put_le32(bytes + AT_TIMELINE, id->timeline);
+    put_le32(bytes + AT_UNRECORDED, id->unrecorded);
+}
+
+struct lineage lineage_decode(const uint8_t bytes[LINEAGE_BYTES])
+{
+    return (struct lineage){ .history = get_le64(bytes + AT_HISTORY),
+                             .epoch = get_le64(bytes + AT_EPOCH),
+                             .timeline = get_le32(bytes + AT_TIMELINE),
+                             .unrecorded = get_le32(bytes + AT_UNRECORDED) };
+}

@@ -1,0 +1,238 @@
+#include "server/machine/succession.h"
+
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "base/bytes.h"
+#include "server/machine/internal.h"
+#include "server/members/epoch.h"
+
+/* The row, little-endian. It shares the table of the replication slots, whose names have no NUL. */
+enum {
+    AT_FORK_TERM = LINEAGE_BYTES,
+    AT_FORK_INDEX = AT_FORK_TERM + 8,
+    AT_FIRST_REVISION = AT_FORK_INDEX + 8,
+    AT_FENCE_INDEX = AT_FIRST_REVISION + 8,
+    AT_SUPERSEDES = AT_FENCE_INDEX + 8,
+    AT_REASON = AT_SUPERSEDES + 4,
+    AT_FLAGS = AT_REASON + 1,
+    AT_FENCE_REASON = AT_FLAGS + 1,
+    ROW_BYTES_MAX = AT_FENCE_REASON + FENCE_REASON_BYTES - 1,
+    UNNUMBERED_ROW_BYTES = 33, /* from before timelines had numbers; it is replaced */
+};
+enum { FLAG_RESTORED = 1, FLAG_FROM_REPOSITORY = 2, FLAG_LIFT_REQUESTED = 4 };
+
+static const uint8_t row_key[1] = { 0 };
+
+bool succession_is_row(struct slice key)
+{
+    return slice_equal(key, slice_of(row_key, sizeof row_key));
+}
+
+bool succession_load(struct succession *s, struct slice row)
+{
+    if (row.size < AT_FENCE_REASON || row.size > ROW_BYTES_MAX ||
+        row.data[AT_REASON] >= EPOCH_REASON_COUNT)
+        return row.size == UNNUMBERED_ROW_BYTES;
+    *s = (struct succession){
+        .lineage = lineage_decode(row.data),
+        .reason = (enum epoch_reason)row.data[AT_REASON],
+        .fork = { get_le64(row.data + AT_FORK_TERM), get_le64(row.data + AT_FORK_INDEX) },
+        .first_revision = (int64_t)get_le64(row.data + AT_FIRST_REVISION),
+        .is_restored = row.data[AT_FLAGS] & FLAG_RESTORED,
+        .fence = { .index = get_le64(row.data + AT_FENCE_INDEX),
+                   .is_from_repository = row.data[AT_FLAGS] & FLAG_FROM_REPOSITORY,
+                   .is_lift_requested = row.data[AT_FLAGS] & FLAG_LIFT_REQUESTED,
+                   .supersedes = get_le32(row.data + AT_SUPERSEDES) },
+    };
+    slice_copy_text(s->fence.reason,
+                    slice_of(row.data + AT_FENCE_REASON, row.size - AT_FENCE_REASON));
+    return true;
+}
+
+static enum machine_err row_write(struct machine_write *w)
+{
+    const struct succession *s = &w->m->succession;
+    uint8_t row[ROW_BYTES_MAX];
+    size_t reason_bytes = strlen(s->fence.reason);
+    lineage_encode(&s->lineage, row);
+    put_le64(row + AT_FORK_TERM, s->fork.term);
+    put_le64(row + AT_FORK_INDEX, s->fork.index);
+    put_le64(row + AT_FIRST_REVISION, (uint64_t)s->first_revision);
+    put_le64(row + AT_FENCE_INDEX, s->fence.index);
+    put_le32(row + AT_SUPERSEDES, s->fence.supersedes);
+    row[AT_REASON] = (uint8_t)s->reason;
+    row[AT_FLAGS] = (uint8_t)((s->is_restored ? FLAG_RESTORED : 0) |
+                              (s->fence.is_from_repository ? FLAG_FROM_REPOSITORY : 0) |
+                              (s->fence.is_lift_requested ? FLAG_LIFT_REQUESTED : 0));
+    memcpy(row + AT_FENCE_REASON, s->fence.reason, reason_bytes);
+    return machine_row_put(w, MACHINE_TABLE_REPL_SLOTS, slice_of(row_key, sizeof row_key),
+                           slice_of(row, AT_FENCE_REASON + reason_bytes));
+}
+
+/* ---- epochs ---- */
+
+/* A promotion looks like a forced restart until its revision bump (succession_on_bump). */
+static enum epoch_reason reason_of(const struct succession *s, uint64_t epoch)
+{
+    if (s->lineage.history == 0) /* a snapshot file has no history ID */
+        return epoch == 0 ? EPOCH_BOOTSTRAP : EPOCH_RESTORE;
+    if (s->is_restored)
+        return EPOCH_RESTORE;
+    return s->fence.supersedes != 0 ? EPOCH_UNFENCE : EPOCH_FORCE;
+}
+
+enum machine_err succession_on_term(struct machine_write *w, uint64_t random)
+{
+    struct succession *s = &w->m->succession;
+    uint64_t epoch = epoch_of(w->entry.pos.term);
+    bool has_history = s->lineage.history != 0;
+    if (has_history ? epoch == s->lineage.epoch : random == 0)
+        return MACHINE_OK;
+    s->reason = reason_of(s, epoch);
+    if (!has_history)
+        s->fork = (struct raft_pos){ 0 };
+    else if (!s->is_restored)
+        s->fork = w->m->state.applied;
+    s->lineage.history = has_history ? s->lineage.history : random;
+    s->lineage.epoch = epoch;
+    s->lineage.unrecorded++;
+    s->first_revision = w->m->state.revision;
+    s->is_restored = false;
+    enum machine_err err = replication_slots_end(w, 0);
+    return err == MACHINE_OK ? row_write(w) : err;
+}
+
+enum machine_err succession_on_bump(struct machine_write *w, const Holdfastpb__BumpRevision *bump)
+{
+    struct succession *s = &w->m->succession;
+    s->first_revision += (int64_t)bump->by;
+    if (bump->is_promotion)
+        s->reason = EPOCH_PROMOTION;
+    return row_write(w);
+}
+
+enum machine_err succession_on_restore(struct machine_write *w)
+{
+    struct succession *s = &w->m->succession;
+    s->is_restored = true;
+    s->fork = w->m->state.applied;
+    s->fence = (struct fence){ 0 };
+    enum machine_err err = replication_slots_end(w, s->fork.index);
+    return err == MACHINE_OK ? row_write(w) : err;
+}
+
+/* ---- the fence ---- */
+
+static enum machine_err fence_raise(struct machine_write *w, uint64_t member)
+{
+    struct fence *fence = &w->m->succession.fence;
+    fence->index = w->entry.pos.index;
+    fence->is_lift_requested = false;
+    fence->supersedes = 0;
+    enum machine_err err = machine_alarm_raise_moved(w, member);
+    return err == MACHINE_OK ? row_write(w) : err;
+}
+
+enum machine_err succession_fence_raise(struct machine_write *w, uint64_t member)
+{
+    struct fence *fence = &w->m->succession.fence;
+    if (!fence->is_from_repository)
+        snprintf(fence->reason, sizeof fence->reason,
+                 "a switchover or promotion has stopped this cluster's writes. If it was "
+                 "interrupted, run `holdfastctl unfence`");
+    return fence_raise(w, member);
+}
+
+enum machine_err succession_fence_lift(struct machine_write *w)
+{
+    w->m->succession.fence = (struct fence){ 0 };
+    enum machine_err err = machine_alarm_clear_moved(w);
+    return err == MACHINE_OK ? row_write(w) : err;
+}
+
+enum machine_err machine_apply_fence(struct machine_write *w, const Holdfastpb__Command *command,
+                                     struct command_reply *reply)
+{
+    const Holdfastpb__Fence *r = command->fence;
+    struct succession *s = &w->m->succession;
+    (void)reply;
+    if (r->epoch != s->lineage.epoch || r->timeline != s->lineage.timeline)
+        return MACHINE_OK;
+    s->fence.is_from_repository = true;
+    snprintf(s->fence.reason, sizeof s->fence.reason, "%s", r->reason);
+    return fence_raise(w, r->member_id);
+}
+
+/* A cluster that has never been archived has no standbys, so nothing competes with it. */
+enum machine_err machine_apply_unfence(struct machine_write *w, const Holdfastpb__Command *command,
+                                       struct command_reply *reply)
+{
+    struct fence *fence = &w->m->succession.fence;
+    (void)reply;
+    if (fence->index == 0)
+        return MACHINE_OK;
+    if (w->m->repl_slots.count == 0 && !fence->is_from_repository)
+        return succession_fence_lift(w);
+    fence->is_lift_requested = true;
+    fence->supersedes = command->unfence->supersedes;
+    return row_write(w);
+}
+
+/* ---- timeline records ---- */
+
+enum machine_err machine_apply_adopt_timeline(struct machine_write *w,
+                                              const Holdfastpb__Command *command,
+                                              struct command_reply *reply)
+{
+    const Holdfastpb__AdoptTimeline *r = command->adopt_timeline;
+    struct succession *s = &w->m->succession;
+    bool is_adopted = false;
+    (void)reply;
+    if (r->epoch != s->lineage.epoch || (r->number != 0 && r->number <= s->lineage.timeline))
+        return MACHINE_OK;
+    enum machine_err err = replication_slot_adopt(w, r, &is_adopted);
+    if (err != MACHINE_OK || !is_adopted || r->number == 0)
+        return err;
+    s->lineage.timeline = r->number;
+    s->lineage.unrecorded = 0;
+    return s->fence.index <= r->applied_index ? succession_fence_lift(w) : row_write(w);
+}
+
+/* ---- commands ---- */
+
+static struct slice command_pack(const Holdfastpb__Command *command,
+                                 uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX])
+{
+    ASSERT(holdfastpb__command__get_packed_size(command) <= SUCCESSION_COMMAND_BYTES_MAX);
+    return slice_of(bytes, holdfastpb__command__pack(command, bytes));
+}
+
+struct slice succession_adopt_command(const struct timeline_adoption *adoption,
+                                      uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX])
+{
+    Holdfastpb__AdoptTimeline adopt = HOLDFASTPB__ADOPT_TIMELINE__INIT;
+    adopt.slot = (char *)(uintptr_t)adoption->slot; /* packing does not modify the strings */
+    adopt.from_timeline = (char *)(uintptr_t)adoption->from_timeline;
+    adopt.timeline = (char *)(uintptr_t)adoption->timeline;
+    adopt.epoch = adoption->epoch;
+    adopt.begin_index = adoption->begin_index;
+    adopt.began_ms = adoption->began_ms;
+    adopt.number = adoption->number;
+    adopt.applied_index = adoption->applied_index;
+    const Holdfastpb__Command command = PB_COMMAND(ADOPT_TIMELINE, adopt_timeline, &adopt);
+    return command_pack(&command, bytes);
+}
+
+struct slice succession_fence_command(const struct lineage *seen, uint64_t member,
+                                      const char *reason,
+                                      uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX])
+{
+    Holdfastpb__Fence fence = HOLDFASTPB__FENCE__INIT;
+    fence.member_id = member;
+    fence.epoch = seen->epoch;
+    fence.timeline = seen->timeline;
+    fence.reason = (char *)(uintptr_t)reason; /* packing does not modify it */
+    const Holdfastpb__Command command = PB_COMMAND(FENCE, fence, &fence);
+    return command_pack(&command, bytes);
+}

@@ -1,0 +1,72 @@
+/* succession.h: what a cluster knows about its place in its history: how its epoch began, whether
+ * the repository has a timeline record of it, and whether it is fenced.
+ *
+ * All of this is replicated, so that any leader can continue where the last one stopped. The leader
+ * compares it with the repository and submits the commands below (server/backup/archiver/chain.h).
+ *
+ * A fenced cluster has been superseded, or is about to be by a switchover. It has the MOVED alarm
+ * (alarm.h), which cannot be disarmed: a standby may be storing its timeline record at this very
+ * moment, so only a record of this cluster that was made after the fence proves that none will.
+ *
+ * Thread:   the event loop. */
+#ifndef SERVER_MACHINE_SUCCESSION_H
+#define SERVER_MACHINE_SUCCESSION_H
+
+#include "base/slice.h"
+#include "server/machine/lineage.h"
+
+enum { FENCE_REASON_BYTES = 640, SUCCESSION_COMMAND_BYTES_MAX = 768 };
+
+/* What a restore, promotion or forced restart adds to the revision. It is more than the number of
+ * lost revisions that clients can have seen. */
+#define SUCCESSION_REVISION_BUMP ((uint64_t)1000000000)
+
+struct fence {
+    uint64_t index;          /* of the entry that last raised it; 0: the cluster is not fenced */
+    bool is_from_repository; /* the leader raised it, rather than the operator */
+    bool is_lift_requested;  /* by the operator, since then */
+    uint32_t supersedes;     /* the timeline that the request gives up; 0: none */
+    char reason[FENCE_REASON_BYTES];
+};
+
+struct succession {
+    struct lineage lineage;
+    enum epoch_reason reason;
+    struct raft_pos fork;   /* the last entry before the epoch; zero: it began the history */
+    int64_t first_revision; /* of the epoch, after its revision bump */
+    bool is_restored;       /* and no leader has begun the new epoch yet; `fork` is already set */
+    struct fence fence;
+};
+
+/* Whether clients have changed any key in this epoch. */
+static inline bool succession_has_writes(const struct succession *s, int64_t revision)
+{
+    return revision > s->first_revision;
+}
+
+/* A timeline record that the cluster adopts. Strings are borrowed. */
+struct timeline_adoption {
+    const char *slot;
+    const char *from_timeline; /* the slot's; "": there is no slot yet */
+    const char *timeline;
+    uint64_t epoch;
+    uint64_t begin_index;
+    uint64_t began_ms;
+    uint32_t number;        /* of the record in the first repository; 0: it is not in that chain */
+    uint64_t applied_index; /* of its writer, when it made the record */
+};
+
+/* Encodes the command that points a slot at the timeline, unless it names that one already. With a
+ * number, it also records the epoch, and lifts a fence that is older than the record. It has no
+ * effect once the epoch or the slot's timeline has changed. */
+struct slice succession_adopt_command(const struct timeline_adoption *adoption,
+                                      uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
+
+/* Encodes the command that fences the cluster, and refuses a pending request to lift the fence.
+ * `seen` is the lineage that was compared with the repository; the command has no effect once that
+ * has changed. `reason` must fit in struct fence. */
+struct slice succession_fence_command(const struct lineage *seen, uint64_t member,
+                                      const char *reason,
+                                      uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
+
+#endif

@@ -1,0 +1,154 @@
+/* Tests who may append to the chain of timeline records, and who is fenced. */
+#include "server/backup/archiver/chain_rule.h"
+
+#include <criterion/criterion.h>
+
+#include "server/members/epoch.h"
+
+enum { HISTORY = 0xaa, OTHER_HISTORY = 0xbb, PARENT = 10, OWN = 20, RIVAL = 30, FORK = 100 };
+
+static struct timeline_record record(uint64_t history, uint64_t epoch, uint32_t number)
+{
+    struct timeline_record t = { .history = history, .epoch = epoch, .applied_index = FORK };
+    timeline_name(&t, number, (uint32_t)epoch);
+    return t;
+}
+
+/* A cluster that has recorded timeline 5. */
+static struct chain_view running(void)
+{
+    const struct timeline_record own = record(HISTORY, OWN, 5);
+    return (struct chain_view){ .own.lineage = { HISTORY, OWN, 5, 0 },
+                                .timeline = timeline_id_text(&own.id),
+                                .has_timeline = true,
+                                .decides = true };
+}
+
+/* A new epoch that has forked from timeline 5. */
+static struct chain_view forked(enum epoch_reason reason)
+{
+    const struct timeline_record parent = record(HISTORY, PARENT, 5);
+    return (struct chain_view){ .own = { .lineage = { HISTORY, OWN, 5, 1 },
+                                         .reason = reason,
+                                         .fork = { epoch_first_term(PARENT), FORK } },
+                                .timeline = timeline_id_text(&parent.id),
+                                .decides = true };
+}
+
+static enum chain_verdict judge(struct chain_view v, struct timeline_record current)
+{
+    const struct timeline_head head = { .current = current, .number_max = current.number };
+    return chain_rule(&v, &head, true);
+}
+
+static enum chain_verdict judge_below_junk(struct chain_view v, struct timeline_record current,
+                                           uint32_t number)
+{
+    const struct timeline_head head = { current, number, { "junk" } };
+    return chain_rule(&v, &head, true);
+}
+
+Test(chain_rule, a_running_cluster_is_fenced_by_any_later_record)
+{
+    cr_assert_eq(judge(running(), record(HISTORY, OWN, 5)), CHAIN_CURRENT);
+    cr_assert_eq(judge(running(), record(HISTORY, RIVAL, 6)), CHAIN_SUPERSEDED);
+    cr_assert_eq(judge(running(), record(HISTORY, PARENT, 6)), CHAIN_SUPERSEDED);
+    cr_assert_eq(judge(running(), record(OTHER_HISTORY, OWN, 6)), CHAIN_SUPERSEDED);
+    struct chain_view v = running();
+    v.needs_timeline = true;
+    v.supersedes = 6;
+    cr_assert_eq(judge(v, record(HISTORY, RIVAL, 6)), CHAIN_SUPERSEDED, "a stale flag is harmless");
+    cr_assert_eq(judge(v, record(HISTORY, OWN, 5)), CHAIN_START);
+}
+
+Test(chain_rule, only_a_promotion_supersedes_a_live_parent)
+{
+    const struct timeline_record parent = record(HISTORY, PARENT, 7);
+    cr_assert_eq(judge(forked(EPOCH_PROMOTION), parent), CHAIN_START);
+    cr_assert_eq(judge(forked(EPOCH_RESTORE), parent), CHAIN_START_IF_DEAD);
+    cr_assert_eq(judge(forked(EPOCH_FORCE), parent), CHAIN_START_IF_DEAD);
+    cr_assert_eq(judge(forked(EPOCH_RESTORE), (struct timeline_record){ 0 }), CHAIN_START);
+}
+
+Test(chain_rule, forking_from_a_superseded_timeline_takes_its_successors_number)
+{
+    for (enum epoch_reason reason = EPOCH_RESTORE; reason < EPOCH_REASON_COUNT; reason++) {
+        struct chain_view v = forked(reason);
+        cr_assert_eq(judge(v, record(HISTORY, RIVAL, 6)), CHAIN_SUPERSEDED);
+        v.supersedes = 6;
+        cr_assert_eq(judge(v, record(HISTORY, RIVAL, 6)), CHAIN_START);
+        cr_assert_eq(judge(v, record(HISTORY, RIVAL, 7)), CHAIN_SUPERSEDED);
+    }
+}
+
+Test(chain_rule, a_new_history_must_name_the_one_that_it_replaces)
+{
+    struct chain_view v = { .own.lineage = { HISTORY, 0, 0, 1 }, .decides = true };
+    cr_assert_eq(judge(v, record(OTHER_HISTORY, 0, 1)), CHAIN_SUPERSEDED);
+    v.start_over = OTHER_HISTORY;
+    cr_assert_eq(judge(v, record(OTHER_HISTORY, 0, 1)), CHAIN_START);
+    cr_assert_eq(judge(v, record(0xcc, 0, 2)), CHAIN_SUPERSEDED);
+}
+
+Test(chain_rule, a_rolled_back_repository_fences_no_cluster)
+{
+    struct chain_view v = running();
+    const struct timeline_head tie = { .current = record(HISTORY, RIVAL, 5), .number_max = 5 };
+    cr_assert_eq(judge(v, (struct timeline_record){ 0 }), CHAIN_START);
+    cr_assert_eq(judge(v, record(HISTORY, PARENT, 4)), CHAIN_START);
+    cr_assert_eq(judge(v, record(OTHER_HISTORY, 0, 4)), CHAIN_UNKNOWN);
+    cr_assert_eq(chain_rule(&v, &tie, false), CHAIN_START, "that record had lost the race");
+    cr_assert_eq(chain_rule(&v, &tie, true), CHAIN_SUPERSEDED);
+    v.own.lineage.timeline = 6;
+    cr_assert_eq(judge(v, record(HISTORY, OWN, 5)), CHAIN_CONFIRM);
+}
+
+Test(chain_rule, a_leader_adopts_the_record_of_its_own_cluster)
+{
+    struct timeline_record own = record(HISTORY, OWN, 6);
+    cr_assert_eq(judge(forked(EPOCH_PROMOTION), own), CHAIN_ADOPT);
+    own.applied_index = FORK - 1;
+    cr_assert_eq(judge(forked(EPOCH_PROMOTION), own), CHAIN_START, "its fork is too early");
+    cr_assert_eq(judge(running(), own), CHAIN_START, "it does not continue the slot's timeline");
+    own.continues = true;
+    own.parent = running().timeline;
+    cr_assert_eq(judge(running(), own), CHAIN_ADOPT);
+}
+
+Test(chain_rule, a_fenced_cluster_appends_only_on_request)
+{
+    struct chain_view v = running();
+    v.own.fence.index = FORK;
+    v.needs_timeline = true;
+    cr_assert_eq(judge(v, record(HISTORY, OWN, 5)), CHAIN_FENCED);
+    cr_assert_eq(judge(v, record(HISTORY, PARENT, 4)), CHAIN_FENCED);
+    cr_assert_eq(judge(v, (struct timeline_record){ 0 }), CHAIN_FENCED);
+    v.needs_timeline = false;
+    v.own.fence.is_lift_requested = true;
+    cr_assert_eq(judge(v, record(HISTORY, OWN, 5)), CHAIN_CONFIRM);
+    cr_assert_eq(judge(v, record(HISTORY, RIVAL, 6)), CHAIN_SUPERSEDED, "the switchover has won");
+    v.own.fence.supersedes = 6;
+    cr_assert_eq(judge(v, record(HISTORY, RIVAL, 6)), CHAIN_NEW_EPOCH);
+}
+
+Test(chain_rule, an_unreadable_record_neither_raises_nor_hides_a_fence)
+{
+    struct chain_view v = forked(EPOCH_PROMOTION);
+    cr_assert_eq(judge_below_junk(running(), record(HISTORY, OWN, 5), 6), CHAIN_UNKNOWN);
+    cr_assert_eq(judge_below_junk(running(), record(HISTORY, RIVAL, 6), 7), CHAIN_SUPERSEDED);
+    cr_assert_eq(judge_below_junk(running(), record(HISTORY, PARENT, 4), 5), CHAIN_START);
+    cr_assert_eq(judge_below_junk(v, record(HISTORY, PARENT, 4), 5), CHAIN_UNKNOWN);
+    v.supersedes = 5;
+    cr_assert_eq(judge_below_junk(v, record(HISTORY, PARENT, 4), 5), CHAIN_START);
+}
+
+Test(chain_rule, a_second_repository_follows_the_first)
+{
+    struct chain_view v = running();
+    v.decides = false;
+    cr_assert_eq(judge(v, record(HISTORY, RIVAL, 9)), CHAIN_UNKNOWN);
+    v.is_confirmed = true;
+    cr_assert_eq(judge(v, record(HISTORY, RIVAL, 9)), CHAIN_START);
+    v.own.fence.index = FORK;
+    cr_assert_eq(judge(v, record(HISTORY, RIVAL, 9)), CHAIN_FENCED);
+}
