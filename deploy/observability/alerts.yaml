@@ -23,7 +23,7 @@ groups:
         expr: max by (job) (holdfast_alarm_moved{job="holdfast"}) == 1
         labels: {severity: critical}
         annotations:
-          summary: "the cluster is fenced and rejects writes: another cluster has replaced it"
+          summary: "the cluster is fenced and rejects clients: another cluster has replaced it"
           runbook: docs/runbook.md#holdfastmoved
 
       - alert: HoldfastNoSpace

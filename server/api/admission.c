@@ -4,6 +4,7 @@
 #include "server/api/api.h"
 #include "server/api/caller.h"
 #include "server/api/space.h"
+#include "server/keyspace/check.h"
 
 /* Allocated in the call's arena. */
 struct deferred {
@@ -11,6 +12,26 @@ struct deferred {
     const ProtobufCMessage *request;
     struct read read;
 };
+
+static bool is_serializable_range(const ProtobufCMessage *request)
+{
+    return request->descriptor == &etcdserverpb__range_request__descriptor &&
+           ((const Etcdserverpb__RangeRequest *)request)->serializable;
+}
+
+static bool is_serializable(const ProtobufCMessage *request)
+{
+    return request->descriptor == &etcdserverpb__txn_request__descriptor
+               ? txn_is_serializable((const Etcdserverpb__TxnRequest *)request)
+               : is_serializable_range(request);
+}
+
+enum etcd_error api_fence_check(const struct api_call *call)
+{
+    if (!node_is_fenced(call->api->options.node) || (call->method->traits & API_IGNORES_FENCE))
+        return ETCD_OK;
+    return call->checked_request && is_serializable(call->checked_request) ? ETCD_OK : ETCD_E_MOVED;
+}
 
 /* Runs a request that has been authorised. */
 static void serve(struct api_call *call, const ProtobufCMessage *request)
@@ -89,12 +110,6 @@ static void await_auth(struct api_call *call, const ProtobufCMessage *request)
 
 /* ---- confirming a denial ---- */
 
-static bool is_serializable(const ProtobufCMessage *request)
-{
-    return request->descriptor == &etcdserverpb__range_request__descriptor &&
-           ((const Etcdserverpb__RangeRequest *)request)->serializable;
-}
-
 /* Whether the denial could be caused by this member's lag. A standby has no leader to confirm
  * it. */
 static bool denial_may_be_stale(const struct api_call *call, const ProtobufCMessage *request,
@@ -103,7 +118,7 @@ static bool denial_may_be_stale(const struct api_call *call, const ProtobufCMess
     if (error != ETCD_E_PERMISSION_DENIED &&
         !(error == ETCD_E_INVALID_AUTH_TOKEN && caller_token_is_ahead(call)))
         return false;
-    return !api_method_is_stream(call->method) && !is_serializable(request) &&
+    return !api_method_is_stream(call->method) && !is_serializable_range(request) &&
            !call->api->options.standby;
 }
 
@@ -156,6 +171,8 @@ void api_admit(struct api_call *call, const ProtobufCMessage *request)
         api_call_abort(call, ETCD_E_CORRUPT);
         return;
     }
+    if (error == ETCD_OK)
+        error = api_fence_check(call);
     if (call->api->options.audit && api_method_is_stream(call->method))
         api_audit_request(call, request, error); /* the caller is known now */
     if (error == ETCD_OK)

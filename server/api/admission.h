@@ -19,4 +19,9 @@
  * `request`. */
 void api_admit(struct api_call *call, const ProtobufCMessage *request);
 
+/* Returns ETCD_E_MOVED if the cluster is fenced, unless the call is a serializable read or its
+ * method has API_IGNORES_FENCE. This is checked at admission, again after each ReadIndex, and for
+ * all open streams when the fence is applied. */
+enum etcd_error api_fence_check(const struct api_call *call);
+
 #endif

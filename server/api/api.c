@@ -1,6 +1,7 @@
 #include "server/api/api.h"
 
 #include "base/assert.h"
+#include "server/api/admission.h"
 #include "server/api/caller.h"
 #include "server/api/long_read.h"
 #include "server/cluster/leader_rpc.h"
@@ -30,8 +31,9 @@ static void streams_check_later(struct api *api)
     io_wake_at(api->options.io, io_now_ms(api->options.io));
 }
 
-/* Closes streams that have lost their login or leader, one slice per turn (I10). Closing a stream
- * also closes its nested streams (nested_call.h), which are often next in the list. */
+/* Closes streams that have lost their login or leader, or are fenced, one slice per turn (I10).
+ * Closing a stream also closes its nested streams (nested_call.h), which are often next in the
+ * list. */
 static void streams_check(struct api *api)
 {
     struct io *io = api->options.io;
@@ -47,6 +49,8 @@ static void streams_check(struct api *api)
             api_call_abort(call, node_auth_refusal(api->options.node));
         else if (is_known && caller_login_revoked(call))
             api_call_abort(call, ETCD_E_PERMISSION_DENIED);
+        else if (api_fence_check(call) != ETCD_OK)
+            api_call_abort(call, ETCD_E_MOVED);
         else if (api->leader_misses >= LEADER_MISSES_MAX && requires_leader(call))
             api_call_abort(call, ETCD_E_NO_LEADER);
         if (io->ops->now_us(io) >= end_us) {
@@ -201,11 +205,20 @@ static void enforce_auth_changes(struct api *api, struct grpc_server *grpc)
     api->auth_epoch = epoch;
 }
 
+static void enforce_fence(struct api *api)
+{
+    bool is_fenced = node_is_fenced(api->options.node);
+    if (is_fenced && !api->was_fenced)
+        streams_check_later(api);
+    api->was_fenced = is_fenced;
+}
+
 void api_turn_end(struct api *api, struct grpc_server *grpc)
 {
     if (node_auth_is_known(api->options.node))
         sessions_track_keys(&api->sessions, api_auth(api));
     enforce_auth_changes(api, grpc);
+    enforce_fence(api);
     streams_check(api);
     resume_input(api, grpc);
     long_reads_turn_end(api, grpc_server_drain_count(grpc));
@@ -248,15 +261,18 @@ void api_submit(struct api_call *call, struct request *request)
     request->done(request);
 }
 
+/* Only now is this member certain to have applied a fence that precedes the read. */
 static enum etcd_error authorise_again(void *call)
 {
-    return caller_check_again(call);
+    enum etcd_error error = caller_check_again(call);
+    return error == ETCD_OK ? api_fence_check(call) : error;
 }
 
 void api_read(struct api_call *call, struct read *read)
 {
     read->authorise = authorise_again;
     read->caller = call;
+    read->ignores_suspension = call->method->traits & API_IGNORES_FENCE;
     if (api_wait_begin(call, BUDGET_READS))
         node_read(call->api->options.node, read);
     else

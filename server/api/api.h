@@ -87,6 +87,7 @@ struct api {
     struct slow_call slowest[SLOW_CALLS_MAX];
     uint64_t slow_calls;
     struct log_limit slow_log_limit;
+    bool was_fenced; /* as of the last turn */
     bool is_stopping;
 };
 
@@ -125,7 +126,8 @@ void api_queue_release(struct api_call *call);
 /* api_wait_begin, then node_submit. request->done also runs if the request is rejected. */
 void api_submit(struct api_call *call, struct request *request);
 
-/* api_wait_begin, then node_read. The caller is authorised again before read->done runs. */
+/* api_wait_begin, then node_read. Permissions and the fence are checked again before read->done
+ * runs. */
 void api_read(struct api_call *call, struct read *read);
 
 /* api_read for a call with nothing else to clean up: cancelling the call cancels the read. */

@@ -28,6 +28,9 @@ enum api_trait {
      * or an anonymous client could raise the NOSPACE alarm. */
     API_HANDLER_AUTH = 16,
     API_HEALTH_CHECK = 32, /* served even before the auth state is known */
+    /* Needed to operate a cluster that must not serve clients, and harmless there. It is served
+     * while the cluster is fenced, and by a suspended leader. */
+    API_IGNORES_FENCE = 64,
 };
 
 struct api_method {

@@ -45,7 +45,7 @@ static void on_compacted(struct request *request)
 static void compact(struct auto_compaction *c, int64_t revision)
 {
     if (revision <= 0 || revision == c->compacted_revision || c->is_pending ||
-        node_status(c->node).raft.role != RAFT_LEADER)
+        node_status(c->node).raft.role != RAFT_LEADER || node_is_fenced(c->node))
         return;
     Etcdserverpb__CompactionRequest compaction = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     compaction.revision = revision;

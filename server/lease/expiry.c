@@ -15,7 +15,7 @@
  * applied index, so that they do not affect a later lease with the same ID. Each batch is shared
  * equally among the owners of the queued leases.
  *
- * A suspension stops the clock, and afterwards it starts as it does in a new term.
+ * A suspension or a fence stops the clock, and afterwards it starts as it does in a new term.
  *
  * Expiry is deferred during a migration (`holdfastctl migrate`), when clients renew their leases in
  * the other cluster: a lease that expired only here would make the clusters diverge. It resumes
@@ -582,12 +582,12 @@ static void clock_on_turn(struct node *node)
     bool leads = node->status.role == RAFT_LEADER &&
                  machine_newest(node->machine)->applied.term == term && !node->is_draining;
     bool has_clock = l->table || l->load;
-    bool is_suspended = node_is_suspended(node);
+    bool must_stop = node_is_suspended(node) || node_is_fenced(node);
     if (has_clock && (!leads || l->term != term))
         clock_stop(node);
-    else if (has_clock && is_suspended)
+    else if (has_clock && must_stop)
         clock_suspend(node);
-    else if (leads && !has_clock && !is_suspended && clock_may_start(node))
+    else if (leads && !has_clock && !must_stop && clock_may_start(node))
         load_begin(node);
     else if (l->table)
         clock_turn(node);

@@ -172,12 +172,12 @@ static void rpc_serve(struct node *node, struct lease_rpc *rpc)
 
 /* Another leader may have been elected since the round confirmed us. A new leader extends every
  * lease by one election timeout, so a round is only valid for that long, and not into a
- * suspension. */
+ * suspension or a fence. */
 static bool round_is_stale(const struct node *node)
 {
     return io_now_ms(node->io) - node->lease_rpcs->round_start_ms >
                node->options.election_timeout_ms ||
-           node_is_suspended(node);
+           node_is_suspended(node) || node_is_fenced(node);
 }
 
 /* Retries the requests that the round neither completed nor blocked. */
@@ -272,7 +272,7 @@ static bool is_trusted_revoke(struct node *node, const struct entry_header *head
 }
 
 /* Removes the leases that the entry revokes from the map. Returns false if the entry cannot be
- * read. */
+ * read, or fences the cluster. */
 static bool revoked_remove(struct node *node, struct map *leases, const struct raft_entry *entry)
 {
     struct entry_header header;
@@ -280,8 +280,10 @@ static bool revoked_remove(struct node *node, struct map *leases, const struct r
     size_t size;
     if (!entry)
         return false;
-    if (entry->type != RAFT_ENTRY_COMMAND || machine_command_case(entry_payload(entry->bytes)) !=
-                                                 HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE)
+    uint64_t which =
+        entry->type == RAFT_ENTRY_COMMAND ? machine_command_case(entry_payload(entry->bytes)) : 0;
+    if (which != HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE &&
+        which != HOLDFASTPB__COMMAND__COMMAND_ALARM && which != HOLDFASTPB__COMMAND__COMMAND_FENCE)
         return true;
     if (entry_decode(entry->bytes, &header, &payload, &size) != ENTRY_OK)
         return false;
@@ -295,8 +297,10 @@ static bool revoked_remove(struct node *node, struct map *leases, const struct r
         if (map_get(leases, (uint64_t)id) && is_trusted_revoke(node, &header, id))
             map_remove(leases, (uint64_t)id);
     }
+    bool is_other_alarm = command && command->command_case == HOLDFASTPB__COMMAND__COMMAND_ALARM &&
+                          command->alarm->type != MACHINE_ALARM_MOVED;
     arena_done(&arena);
-    return is_read;
+    return is_read || is_other_alarm;
 }
 
 /* Collects the live leases whose renewals have already waited for apply, and that no unapplied
@@ -490,6 +494,13 @@ static void pin_on_clock_start(struct node *node)
         lease_pin(node, LIST_ENTRY(at, struct lease_rpc, age));
 }
 
+static void fail_all(struct node *node, enum etcd_error error)
+{
+    struct node_lease_rpcs *a = node->lease_rpcs;
+    while (!list_is_empty(&a->by_age))
+        rpc_finish(node, LIST_ENTRY(a->by_age.next, struct lease_rpc, age), error);
+}
+
 static void rpcs_on_turn(struct node *node)
 {
     struct node_lease_rpcs *a = node->lease_rpcs;
@@ -499,6 +510,8 @@ static void rpcs_on_turn(struct node *node)
     if (a->generation != node_lease_clock_generation(node))
         list_splice_back(&a->queued, &a->blocked);
     a->generation = node_lease_clock_generation(node);
+    if (node_is_fenced(node))
+        fail_all(node, ETCD_E_MOVED);
     if (list_is_empty(&a->by_age) || node->is_closing)
         return;
     if (machine_newest(node->machine)->applied.index >= a->retry_index ||
@@ -538,10 +551,8 @@ static bool rpcs_open(struct node *node)
 
 static void rpcs_stop(struct node *node)
 {
-    struct node_lease_rpcs *a = node->lease_rpcs;
-    while (!list_is_empty(&a->by_age))
-        rpc_finish(node, LIST_ENTRY(a->by_age.next, struct lease_rpc, age), ETCD_E_STOPPED);
-    io_timer_cancel(node->io, &a->timer);
+    fail_all(node, ETCD_E_STOPPED);
+    io_timer_cancel(node->io, &node->lease_rpcs->timer);
 }
 
 static void rpcs_done(struct node *node)

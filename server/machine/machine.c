@@ -411,12 +411,10 @@ bool machine_is_write(struct slice payload)
 }
 
 /* Whether the MOVED alarm rejects this command, because another cluster now owns the keys, leases
- * and users. Leases still expire here. */
+ * and users. That includes expiries: the other cluster may continue from this revision. */
 static bool rejects_as_moved(const struct machine *m, const Holdfastpb__Command *command)
 {
-    bool is_expiry = command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE &&
-                     command->lease_revoke->expired_in_term != 0;
-    return commands[command->command_case].is_write && !is_expiry &&
+    return commands[command->command_case].is_write &&
            machine_alarm_is_on(&m->alarms, 0, MACHINE_ALARM_MOVED);
 }
 

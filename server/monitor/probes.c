@@ -196,18 +196,25 @@ static void respond_read(struct probe *p, const char *read_error)
         respond_health(p, read_error ? "RANGE ERROR:" : NULL, read_error);
 }
 
+/* Returns why this member cannot serve a linearizable read, whatever the quorum says, or NULL. */
+static const char *read_refusal(const struct probe *p)
+{
+    const struct node *node = p->probes->api->options.node;
+    return node_is_fenced(node) ? etcd_error_text(ETCD_E_MOVED) : node_suspension(node);
+}
+
 static void on_read(struct read *read, enum etcd_error error)
 {
     struct probe *p = LIST_ENTRY(read, struct probe, read);
     reading_set(p, false);
-    respond_read(p, error == ETCD_OK ? NULL : etcd_error_text(error));
+    respond_read(p, error == ETCD_OK ? read_refusal(p) : etcd_error_text(error));
 }
 
 static void read_begin(struct probe *p)
 {
-    const char *suspension = node_suspension(p->probes->api->options.node);
-    if (suspension) {
-        respond_read(p, suspension);
+    const char *refusal = read_refusal(p);
+    if (refusal) {
+        respond_read(p, refusal);
         return;
     }
     p->read.done = on_read;

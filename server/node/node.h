@@ -255,6 +255,9 @@ struct keyspace *node_keyspace(const struct node *node); /* lives as long as the
 uint64_t node_diverged_member(const struct node *node);
 /* Whether this member has the CORRUPT alarm, so that its keys cannot be trusted. */
 bool node_has_corrupt_alarm(const struct node *node);
+/* Whether this member has applied the MOVED alarm. A standby or fork is never fenced, although it
+ * applies the alarms of the cluster that it copies. */
+bool node_is_fenced(const struct node *node);
 /* Returns the bytes in use in the store, plus the unflushed bytes in memory. */
 uint64_t node_used_bytes(const struct node *node);
 const struct machine_alarms *node_alarms(const struct node *node);

@@ -118,6 +118,12 @@ bool node_has_corrupt_alarm(const struct node *node)
                                MACHINE_ALARM_CORRUPT);
 }
 
+bool node_is_fenced(const struct node *node)
+{
+    return machine_alarm_is_on(machine_alarms(node->machine), 0, MACHINE_ALARM_MOVED) &&
+           !node_is_read_only(node);
+}
+
 const struct membership *node_membership(const struct node *node)
 {
     return &node->membership;

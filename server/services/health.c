@@ -1,5 +1,6 @@
-/* grpc.health.v1.Health: reports SERVING while a leader is known. */
+/* grpc.health.v1.Health: reports SERVING while a leader is known and the cluster may serve. */
 #include "health.pb-c.h"
+#include "server/node/suspend.h"
 #include "server/services/handlers.h"
 
 typedef Grpc__Health__V1__HealthCheckResponse__ServingStatus serving_status;
@@ -15,8 +16,10 @@ struct health_watch {
 
 static serving_status status_now(const struct services *s)
 {
-    struct node_status status = node_status(s->api.options.node);
-    return status.is_serving && status.raft.leader != 0
+    const struct node *node = s->api.options.node;
+    struct node_status status = node_status(node);
+    return status.is_serving && status.raft.leader != 0 && !node_is_fenced(node) &&
+                   !node_suspension(node)
                ? GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING
                : GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING;
 }

@@ -131,12 +131,6 @@ static void propose(struct api_call *call, uint32_t field, void (*on_applied)(st
         api_call_finish(call, ETCD_E_REQUEST_TOO_LARGE);
         return;
     }
-    /* Apply would reject it too, but retrying clients would fill the log and the archive. */
-    if (field != HOLDFASTPB__COMMAND__COMMAND_COMPACTION &&
-        machine_alarm_is_on(node_alarms(api->options.node), 0, MACHINE_ALARM_MOVED)) {
-        api_call_finish(call, ETCD_E_MOVED);
-        return;
-    }
     call->audit.was_proposed = true;
     w->call = call;
     w->on_applied = on_applied;

@@ -115,7 +115,6 @@ void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessa
     m->transfer.to = r->targetid;
     m->transfer.done = move_done;
     m->read = (struct read){ .done = move_on_confirmed, .may_overtake = read_needs_no_keys };
-    m->read.ignores_suspension = true;
     api_call_on_cancel(call, move_on_cancel, m);
     /* Even a leader may not have applied the latest auth change yet. Other members reject the
      * transfer anyway. */

@@ -21,13 +21,17 @@ void nested_close(struct nested_call *nested)
 }
 
 /* etcd's handlers pass on the error text of their client, without its code (v3lock/lock.go).
- * The audit log still needs the error, to record and rate-limit denials. */
+ * The audit log still needs the error, to record and rate-limit denials. A fence keeps its code,
+ * which sends the client elsewhere. */
 static void fail(struct nested_call *nested, struct slice text)
 {
     char message[ERROR_TEXT_BYTES_MAX];
     snprintf(message, sizeof message, "%.*s", (int)text.size, (const char *)text.data);
     nested->outer->audit.error = etcd_error_of_text(text);
-    api_call_abort_unknown(nested->outer, message);
+    if (nested->outer->audit.error == ETCD_E_MOVED)
+        api_call_abort(nested->outer, ETCD_E_MOVED);
+    else
+        api_call_abort_unknown(nested->outer, message);
 }
 
 /* Returns the reason if this response rejects a watch, else NULL. Watches are rejected with a

@@ -131,7 +131,7 @@ def test_a_planned_switch_loses_nothing(archived, standby):
         refused = holdfastctl(archived.endpoints, *late, check=False)
         assert b"this cluster has been superseded" in refused.stderr
     with Rpc(archived.nodes[0]) as old:
-        old.get(b"key001")  # makes sure that it has applied the alarm
+        error_of(old.get, b"key001")  # makes sure that it has applied the alarm
         index = old.status().raftIndex
         for _ in range(100):
             error_of(old.put, b"key001", b"late")

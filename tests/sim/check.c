@@ -247,6 +247,7 @@ void sim_check_turn(struct sim_host *h)
     h->could_vote |= node->may_vote;
     check_promises(h, node, !v->is_known);
     check_auth_state(h, node, !v->is_known);
+    check_fence(h, node);
     damage_clear_if_repaired(h, node);
     if (node->status.role == RAFT_LEADER)
         check_leader(h, node);

@@ -9,7 +9,8 @@
  * - The commit index, applied index and revision never decrease while a process runs.
  * - A member's votes and acknowledgements survive a restart (check_promise.h).
  * - Elections and commits have a quorum (check_quorum.c).
- * - No member authorises requests with stale users after a restart (check_auth.c). */
+ * - No member authorises requests with stale users after a restart (check_auth.c).
+ * - A fenced cluster confirms no read or renewal, and consumes no revision (check_fence.c). */
 #ifndef TESTS_SIM_CHECK_H
 #define TESTS_SIM_CHECK_H
 
@@ -28,6 +29,10 @@ bool sim_check_was_removed(const struct sim *sim, uint64_t id);
 void sim_check_on_start(struct sim_host *h);
 void sim_check_turn(struct sim_host *h);
 void sim_check_on_end(struct sim_host *h);
+
+/* Reports a linearizable read or a renewal that began at `began_us` and has just succeeded, with
+ * the term in its response. */
+void sim_check_on_confirmed(struct sim *sim, const char *path, uint64_t began_us, uint64_t term);
 
 /* Returns how long the node has been missing an entry of the newest cluster, or UINT64_MAX if its
  * log has diverged. */

@@ -64,6 +64,14 @@ struct check_auth_floor {
     bool was_standby;
 };
 
+/* The newest fence that a leader has applied. */
+struct check_fence {
+    bool is_on;
+    uint64_t since_us;
+    struct raft_pos pos; /* what that leader had applied by then */
+    int64_t revision;
+};
+
 struct sim_check {
     struct sim *sim;
     struct map leaders;                                   /* term -> host index + 1 */
@@ -77,10 +85,14 @@ struct sim_check {
     uint32_t member_count;
     uint64_t auth_epoch; /* the highest that any member has enforced */
     struct check_auth_floor auth_floors[SIM_DAEMONS_MAX];
+    struct check_fence fence;
 };
 
 /* check_auth.c. `is_first` is true in the first turn of a process. */
 void check_auth_state(struct sim_host *h, const struct node_debug_state *node, bool is_first);
+
+/* check_fence.c */
+void check_fence(struct sim_host *h, const struct node_debug_state *node);
 
 /* check_timeline.c */
 struct check_timeline *check_timeline_newest(struct sim_check *check);

@@ -37,8 +37,20 @@ struct failover {
 
 /* ---- time ---- */
 
+/* A client that was left behind keeps reading and renewing in the first region (check_fence.c). */
+static void first_region_probe(struct failover *t)
+{
+    struct scenario_run *s = &t->scenario_run;
+    uint32_t node = (uint32_t)prng_below(&s->rng, t->sim->options.node_count);
+    Etcdserverpb__LeaseKeepAliveRequest renewal = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+    renewal.id = 1;
+    scenario_begin_get(s, node, "key/");
+    scenario_begin(s, node, "/etcdserverpb.Lease/LeaseKeepAlive", &renewal.base);
+}
+
 static void step(struct failover *t)
 {
+    first_region_probe(t);
     if (!t->is_healed && t->sim->now_us >= t->heals_us) {
         t->is_healed = true;
         fake_repository_heal(t->sim->fake_repository);

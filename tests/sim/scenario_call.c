@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "rpc.pb-c.h"
+#include "tests/sim/check.h"
 #include "tests/sim/scenario_run.h"
 
 enum {
@@ -39,6 +40,7 @@ static struct sim_client *client_of(struct scenario_run *s, uint32_t node)
 static void header_take(struct scenario_response *a, const Etcdserverpb__ResponseHeader *header)
 {
     a->revision = header ? header->revision : 0;
+    a->term = header ? header->raft_term : 0;
 }
 
 static void range_take(struct scenario_response *a, const Etcdserverpb__RangeResponse *range)
@@ -95,6 +97,17 @@ static bool response_decode(struct scenario_op *op)
     return true;
 }
 
+static bool is_linearizable(const struct sim_call *call)
+{
+    if (strcmp(call->path, "/etcdserverpb.KV/Range") != 0)
+        return strcmp(call->path, "/etcdserverpb.Lease/LeaseKeepAlive") == 0;
+    Etcdserverpb__RangeRequest *range =
+        etcdserverpb__range_request__unpack(NULL, call->request.size, call->request.data);
+    bool is_serializable = range && range->serializable;
+    etcdserverpb__range_request__free_unpacked(range, NULL);
+    return !is_serializable;
+}
+
 static void on_done(void *owner, struct sim_call *call)
 {
     struct scenario_op *op = owner;
@@ -108,6 +121,8 @@ static void on_done(void *owner, struct sim_call *call)
     a->is_ok = call->outcome == SIM_RESPONDED && call->status == GRPC_OK;
     if (a->is_ok && !response_decode(op))
         sim_fail(sim, "could not decode the response to %s", call->path);
+    if (a->is_ok && is_linearizable(call))
+        sim_check_on_confirmed(sim, call->path, op->began_us, a->term);
     if (op->done)
         op->done(op);
 }

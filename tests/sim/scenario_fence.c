@@ -2,10 +2,12 @@
 #include <inttypes.h>
 
 #include "lease.pb-c.h"
+#include "lock.pb-c.h"
 #include "maintenance.pb-c.h"
 #include "proto/pb_value.h"
 #include "server/node/inspect.h"
 #include "server/node/suspend.h"
+#include "server/services/methods.h"
 #include "tests/sim/scenario.h"
 
 enum { LEASE = 1000000, TTL_S = 3, NODES = 3, PROMPT_MS = 70 /* less than a heartbeat */ };
@@ -188,6 +190,149 @@ static void test_suspension_during_expiry(struct scenario_run *s)
     etcdserverpb__lease_keep_alive_response__free_unpacked(r, NULL);
 }
 
+/* ---- the fence ---- */
+
+static struct scenario_op *fence_begin(struct scenario_run *s, uint32_t node)
+{
+    Etcdserverpb__AlarmRequest alarm = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    alarm.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__ACTIVATE;
+    alarm.alarm = ETCDSERVERPB__ALARM_TYPE__MOVED;
+    return scenario_begin(s, node, "/etcdserverpb.Maintenance/Alarm", &alarm.base);
+}
+
+static void fence(struct scenario_run *s, uint32_t node)
+{
+    scenario_expect(s, scenario_await(s, fence_begin(s, node))->is_ok, "the alarm was refused");
+}
+
+static bool is_fenced(const struct scenario_response *response)
+{
+    return response->status == GRPC_UNAVAILABLE &&
+           strcmp(response->text, etcd_error_text(ETCD_E_MOVED)) == 0;
+}
+
+static void expect_fenced(struct scenario_run *s, struct scenario_op *op)
+{
+    scenario_expect(s, is_fenced(scenario_await(s, op)), "%s was not fenced: status %d, \"%s\"",
+                    op->call.path, op->response.status, op->response.text);
+}
+
+/* Deliberately independent of the traits in the method table. */
+static bool must_be_served(const char *path)
+{
+    static const char *const prefixes[] = {
+        "/etcdserverpb.Auth/AuthStatus",
+        "/etcdserverpb.Auth/Authenticate",
+        "/etcdserverpb.Cluster/",
+        "/etcdserverpb.Maintenance/",
+        "/grpc.",
+        "/holdfastpb.Operations/",
+    };
+    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
+        if (strncmp(path, prefixes[i], strlen(prefixes[i])) == 0)
+            return strcmp(path, "/holdfastpb.Operations/Replay") != 0;
+    }
+    return false;
+}
+
+static void on_message(void *owner, struct slice message)
+{
+    (void)owner;
+    (void)message;
+}
+
+/* The requests are empty, except that a transaction without operations would be serializable. A
+ * method that is served may therefore fail, but not because of the fence. */
+static void test_fenced_methods(struct scenario_run *s)
+{
+    size_t count;
+    const struct api_method *methods = service_methods(&count);
+    const Etcdserverpb__StatusRequest empty = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    scenario_start(s);
+    uint32_t node = (uint32_t)prng_below(&s->rng, NODES);
+    scenario_put(s, node, "k", "v");
+    fence(s, node);
+    for (size_t i = 0; i < count; i++) {
+        const char *path = methods[i].grpc_path;
+        struct scenario_op *op = strcmp(path, "/etcdserverpb.KV/Txn") == 0
+                                     ? scenario_begin_txn(s, node, "k", 0, "k", "w")
+                                     : scenario_begin(s, node, path, &empty.base);
+        op->call.message = on_message; /* the responses are not decoded */
+        if (must_be_served(path))
+            scenario_expect(s, !is_fenced(scenario_await(s, op)), "%s was fenced", path);
+        else
+            expect_fenced(s, op);
+    }
+}
+
+static struct scenario_op *read_txn_begin(struct scenario_run *s, uint32_t node, bool serializable)
+{
+    Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    range.key = (ProtobufCBinaryData){ 4, (uint8_t[]){ "lock" } };
+    range.serializable = serializable;
+    Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
+    op.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
+    op.request_range = &range;
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    txn.n_success = 1;
+    txn.success = (Etcdserverpb__RequestOp *[]){ &op };
+    return scenario_begin(s, node, "/etcdserverpb.KV/Txn", &txn.base);
+}
+
+/* A follower that has not applied the fence yet admits the requests. */
+static void test_fenced_laggard(struct scenario_run *s)
+{
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t laggard = scenario_other(s, leader, leader);
+    lock_take(s, leader);
+    scenario_get(s, laggard, "lock");
+    scenario_stall_disk(s, laggard, 800);
+    fence(s, leader);
+    struct scenario_op *ops[] = { scenario_begin_get(s, laggard, "lock"),
+                                  read_txn_begin(s, laggard, false), renewal_begin(s, laggard),
+                                  scenario_begin_put(s, laggard, "k", "v") };
+    for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++)
+        expect_fenced(s, ops[i]);
+    scenario_expect(s, scenario_await(s, read_txn_begin(s, laggard, true))->is_ok,
+                    "a serializable transaction was fenced");
+}
+
+static struct scenario_op *lock_begin(struct scenario_run *s, uint32_t node)
+{
+    V3lockpb__LockRequest lock = V3LOCKPB__LOCK_REQUEST__INIT;
+    lock.name = (ProtobufCBinaryData){ 5, (uint8_t[]){ "mutex" } };
+    return scenario_begin(s, node, "/v3lockpb.Lock/Lock", &lock.base);
+}
+
+/* check_fence.c compares the revisions. */
+static void test_fenced_state(struct scenario_run *s)
+{
+    enum { RETENTION_MS = 10 * 1000 };
+    for (uint32_t i = 0; i < NODES; i++)
+        scenario_host(s, i)->flags.compaction_retention = RETENTION_MS;
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t other = scenario_other(s, leader, leader);
+    lock_take(s, leader);
+    scenario_expect(s, scenario_await(s, lock_begin(s, leader))->is_ok, "the lock was refused");
+    struct scenario_op *waiter = lock_begin(s, other);
+    scenario_advance(s, 500);
+    fence(s, leader);
+    expect_fenced(s, waiter);
+    scenario_advance(s, 2 * RETENTION_MS);
+    sim_host_kill(scenario_host(s, leader));
+    scenario_heal(s);
+    scenario_advance(s, 2 * RETENTION_MS);
+    for (uint32_t i = 0; i < NODES && !scenario_has_failed(s); i++) {
+        const struct node_debug_state *node = sim_host_inspect(scenario_host(s, i));
+        scenario_expect(s, node->state->compact_revision <= 1, "history was compacted");
+        scenario_expect(s, node_counters(node->node).leases_expired == 0, "the lease clock runs");
+        scenario_expect(s, lock_is_held(s, i), "a lease expired");
+        expect_fenced(s, renewal_begin(s, i));
+    }
+}
+
 const struct scenario scenarios_of_fences[] = {
     { "suspension", "clients wait for a suspended leader, and internal commands do not",
       test_suspension, 0 },
@@ -195,5 +340,11 @@ const struct scenario scenarios_of_fences[] = {
       test_long_suspension, 0 },
     { "suspension-expiry", "an expiry from before a suspension does not undo a later renewal",
       test_suspension_during_expiry, 0 },
+    { "fenced-methods", "a fenced cluster serves only the methods that its operator needs",
+      test_fenced_methods, 0 },
+    { "fenced-laggard", "a member that has not applied the fence confirms nothing either",
+      test_fenced_laggard, 0 },
+    { "fenced-state", "a fence ends waiting locks, stops expiry and compaction, and is durable",
+      test_fenced_state, 0 },
     { 0 },
 };

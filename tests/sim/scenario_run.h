@@ -110,6 +110,7 @@ struct scenario_response {
     enum grpc_status status;
     char text[SIM_CALL_TEXT_BYTES];
     int64_t revision; /* from the response's header */
+    uint64_t term;    /* likewise */
     int64_t count;    /* of keys read */
     int64_t mod_revision;
     int64_t version; /* of the first key */

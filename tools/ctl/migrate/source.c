@@ -83,13 +83,13 @@ bool ctl_writes_stop(struct client *client, Etcdserverpb__AlarmType type, int64_
     if (!client_call(client, &activate, &alarm.base, &response, ret_error))
         return false;
     bool is_on = ((const Etcdserverpb__AlarmResponse *)response)->n_alarms > 0;
+    *ret_revision = ((const Etcdserverpb__AlarmResponse *)response)->header->revision;
     protobuf_c_message_free_unpacked(response, NULL);
     if (!is_on) {
         *ret_error =
             (struct client_error){ .code = GRPC_FAILED_PRECONDITION,
                                    .message =
                                        "the cluster did not raise the alarm that stops writes" };
-        return false;
     }
-    return ctl_revision_get(client, ret_revision, ret_error);
+    return is_on;
 }

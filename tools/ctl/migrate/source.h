@@ -20,8 +20,8 @@ bool ctl_revision_get(struct client *client, int64_t *ret_revision, struct clien
  * it before stopping them. */
 void ctl_writes_stop_announce(const struct ctl *ctl);
 
-/* Stops writes by raising an alarm: NOSPACE still allows deletes, and MOVED allows nothing. Sets
- * *ret_revision to the last revision that any writer can have seen. Safe to retry. */
+/* Raises an alarm that stops all writes, and sets *ret_revision to the revision at which it took
+ * effect. Safe to retry. */
 bool ctl_writes_stop(struct client *client, Etcdserverpb__AlarmType type, int64_t *ret_revision,
                      struct client_error *ret_error) MUST_USE;
 

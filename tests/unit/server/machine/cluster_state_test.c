@@ -96,7 +96,7 @@ static enum etcd_error revoke(uint64_t expired_in_term)
     return reply.error;
 }
 
-/* Leases still expire, or their keys would live forever. */
+/* An expiry would consume a revision that the successor also uses. */
 Test(machine_cluster_state, moved_rejects_all_client_writes)
 {
     struct arena *a = &rig.arena;
@@ -106,7 +106,7 @@ Test(machine_cluster_state, moved_rejects_all_client_writes)
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "w")), ETCD_E_MOVED);
     cr_assert_eq(machine_rig_delete(&rig, make_delete(a, "k", NULL), &deleted), ETCD_E_MOVED);
     cr_assert_eq(revoke(0), ETCD_E_MOVED);
-    cr_assert_neq(revoke(1), ETCD_E_MOVED);
+    cr_assert_eq(revoke(1), ETCD_E_MOVED);
     cr_assert_str_eq(machine_rig_value(&rig, "k"), "v");
     cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_MOVED, false));
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "w")), ETCD_OK);
