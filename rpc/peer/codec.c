@@ -89,6 +89,20 @@ static void text_copy(char *to, size_t max, struct slice text)
     to[size] = '\0';
 }
 
+/* Fills in `pb` and returns it, or returns NULL if there is no history. */
+static Holdfastpb__History *history_encode(struct peer_history history, Holdfastpb__History *pb)
+{
+    holdfastpb__history__init(pb);
+    pb->id = history.id;
+    pb->timeline = history.timeline;
+    return history.id != 0 ? pb : NULL;
+}
+
+static struct peer_history history_decode(const Holdfastpb__History *pb)
+{
+    return pb ? (struct peer_history){ pb->id, pb->timeline } : (struct peer_history){ 0 };
+}
+
 /* ---- hello ---- */
 
 struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *refusal,
@@ -114,6 +128,11 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.refusal_is_removal = kind == PEER_REJECTION_REMOVED || kind == PEER_REJECTION_FENCED;
     pb.refusal_is_fence = kind == PEER_REJECTION_FENCED;
     pb.epoch = hello->epoch;
+    Holdfastpb__History history;
+    pb.history = history_encode(hello->history, &history);
+    pb.began_ms = hello->began_ms;
+    pb.has_leader = hello->has_leader;
+    pb.to_incarnation = pb_of_slice(hello->to_incarnation);
     char *urls[PEER_URLS_MAX];
     for (uint32_t i = 0; i < hello->peer_url_count; i++)
         urls[i] = pb_string(hello->peer_urls[i]);
@@ -138,6 +157,7 @@ static bool hello_urls_decode(const Holdfastpb__Hello *pb, struct peer_hello *he
 bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello)
 {
     if (pb->incarnation.len != PEER_INCARNATION_BYTES || pb->run_id.len != PEER_INCARNATION_BYTES ||
+        (pb->to_incarnation.len != 0 && pb->to_incarnation.len != PEER_INCARNATION_BYTES) ||
         pb->initial_cluster_hash.len > PEER_CLUSTER_HASH_BYTES_MAX ||
         strlen(pb->server_version) > PEER_VERSION_BYTES_MAX ||
         (uint32_t)pb->priority > HOLDFASTPB__PRIORITY__PRIORITY_URGENT)
@@ -151,6 +171,10 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         .server_version = slice_of_text(pb->server_version),
         .priority = (enum peer_priority)pb->priority,
         .epoch = pb->epoch,
+        .history = history_decode(pb->history),
+        .began_ms = pb->began_ms,
+        .has_leader = pb->has_leader,
+        .to_incarnation = slice_of_pb(pb->to_incarnation),
     };
     memcpy(ret_hello->incarnation, pb->incarnation.data, PEER_INCARNATION_BYTES);
     memcpy(ret_hello->run_id, pb->run_id.data, PEER_INCARNATION_BYTES);
@@ -288,6 +312,8 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     pb.zone = pb_string(query->zone);
     pb.kind = (Holdfastpb__JoinQuery__Kind)query->kind;
     pb.first_term = query->first_term;
+    Holdfastpb__History history;
+    pb.history = history_encode(query->history, &history);
     Holdfastpb__Position point = HOLDFASTPB__POSITION__INIT;
     uint8_t hashes[sizeof query->point.hashes];
     point.term = query->point.pos.term;
@@ -315,6 +341,7 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
         .peer_url_count = (uint32_t)pb->n_peer_urls,
         .kind = (enum peer_join_kind)pb->kind,
         .first_term = pb->first_term,
+        .history = history_decode(pb->history),
         .point = { .hash_count = (uint32_t)(pb->state_hashes.len / sizeof(uint64_t)) },
     };
     if (pb->point)
@@ -335,13 +362,16 @@ struct peer_out *peer_encode_join_response(const struct peer_join_response *resp
     pb.refusal = pb_string(response->refusal);
     pb.cluster_id = response->cluster_id;
     pb.member_id = response->member_id;
+    Holdfastpb__History history;
+    pb.history = history_encode(response->history, &history);
     return out_of_head(&PEER_MESSAGE(JOIN_RESPONSE, join_response, &pb));
 }
 
 bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
                                struct peer_join_response *ret_response)
 {
-    *ret_response = (struct peer_join_response){ pb->cluster_id, pb->member_id, "" };
+    *ret_response = (struct peer_join_response){ pb->cluster_id, pb->member_id, "",
+                                                 history_decode(pb->history) };
     text_copy(ret_response->refusal, PEER_REFUSAL_BYTES_MAX, slice_of_text(pb->refusal));
     return true;
 }
@@ -359,6 +389,8 @@ struct peer_out *peer_encode_log_query(const struct peer_log_query *query)
     pb.peer_url = pb_string(query->peer_url);
     pb.needs_read_index = query->needs_read_index;
     pb.is_probe = query->is_probe;
+    Holdfastpb__History history;
+    pb.history = history_encode(query->history, &history);
     return out_of_head(&PEER_MESSAGE(LOG_QUERY, log_query, &pb));
 }
 
@@ -366,11 +398,9 @@ bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query
 {
     if (!pb->after)
         return false;
-    *ret_query = (struct peer_log_query){ pb->cluster_id,
-                                          { pb->after->term, pb->after->index },
-                                          pb->peer_url,
-                                          pb->needs_read_index,
-                                          pb->is_probe };
+    *ret_query = (struct peer_log_query){ pb->cluster_id, { pb->after->term, pb->after->index },
+                                          pb->peer_url,   pb->needs_read_index,
+                                          pb->is_probe,   history_decode(pb->history) };
     return true;
 }
 

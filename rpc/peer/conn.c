@@ -409,8 +409,11 @@ void peer_conn_flush(struct peer_conn *c)
 static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const char *text,
                                  enum peer_rejection why)
 {
+    const struct peer_handlers *h = &c->net->options.handlers;
     struct peer_hello hello = c->net->options.self;
     hello.to_member_id = to;
+    if (h->fill_hello)
+        h->fill_hello(h->owner, &hello);
     hello.priority = c->is_urgent ? PEER_PRIORITY_URGENT : PEER_PRIORITY_NORMAL;
     return peer_encode_hello(&hello, text, why);
 }

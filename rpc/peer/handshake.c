@@ -153,8 +153,11 @@ const char *peer_hello_check(const struct peer_conn *c, const struct peer_hello 
     const struct peer_handlers *h = &c->net->options.handlers;
     if (hello->cluster_id != self->cluster_id)
         return "the peer belongs to another cluster";
-    if (hello->to_member_id != self->member_id)
+    if (hello->to_member_id != self->member_id) {
+        if (h->on_misaddressed)
+            h->on_misaddressed(h->owner, hello);
         return "the peer expected a different member; do two members have the same peer URL?";
+    }
     if (hello->member_id == self->member_id)
         return "the peer has the same ID as this member";
     if (c->is_dialled && hello->member_id != c->member->id)

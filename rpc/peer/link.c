@@ -164,6 +164,8 @@ static void link_not_connected(struct peer_member *m, int32_t result)
 {
     struct peer_link *l = &m->dial;
     bool is_dead = result == -ECONNREFUSED && l->was_up && addr_equal(&l->addr, &l->up_addr);
+    if (result == -ECONNREFUSED && l->backoff_ms > PEER_REFUSED_BACKOFF_MS)
+        l->backoff_ms = PEER_REFUSED_BACKOFF_MS;
     link_failed(m, strerror(result == -ECANCELED ? ETIMEDOUT : -result));
     if (is_dead)
         peer_member_died(m);

@@ -24,6 +24,7 @@ struct peer_log_query {
     const char *peer_url;  /* the reader's; filled in by peer_log_request */
     bool needs_read_index; /* set is_caught_up only after a ReadIndex newer than this query */
     bool is_probe;         /* respond immediately, without entries */
+    struct peer_history history;
 };
 
 struct peer_log_response {

@@ -6,7 +6,7 @@
  * appends and forwards, an attachment in the log format.
  *
  * The first frame in each direction is a Hello, with the protocol version, cluster ID, both member
- * IDs, data directory incarnation (I7a) and run ID. The owner accepts or refuses it in
+ * IDs, data directory incarnation (I7a), history and run ID. The owner accepts or refuses it in
  * on_hello; the reason for a refusal is sent back as text.
  *
  * Trust:    no handler runs for an unauthenticated sender, and the refusal it gets contains no IDs.
@@ -22,18 +22,17 @@
  *           sent singly when nothing else is queued, so they delay other frames by at most one
  *           chunk. There are four connections per member. Until it authenticates, a connection uses
  *           a slot reserved for its host, or else one of unidentified_max (rpc/peer/accept.c).
- * Backoff:  exponential with jitter, from backoff_min_ms to backoff_max_ms. An established link
- *           that is lost is redialled immediately, at most once per backoff_max_ms.
- * Timeouts: the dialling side pings every second, and drops the connection after three seconds
- *           without a reply or if a send takes more than ten. The accepting side drops it after
- *           five seconds without input. A partition or a dead host thus appears as a lost link.
- * Identity: cluster bootstrap relies on three guarantees. A member has at most one accepted
- *           connection, the newest. A Hello from a new process closes all connections to the
- *           previous one. A dialled connection carries nothing but the Hello until it gets a
- *           response.
- * Errors:   a frame that is malformed, invalid, or from another cluster or version is dropped,
- *           counted and reported once (on_link_error), and the connection is closed. The dialling
- *           side redials after a backoff. */
+ * Backoff:  exponential with jitter, from backoff_min_ms to backoff_max_ms, but at most
+ *           PEER_REFUSED_BACKOFF_MS while the member's host refuses connections. An established
+ * link that is lost is redialled immediately, at most once per backoff_max_ms. Timeouts: the
+ * dialling side pings every second, and drops the connection after three seconds without a reply or
+ * if a send takes more than ten. The accepting side drops it after five seconds without input. A
+ * partition or a dead host thus appears as a lost link. Identity: cluster bootstrap relies on three
+ * guarantees. A member has at most one accepted connection, the newest. A Hello from a new process
+ * closes all connections to the previous one. A dialled connection carries nothing but the Hello
+ * until it gets a response. Errors:   a frame that is malformed, invalid, or from another cluster
+ * or version is dropped, counted and reported once (on_link_error), and the connection is closed.
+ * The dialling side redials after a backoff. */
 #ifndef RPC_PEER_PEER_H
 #define RPC_PEER_PEER_H
 
@@ -55,12 +54,21 @@ enum {
     PEER_FRAME_BYTES_MIN = 1 << 17,
     PEER_UNIDENTIFIED_MIN = 32,
     PEER_HANDSHAKE_BYTES_MAX = 336 << 10, /* TLS state and buffers, and the first frame */
+    /* A process that starts at a member's address is dialled within this time. A blank one relies
+     * on that to learn of its former cluster (server/cluster/blank.h). */
+    PEER_REFUSED_BACKOFF_MS = 100,
 };
 
 struct peer_net;
 
 /* The values of holdfastpb.Priority. */
 enum peer_priority { PEER_PRIORITY_NORMAL, PEER_PRIORITY_URGENT };
+
+/* The history of a node's data, and the number of its timeline. 0: not known yet. */
+struct peer_history {
+    uint64_t id;
+    uint32_t timeline;
+};
 
 struct peer_hello {
     uint64_t cluster_id;
@@ -73,6 +81,10 @@ struct peer_hello {
     struct slice server_version;
     enum peer_priority priority;
     uint64_t epoch; /* recovery epoch: rises with each forced recovery from quorum loss */
+    struct peer_history history;
+    uint64_t began_ms; /* Unix time at which the sender's cluster was bootstrapped */
+    bool has_leader;
+    struct slice to_incarnation; /* as the sender's cluster has recorded it; empty: it has not */
     /* Where to dial the sender, which a lagging member may not know. on_hello sees only URLs for
      * which the sender's certificate is valid, and no http URL if this node refuses plaintext. */
     uint32_t peer_url_count;
@@ -194,21 +206,28 @@ struct peer_join_query {
     enum peer_join_kind kind;
     uint64_t first_term; /* of the promoted cluster */
     struct promotion_point point;
+    struct peer_history history;
 };
 
 struct peer_join_response {
     uint64_t cluster_id;
     uint64_t member_id;                       /* 0: none yet */
     char refusal[PEER_REFUSAL_BYTES_MAX + 1]; /* if not empty, retrying is pointless */
+    struct peer_history history;
 };
 
 struct peer_handlers {
     void *owner;
+    /* Optional. Completes our Hello to hello->to_member_id with the fields that change. */
+    void (*fill_hello)(void *owner, struct peer_hello *hello);
     /* Handles a member's Hello, on a connection dialled by either side. Returns NULL to accept it
      * (after adding the member and its URLs, if necessary), or a reason, which is sent back before
      * the connection closes. *ret_why is preset to PEER_REJECTION_TEMPORARY. */
     const char *(*on_hello)(void *owner, const struct peer_hello *hello,
                             enum peer_rejection *ret_why);
+    /* Optional. Reports an authenticated Hello from our cluster that is refused because it is
+     * addressed to another member. */
+    void (*on_misaddressed)(void *owner, const struct peer_hello *hello);
     /* The member refused our Hello. The link redials after a backoff. A permanent rejection is
      * reported only if it came from the member that we dialled, and
      * over TLS if that member has an https URL. */
@@ -249,7 +268,7 @@ struct peer_options {
     struct io *io;
     struct wire_filter *filter;    /* for https URLs, or NULL; must outlive the net */
     struct peer_hello self;        /* copied; to_member_id is filled in per member */
-    struct peer_handlers handlers; /* all except owner are required */
+    struct peer_handlers handlers; /* all are required, unless noted */
     uint32_t members_max;
     uint32_t unidentified_max; /* handshakes with no reserved slot; >= PEER_UNIDENTIFIED_MIN */
     uint64_t out_bytes_max;    /* per member; at least frame_bytes_max */

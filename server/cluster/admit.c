@@ -6,6 +6,8 @@
 #include "base/log.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
+#include "server/cluster/conflict.h"
+#include "server/cluster/forming.h"
 #include "server/cluster/leader_rpc.h"
 #include "server/node/replica/state.h"
 
@@ -185,6 +187,12 @@ void node_on_join(void *owner, const struct peer_join_query *query,
 {
     struct node *node = owner;
     ret_response->cluster_id = node->identity.cluster_id;
+    ret_response->history = node_history(node);
+    const char *conflict = node_conflict_refusal(node, query->history);
+    if (conflict) {
+        refuse(ret_response, "%s%s", conflict, "");
+        return;
+    }
     if (query->kind >= PEER_JOIN_PROMOTE) {
         handle_promotion(node, query, ret_response);
         return;

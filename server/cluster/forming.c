@@ -5,7 +5,6 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "base/log.h"
-#include "server/members/bootstrap.h"
 #include "server/members/epoch.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
@@ -20,6 +19,7 @@ struct node_forming {
     struct io_job job;                 /* saves the identity */
     struct identity saving;            /* the copy that the job writes */
     enum identity_err err;
+    uint64_t formed_index; /* of the record that `formed` last handled */
 };
 
 static void run_effects(struct node *node, const struct bootstrap_effects *effects);
@@ -136,8 +136,12 @@ static void run_effects(struct node *node, const struct bootstrap_effects *effec
         node_config_announce(node, effects->announce);
     else if (effects->announce_to != 0)
         peer_net_send_bootstrap(node->peers, effects->announce_to, effects->announce);
-    if (effects->formed_now)
+    /* A record in which only the history is new changes nothing for Raft. */
+    uint64_t index = node->forming->bootstrap.durable.index;
+    if (effects->formed_now && (!node->may_vote || index != node->forming->formed_index)) {
+        node->forming->formed_index = index;
         formed(node);
+    }
     if (effects->save)
         save_begin(node, effects);
 }
@@ -183,6 +187,33 @@ bool node_is_bootstrapped(const struct node *node)
     return node->forming->bootstrap.durable.formed;
 }
 
+const struct bootstrap *node_bootstrap(const struct node *node)
+{
+    return &node->forming->bootstrap;
+}
+
+void node_bootstrap_release(struct node *node)
+{
+    struct bootstrap_effects effects;
+    bootstrap_release(&node->forming->bootstrap, &effects);
+    run_effects(node, &effects);
+}
+
+struct peer_history node_history(const struct node *node)
+{
+    const struct lineage *applied = node_lineage(node);
+    if (applied->history != 0)
+        return (struct peer_history){ applied->history, applied->timeline };
+    return (struct peer_history){ .id = node->forming->bootstrap.wanted.origin.history };
+}
+
+/* Whether this is an initial member without data, as opposed to a restored one. */
+static bool is_blank(const struct node *node)
+{
+    return !node->identity.joined && machine_state(node->machine)->applied.index == 0 &&
+           epoch_of(node->status.term) == 0;
+}
+
 /* Identifies the restored state, or returns 0 if there is none. Includes the index because two
  * restores can have the same keys but end at different entries. */
 static uint64_t restored_hash(const struct node *node)
@@ -206,6 +237,10 @@ static enum exit_code forming_begin(struct node *node, struct error *error)
         .joins = node->identity.joined,
         .restored_hash = restored_hash(node),
         .saved = slice_of(node->identity.bootstrap, node->identity.bootstrap_bytes),
+        .origin = { .history = node->options.initial_history,
+                    .began_ms = node->io->ops->wall_ms(node->io),
+                    .gives_up = node->options.start_over },
+        .is_held = is_blank(node),
     };
     enum bootstrap_err err =
         bootstrap_open(&node->forming->bootstrap, &options, &node->forming->at_start);
@@ -234,6 +269,15 @@ static void forming_on_members(struct node *node)
         return; /* this node is not one of the members */
     bootstrap_on_members(&node->forming->bootstrap, &node->membership,
                          machine_state(node->machine)->applied.index, &effects);
+    run_effects(node, &effects);
+}
+
+static void forming_on_turn(struct node *node)
+{
+    struct bootstrap_effects effects;
+    if (node_is_read_only(node) || node->is_draining)
+        return;
+    bootstrap_on_history(&node->forming->bootstrap, node_lineage(node)->history, &effects);
     run_effects(node, &effects);
 }
 
@@ -267,6 +311,7 @@ static void forming_done(struct node *node)
 const struct node_module node_forming_module = {
     .open = forming_open,
     .on_link = forming_on_link,
+    .on_turn = forming_on_turn,
     .on_members = forming_on_members,
     .after_recovery = forming_begin,
     .configure_peers = forming_configure_peers,

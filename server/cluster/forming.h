@@ -3,9 +3,19 @@
 #ifndef SERVER_CLUSTER_FORMING_H
 #define SERVER_CLUSTER_FORMING_H
 
+#include "server/members/bootstrap.h"
 #include "server/node/replica/module.h"
 
 bool node_is_bootstrapped(const struct node *node);
+
+/* The state of the protocol. Borrowed; valid from the end of recovery until the node is freed. */
+const struct bootstrap *node_bootstrap(const struct node *node);
+
+/* Lets a blank member take part in the bootstrap (blank.h). */
+void node_bootstrap_release(struct node *node);
+
+/* The history of this node's data. Unlike node_lineage, it is known before the log is replayed. */
+struct peer_history node_history(const struct node *node);
 
 extern const struct node_module node_forming_module;
 

@@ -8,6 +8,7 @@
 #include "server/daemon/auth_token.h"
 #include "server/daemon/auto_compaction.h"
 #include "server/daemon/backup_keys.h"
+#include "server/daemon/blank_check.h"
 #include "server/daemon/discovery.h"
 #include "server/daemon/disk_space.h"
 #include "server/daemon/join.h"
@@ -39,6 +40,7 @@ enum {
 enum component_id {
     COMPONENT_NODE,
     COMPONENT_ARCHIVES,
+    COMPONENT_BLANK_CHECK,
     COMPONENT_LOG_SENDER,
     COMPONENT_ROLE_MANAGER,
     COMPONENT_DISK_SPACE,
@@ -67,6 +69,7 @@ struct daemon {
     struct alarms alarms;
     struct auto_compaction auto_compaction;
     struct disk_space disk_space;
+    struct blank_check blank_check;
     struct archives *archive;      /* NULL: none */
     struct log_sender *log_sender; /* NULL: does not serve standbys */
     struct backup_keys backup_keys;
@@ -157,6 +160,7 @@ static void set_identity(const struct daemon *d, struct node_options *options)
     if (join) {
         options->initial_cluster_id = join->cluster_id;
         options->initial_member_id = join->member_id;
+        options->initial_history = join->history;
         options->peer_urls = join->peer_urls;
         options->peer_url_count = join->peer_url_count;
     } else if (d->initial.member_count > 0) {
@@ -218,6 +222,8 @@ static struct node_options node_options_of(const struct daemon *d)
         .zone = o->zone,
         .leader_priority = (uint32_t)o->leader_priority,
         .start = d->start,
+        .start_over = o->start_over,
+        .has_repository = o->backup_repositories.count > 0,
         .replace_after_ms = o->replace_after_ms,
         .learners_max = (uint32_t)o->max_learners,
         .on_fatal = d->options.on_fatal,
@@ -376,6 +382,11 @@ static bool open_archive(struct daemon *d)
     const struct options_urls *urls = &d->options.flags->backup_repositories;
     if (urls->count == 0)
         return true;
+    blank_check_open(
+        &d->blank_check, d->node,
+        &(struct repository_job_options){
+            .io = options.io, .url = urls->texts[0], .keys = options.keys, .open = options.open });
+    add(d, COMPONENT_BLANK_CHECK, &blank_check_component, &d->blank_check);
     d->archive = archives_open(&options, urls->texts, urls->count);
     add(d, COMPONENT_ARCHIVES, &archives_component, d->archive);
     d->monitor.archive = d->monitor.probes.archive = d->archive;

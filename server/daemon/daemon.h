@@ -60,6 +60,7 @@ struct daemon_join {
     uint64_t member_id;
     const char *const *peer_urls;
     size_t peer_url_count;
+    uint64_t history; /* 0: unknown */
 };
 
 struct daemon_options {

@@ -138,7 +138,8 @@ static enum exit_code join_retry(struct join *join, const struct options *flags,
         }
         if (has_response && response.member_id != 0) {
             join->as = (struct daemon_join){ response.cluster_id, response.member_id,
-                                             join->query.peer_urls, join->query.peer_url_count };
+                                             join->query.peer_urls, join->query.peer_url_count,
+                                             response.history.id };
             return EXIT_CODE_OK;
         }
         if (round % LOG_EVERY == 0)

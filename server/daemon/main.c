@@ -11,13 +11,13 @@
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/statvfs.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/assert.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/restore/initial_copy.h"
+#include "server/cluster/conflict.h"
 #include "server/cluster/removal.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/daemon.h"
@@ -55,7 +55,6 @@ enum {
     CLOSE_GRACE_MS = 1000,
     BOOTSTRAP_RETRY_MS = 1000,
     COPY_RETRY_MS = 5000,
-    PATH_BYTES_MAX = 4096,
 };
 
 struct main {
@@ -82,25 +81,13 @@ static void fail(const char *text)
 
 /* ---- shutdown and restart ---- */
 
-/* Renames the data directory instead of deleting it, in case the operator still needs it. */
-static bool data_set_aside(const struct options *flags)
-{
-    char aside[PATH_BYTES_MAX];
-    struct timespec now = { 0 };
-    clock_gettime(CLOCK_REALTIME, &now);
-    int n =
-        snprintf(aside, sizeof aside, "%s.removed-%lld", flags->data_dir, (long long)now.tv_sec);
-    if (n < 0 || (size_t)n >= sizeof aside || rename(flags->data_dir, aside) != 0)
-        return false;
-    LOG_WARNF("this member was removed from the cluster: restarting as a spare",
-              log_text("old-data", aside));
-    return true;
-}
-
 /* Restarts a removed member as a spare (--spare). Returns only on failure. */
 static void restart_as_spare(const struct options *flags)
 {
-    if (data_set_aside(flags) && join_mark_spare(flags->data_dir))
+    if (!old_data_keep(flags->data_dir, "removed"))
+        return;
+    LOG_WARNF("this member was removed from the cluster: restarting as a spare");
+    if (join_mark_spare(flags->data_dir))
         reexec();
 }
 
@@ -128,6 +115,8 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
     if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0 && node &&
         node_removal_is_confirmed(node))
         restart_as_spare(&m->options);
+    if (node && node_has_yielded(node))
+        IGNORE(!old_data_keep(m->options.data_dir, "yielded"), "no start will use it");
     if (code == EXIT_CODE_REPAIR) {
         LOG_ERRORF(text);
         reexec();

@@ -1,7 +1,9 @@
 #include "server/daemon/modules.h"
 
 #include "server/cluster/admit.h"
+#include "server/cluster/blank.h"
 #include "server/cluster/change.h"
+#include "server/cluster/conflict.h"
 #include "server/cluster/feature_level.h"
 #include "server/cluster/force.h"
 #include "server/cluster/forming.h"
@@ -34,7 +36,8 @@
 
 /* Modules receive each event in this order. Forcing a new cluster takes precedence over raising the
  * feature level, which takes precedence over a membership change. `propose` must be the last to
- * handle an election, since it may step Raft. */
+ * handle an election, since it may step Raft. A peer with another history is refused before its
+ * disk is recorded. */
 const struct node_module *const daemon_modules[] = {
     &node_core_module,
     &node_apply_module,
@@ -59,7 +62,9 @@ const struct node_module *const daemon_modules[] = {
     &node_snapshot_install_module,
     &node_transfer_module,
     &node_close_module,
+    &node_conflict_module,
     &node_forming_module,
+    &node_blank_module,
     &node_join_module,
     &node_admit_module,
     &node_lease_expiry_module,

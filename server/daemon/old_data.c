@@ -1,11 +1,13 @@
 #include "server/daemon/old_data.h"
 
+#include <errno.h>
 #include <fts.h>
 #include <glob.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/buffer.h"
@@ -54,6 +56,25 @@ static bool has_caught_up(const char *copy)
            access(path, F_OK) == 0;
 }
 
+bool old_data_keep(const char *data_dir, const char *kind)
+{
+    char aside[PATH_BYTES_MAX];
+    struct timespec now = { 0 };
+    clock_gettime(CLOCK_REALTIME, &now);
+    size_t size = strlen(data_dir);
+    while (size > 1 && data_dir[size - 1] == '/')
+        size--; /* the new name must be a sibling, not a child */
+    int n = snprintf(aside, sizeof aside, "%.*s.%s-%lld", (int)size, data_dir, kind,
+                     (long long)now.tv_sec);
+    errno = ENAMETOOLONG;
+    if (n < 0 || (size_t)n >= sizeof aside || rename(data_dir, aside) != 0) {
+        LOG_WARNF("cannot set the data directory aside", log_text("why", strerror(errno)));
+        return false;
+    }
+    LOG_WARNF("set the data directory aside", log_text("old-data", aside));
+    return true;
+}
+
 void old_data_prune(const char *data_dir)
 {
     glob_t found;
@@ -75,7 +96,7 @@ void old_data_prune(const char *data_dir)
 
 uint64_t old_data_bytes(const char *data_dir)
 {
-    static const char *const kinds[] = { ".diverged-*", ".removed-*" };
+    static const char *const kinds[] = { ".diverged-*", ".removed-*", ".yielded-*" };
     uint64_t bytes = 0;
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         glob_t found;

@@ -1,17 +1,22 @@
 /* old_data.h: former data directories that this member has set aside next to its own.
  *
- * A standby that has diverged restarts with a new copy, and a removed member restarts as an empty
- * spare. The old data is kept as DATA_DIR.diverged-TIME or DATA_DIR.removed-TIME, in case it is
- * needed. Apart from old_data_prune, only the operator deletes it.
+ * A standby that has diverged restarts with a new copy, a removed member restarts as an empty
+ * spare, and a member that bootstrapped a second cluster yields to the first. The old data is kept
+ * as DATA_DIR.diverged-TIME, DATA_DIR.removed-TIME or DATA_DIR.yielded-TIME, in case it is needed.
+ * Apart from old_data_prune, only the operator deletes it.
  *
  * Thread: any. Blocks, so use it in a job. */
 #ifndef SERVER_DAEMON_OLD_DATA_H
 #define SERVER_DAEMON_OLD_DATA_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* The copy that was just replaced, and one more in case that one is damaged or incomplete. */
 enum { OLD_DATA_DIVERGED_MAX = 2 };
+
+/* Renames the data directory to DATA_DIR.KIND-TIME, and logs the outcome. */
+bool old_data_keep(const char *data_dir, const char *kind);
 
 /* Deletes DATA_DIR.diverged-TIME directories beyond the limit: first those that never caught up,
  * then the oldest. */

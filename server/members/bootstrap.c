@@ -97,7 +97,8 @@ static bool roles_equal(const struct bootstrap_record *a, const struct bootstrap
 
 static bool record_equal(const struct bootstrap_record *a, const struct bootstrap_record *b)
 {
-    return a->formed == b->formed && a->index == b->index && disks_equal(a, b) && roles_equal(a, b);
+    return a->formed == b->formed && a->index == b->index &&
+           a->origin.history == b->origin.history && disks_equal(a, b) && roles_equal(a, b);
 }
 
 static bool members_equal(const struct bootstrap_record *a, const struct bootstrap_record *b)
@@ -139,6 +140,9 @@ static struct slice record_encode(struct bootstrap_record *r, uint8_t bytes[BOOT
     Holdfastpb__Bootstrap pb = HOLDFASTPB__BOOTSTRAP__INIT;
     pb.formed = r->formed;
     pb.index = r->index;
+    pb.history = r->origin.history;
+    pb.began_ms = r->origin.began_ms;
+    pb.gives_up = r->origin.gives_up;
     pb.n_members = r->count;
     pb.members = pointers;
     for (uint32_t i = 0; i < r->count; i++) {
@@ -167,9 +171,11 @@ static bool record_of_pb(const Holdfastpb__Bootstrap *pb, struct bootstrap_recor
 {
     if (pb->n_members == 0 || pb->n_members > RAFT_MEMBERS_MAX)
         return false;
-    *ret_record = (struct bootstrap_record){ .formed = pb->formed,
-                                             .index = pb->index,
-                                             .count = (uint32_t)pb->n_members };
+    *ret_record =
+        (struct bootstrap_record){ .formed = pb->formed,
+                                   .index = pb->index,
+                                   .count = (uint32_t)pb->n_members,
+                                   .origin = { pb->history, pb->began_ms, pb->gives_up } };
     uint64_t before = 0;
     for (uint32_t i = 0; i < ret_record->count; i++) {
         const Holdfastpb__MemberRecord *member = pb->members[i];
@@ -245,6 +251,8 @@ static void bootstrap_advance(struct bootstrap *f, struct bootstrap_effects *eff
 {
     if (f->save_in_flight || !record_is_complete(&f->wanted) || (f->joins && !f->wanted.formed))
         return;
+    if (f->is_held)
+        return;
     /* Our own S need not have been announced: saving it as formed is as good (steps 1 and 3). */
     if (!f->wanted.formed && all_announced(f))
         f->wanted.formed = true;
@@ -300,6 +308,8 @@ enum bootstrap_err bootstrap_open(struct bootstrap *f, const struct bootstrap_op
 {
     *ret_effects = (struct bootstrap_effects){ 0 };
     *f = (struct bootstrap){ .own_id = options->own_id, .joins = options->joins };
+    f->is_held = options->is_held && options->saved.size == 0;
+    f->wanted.origin = options->origin;
     f->wanted.count = options->initial->member_count;
     for (uint32_t i = 0; i < f->wanted.count; i++)
         f->wanted.disks[i].member = options->initial->members[i].id;
@@ -325,6 +335,13 @@ enum bootstrap_err bootstrap_open(struct bootstrap *f, const struct bootstrap_op
     return BOOTSTRAP_OK;
 }
 
+void bootstrap_release(struct bootstrap *f, struct bootstrap_effects *ret_effects)
+{
+    *ret_effects = (struct bootstrap_effects){ 0 };
+    f->is_held = false;
+    bootstrap_advance(f, ret_effects);
+}
+
 bool bootstrap_is_formed(const struct bootstrap *f)
 {
     return f->durable.formed;
@@ -339,6 +356,14 @@ uint32_t bootstrap_voter_count(struct slice saved, uint64_t own_id)
     for (uint32_t i = 0; i < record.count; i++)
         count += record.disks[i].member == own_id || !record.disks[i].is_learner;
     return count;
+}
+
+struct slice bootstrap_incarnation(const struct bootstrap *f, uint64_t member)
+{
+    uint32_t i = record_find(&f->wanted, member);
+    if (!f->wanted.formed || i == RAFT_MEMBERS_MAX)
+        return (struct slice){ 0 };
+    return slice_of(f->wanted.disks[i].incarnation, MEMBERSHIP_INCARNATION_BYTES);
 }
 
 struct slice bootstrap_hello_hash(const struct bootstrap *f)
@@ -409,7 +434,10 @@ static void on_formed_member(struct bootstrap *f, const struct bootstrap_record 
     }
     if (!members_equal(theirs, &f->wanted))
         memset(f->names, 0, sizeof f->names);
+    uint64_t history = f->wanted.origin.history;
     f->wanted = *theirs;
+    if (theirs->origin.history == 0)
+        f->wanted.origin.history = history;
     bootstrap_advance(f, effects);
 }
 
@@ -466,7 +494,7 @@ void bootstrap_on_members(struct bootstrap *f, const struct membership *members,
     *ret_effects = (struct bootstrap_effects){ 0 };
     if (!f->wanted.formed || index <= f->wanted.index || !membership_by_id(members, f->own_id))
         return;
-    struct bootstrap_record record = { .formed = true, .index = index };
+    struct bootstrap_record record = { .formed = true, .index = index, .origin = f->wanted.origin };
     for (uint32_t i = 0; i < members->member_count; i++) {
         const struct membership_member *member = &members->members[i];
         bool is_own = member->id == f->own_id;
@@ -485,6 +513,16 @@ void bootstrap_on_members(struct bootstrap *f, const struct membership *members,
     f->wanted = record;
     memset(f->names, 0, sizeof f->names);
     names_copy(f, members);
+    bootstrap_advance(f, ret_effects);
+}
+
+void bootstrap_on_history(struct bootstrap *f, uint64_t history,
+                          struct bootstrap_effects *ret_effects)
+{
+    *ret_effects = (struct bootstrap_effects){ 0 };
+    if (!f->wanted.formed || history == 0 || history == f->wanted.origin.history)
+        return;
+    f->wanted.origin.history = history;
     bootstrap_advance(f, ret_effects);
 }
 

@@ -10,6 +10,8 @@
  * into the record. An added member starts on a blank disk with `joins`. It may vote once a formed
  * member sends it a record that names this disk.
  *
+ * The record also keeps the cluster's origin, which the handshake needs before the log is replayed.
+ *
  * Pure: events in, effects out; no clock, no I/O. The proof is in bootstrap.c. The caller must
  * ensure that:
  *   - its own incarnation is durable before the first Hello;
@@ -51,12 +53,20 @@ struct bootstrap_disk {
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
 };
 
+/* How the cluster began. A member that adopts another's record inherits it. */
+struct bootstrap_origin {
+    uint64_t history;  /* 0: not known yet */
+    uint64_t began_ms; /* Unix time, on the clock of one initial member */
+    uint64_t gives_up; /* the history that --start-over named; 0: none */
+};
+
 /* holdfastpb.Bootstrap */
 struct bootstrap_record {
     bool formed;
     uint64_t index;                                /* log index, once formed; 0: initial */
     uint32_t count;                                /* 0: none */
     struct bootstrap_disk disks[RAFT_MEMBERS_MAX]; /* sorted by member, ascending */
+    struct bootstrap_origin origin;
 };
 
 /* What a member last announced. */
@@ -68,6 +78,7 @@ struct bootstrap_announcement {
 struct bootstrap {
     uint64_t own_id;
     bool joins;
+    bool is_held; /* until bootstrap_release */
     uint8_t initial_cluster_hash[MEMBERSHIP_HASH_BYTES];
     char names[RAFT_MEMBERS_MAX][MEMBERSHIP_NAME_BYTES_MAX + 1]; /* parallel to wanted.disks */
     struct bootstrap_record wanted;                              /* the newest known record */
@@ -102,11 +113,17 @@ struct bootstrap_options {
      * Only members with equal hashes form a cluster. Otherwise a majority with empty stores could
      * elect a leader, and the others would lose their restored data. */
     uint64_t restored_hash;
+    struct bootstrap_origin origin; /* unless `saved` has one */
+    /* Save and announce nothing until bootstrap_release, so that no cluster can form with this
+     * disk. Ignored if `saved` is not empty. */
+    bool is_held;
 };
 
 /* *ret_effects may already request a save (single-member cluster) or set formed_now (restart). */
 enum bootstrap_err bootstrap_open(struct bootstrap *f, const struct bootstrap_options *options,
                                   struct bootstrap_effects *ret_effects) MUST_USE;
+
+void bootstrap_release(struct bootstrap *f, struct bootstrap_effects *ret_effects);
 
 /* Whether this disk has durably formed. */
 bool bootstrap_is_formed(const struct bootstrap *f);
@@ -125,6 +142,13 @@ struct slice bootstrap_single(uint64_t member,
  * the record is already that recent. */
 void bootstrap_on_members(struct bootstrap *f, const struct membership *members, uint64_t index,
                           struct bootstrap_effects *ret_effects);
+
+/* Records the applied history ID. Does nothing if it is 0, or if this disk has not formed. */
+void bootstrap_on_history(struct bootstrap *f, uint64_t history,
+                          struct bootstrap_effects *ret_effects);
+
+/* Returns the member's incarnation, or an empty slice unless a formed record names one. */
+struct slice bootstrap_incarnation(const struct bootstrap *f, uint64_t member);
 
 /* Returns the hash to send in our own Hello; empty once formed. */
 struct slice bootstrap_hello_hash(const struct bootstrap *f);

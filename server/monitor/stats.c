@@ -1,4 +1,5 @@
 #include "server/monitor/stats.h"
+#include "server/cluster/forming.h"
 
 #include <stdlib.h>
 
@@ -96,6 +97,7 @@ static bool fill(void *owner, uint64_t after_ms, struct arena *a,
     const struct monitor *p = owner;
     const struct api *api = p->api;
     to->id = node_status(api->options.node).member_id;
+    to->history = node_history(api->options.node).id;
     to->unix_ms = api->options.io->ops->wall_ms(api->options.io);
     to->version = (char *)(uintptr_t)HOLDFAST_VERSION;
     return metrics_fill(p, a, to) && fill_methods(p, a, to) && fill_slowest(api, a, to) &&

@@ -39,7 +39,10 @@ struct node_options {
     const struct membership *initial; /* from --initial-cluster */
     uint64_t initial_cluster_id;
     uint64_t initial_member_id; /* this member's ID in it */
+    uint64_t initial_history;   /* of the cluster that has added this member; 0: unknown */
     struct start_mode start;
+    uint64_t start_over; /* the history that a bootstrap may give up; 0: none */
+    bool has_repository; /* a bootstrap waits for node_blank_on_repository (cluster/blank.h) */
     const char *const *peer_urls; /* advertised to other members until the log has them */
     size_t peer_url_count;
     const char *zone; /* "": none */

@@ -105,6 +105,14 @@ static enum exit_code save_identity(struct node *node, struct error *error)
                           identity_strerror(err));
 }
 
+static bool lacks_directory(struct node *node, const char *name)
+{
+    int fd = node->io->ops->dir_open(node->io, node->dir_fd, name, 0);
+    if (fd >= 0)
+        node->io->ops->file_close(node->io, fd);
+    return fd == -ENOENT;
+}
+
 static enum exit_code create_identity(struct node *node, struct error *error)
 {
     enum exit_code code = open_keys(node, true, error);
@@ -113,6 +121,8 @@ static enum exit_code create_identity(struct node *node, struct error *error)
     node->identity.cluster_id = node->options.initial_cluster_id;
     node->identity.member_id = node->options.initial_member_id;
     node->identity.joined = node->options.start.kind == START_JOIN;
+    node->identity.was_created_empty =
+        lacks_directory(node, "journal") && lacks_directory(node, STORE_DIR);
     node->identity.keys_id = keyring_id(&node->keys);
     node_random_fill(node->io, node->identity.incarnation, INCARNATION_BYTES);
     return save_identity(node, error);

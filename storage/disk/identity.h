@@ -4,7 +4,8 @@
  * Layout, little-endian:
  *   0 checksum of the rest (8) | 8 magic "HFIDENT" and a zero (8) | 16 format, 2 (4) |
  *   20 bootstrap bytes (4) | 24 cluster ID (8) | 32 member ID (8) | 40 incarnation (16) |
- *   56 formed (1) | 57 joined (1) | 58 zero (2) | 60 keyring ID (4) | 64 bootstrap
+ *   56 formed (1) | 57 joined (1) | 58 created empty (1) | 59 zero (1) | 60 keyring ID (4) |
+ *   64 bootstrap
  *
  * Thread: one at a time. Blocking: call before the loop starts, or from a job.
  * Errors: IDENTITY_ERRORS. */
@@ -35,12 +36,19 @@ struct identity {
     uint64_t cluster_id;
     uint64_t member_id;
     uint8_t incarnation[INCARNATION_BYTES];
-    bool formed;      /* the initial members have agreed on their incarnations */
-    bool joined;      /* added to an existing cluster, so flags do not define the membership */
-    uint32_t keys_id; /* keyring_id; 0: the directory is not encrypted */
+    bool formed; /* the initial members have agreed on their incarnations */
+    bool joined; /* added to an existing cluster, so flags do not define the membership */
+    bool was_created_empty; /* by holdfastd, in a directory that had no journal or store */
+    uint32_t keys_id;       /* keyring_id; 0: the directory is not encrypted */
     uint8_t bootstrap[IDENTITY_BOOTSTRAP_BYTES_MAX]; /* holdfastpb.Bootstrap, opaque here */
     size_t bootstrap_bytes;
 };
+
+/* Whether the directory holds no data and no cluster knows it, so that it is as good as empty. */
+static inline bool identity_is_unused(const struct identity *identity)
+{
+    return identity->was_created_empty && !identity->joined && identity->bootstrap_bytes == 0;
+}
 
 /* Derives a unique ID from the incarnation, for a node that holds a copy but is not a member. */
 uint64_t identity_replica_id(const uint8_t incarnation[INCARNATION_BYTES]);

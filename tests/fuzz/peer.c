@@ -550,7 +550,8 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
     put_frame(peer_encode_lease_response(&(struct peer_lease_response){ 1, false, true, 2, 1 }));
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
     put_frame(peer_encode_forward_query_result(&(struct peer_forward_query_result){ 1, 1, 1 }));
-    put_frame(peer_encode_join_response(&(struct peer_join_response){ CLUSTER, 4, "no" }));
+    put_frame(
+        peer_encode_join_response(&(struct peer_join_response){ CLUSTER, 4, "no", { 9, 2 } }));
     fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
     put_frame(peer_encode_join_query(&query));
@@ -563,8 +564,8 @@ static void seed_reader(fuzz_seed_fn *add, void *owner)
     fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
     for (uint64_t index = 4; index <= 6; index++)
-        put_frame(peer_encode_log_query(
-            &(struct peer_log_query){ CLUSTER, { 2, index }, "http://a:1", true, false }));
+        put_frame(peer_encode_log_query(&(struct peer_log_query){
+            CLUSTER, { 2, index }, "http://a:1", true, false, { 9, 2 } }));
     put_frame(
         peer_encode_log_response(&(struct peer_log_response){ .refusal = "no" }, FRAME_BYTES_MAX));
     seed_end(add, owner, "reader");

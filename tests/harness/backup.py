@@ -68,11 +68,11 @@ def wait_archived(cluster):
     wait_until(has_all, "the archive did not catch up")
 
 
-def restore_member(node, repository, *target):
+def restore_member(node, repository, *target, check=True):
     """Restores the data directory for a member of a new cluster."""
     return ctl("restore", "--repository", repository, *target, "--name", node.name, "--data-dir",
                node.data_dir, "--initial-advertise-peer-urls", node.peer_url, "--initial-cluster",
-               node.flags[1], "--initial-cluster-token", node.flags[3])
+               node.flags[1], "--initial-cluster-token", node.flags[3], check=check)
 
 
 def fill(node, prefix, count):

@@ -40,7 +40,7 @@ void sim_check_free(struct sim_check *check)
 void sim_check_on_start(struct sim_host *h)
 {
     h->sim->check->nodes[h->index] = (struct node_view){ 0 };
-    if (sim_host_inspect(h))
+    if (sim_host_inspect(h) && !h->has_other_history)
         sim_promise_on_start(&h->sim->check->promises[h->index], h, sim_host_inspect(h));
 }
 
@@ -235,7 +235,7 @@ static void damage_clear_if_repaired(struct sim_host *h, const struct node_debug
 void sim_check_turn(struct sim_host *h)
 {
     const struct node_debug_state *node = h->is_node ? sim_host_inspect(h) : NULL;
-    if (!node)
+    if (!node || h->has_other_history)
         return;
     struct node_view *v = &h->sim->check->nodes[h->index];
     struct check_timeline *timeline = check_timeline_newest(h->sim->check);

@@ -83,6 +83,7 @@ struct sim_host {
     bool changes_role;                 /* it may restart as a standby, or as a member again */
     bool lacks_copy;                   /* it must be bootstrapped as a standby, from a blank disk */
     uint32_t copies;                   /* how often it had to discard its data for that */
+    bool has_other_history;            /* a scenario lets it begin one, which the checkers ignore */
     bool is_cut_off;                   /* from the archive */
     enum exit_code expected_exit_code; /* expected by a scenario; suppresses the restart */
     struct event late_write;           /* lands the writes of a dead process */

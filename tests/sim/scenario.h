@@ -33,6 +33,8 @@ extern const struct scenario scenarios_of_standbys[];  /* with an archive */
 extern const struct scenario scenarios_of_regions[];   /* with an archive and a second region */
 extern const struct scenario scenarios_of_streaming[]; /* whose standbys stream from the members */
 extern const struct scenario scenarios_of_groups[];    /* whose standbys have different data */
+extern const struct scenario scenarios_of_blank_disks[]; /* with an archive */
+extern const struct scenario scenarios_of_histories[];   /* with a single initial member */
 
 /* Adds the users root and guest, and enables authentication. */
 void scenario_enable_auth(struct scenario_run *s);

@@ -28,6 +28,7 @@ void scenario_run_open(struct scenario_run *s, const struct scenario_run_options
     s->sim = sim_new(&(struct sim_options){
         .seed = options->seed,
         .node_count = options->node_count,
+        .spare_count = options->spare_count,
         .client_host_count = 1,
         .standby_count = options->standby_count,
         .follows_members = options->follows_members,

@@ -36,6 +36,7 @@ struct scenario_run {
 struct scenario_run_options {
     uint64_t seed;
     uint32_t node_count;
+    uint32_t spare_count; /* of those nodes */
     uint32_t standby_count;
     bool follows_members; /* as in sim_options */
     bool is_archived;

@@ -86,6 +86,33 @@ void directory_remove(const char *path)
            "either it does not exist, or creating it again reports the error");
 }
 
+/* A blank member that refused to bootstrap, or was stopped first, has left these files behind.
+ * Anything else is not ours to delete. The identity goes last, so that this can be repeated. */
+static void unused_files_remove(struct io *io, const char *data_dir)
+{
+    static const char *const names[] = { "journal",      "store",    "fixtures",
+                                         "keys",         "reserve",  "control.sock",
+                                         "identity.new", "identity", "lock" };
+    char path[DIRECTORY_PATH_BYTES_MAX];
+    struct identity *identity = malloc(sizeof *identity);
+    int dir_fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
+    int lock_fd = -1;
+    /* The first load keeps the lock file out of other directories; the second is the valid one. */
+    bool is_unused =
+        identity && dir_fd >= 0 && identity_load(io, dir_fd, identity) == IDENTITY_OK &&
+        identity_lock(io, dir_fd, &lock_fd) == IDENTITY_OK &&
+        identity_load(io, dir_fd, identity) == IDENTITY_OK && identity_is_unused(identity);
+    for (size_t i = 0; is_unused && i < sizeof names / sizeof names[0]; i++) {
+        if ((size_t)snprintf(path, sizeof path, "%s/%s", data_dir, names[i]) < sizeof path)
+            directory_remove(path);
+    }
+    if (lock_fd >= 0)
+        io->ops->file_close(io, lock_fd);
+    if (dir_fd >= 0)
+        io->ops->file_close(io, dir_fd);
+    free(identity);
+}
+
 static bool keys_make(struct directory *d)
 {
     struct operator_keys owner;
@@ -103,6 +130,7 @@ static bool keys_make(struct directory *d)
 bool directory_begin(struct directory *d)
 {
     const char *data_dir = d->options->data_dir;
+    unused_files_remove(d->io, data_dir);
     if (rmdir(data_dir) != 0 && errno != ENOENT)
         return error_set(d->error, "data-dir \"%.200s\" not empty or could not be read", data_dir);
     size_t name_bytes = strlen(data_dir);

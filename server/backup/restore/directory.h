@@ -28,7 +28,7 @@ struct loop;
 
 struct directory_options {
     struct loop *loop;    /* borrowed, as are the strings */
-    const char *data_dir; /* must be empty or not exist */
+    const char *data_dir; /* must be absent, empty or unused (identity_is_unused) */
     const char *name;     /* of this member */
     const char *initial_cluster;
     const char *initial_cluster_token;

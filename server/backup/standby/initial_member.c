@@ -1,8 +1,10 @@
 #include "server/backup/standby/initial_member.h"
 
+#include "base/log.h"
 #include "server/backup/standby/promotion.h"
 #include "server/cluster/admit.h"
 #include "server/cluster/force.h"
+#include "server/cluster/forming.h"
 
 enum { RESEND_MS = 500 };
 
@@ -12,10 +14,14 @@ static void promote_send(struct initial_member *m, const struct membership_membe
         .kind = m->role.bumps ? PEER_JOIN_PROMOTE_BUMP : PEER_JOIN_PROMOTE,
         .first_term = m->role.first_term,
         .point = m->role.point,
+        .history = m->history,
     };
     struct peer_join_response response;
-    if (promotion_request(m->config, other->peer.urls[0], &query, &response))
-        m->is_late |= response.member_id != 0 && response.member_id != m->member_id;
+    if (!promotion_request(m->config, other->peer.urls[0], &query, &response))
+        return;
+    m->is_late |= response.member_id != 0 && response.member_id != m->member_id;
+    if (response.refusal[0] != '\0')
+        error_set(&m->refusal, "%s", response.refusal);
 }
 
 static void send_run(struct io_job *job)
@@ -32,12 +38,18 @@ static void send_done(struct io_job *job)
 {
     struct initial_member *m = LIST_ENTRY(job, struct initial_member, job);
     m->is_sending = false;
+    if (error_is_set(&m->refusal) &&
+        log_limit_allows(&m->refusals, slice_of_text(m->refusal.message), io_now_ms(m->config->io)))
+        LOG_WARNF("a standby of the group refuses to be promoted with this one",
+                  log_text("why", m->refusal.message));
     m->not_before_ms = io_now_ms(m->config->io) + RESEND_MS;
 }
 
 static void send_begin(struct initial_member *m)
 {
     m->member_id = node_status(m->config->node).member_id;
+    m->history = node_history(m->config->node);
+    error_clear(&m->refusal);
     m->is_sending = true;
     io_job_start(m->config->io, &m->job, IO_POOL_REMOTE, send_run, send_done);
 }

@@ -11,6 +11,7 @@
 #ifndef SERVER_BACKUP_STANDBY_INITIAL_MEMBER_H
 #define SERVER_BACKUP_STANDBY_INITIAL_MEMBER_H
 
+#include "base/log_limit.h"
 #include "server/backup/standby/role.h"
 
 enum initial_member_state {
@@ -24,11 +25,14 @@ struct initial_member {
     struct role role; /* as loaded: the first term and the promotion point */
     struct role_change change;
     uint64_t not_before_ms; /* for the next round of requests */
+    struct log_limit refusals;
     bool is_sending;
     /* Owned by the job while is_sending. */
     struct io_job job;
     uint64_t member_id;
-    bool is_late; /* the others have formed another cluster, which lists this standby */
+    struct peer_history history;
+    struct error refusal; /* the last one of this round */
+    bool is_late;         /* the others have formed another cluster, which lists this standby */
 };
 
 void initial_member_init(struct initial_member *m, const struct role_config *config,

@@ -7,6 +7,7 @@
 #include "base/block.h"
 #include "base/log.h"
 #include "rpc/wire/addr.h"
+#include "server/cluster/forming.h"
 #include "server/members/epoch.h"
 #include "server/node/follow.h"
 #include "server/node/min_point.h"
@@ -251,6 +252,7 @@ static void query_send(struct log_receiver *t)
     t->request = (struct peer_log_request){
         .url = t->url,
         .query = { .cluster_id = node_status(node).cluster_id,
+                   .history = node_history(node),
                    .after = node_machine_state(node)->applied,
                    .needs_read_index = node_auth_refusal(node) == ETCD_E_AUTH_UNKNOWN },
         .done = on_response,

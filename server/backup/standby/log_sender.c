@@ -4,6 +4,7 @@
 
 #include "server/backup/archiver/archive.h"
 #include "server/backup/format/segment.h"
+#include "server/cluster/conflict.h"
 #include "server/node/auth_state.h"
 #include "server/node/follow.h"
 #include "server/node/log_reader.h"
@@ -230,8 +231,10 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
                          &(struct peer_log_response){ .refusal = "it belongs to another cluster" });
         return;
     }
-    if (query->is_probe) {
-        response_send(r->options.node, reader, &(struct peer_log_response){ .refusal = "" });
+    const char *conflict = node_conflict_refusal(r->options.node, query->history);
+    if (conflict || query->is_probe) {
+        response_send(r->options.node, reader,
+                      &(struct peer_log_response){ .refusal = conflict ? conflict : "" });
         return;
     }
     struct query *q = r->queries;

@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/cluster/forming.h"
 #include "server/members/epoch.h"
 #include "server/node/auth_state.h"
 #include "server/node/follow.h"
@@ -123,8 +124,9 @@ static void on_response(struct peer_log_request *request, const struct peer_log_
 static void member_query(struct probe_member *m)
 {
     struct node *node = m->probe->node;
-    m->request.query =
-        (struct peer_log_query){ .cluster_id = node_status(node).cluster_id, .is_probe = true };
+    m->request.query = (struct peer_log_query){ .cluster_id = node_status(node).cluster_id,
+                                                .is_probe = true,
+                                                .history = node_history(node) };
     m->is_querying = true;
     if (node_log_request(node, &m->request) != PEER_OK)
         member_end(m);

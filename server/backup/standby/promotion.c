@@ -1,6 +1,7 @@
 #include "server/backup/standby/promotion.h"
 
 #include "base/log.h"
+#include "server/cluster/forming.h"
 #include "server/members/epoch.h"
 
 enum {
@@ -74,7 +75,7 @@ uint64_t late_join_member_id(const struct role_config *config, const struct memb
 
 static bool confirms(const struct late_join *j, const char *url)
 {
-    struct peer_join_query query = { .kind = PEER_JOIN_EXISTING };
+    struct peer_join_query query = { .kind = PEER_JOIN_EXISTING, .history = j->history };
     struct peer_join_response response;
     return promotion_request(j->config, url, &query, &response) &&
            response.cluster_id == j->cluster_id && response.member_id == j->member_id;
@@ -113,6 +114,7 @@ bool late_join_confirm_begin(struct late_join *j, uint64_t id, uint64_t now_ms)
         return false;
     j->member_id = id;
     j->cluster_id = node_status(j->config->node).cluster_id;
+    j->history = node_history(j->config->node);
     j->is_running = true;
     io_job_start(j->config->io, &j->job, IO_POOL_REMOTE, confirm_run, confirm_done);
     return true;

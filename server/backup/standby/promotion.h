@@ -48,6 +48,7 @@ struct late_join {
     /* Owned by the job while it runs. */
     struct io_job job;
     uint64_t cluster_id;
+    struct peer_history history;
     uint64_t member_id;
     uint64_t confirmed_id; /* by the last job; 0: none */
 };

@@ -83,6 +83,8 @@ struct node {
     struct node_spare *spare;
     struct node_rpcs *rpcs;
     struct node_forming *forming;
+    struct node_blank *blank;
+    struct node_conflict *conflict;
     struct node_admit *admit;
     struct node_min_point *min_point;
     struct node_auth_state *auth_state;

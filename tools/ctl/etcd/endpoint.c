@@ -7,9 +7,11 @@
 #include "tools/ctl/cli/rows.h"
 #include "tools/ctl/cli/show.h"
 #include "tools/ctl/cli/text.h"
+#include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"
 
 #include "maintenance.pb-c.h"
+#include "operations.pb-c.h"
 
 static const struct flag rev_flag =
     FLAG("rev", FLAG_INT, "0", "maximum revision to hash; 0 means the latest");
@@ -57,6 +59,66 @@ static void probes_collect(const struct ctl *ctl, const struct ctl_probes *probe
     }
 }
 
+/* etcd has no history ID, and neither has a member that has yet to apply an entry. */
+static bool has_history(const Holdfastpb__MemberStatsResponse *stats)
+{
+    return stats && stats->header && stats->history != 0;
+}
+
+/* Sets conflicts[i] if another result has the same cluster ID as result i, but another history.
+ * Each of the two clusters looks healthy on its own. */
+static void conflicts_find(const struct ctl *ctl, const struct results *results,
+                           struct error *conflicts)
+{
+    struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
+    size_t positions[CTL_ENDPOINT_COUNT_MAX];
+    size_t count = 0;
+    for (size_t i = 0; i < results->count; i++) {
+        error_clear(&conflicts[i]);
+        positions[count] = i;
+        if (results->items[i].response)
+            endpoints[count++] = slice_of_text(results->items[i].endpoint);
+    }
+    if (count < 2)
+        return;
+    Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
+    request.after_ms = UINT64_MAX;
+    const struct ctl_probe spec = { .method = &ctl_member_stats, .request = &request.base };
+    struct ctl_probes probes = ctl_probes_run(ctl, endpoints, count, &spec);
+    for (size_t i = 0; i < probes.count; i++) {
+        const Holdfastpb__MemberStatsResponse *a = (const void *)probes.items[i].response;
+        for (size_t k = 0; k < probes.count; k++) {
+            const Holdfastpb__MemberStatsResponse *b = (const void *)probes.items[k].response;
+            if (has_history(a) && has_history(b) && a->history != b->history &&
+                a->header->cluster_id == b->header->cluster_id)
+                error_set(&conflicts[positions[i]],
+                          "split brain: it has history %016" PRIx64
+                          ", but %s has history %016" PRIx64 " under the same cluster ID",
+                          a->history, probes.items[k].name, b->history);
+        }
+    }
+    ctl_probes_done(&probes);
+}
+
+static void conflicts_report(const struct ctl *ctl, enum failures failures, struct results *results,
+                             const struct ctl_error **failed)
+{
+    static struct error conflicts[CTL_ENDPOINT_COUNT_MAX];
+    static struct ctl_error error;
+    conflicts_find(ctl, results, conflicts);
+    for (size_t i = 0; i < results->count; i++) {
+        if (!error_is_set(&conflicts[i]))
+            continue;
+        if (failures == FAILURES_INLINE)
+            results->items[i].error = conflicts[i].message;
+        else
+            fprintf(ctl->errors, "Endpoint %s: %s\n", results->items[i].endpoint,
+                    conflicts[i].message);
+        ctl_fail(&error, CTL_EXIT_ERROR, "the endpoints belong to different histories");
+        *failed = &error;
+    }
+}
+
 static enum ctl_exit endpoint_run(struct ctl *ctl, const struct ctl_probe *spec,
                                   const struct ctl_printer *printer, enum failures failures,
                                   const char *what, const struct ctl_error **ret_failed)
@@ -76,6 +138,7 @@ static enum ctl_exit endpoint_run(struct ctl *ctl, const struct ctl_probe *spec,
     }
     if (ok) {
         probes_collect(ctl, &probes, failures, what, &results, &failed);
+        conflicts_report(ctl, failures, &results, &failed);
         ctl_show(ctl, printer, &results);
     }
     if (failed != NULL)

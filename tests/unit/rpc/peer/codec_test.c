@@ -395,6 +395,25 @@ Test(peer_codec, hello_round_trips)
     free(out);
 }
 
+Test(peer_codec, hello_carries_the_history)
+{
+    struct peer_hello hello = hello_sample(), back;
+    hello.history = (struct peer_history){ 9, 2 };
+    hello.began_ms = 1000;
+    hello.has_leader = true;
+    hello.to_incarnation = slice_of(hello.run_id, PEER_INCARNATION_BYTES);
+    struct peer_out *out = peer_encode_hello(&hello, NULL, PEER_REJECTION_TEMPORARY);
+    struct received r = receive(out);
+    cr_assert(peer_decode_hello(r.message->hello, &back));
+    cr_assert(back.history.id == 9 && back.history.timeline == 2);
+    cr_assert(back.began_ms == 1000 && back.has_leader);
+    cr_assert(slice_equal(back.to_incarnation, hello.to_incarnation));
+    r.message->hello->to_incarnation.len--;
+    cr_assert_not(peer_decode_hello(r.message->hello, &back), "a short incarnation");
+    received_done(&r);
+    free(out);
+}
+
 Test(peer_codec, a_long_refusal_is_truncated)
 {
     char long_text[PEER_REFUSAL_BYTES_MAX * 2];
@@ -631,9 +650,9 @@ Test(peer_codec, decoders_survive_corrupt_input)
     struct peer_entries entries = peer_entries_new((struct raft_pos){ 3, 11 }, 5, 30);
     struct raft_msg msg = append_of(&entries, (struct raft_pos){ 2, 10 });
     decode_corrupted(peer_encode_raft(&msg, FRAME_MAX), &prng);
-    decode_corrupted(
-        peer_encode_log_query(&(struct peer_log_query){ 7, { 2, 10 }, "http://a:1", true, true }),
-        &prng);
+    decode_corrupted(peer_encode_log_query(&(struct peer_log_query){
+                         7, { 2, 10 }, "http://a:1", true, true, { 9, 2 } }),
+                     &prng);
     struct peer_hello hello = hello_sample();
     decode_corrupted(peer_encode_hello(&hello, "go away", PEER_REJECTION_TEMPORARY), &prng);
     struct peer_forward forward = { 1, 3, 2, 4, slice_of_text("root"), slice_of_text("put a b") };
@@ -646,10 +665,12 @@ Test(peer_codec, decoders_survive_corrupt_input)
     decode_corrupted(
         peer_encode_forward_query_result(&(struct peer_forward_query_result){ 7, 3, 9 }), &prng);
     struct peer_join_query join = {
-        "n4", "a", 1, { "http://h4:2380" }, PEER_JOIN_PROMOTE, 7, { { 3, 9 }, 2, { 11, 12 } }
+        "n4",    "a", 1, { "http://h4:2380" }, PEER_JOIN_PROMOTE, 7, { { 3, 9 }, 2, { 11, 12 } },
+        { 9, 2 }
     };
     decode_corrupted(peer_encode_join_query(&join), &prng);
-    decode_corrupted(peer_encode_join_response(&(struct peer_join_response){ 7, 8, "no" }), &prng);
+    decode_corrupted(
+        peer_encode_join_response(&(struct peer_join_response){ 7, 8, "no", { 9, 2 } }), &prng);
     decode_corrupted(
         peer_encode_rpc_request(&(struct peer_rpc_request){ 7, slice_of_text("question") }, 4096),
         &prng);

@@ -122,14 +122,14 @@ static struct peer_out *hello_of(uint64_t member, const char *url, const char *s
 static struct peer_out *join_of(const char *url, const char *second_url)
 {
     struct peer_join_query query = {
-        "n", "", 2, { url, second_url }, PEER_JOIN_ADD, 0, { .hash_count = 0 }
+        "n", "", 2, { url, second_url }, PEER_JOIN_ADD, 0, { .hash_count = 0 }, { 0 }
     };
     return peer_encode_join_query(&query);
 }
 
 static struct peer_out *log_query_of(const char *url)
 {
-    return peer_encode_log_query(&(struct peer_log_query){ 7, { 3, 1 }, url, false, false });
+    return peer_encode_log_query(&(struct peer_log_query){ 7, { 3, 1 }, url, false, false, { 0 } });
 }
 
 static void expect_anonymous(const Holdfastpb__Hello *hello)

@@ -534,3 +534,55 @@ Test(bootstrap, an_initial_member_adopts_a_later_record)
     cr_assert(e.save && e.save_formed);
     cr_assert(saved(&f).formed_now);
 }
+
+Test(bootstrap, a_held_disk_saves_nothing_until_it_is_released)
+{
+    static struct bootstrap f;
+    struct membership initial;
+    struct bootstrap_effects effects;
+    initial_fill(&initial, 1);
+    const struct bootstrap_options options = {
+        .own_id = 1, .incarnation = disk_a, .initial = &initial, .is_held = true
+    };
+    cr_assert_eq(bootstrap_open(&f, &options, &effects), BOOTSTRAP_OK);
+    cr_assert_not(effects.save);
+    bootstrap_release(&f, &effects);
+    cr_assert(effects.save && effects.save_formed);
+    membership_done(&initial);
+}
+
+Test(bootstrap, the_origin_survives_a_restart_and_is_inherited_by_a_joining_member)
+{
+    static struct bootstrap f, restarted, joiner;
+    struct membership members;
+    struct bootstrap_effects effects, ignored;
+    initial_fill(&members, 1);
+    struct bootstrap_options options = { .own_id = 1,
+                                         .incarnation = disk_a,
+                                         .initial = &members,
+                                         .origin = { .began_ms = 1000, .gives_up = 7 } };
+    cr_assert_eq(bootstrap_open(&f, &options, &effects), BOOTSTRAP_OK);
+    saved(&f);
+    bootstrap_on_history(&f, 8, &effects);
+    cr_assert(effects.save);
+    saved(&f);
+    struct membership_member added = {
+        .id = 2, .name = "n2", .roles = RAFT_VOTER, .has_incarnation = true
+    };
+    memcpy(added.incarnation, disk_b, DISK_BYTES);
+    cr_assert_eq(membership_put(&members, &added), MEMBERSHIP_OK);
+    bootstrap_on_members(&f, &members, 5, &effects);
+
+    options.origin = (struct bootstrap_origin){ .began_ms = 2000 };
+    options.saved = effects.save_bytes;
+    cr_assert_eq(bootstrap_open(&restarted, &options, &ignored), BOOTSTRAP_OK);
+    options = (struct bootstrap_options){
+        .own_id = 2, .incarnation = disk_b, .initial = &members, .joins = true
+    };
+    cr_assert_eq(bootstrap_open(&joiner, &options, &ignored), BOOTSTRAP_OK);
+    announced(&joiner, 1, effects.save_bytes);
+    const struct bootstrap_origin expected = { .history = 8, .began_ms = 1000, .gives_up = 7 };
+    cr_assert_arr_eq(&restarted.wanted.origin, &expected, sizeof expected);
+    cr_assert_arr_eq(&joiner.wanted.origin, &expected, sizeof expected);
+    membership_done(&members);
+}

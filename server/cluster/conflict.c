@@ -1,0 +1,176 @@
+#include "server/cluster/conflict.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "server/cluster/forming.h"
+#include "server/members/epoch.h"
+#include "server/members/history_conflict.h"
+#include "server/node/replica/state.h"
+#include "storage/disk/whole_file.h"
+
+static const char file_name[] = "yielded";
+static const char temp_name[] = "yielded.new";
+
+struct node_conflict {
+    struct error refusal;
+    bool has_yielded;
+};
+
+/* Both sides log this text, so it says neither "we" nor "you". */
+const char *node_conflict_refusal(struct node *node, struct peer_history theirs)
+{
+    struct peer_history own = node_history(node);
+    if (!histories_differ(own.id, theirs.id))
+        return NULL;
+    error_set(&node->conflict->refusal,
+              "different histories under one cluster ID: %.64s has history %016" PRIx64
+              " (timeline %" PRIu32 "), and its peer has %016" PRIx64 " (timeline %" PRIu32
+              "); their data is unrelated, so stop the node whose data you do not want",
+              node->options.name, own.id, own.timeline, theirs.id, theirs.timeline);
+    return node->conflict->refusal.message;
+}
+
+bool node_has_yielded(const struct node *node)
+{
+    return node->conflict->has_yielded;
+}
+
+static void stop_blank(struct node *node, const struct peer_hello *hello)
+{
+    struct error why;
+    error_set(&why,
+              "this data directory is blank, but the cluster formed with another disk for this "
+              "member, according to member %" PRIx64 "; use the old data directory or, if it is "
+              "lost, replace the member with `holdfastctl member replace NAME`",
+              hello->member_id);
+    if (hello->history.id != 0 && !node->identity.joined &&
+        !membership_by_id(node->options.initial, hello->member_id))
+        error_append(&why, ". To give up that cluster's data, start with --start-over=%016" PRIx64,
+                     hello->history.id);
+    node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot participate in the cluster",
+              why.message);
+}
+
+/* The write blocks the loop, which must not serve another request anyway. */
+static void yield(struct node *node, const struct peer_hello *hello)
+{
+    if (node->has_failed)
+        return;
+    node->conflict->has_yielded = true;
+    int err = whole_file_replace(node->io, node->dir_fd, file_name, temp_name, slice_of_text("1"));
+    if (err != 0)
+        LOG_WARNF("cannot write the file \"yielded\"", log_text("why", strerror(-err)));
+    struct error why;
+    error_set(&why,
+              "it began history %016" PRIx64 " on a blank disk, but member %" PRIx64
+              " reports that the cluster is still running with the older history %016" PRIx64
+              ". That cluster lacks all writes that this member accepted (up to revision %" PRId64
+              "). Replace this member with `holdfastctl member replace NAME`",
+              node_history(node).id, hello->member_id, hello->history.id,
+              machine_state(node->machine)->revision);
+    node_fail(node, EXIT_CODE_BLANK_DISK, "this member yields to its original cluster",
+              why.message);
+}
+
+/* ---- module hooks ---- */
+
+static const char *conflict_check_hello(struct node *node, const struct peer_hello *hello,
+                                        enum peer_rejection *ret_why)
+{
+    const struct bootstrap_record *record = &node_bootstrap(node)->wanted;
+    struct history_conflict_self self = {
+        .origin = record->origin,
+        .incarnation = slice_of(node->identity.incarnation, INCARNATION_BYTES),
+        .is_formed = record->formed,
+        .began_empty = epoch_of(node->status.term) == 0 && !node->new_cluster_due,
+        .has_leader = node->status.leader != 0,
+    };
+    self.origin.history = node_history(node).id;
+    switch (history_conflict_of(&self, hello)) {
+    case HISTORY_CONFLICT_NONE:
+        return NULL;
+    case HISTORY_CONFLICT_BLANK:
+        stop_blank(node, hello);
+        break;
+    case HISTORY_CONFLICT_YIELD:
+        yield(node, hello);
+        break;
+    case HISTORY_CONFLICT_REFUSE:
+        break;
+    }
+    *ret_why = self.is_formed ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;
+    const char *refusal = node_conflict_refusal(node, hello->history);
+    return refusal ? refusal
+                   : "two clusters have formed under one cluster ID, with different data "
+                     "directories for this member; stop the node whose data you do not want";
+}
+
+/* After `member replace`, the cluster expects a new member ID at the address of the blank one. */
+static void on_misaddressed(void *owner, const struct peer_hello *hello)
+{
+    struct node *node = owner;
+    struct error why;
+    if (!node_bootstrap(node)->is_held || hello->history.id == 0 ||
+        hello->history.id == node->options.start_over)
+        return;
+    error_set(&why,
+              "the data directory is blank, but the cluster is running and expects member %" PRIx64
+              " at this address; empty the directory and start with --join or, to give up that "
+              "cluster's data, with --start-over=%016" PRIx64,
+              hello->to_member_id, hello->history.id);
+    node_fail(node, EXIT_CODE_BLANK_DISK, "refusing to bootstrap an empty cluster", why.message);
+}
+
+static void fill_hello(void *owner, struct peer_hello *hello)
+{
+    const struct node *node = owner;
+    hello->history = node_history(node);
+    hello->began_ms = node_bootstrap(node)->wanted.origin.began_ms;
+    hello->has_leader = node->status.leader != 0;
+    hello->to_incarnation = bootstrap_incarnation(node_bootstrap(node), hello->to_member_id);
+}
+
+static void conflict_configure_peers(struct node *node, struct peer_options *options)
+{
+    (void)node;
+    options->handlers.fill_hello = fill_hello;
+    options->handlers.on_misaddressed = on_misaddressed;
+}
+
+static enum exit_code conflict_check_directory(struct node *node, struct error *error)
+{
+    uint8_t byte;
+    int64_t got = whole_file_load(node->io, node->dir_fd, file_name, &byte, sizeof byte);
+    if (got == -ENOENT)
+        return EXIT_CODE_OK;
+    return node_error_set(
+        error, got < 0 ? EXIT_CODE_IO : EXIT_CODE_BLANK_DISK, "cannot use the data directory",
+        node->options.data_dir,
+        got < 0
+            ? strerror((int)-got)
+            : "it has yielded to an older cluster with the same ID; move its contents elsewhere "
+              "and replace the member. To read its data, delete the file \"yielded\" and "
+              "listen on other URLs");
+}
+
+static bool conflict_open(struct node *node)
+{
+    node->conflict = calloc(1, sizeof *node->conflict);
+    return node->conflict;
+}
+
+static void conflict_done(struct node *node)
+{
+    free(node->conflict);
+}
+
+const struct node_module node_conflict_module = {
+    .open = conflict_open,
+    .before_recovery = conflict_check_directory,
+    .configure_peers = conflict_configure_peers,
+    .check_hello = conflict_check_hello,
+    .done = conflict_done,
+};

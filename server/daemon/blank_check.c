@@ -1,0 +1,91 @@
+#include "server/daemon/blank_check.h"
+
+#include "base/log.h"
+#include "server/backup/format/marker.h"
+#include "server/backup/format/timelines.h"
+#include "server/cluster/blank.h"
+
+enum { RETRY_MS = 500, FIRST_WARNING_MS = 3000, WARNING_INTERVAL_MS = 60000 };
+
+static void warn(struct blank_check *c, const char *why)
+{
+    LOG_WARNF(
+        "waiting for the backup repository: a blank member cannot bootstrap the cluster until "
+        "it knows that the repository has no history of it",
+        log_text("why", why));
+    c->warn_ms = io_now_ms(c->job.options.io) + WARNING_INTERVAL_MS;
+}
+
+static bool look_run(struct repository_job *job)
+{
+    struct blank_check *c = LIST_ENTRY(job, struct blank_check, job);
+    struct timeline_head head;
+    if (!timelines_head(job->repository, c->cluster_id, &head, &job->error))
+        return false;
+    if (error_is_set(&head.unreadable)) /* it may be the record of any history */
+        return error_set(&job->error, "%s", head.unreadable.message);
+    c->current = (struct peer_history){ head.current.history, head.current.number };
+    return c->current.id != 0 || marker_find(job->repository, &c->has_marker, &job->error);
+}
+
+static void look_done(struct repository_job *job, bool ok)
+{
+    struct blank_check *c = LIST_ENTRY(job, struct blank_check, job);
+    if (!ok) {
+        if (repository_job_defer(job, RETRY_MS, job->error.message))
+            warn(c, job->error.message);
+        return;
+    }
+    if (c->current.id == 0 && !c->has_marker)
+        LOG_WARNF(
+            "the backup repository has no history of this cluster, but it lacks the marker of "
+            "`holdfastctl backup init`, so it may be unmounted or mistyped; bootstrapping an "
+            "empty cluster once all initial members are present");
+    node_blank_on_repository(c->node, c->current);
+}
+
+static void blank_check_turn_end(void *self)
+{
+    struct blank_check *c = self;
+    struct repository_job *job = &c->job;
+    if (job->is_stopped || !node_blank_awaits_repository(c->node))
+        return;
+    uint64_t now_ms = io_now_ms(job->options.io);
+    if (now_ms >= c->warn_ms)
+        warn(c, job->failures > 0 ? job->last_error.message : "it has not responded");
+    uint64_t wake_ms = c->warn_ms;
+    if (repository_job_may_begin(job, now_ms, &wake_ms))
+        repository_job_begin(job, look_run, look_done);
+    io_wake_at(job->options.io, wake_ms);
+}
+
+void blank_check_open(struct blank_check *c, struct node *node,
+                      const struct repository_job_options *options)
+{
+    *c = (struct blank_check){ .node = node,
+                               .cluster_id = node_status(node).cluster_id,
+                               .warn_ms = io_now_ms(options->io) + FIRST_WARNING_MS };
+    repository_job_init(&c->job, options);
+}
+
+static void blank_check_stop(void *self)
+{
+    repository_job_stop(&((struct blank_check *)self)->job);
+}
+
+static bool blank_check_is_idle(const void *self)
+{
+    return !((const struct blank_check *)self)->job.is_running;
+}
+
+static void blank_check_free(void *self)
+{
+    repository_job_close(&((struct blank_check *)self)->job);
+}
+
+const struct component_ops blank_check_component = {
+    .turn_end = blank_check_turn_end,
+    .stop = blank_check_stop,
+    .is_idle = blank_check_is_idle,
+    .free = blank_check_free,
+};

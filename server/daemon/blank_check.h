@@ -1,0 +1,28 @@
+/* blank_check.h: asks the first repository for the cluster's history, on behalf of a blank member
+ * (server/cluster/blank.h). It retries until it has an answer.
+ *
+ * Owner:    the daemon (embedded), which registers it as a component.
+ * Thread:   the event loop; the repository is read in a job. */
+#ifndef SERVER_DAEMON_BLANK_CHECK_H
+#define SERVER_DAEMON_BLANK_CHECK_H
+
+#include "base/component.h"
+#include "server/backup/archiver/repository_job.h"
+#include "server/node/node.h"
+
+struct blank_check {
+    struct node *node;
+    struct repository_job job;
+    uint64_t cluster_id;
+    uint64_t warn_ms; /* when to report again that it is still waiting */
+    /* Owned by the job while it runs. */
+    struct peer_history current;
+    bool has_marker;
+};
+
+void blank_check_open(struct blank_check *c, struct node *node,
+                      const struct repository_job_options *options);
+
+extern const struct component_ops blank_check_component;
+
+#endif

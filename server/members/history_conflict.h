@@ -1,0 +1,49 @@
+/* history_conflict.h: what a member does about a peer that has its cluster ID, but other data.
+ *
+ * Cluster and member IDs are derived from the flags, so members that are started with blank disks
+ * and their original flags form a second cluster under the same IDs. Two things tell them apart:
+ * the random history ID, and the incarnation that each cluster has recorded for a member (I7a).
+ *
+ * Such peers always refuse each other. In addition, a member yields (stops, and sets its data
+ * aside) if all of the following hold:
+ *  1. The peer's cluster has recorded another disk for this member. A member whose disk has been in
+ *     place all along therefore never yields, whatever the clocks say.
+ *  2. Our history was bootstrapped empty, and not with a --start-over that named the peer's.
+ *  3. Both have a leader, so there is a split brain. A forgotten machine of an abandoned cluster
+ *     cannot stop its successor.
+ *  4. The peer's cluster was bootstrapped before ours. Nothing else distinguishes a disk that
+ *     returns from the blank one that stood in for it, once both clusters have grown.
+ *
+ * Pure. */
+#ifndef SERVER_MEMBERS_HISTORY_CONFLICT_H
+#define SERVER_MEMBERS_HISTORY_CONFLICT_H
+
+#include "rpc/peer/peer.h"
+#include "server/members/bootstrap.h"
+
+struct history_conflict_self {
+    struct bootstrap_origin origin;
+    struct slice incarnation;
+    bool is_formed;
+    bool began_empty; /* it was not restored, promoted or forced */
+    bool has_leader;
+};
+
+enum history_conflict {
+    HISTORY_CONFLICT_NONE,
+    HISTORY_CONFLICT_REFUSE,
+    HISTORY_CONFLICT_BLANK, /* this blank disk must not bootstrap a cluster */
+    HISTORY_CONFLICT_YIELD,
+};
+
+/* A node without a history has no data that could mix with another's. */
+static inline bool histories_differ(uint64_t a, uint64_t b)
+{
+    return a != 0 && b != 0 && a != b;
+}
+
+/* `peer` must be authenticated, and addressed to this member. */
+enum history_conflict history_conflict_of(const struct history_conflict_self *self,
+                                          const struct peer_hello *peer);
+
+#endif

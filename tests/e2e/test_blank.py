@@ -1,0 +1,83 @@
+"""Members that come back with a blank data directory and their original flags."""
+
+import glob
+import os
+import re
+import shutil
+
+from harness.backup import Backup, restore_member, wait_archived
+from harness.cluster import Cluster, free_ports, holdfastctl, wait_until
+from harness.standby import has_value, standbys_of
+
+EXIT_BLANK_DISK = 9
+
+
+def wipe(node):
+    node.kill()
+    shutil.rmtree(node.data_dir)
+
+
+def test_a_refused_bootstrap_can_be_followed_by_a_restore(tmp_path):
+    backup = Backup(tmp_path)
+    with Cluster(1, flags=["--backup-repository", backup.url]) as cluster:
+        node, = cluster.start().nodes
+        assert "lacks the marker" in node.log
+        holdfastctl(node.endpoint, "put", "key", "real")
+        wait_archived(cluster)
+        wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
+        wipe(node)
+        assert node.start().wait_exit() == EXIT_BLANK_DISK
+        restore_member(node, backup.url)
+        assert "not empty" in restore_member(node, backup.url, check=False)  # now it has data
+
+
+def test_a_standby_keeps_its_data_when_the_cluster_starts_over(repository):
+    with (Cluster(1, flags=["--backup-repository", repository]) as cluster,
+          standbys_of(cluster.peer_urls, repository) as group):
+        node, = cluster.start().nodes
+        holdfastctl(node.endpoint, "put", "key", "real")
+        standby, = group.start().nodes
+        wait_until(lambda: has_value(standby, "key", "real"))
+        wipe(node)
+        assert node.start().wait_exit() == EXIT_BLANK_DISK
+        node.flags.append(re.search(r"--start-over=[0-9a-f]+", node.log).group())
+        node.start().wait_ready()
+        holdfastctl(node.endpoint, "put", "key", "new")
+        wait_until(lambda: b"different histories" in holdfastctl(standby.endpoint, "standby", "status",
+                                                                 check=False).stdout)
+        assert has_value(standby, "key", "real")
+
+
+def test_a_bootstrap_waits_for_the_repository_and_can_be_stopped(tmp_path):
+    repository = tmp_path / "unmounted"
+    with Cluster(1, flags=["--backup-repository", f"file://{repository}"]) as cluster:
+        node, = cluster.nodes
+        node.start().wait_for("waiting for the backup repository").stop()
+        node.start().wait_for("waiting for the backup repository")
+        repository.mkdir()
+        node.wait_ready()
+
+
+def test_a_second_history_is_reported_and_then_set_aside():
+    with Cluster(3) as cluster:
+        first, *others = cluster.nodes
+        first.flags = ["--initial-cluster", f"{first.name}={first.peer_url}"]
+        first.start().wait_ready()
+        for node in others:
+            node.flags = ["--join", first.peer_url]
+            node.start().wait_ready()
+        wait_until(lambda: holdfastctl(cluster.endpoints, "survive", check=False).returncode == 0)
+        holdfastctl(cluster.endpoints, "endpoint", "health")
+
+        wipe(first)
+        first.flags += ["--listen-peer-urls", f"http://127.0.0.1:{free_ports(1)[0]}"]  # a partition
+        first.start().wait_ready()
+        holdfastctl(others[0].endpoint, "put", "key", "real")
+        for command in ("health", "status"):
+            out = holdfastctl(others[0].endpoint, "endpoint", command, "--cluster", check=False)
+            assert out.returncode != 0 and b"split brain" in out.stderr and b"is healthy" not in out.stdout
+
+        first.stop()
+        first.flags = first.flags[:2]
+        assert first.start().wait_exit() == EXIT_BLANK_DISK
+        assert not os.path.exists(first.data_dir) and glob.glob(f"{first.data_dir}.yielded-*/identity")

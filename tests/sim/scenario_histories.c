@@ -1,0 +1,385 @@
+/* Members that come back with a blank disk and their original flags, and the second history that
+ * they may begin (I7a). */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "server/cluster/admit.h"
+#include "server/cluster/change.h"
+#include "server/cluster/forming.h"
+#include "tests/sim/fake_repository.h"
+#include "tests/sim/scenario.h"
+
+enum { LONG_MS = 10000, FIRST = 0, ID_BASE = 100 };
+
+static uint64_t history_of(struct scenario_run *s, uint32_t node)
+{
+    const struct node *n = sim_host_node(scenario_host(s, node));
+    return n ? node_history(n).id : 0;
+}
+
+static void wipe(struct scenario_run *s, uint32_t node)
+{
+    struct sim_host *h = scenario_host(s, node);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(h);
+    sim_host_wipe(h);
+    h->has_other_history = true;
+    h->expected_exit_code = EXIT_CODE_BLANK_DISK;
+}
+
+static void start(struct scenario_run *s, uint32_t node)
+{
+    scenario_start_node(s, node);
+    scenario_advance(s, 2);
+}
+
+static void expect_exit(struct scenario_run *s, uint32_t node, const char *text)
+{
+    const struct sim_host *h = scenario_host(s, node);
+    scenario_wait_exit(s, node, EXIT_CODE_BLANK_DISK);
+    scenario_expect(s, strstr(h->exit_text.message, text), "%s did not say \"%s\", but: %s",
+                    h->name, text, h->exit_text.message);
+}
+
+static void expect_offer(struct scenario_run *s, uint32_t node, uint64_t history)
+{
+    char flag[32];
+    snprintf(flag, sizeof flag, "--start-over=%016" PRIx64, history);
+    expect_exit(s, node, flag);
+}
+
+static void expect_running(struct scenario_run *s, uint32_t node)
+{
+    const struct sim_host *h = scenario_host(s, node);
+    scenario_advance(s, LONG_MS);
+    scenario_expect(s, sim_host_is_up(h), "%s has stopped: %s", h->name, h->exit_text.message);
+}
+
+/* ---- with a repository ---- */
+
+static uint64_t start_and_archive(struct scenario_run *s)
+{
+    fake_repository_heal(s->sim->fake_repository);
+    scenario_start(s);
+    scenario_put(s, scenario_leader(s), "key", "real");
+    for (int ms = 0; !scenario_has_failed(s) && !fake_repository_is_caught_up(s->sim); ms += 100) {
+        scenario_expect(s, ms < 3 * LONG_MS, "the archive did not catch up");
+        scenario_advance(s, 100);
+    }
+    return history_of(s, FIRST);
+}
+
+static void start_all(struct scenario_run *s, uint64_t start_over)
+{
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        scenario_host(s, i)->flags.start_over = start_over;
+        start(s, i);
+    }
+}
+
+static void test_all_wiped(struct scenario_run *s)
+{
+    uint32_t count = s->sim->options.node_count;
+    uint64_t history = start_and_archive(s);
+    for (uint32_t i = 0; i < count; i++)
+        wipe(s, i);
+    const uint64_t useless_flags[] = { 0, history ^ 2 };
+    for (size_t k = 0; k < 2; k++) {
+        start_all(s, useless_flags[k]);
+        for (uint32_t i = 0; i < count; i++)
+            expect_offer(s, i, history);
+    }
+    start_all(s, history);
+    scenario_put(s, scenario_leader(s), "key", "new");
+    uint64_t next = history_of(s, scenario_leader(s));
+    scenario_expect(s, next != 0 && next != history, "the new cluster has no history of its own");
+}
+
+/* The others must not form without the member that cannot look, or it would later take the history
+ * that they record for an earlier one. */
+static void test_repository_unreachable(struct scenario_run *s)
+{
+    uint32_t cut = scenario_other(s, SCENARIO_NO_NODE, SCENARIO_NO_NODE);
+    struct sim_host *h = scenario_host(s, cut);
+    h->is_cut_off = true;
+    start_all(s, 0);
+    expect_running(s, cut);
+    scenario_expect(s, scenario_term(s) == 0,
+                    "the cluster formed without a look at the repository");
+    sim_host_terminate(h);
+    scenario_wait_exit(s, cut, EXIT_CODE_OK);
+    h->is_cut_off = false;
+    scenario_heal(s);
+}
+
+/* A member that has announced its disk may find that disk's own history in the repository. */
+static void test_killed_during_bootstrap(struct scenario_run *s)
+{
+    uint32_t late = scenario_other(s, SCENARIO_NO_NODE, SCENARIO_NO_NODE);
+    struct sim_host *h = scenario_host(s, late);
+    fake_repository_heal(s->sim->fake_repository);
+    start_all(s, 0);
+    for (int i = 0; i < 100 * LONG_MS && !scenario_has_failed(s); i++) {
+        if (sim_host_node(h) && node_bootstrap(sim_host_node(h))->durable.count > 0)
+            break;
+        scenario_advance_us(s, 10);
+    }
+    scenario_advance_us(s, prng_below(&s->rng, 3000));
+    sim_host_kill(h);
+    scenario_advance(s, LONG_MS);
+    h->is_cut_off = prng_below(&s->rng, 2);
+    start(s, late);
+    scenario_wait_serving(s, late);
+    h->is_cut_off = false;
+    scenario_heal(s);
+}
+
+static void test_one_wiped(struct scenario_run *s)
+{
+    start_and_archive(s);
+    uint32_t lost = scenario_other(s, SCENARIO_NO_NODE, SCENARIO_NO_NODE);
+    wipe(s, lost);
+    scenario_host(s, lost)->is_cut_off = prng_below(&s->rng, 2);
+    start(s, lost);
+    expect_exit(s, lost, "the cluster formed with another disk");
+}
+
+/* ---- a cluster that has grown from one member ---- */
+
+struct pending_change {
+    struct member_change_request request; /* must be the first field */
+    enum etcd_error error;
+    bool is_done;
+};
+
+static void on_changed(struct member_change_request *request, enum etcd_error error)
+{
+    struct pending_change *c = (struct pending_change *)request;
+    c->error = error;
+    c->is_done = true;
+}
+
+/* Retries until the leader accepts the change. */
+static void change(struct scenario_run *s, uint32_t leader, struct member_change what)
+{
+    struct sim_host *h = scenario_host(s, leader);
+    struct pending_change c = { .error = ETCD_E_UNHEALTHY, .is_done = true };
+    for (int ms = 0; !scenario_has_failed(s) && !(c.is_done && c.error == ETCD_OK); ms += 100) {
+        scenario_expect(s, ms < 3 * LONG_MS, "a membership change did not complete");
+        if (c.is_done) {
+            c = (struct pending_change){
+                .request = { .changes = &what, .change_count = 1, .done = on_changed }
+            };
+            struct sim_proc *before = sim_proc_enter(h->proc);
+            node_change_members(sim_host_node(h), &c.request);
+            sim_proc_enter(before);
+            sim_proc_wake(h->proc, s->sim->now_us);
+        }
+        scenario_advance(s, 100);
+    }
+}
+
+static struct member_change addition_of(struct scenario_run *s, uint32_t node)
+{
+    return (struct member_change){ .type = MEMBER_ADD_LEARNER,
+                                   .id = ID_BASE + node,
+                                   .peer = { 1, { scenario_host(s, node)->peer_urls[0] } } };
+}
+
+/* Adds a host, as a voter, to the cluster that the first node leads. */
+static void grow(struct scenario_run *s, uint32_t node)
+{
+    struct sim_host *leader = scenario_host(s, FIRST);
+    struct sim_host *h = scenario_host(s, node);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_assign_member(h, node_status(sim_host_node(leader)).cluster_id, ID_BASE + node);
+    h->has_other_history = leader->has_other_history;
+    change(s, FIRST, addition_of(s, node));
+    start(s, node);
+    scenario_wait_serving(s, node);
+    change(s, FIRST, (struct member_change){ .type = MEMBER_PROMOTE, .id = ID_BASE + node });
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+}
+
+/* Returns the history of a cluster of the first three nodes. */
+static uint64_t start_and_grow(struct scenario_run *s)
+{
+    start(s, FIRST);
+    scenario_wait_serving(s, FIRST);
+    scenario_put(s, FIRST, "key", "real");
+    grow(s, 1);
+    grow(s, 2);
+    return history_of(s, FIRST);
+}
+
+static void begin_second_history(struct scenario_run *s)
+{
+    wipe(s, FIRST);
+    for (uint32_t i = 1; i < 3; i++) {
+        scenario_block(s, FIRST, i);
+        scenario_block(s, i, FIRST);
+    }
+    start(s, FIRST);
+    scenario_wait_serving(s, FIRST);
+    scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
+}
+
+static void expect_real_cluster(struct scenario_run *s)
+{
+    scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
+    for (uint32_t i = 1; i < 3; i++)
+        scenario_expect(s, strcmp(scenario_get(s, i, "key").value, "real") == 0,
+                        "the original cluster has lost its data");
+}
+
+static void test_first_wiped(struct scenario_run *s)
+{
+    uint64_t history = start_and_grow(s);
+    wipe(s, FIRST);
+    scenario_advance(s, prng_below(&s->rng, LONG_MS));
+    start(s, FIRST);
+    expect_exit(s, FIRST, "the cluster formed with another disk");
+    expect_offer(s, FIRST, history);
+    expect_real_cluster(s);
+}
+
+/* A supervisor restarts the blank member with its original flags after `member replace`. */
+static void test_replaced_wiped(struct scenario_run *s)
+{
+    uint64_t history = start_and_grow(s);
+    wipe(s, FIRST);
+    change(
+        s, scenario_leader(s),
+        (struct member_change){ .type = MEMBER_REMOVE, .id = scenario_host(s, FIRST)->member_id });
+    change(s, scenario_leader(s), addition_of(s, FIRST));
+    start(s, FIRST);
+    expect_offer(s, FIRST, history);
+}
+
+static void test_yield(struct scenario_run *s)
+{
+    uint64_t history = start_and_grow(s);
+    scenario_host(s, FIRST)->flags.start_over = prng_below(&s->rng, 2) ? history ^ 2 : 0;
+    begin_second_history(s);
+    if (prng_below(&s->rng, 2))
+        grow(s, 3);
+    scenario_unblock_all(s);
+    expect_exit(s, FIRST, "yields");
+    scenario_isolate(s, FIRST);
+    start(s, FIRST);
+    expect_exit(s, FIRST, "has yielded");
+    expect_real_cluster(s);
+}
+
+static void test_start_over(struct scenario_run *s)
+{
+    uint64_t history = start_and_grow(s);
+    wipe(s, FIRST);
+    scenario_host(s, FIRST)->flags.start_over = history;
+    start(s, FIRST);
+    scenario_wait_serving(s, FIRST);
+    expect_running(s, FIRST);
+    sim_host_kill(scenario_host(s, FIRST));
+    scenario_host(s, FIRST)->flags.start_over = 0;
+    start(s, FIRST);
+    expect_running(s, FIRST);
+    scenario_expect(s, history_of(s, FIRST) != history, "the histories have mixed");
+    expect_real_cluster(s);
+}
+
+static void test_stale_member(struct scenario_run *s)
+{
+    start_and_grow(s);
+    sim_host_kill(scenario_host(s, 2));
+    begin_second_history(s);
+    scenario_unblock_all(s);
+    expect_running(s, FIRST);
+    start(s, 2);
+    expect_exit(s, FIRST, "yields");
+}
+
+/* The first member boots without its volume, grows another cluster, and gets the volume back. Now
+ * each cluster has a leader and lists that member, and both were bootstrapped empty. */
+static void test_disk_returns(struct scenario_run *s)
+{
+    struct sim_host *h = scenario_host(s, FIRST);
+    char kept[SIM_PATH_BYTES + 16];
+    uint64_t history = start_and_grow(s);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(h);
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+    struct fake_disk *disk = h->disk;
+    h->disk = fake_disk_new();
+    snprintf(kept, sizeof kept, "%s/kept-store", s->sim->options.scratch);
+    scenario_expect(s, rename(h->store_path, kept) == 0, "cannot keep the store");
+    begin_second_history(s);
+    grow(s, 3);
+    grow(s, 4);
+    wipe(s, FIRST);
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+    fake_disk_free(h->disk);
+    h->disk = disk;
+    h->has_other_history = false;
+    scenario_expect(s, rename(kept, h->store_path) == 0, "cannot put the store back");
+    scenario_unblock_all(s);
+    start(s, FIRST);
+    expect_running(s, FIRST);
+    scenario_expect(s, history_of(s, FIRST) == history, "the histories have mixed");
+    scenario_wait_caught_up(s, FIRST);
+    expect_real_cluster(s);
+}
+
+static void test_foreign_request(struct scenario_run *s)
+{
+    uint64_t history = start_and_grow(s);
+    sim_host_kill(scenario_host(s, 1));
+    start(s, 1);
+    if (scenario_has_failed(s))
+        return;
+    scenario_expect(s, history_of(s, 1) == history, "a restarted member does not know its history");
+    struct sim_host *h = scenario_host(s, 1);
+    const struct peer_join_query query = { .name = "n4",
+                                           .zone = "",
+                                           .peer_url_count = 1,
+                                           .peer_urls = { scenario_host(s, 3)->peer_urls[0] },
+                                           .kind = PEER_JOIN_PROMOTE,
+                                           .history = { history ^ 2, 1 } };
+    struct peer_join_response response = { .member_id = 0 };
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    node_on_join(sim_host_node(h), &query, &response);
+    sim_proc_enter(before);
+    scenario_expect(s, strstr(response.refusal, "different histories"),
+                    "a request from another history was not refused");
+}
+
+const struct scenario scenarios_of_blank_disks[] = {
+    { "all-wiped", "blank members do not replace an archived history without --start-over",
+      test_all_wiped, 3 },
+    { "only-member-wiped", "neither does a single member", test_all_wiped, 1 },
+    { "bootstrap-waits", "a bootstrap waits for an unreachable repository",
+      test_repository_unreachable, 3 },
+    { "bootstrap-interrupted", "a member that restarts during the bootstrap still joins",
+      test_killed_during_bootstrap, 3 },
+    { "one-wiped", "living peers, not the repository, tell a blank member what to do",
+      test_one_wiped, 3 },
+    { 0 },
+};
+
+const struct scenario scenarios_of_histories[] = {
+    { "first-member-wiped", "a lone blank member hears from the members that joined it",
+      test_first_wiped, 3 },
+    { "replaced-member-wiped", "so it does if they expect its replacement at that address",
+      test_replaced_wiped, 3 },
+    { "second-history-yields", "an empty cluster yields when a partition heals", test_yield, 4 },
+    { "start-over-stays", "a cluster that started over does not yield", test_start_over, 3 },
+    { "yield-needs-a-quorum", "a leaderless member of an old cluster does not stop a new one",
+      test_stale_member, 3 },
+    { "disk-returns", "the original cluster does not yield to one that has grown",
+      test_disk_returns, 5 },
+    { "foreign-request", "a member that has just restarted refuses a standby of another history",
+      test_foreign_request, 4 },
+    { 0 },
+};

@@ -1,0 +1,90 @@
+#include "server/members/history_conflict.h"
+
+#include <criterion/criterion.h>
+
+enum { OLD = 11, NEW = 22 };
+
+static const uint8_t own_disk[MEMBERSHIP_INCARNATION_BYTES] = { 0xb };
+static const uint8_t lost_disk[MEMBERSHIP_INCARNATION_BYTES] = { 0xa };
+
+static struct history_conflict_self self;
+static struct peer_hello peer;
+
+/* A member that has bootstrapped on a blank disk, and a member of its original cluster. */
+static void setup(void)
+{
+    self = (struct history_conflict_self){ .origin = { .history = NEW, .began_ms = 2000 },
+                                           .incarnation = slice_of(own_disk, sizeof own_disk),
+                                           .is_formed = true,
+                                           .began_empty = true,
+                                           .has_leader = true };
+    peer = (struct peer_hello){ .history = { OLD, 1 },
+                                .began_ms = 1000,
+                                .has_leader = true,
+                                .to_incarnation = slice_of(lost_disk, sizeof lost_disk) };
+}
+
+TestSuite(history_conflict, .init = setup);
+
+#define EXPECT(verdict) cr_assert_eq(history_conflict_of(&self, &peer), HISTORY_CONFLICT_##verdict)
+
+Test(history_conflict, the_younger_empty_cluster_yields)
+{
+    EXPECT(YIELD);
+    peer.began_ms = self.origin.began_ms;
+    EXPECT(REFUSE);
+}
+
+Test(history_conflict, a_member_that_kept_its_disk_never_yields)
+{
+    peer.to_incarnation = (struct slice){ 0 };
+    EXPECT(REFUSE);
+    peer.to_incarnation = self.incarnation;
+    EXPECT(REFUSE);
+}
+
+Test(history_conflict, restored_data_never_yields)
+{
+    self.began_empty = false;
+    EXPECT(REFUSE);
+    self.is_formed = false;
+    EXPECT(REFUSE);
+}
+
+Test(history_conflict, start_over_counts_only_for_the_history_that_it_names)
+{
+    self.origin.gives_up = OLD;
+    EXPECT(REFUSE);
+    self.origin.gives_up = OLD + 1;
+    EXPECT(YIELD);
+}
+
+Test(history_conflict, nothing_yields_without_a_split_brain)
+{
+    peer.has_leader = false;
+    EXPECT(REFUSE);
+    peer.has_leader = true;
+    self.has_leader = false;
+    EXPECT(REFUSE);
+}
+
+Test(history_conflict, a_blank_disk_stops_for_any_former_peer)
+{
+    self.is_formed = self.has_leader = peer.has_leader = false;
+    self.origin.history = peer.history.id = 0;
+    EXPECT(BLANK);
+    peer.history.id = self.origin.gives_up = OLD;
+    EXPECT(REFUSE);
+}
+
+Test(history_conflict, members_of_one_history_or_of_none_are_accepted)
+{
+    peer.to_incarnation = self.incarnation;
+    peer.history.id = NEW;
+    EXPECT(NONE);
+    peer.history.id = 0;
+    EXPECT(NONE);
+    peer.history.id = OLD;
+    self.origin.history = 0;
+    EXPECT(NONE);
+}
