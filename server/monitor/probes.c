@@ -9,7 +9,7 @@
 #include "server/backup/archiver/archives.h"
 #include "server/node/suspend.h"
 
-enum { REPORT_BYTES_MAX = 2048 };
+enum { REPORT_BYTES_MAX = 4096 };
 
 static const char text_type[] = "text/plain; charset=utf-8";
 static const char no_sniffing[] = "X-Content-Type-Options: nosniff\r\n";
@@ -124,6 +124,9 @@ static void respond_health(struct probe *p, const char *reason, const char *deta
 
 static void write_warnings(const struct api *api, struct buffer *out)
 {
+    const struct fence *fence = &node_succession(api->options.node)->fence;
+    if (fence->index != 0)
+        buffer_add_format(out, "[!]fenced: %s\n", fence->reason);
     for (const char *const *warning = api->options.warnings; warning && *warning; warning++)
         buffer_add_format(out, "[!]%s\n", *warning);
 }

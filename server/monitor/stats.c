@@ -88,6 +88,7 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     to->backup->base_age_ms = status.base_age_ms;
     to->backup->verification_age_ms = status.verification_age_ms;
     to->backup->error = (char *)(uintptr_t)status.last_error;
+    to->backup->fence_error = (char *)(uintptr_t)status.fence_error;
     return true;
 }
 

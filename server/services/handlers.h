@@ -40,6 +40,8 @@ void service_operations_member_replace(struct api_call *call, const ProtobufCMes
 void service_operations_replay(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_log_position(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_maintenance(struct api_call *call, const ProtobufCMessage *request);
+void service_operations_fence_status(struct api_call *call, const ProtobufCMessage *request);
+void service_operations_unfence(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_standby(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_finish_upgrade(struct api_call *call, const ProtobufCMessage *request);
 void service_operations_member_stats(struct api_call *call, const ProtobufCMessage *request);

@@ -11,7 +11,7 @@
 static char storage_version[] = SERVICE_STORAGE_VERSION;
 static char storage_version_prev[] = SERVICE_STORAGE_VERSION_PREV;
 
-enum { STATUS_ERRORS_MAX = 1 + MACHINE_ALARMS_MAX, ALARM_TEXT_BYTES = 64 };
+enum { STATUS_ERRORS_MAX = 2 + MACHINE_ALARMS_MAX, ALARM_TEXT_BYTES = 64 };
 
 /* Formats an alarm as etcd does (prototext). */
 static void alarm_text(const struct machine_alarm *alarm, char text[ALARM_TEXT_BYTES])
@@ -46,6 +46,9 @@ void service_maintenance_status(struct api_call *call, const ProtobufCMessage *r
         alarm_text(&alarms->items[i], alarm_texts[i]);
         errors[error_count++] = alarm_texts[i];
     }
+    const struct fence *fence = &node_succession(api->options.node)->fence;
+    if (fence->index != 0) /* packing does not modify the reason */
+        errors[error_count++] = (char *)(uintptr_t)fence->reason;
     Etcdserverpb__DowngradeInfo no_downgrade = ETCDSERVERPB__DOWNGRADE_INFO__INIT;
     Etcdserverpb__StatusResponse response = ETCDSERVERPB__STATUS_RESPONSE__INIT;
     response.header = &header;

@@ -143,6 +143,9 @@ static const struct api_method methods[] = {
     { "/holdfastpb.Operations/ClusterState", "/v3/holdfast/cluster/state",
       HOLDFAST(cluster_state_), API_ADMIN, API_ROUTINE | API_IGNORES_FENCE,
       .handle = service_operations_cluster_state },
+    { "/holdfastpb.Operations/FenceStatus", "/v3/holdfast/cluster/fence",
+      HOLDFAST(fence_status_), API_USER, API_ROUTINE | API_IGNORES_FENCE,
+      .handle = service_operations_fence_status },
     { "/holdfastpb.Operations/FinishUpgrade", "/v3/holdfast/cluster/upgrade",
       HOLDFAST(finish_upgrade_), API_ADMIN, API_IGNORES_FENCE,
       .handle = service_operations_finish_upgrade },
@@ -162,6 +165,8 @@ static const struct api_method methods[] = {
       HOLDFAST(replay_), API_ADMIN, 0, .handle = service_operations_replay },
     { "/holdfastpb.Operations/Standby", "/v3/holdfast/standby",
       HOLDFAST(standby_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_standby },
+    { "/holdfastpb.Operations/Unfence", "/v3/holdfast/cluster/unfence",
+      HOLDFAST(unfence_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_unfence },
 
     { "/v3electionpb.Election/Campaign", "/v3/election/campaign",
       ELECTION(campaign_), API_WRITES_KEYS, API_HANDLER_AUTH,

@@ -54,6 +54,8 @@ extern const struct client_method client_kv_range_stream;
     X(maintenance_downgrade, "etcdserverpb.Maintenance/Downgrade", etcdserverpb__downgrade_,       \
       false)                                                                                       \
     X(log_position, "holdfastpb.Operations/LogPosition", holdfastpb__log_position_, true)          \
+    X(fence_status, "holdfastpb.Operations/FenceStatus", holdfastpb__fence_status_, true)          \
+    X(unfence, "holdfastpb.Operations/Unfence", holdfastpb__unfence_, true)                        \
     X(auth_enable, "etcdserverpb.Auth/AuthEnable", etcdserverpb__auth_enable_, false)              \
     X(auth_disable, "etcdserverpb.Auth/AuthDisable", etcdserverpb__auth_disable_, false)           \
     X(auth_status, "etcdserverpb.Auth/AuthStatus", etcdserverpb__auth_status_, true)               \

@@ -57,6 +57,7 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_standby_status_command,
     &ctl_standby_switch_command,
     &ctl_standby_promote_command,
+    &ctl_unfence_command,
     &ctl_upgrade_command,
     &ctl_recover_plan_command,
     &ctl_certs_command,

@@ -174,19 +174,6 @@ static enum ctl_exit standby_status_run(struct ctl *ctl)
 
 /* ---- failover ---- */
 
-static bool revision_get(const struct ctl *ctl, int64_t *ret_revision, struct ctl_error *ret_error)
-{
-    struct client *client = NULL;
-    struct client_error why;
-    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
-        return false;
-    bool ok = ctl_revision_get(client, ret_revision, &why);
-    client_close(client);
-    if (!ok)
-        ctl_error_of_call(&why, ret_error);
-    return ok;
-}
-
 /* The initial state of the new cluster. */
 struct outcome {
     int64_t revision;
@@ -228,7 +215,7 @@ static bool wait_for_cluster(const struct ctl *ctl, struct outcome *ret_outcome,
     uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     bool is_explained = false;
     while (!is_promotion_complete(ctl, &ret_outcome->has_auth, ret_error) ||
-           !revision_get(ctl, &ret_outcome->revision, ret_error)) {
+           !ctl_revision_read(ctl, &ret_outcome->revision, ret_error)) {
         wait_explain(end_ms, waiting_message, "The old cluster must stay stopped.", &is_explained);
         if (clock_now_ms() > end_ms)
             return false;

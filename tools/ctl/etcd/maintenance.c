@@ -3,6 +3,7 @@
 
 #include "base/duration.h"
 #include "tools/ctl/cli/call.h"
+#include "tools/ctl/cluster/fence.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/offline.h"
 
@@ -21,6 +22,7 @@ static const char *alarm_name(Etcdserverpb__AlarmType alarm)
 static void alarm_simple(const struct ctl *ctl, const void *result)
 {
     const Etcdserverpb__AlarmResponse *r = result;
+    bool is_fenced = false;
     for (size_t i = 0; i < r->n_alarms; i++) {
         const Etcdserverpb__AlarmMember *a = r->alarms[i];
         const char *separator = "";
@@ -31,7 +33,10 @@ static void alarm_simple(const struct ctl *ctl, const void *result)
         if (a->alarm != ETCDSERVERPB__ALARM_TYPE__NONE)
             fprintf(ctl->out, "%salarm:%s", separator, alarm_name(a->alarm));
         fputc('\n', ctl->out);
+        is_fenced |= a->alarm == ETCDSERVERPB__ALARM_TYPE__MOVED;
     }
+    if (is_fenced && fflush(ctl->out) == 0)
+        ctl_fence_explain(ctl);
 }
 
 static void alarm_fields(const struct ctl *ctl, const void *result)

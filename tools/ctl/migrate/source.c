@@ -55,6 +55,19 @@ bool ctl_revision_get(struct client *client, int64_t *ret_revision, struct clien
     return true;
 }
 
+bool ctl_revision_read(const struct ctl *ctl, int64_t *ret_revision, struct ctl_error *ret_error)
+{
+    struct client *client = NULL;
+    struct client_error why;
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &client, ret_error))
+        return false;
+    bool ok = ctl_revision_get(client, ret_revision, &why);
+    client_close(client);
+    if (!ok)
+        ctl_error_of_call(&why, ret_error);
+    return ok;
+}
+
 void ctl_writes_stop_announce(const struct ctl *ctl)
 {
     struct slice from = ctl_flag_slice(&ctl->args, &ctl_from_flag);

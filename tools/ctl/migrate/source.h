@@ -16,6 +16,10 @@ bool ctl_source_of(const struct ctl *ctl, struct ctl *ret_source, struct ctl_err
 bool ctl_revision_get(struct client *client, int64_t *ret_revision, struct client_error *ret_error)
     MUST_USE;
 
+/* The same, for the cluster at --endpoints. */
+bool ctl_revision_read(const struct ctl *ctl, int64_t *ret_revision, struct ctl_error *ret_error)
+    MUST_USE;
+
 /* Prints how to re-enable writes on the --from cluster if the command fails or is interrupted. Call
  * it before stopping them. */
 void ctl_writes_stop_announce(const struct ctl *ctl);

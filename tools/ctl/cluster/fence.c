@@ -1,0 +1,135 @@
+/* unfence: makes a fenced cluster serve clients again. */
+#include "tools/ctl/cluster/fence.h"
+
+#include <inttypes.h>
+
+#include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
+#include "tools/ctl/migrate/source.h"
+
+static const struct flag supersede_flag =
+    FLAG("supersede-timeline", FLAG_INT, "0",
+         "supersede this timeline, and give up the writes that only it has");
+static const struct flag timeout_flag =
+    FLAG("timeout", FLAG_DURATION, "1m", "how long to wait for the cluster to serve clients",
+         .max = CTL_TIMEOUT_MS_MAX);
+
+enum { POLL_MS = 50 };
+
+Holdfastpb__FenceStatusResponse *ctl_fence_get(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    Holdfastpb__FenceStatusRequest request = HOLDFASTPB__FENCE_STATUS_REQUEST__INIT;
+    ProtobufCMessage *response = NULL;
+    return ctl_call(ctl, &client_fence_status, &request.base, &response, ret_error)
+               ? (Holdfastpb__FenceStatusResponse *)response
+               : NULL;
+}
+
+void ctl_fence_explain(const struct ctl *ctl)
+{
+    struct ctl_error ignored;
+    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &ignored);
+    if (fence && fence->is_fenced)
+        fprintf(ctl->errors, "The cluster is fenced: %s\n", fence->reason);
+    holdfastpb__fence_status_response__free_unpacked(fence, NULL);
+}
+
+/* Only the leader knows why it has not stored a record. */
+static void pending_explain(const struct ctl *ctl, uint64_t leader, struct ctl_error *ret_error)
+{
+    Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
+    ProtobufCMessage *message = NULL;
+    const char *why = "the leader is waiting for the backup repository, or for the lease of the "
+                      "superseded cluster to expire";
+    request.id = leader;
+    request.after_ms = UINT64_MAX;
+    if (ctl_call(ctl, &ctl_member_stats, &request.base, &message, ret_error)) {
+        const Holdfastpb__MemberStatsResponse *r = (const Holdfastpb__MemberStatsResponse *)message;
+        if (!r->is_unreachable && !r->backup)
+            why = "the leader has no --backup-repository, so it cannot rule out that a standby was "
+                  "promoted: restart the members with that flag";
+        else if (r->backup && r->backup->fence_error[0] != '\0')
+            why = r->backup->fence_error;
+    }
+    ctl_fail(ret_error, CTL_EXIT_ERROR,
+             "the cluster is still fenced. The request stays pending, and will be decided when the "
+             "leader can store a timeline record: %s",
+             why);
+    protobuf_c_message_free_unpacked(message, NULL);
+}
+
+/* An unfenced leader may still be suspended. */
+static bool is_serving(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    int64_t revision;
+    struct ctl_error why;
+    return ctl_revision_read(ctl, &revision, &why) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the cluster is not fenced, but does not serve clients: %s", why.cause.message);
+}
+
+static enum ctl_unfence_result result_poll(const struct ctl *ctl, bool is_last,
+                                           struct ctl_error *ret_error)
+{
+    struct ctl_error why;
+    enum ctl_unfence_result result = CTL_UNFENCE_UNKNOWN;
+    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &why);
+    if (!fence) {
+        ctl_fail(ret_error, CTL_EXIT_ERROR,
+                 "the request was accepted, but its result is unknown: %s", why.cause.message);
+    } else if (!fence->is_fenced) {
+        result = is_serving(ctl, ret_error) ? CTL_UNFENCE_SERVING : result;
+    } else if (!fence->is_lift_requested) {
+        ctl_fail(ret_error, CTL_EXIT_ERROR, "the cluster stays fenced: %s", fence->reason);
+        result = CTL_UNFENCE_REFUSED;
+    } else if (is_last) {
+        pending_explain(ctl, fence->leader, ret_error);
+    }
+    holdfastpb__fence_status_response__free_unpacked(fence, NULL);
+    return result;
+}
+
+/* The polls are linearizable, so each of them sees the request or what became of it. */
+enum ctl_unfence_result ctl_unfence(const struct ctl *ctl, uint32_t supersedes, uint64_t timeout_ms,
+                                    struct ctl_error *ret_error)
+{
+    Holdfastpb__UnfenceRequest request = HOLDFASTPB__UNFENCE_REQUEST__INIT;
+    request.supersede_timeline = supersedes;
+    if (!ctl_call(ctl, &client_unfence, &request.base, NULL, ret_error))
+        return CTL_UNFENCE_UNKNOWN;
+    for (uint64_t end_ms = clock_now_ms() + timeout_ms;; clock_sleep_ms(POLL_MS)) {
+        bool is_last = clock_now_ms() >= end_ms;
+        enum ctl_unfence_result result = result_poll(ctl, is_last, ret_error);
+        if (result != CTL_UNFENCE_UNKNOWN || is_last)
+            return result;
+    }
+}
+
+static enum ctl_exit unfence_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    int64_t supersedes = ctl_flag_int(&ctl->args, &supersede_flag);
+    if (ctl->args.argument_count > 0)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "unfence takes no arguments");
+    if (supersedes < 0 || supersedes > UINT32_MAX)
+        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
+                                 "invalid --supersede-timeline %" PRId64
+                                 ": use the number that `holdfastctl alarm list` shows",
+                                 supersedes);
+    if (ctl_unfence(ctl, (uint32_t)supersedes, ctl_flag_ms(&ctl->args, &timeout_flag), &error) !=
+        CTL_UNFENCE_SERVING)
+        return ctl_report(ctl, &error);
+    fputs("The cluster is not fenced, and serves clients.\n", ctl->out);
+    return CTL_EXIT_SUCCESS;
+}
+
+const struct ctl_command ctl_unfence_command = {
+    .name = "unfence",
+    .summary = "Makes a fenced cluster serve clients again",
+    .details =
+        "Without flags, this aborts an interrupted switchover and loses nothing: it is refused\n"
+        "if another cluster has been promoted. The refusal names that cluster's timeline. With\n"
+        "--supersede-timeline, this cluster replaces that one, whose writes are given up.",
+    .run = unfence_run,
+    .flags = CTL_COMMAND_FLAGS(&supersede_flag, &timeout_flag),
+};
