@@ -34,7 +34,7 @@ static bool lock_is_held(struct scenario_run *s, uint32_t node)
 /* Call when the cluster has just begun to serve again. */
 static void expect_full_ttl(struct scenario_run *s, uint32_t node)
 {
-    scenario_advance(s, TTL_S * 1000 - 200);
+    scenario_advance(s, TTL_S * 1000 - 100);
     scenario_expect(s, lock_is_held(s, node), "the lease did not get its full TTL");
     scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
     scenario_expect(s, !lock_is_held(s, node), "the lease does not expire any more");
@@ -75,21 +75,17 @@ static void on_internal_done(struct request *request)
     request->done = NULL;
 }
 
-/* Submits a command that changes nothing, as the member itself. */
-static void expect_internal_command(struct scenario_run *s, uint32_t node)
+/* Submits a command as the member itself, and waits for half a second. */
+static void expect_internal_command(struct scenario_run *s, uint32_t node,
+                                    const Holdfastpb__Command *command)
 {
     static struct request request;
     static uint8_t bytes[32];
     if (scenario_has_failed(s))
         return;
     struct sim_host *h = scenario_host(s, node);
-    Holdfastpb__LeaseCheckpoint checkpoint = HOLDFASTPB__LEASE_CHECKPOINT__INIT;
-    checkpoint.term = 1;
-    checkpoint.n_ids = checkpoint.n_remaining_s = 1;
-    checkpoint.ids = checkpoint.remaining_s = (int64_t[]){ 1 };
-    Holdfastpb__Command command = PB_COMMAND(LEASE_CHECKPOINT, lease_checkpoint, &checkpoint);
     request =
-        (struct request){ .command = slice_of(bytes, holdfastpb__command__pack(&command, bytes)),
+        (struct request){ .command = slice_of(bytes, holdfastpb__command__pack(command, bytes)),
                           .done = on_internal_done };
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_submit(sim_host_node(h), &request);
@@ -113,8 +109,13 @@ static void test_suspension(struct scenario_run *s)
         ops[3 * i + 1] = scenario_begin_get(s, i, "k");
         ops[3 * i + 2] = renewal_begin(s, i);
     }
+    Holdfastpb__LeaseCheckpoint checkpoint = HOLDFASTPB__LEASE_CHECKPOINT__INIT;
+    checkpoint.term = 1;
+    checkpoint.n_ids = checkpoint.n_remaining_s = 1;
+    checkpoint.ids = checkpoint.remaining_s = (int64_t[]){ 1 };
+    Holdfastpb__Command command = PB_COMMAND(LEASE_CHECKPOINT, lease_checkpoint, &checkpoint);
     for (uint32_t i = 0; i < NODES; i++)
-        expect_internal_command(s, i);
+        expect_internal_command(s, i, &command); /* it changes nothing */
     suspension_checks = 0;
     scenario_advance(s, 1000);
     scenario_expect(s, suspension_checks < IDLE_CHECKS_MAX, "the leader spins: %" PRIu64 " checks",
@@ -333,6 +334,23 @@ static void test_fenced_state(struct scenario_run *s)
     }
 }
 
+static void test_fence_lifted(struct scenario_run *s)
+{
+    Holdfastpb__Unfence unfence = HOLDFASTPB__UNFENCE__INIT;
+    Holdfastpb__Command command = PB_COMMAND(UNFENCE, unfence, &unfence);
+    for (uint32_t i = 0; i < NODES; i++) /* a lease with a checkpoint resumes from there */
+        scenario_host(s, i)->lease_checkpoint_ms = 60 * 1000;
+    scenario_start(s);
+    uint32_t node = (uint32_t)prng_below(&s->rng, NODES);
+    lock_take(s, node);
+    scenario_advance(s, TTL_S * 1000 - 500);
+    fence(s, node);
+    scenario_advance(s, 2 * TTL_S * 1000);
+    expect_internal_command(s, node, &command);
+    scenario_get(s, node, "lock");
+    expect_full_ttl(s, node);
+}
+
 const struct scenario scenarios_of_fences[] = {
     { "suspension", "clients wait for a suspended leader, and internal commands do not",
       test_suspension, 0 },
@@ -346,5 +364,6 @@ const struct scenario scenarios_of_fences[] = {
       test_fenced_laggard, 0 },
     { "fenced-state", "a fence ends waiting locks, stops expiry and compaction, and is durable",
       test_fenced_state, 0 },
+    { "fence-lifted", "leases get their full TTL when the fence is lifted", test_fence_lifted, 0 },
     { 0 },
 };
