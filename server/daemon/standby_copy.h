@@ -40,7 +40,7 @@ struct standby_copy {
 bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct lineage_pos *own,
                        uint64_t now_ms);
 
-/* Finds the cluster and history of a data directory that is too damaged to open. The position is
+/* Finds the cluster and epoch of a data directory that is too damaged to open. The position is
  * zero, because none of the data is usable. */
 bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64_t *ret_cluster_id,
                               struct lineage_pos *ret_own, struct error *error) MUST_USE;

@@ -31,7 +31,7 @@ struct node_min_point {
     uint64_t changes; /* to the point since startup */
     uint64_t durable_changes;
     uint64_t retry_ms;
-    struct lineage entered; /* the applied history, */
+    struct lineage entered; /* the applied epoch, */
     uint64_t entered_index; /* and the index where it was first seen; 0: at startup */
     bool is_saving;
     struct io_job save;
@@ -82,7 +82,7 @@ struct lineage_pos node_lineage_applied(const struct node *node)
     return (struct lineage_pos){ *node_lineage(node), node_machine_state(node)->applied };
 }
 
-/* The point is invalidated or unreadable, so the standby cannot serve clients in any history. */
+/* The point is invalidated or unreadable, so the standby cannot serve clients in any epoch. */
 static bool is_invalid(const struct node_min_point *m)
 {
     return m->point.pos.term == UINT64_MAX;
@@ -104,8 +104,8 @@ void node_min_point_begin(struct node *node)
         node_min_point_raise_to(node, &applied);
 }
 
-/* The log may have entered a later history since the last turn. Entries are received before they
- * are applied, so the point's position may already belong to that history. */
+/* The log may have entered a later epoch since the last turn. Entries are received before they
+ * are applied, so the point's position may already belong to that epoch. */
 static struct lineage_pos current_point(const struct node *node)
 {
     const struct lineage_pos point = node->min_point->point;
@@ -159,8 +159,8 @@ static void timeline_raise(struct node_min_point *m, const struct lineage *appli
     m->changes++;
 }
 
-/* Until the standby switches to the point's history, its log may hold entries of the abandoned one.
- * Those are ignored, because the new history may never reach their positions. */
+/* Until the standby switches to the point's epoch, its log may hold entries of the abandoned one.
+ * Those are ignored, because the new epoch may never reach their positions. */
 void node_min_point_raise(struct node *node, struct raft_pos pos)
 {
     const struct lineage_pos point = node->min_point->point;
@@ -172,7 +172,7 @@ void node_min_point_raise(struct node *node, struct raft_pos pos)
     node_min_point_raise_to(node, &(struct lineage_pos){ point.id, pos });
 }
 
-/* Returns the history and the last position received. Only the history comes from the minimum
+/* Returns the epoch and the last position received. Only the epoch comes from the minimum
  * recovery point, because the standby may need an older base backup to reach that position.
  *
  * After a crash, the log may extend into an epoch that has not been applied. */
@@ -225,8 +225,8 @@ static void min_point_on_turn(struct node *node)
     node_job_begin(node, &m->save, save_run, save_done);
 }
 
-/* Flushes after a switch to another history. Otherwise a restart could find the store in the old
- * history and the journal in the new one, and discard the journal. */
+/* Flushes after a switch to another epoch. Otherwise a restart could find the store in the old
+ * epoch and the journal in the new one, and discard the journal. */
 static bool min_point_wants_flush(const struct node *node)
 {
     return store_published(node->store)->applied.index < node->min_point->entered_index;

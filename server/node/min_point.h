@@ -1,10 +1,10 @@
-/* min_point.h: a standby's minimum recovery point: the history that its data belongs to, and the
+/* min_point.h: a standby's minimum recovery point: the epoch that its data belongs to, and the
  * log position that it must have applied before it serves clients (auth_state.h).
  *
  * A standby's sources can be rolled back: deleting the newest files of a repository leaves a valid,
- * signed, but outdated history. The standby therefore records each history that it enters, and the
+ * signed, but outdated archive. The standby therefore records each epoch that it enters, and the
  * last change to users or roles that it has received. A demoted member records the start of the
- * history that superseded it. The point only moves forward in the order defined by lineage.h, is
+ * epoch that superseded it. The point only moves forward in the order defined by lineage.h, is
  * made durable before any role change, and outlives the data directory
  * (server/daemon/standby_data.h). Members keep it but are not bound by it; for forks it is zero.
  *
@@ -33,11 +33,11 @@ bool node_min_point_is_reached(const struct node *node);
 
 struct lineage_pos node_lineage_applied(const struct node *node);
 
-/* Returns the position to compare other histories with: the applied state or the minimum recovery
+/* Returns the position to compare other epochs with: the applied state or the minimum recovery
  * point, whichever is later. */
 struct lineage_pos node_lineage_required(const struct node *node);
 
-/* Returns the position that a new copy must be later than: the floor's history, as far as the log
+/* Returns the position that a new copy must be later than: the floor's epoch, as far as the log
  * has it. */
 struct lineage_pos node_lineage_received(const struct node *node);
 

@@ -21,7 +21,7 @@ from etcd3 import etcdrpc as pb
 from google.protobuf import descriptor_pool, json_format, message_factory
 
 from harness.auth import EMPTY, User, create_users
-from harness.backup import RECIPIENT, wait_archived
+from harness.backup import RECIPIENT, copy_archive, wait_archived
 from harness.certs import Authority
 from harness.cluster import HOLDFASTCTL, WAIT_S, Cluster, Node, free_ports, holdfastctl, run, wait_until
 from harness.metrics import metric
@@ -401,12 +401,12 @@ def with_corrupt_alarm(env):
 
 
 def superseded_standby(env):
-    """The member continues in a later history, which the standby's repository does not contain."""
+    """The member continues in a later epoch, which the standby's repository does not contain."""
     member = archived(env)
     node = env.another("standby", "--standby-of", member.peer_url, "--backup-repository", env.repository)
     node.start().wait_ready()
     member.kill()
-    elsewhere = shutil.copytree(env.archive, env.archive.parent / "elsewhere")
+    elsewhere = copy_archive(env.archive, env.archive.parent / "elsewhere")
     member.flags[member.flags.index(env.repository)] = f"file://{elsewhere}"
     member.flags.append("--force-new-cluster")
     member.start().wait_ready()
@@ -567,7 +567,7 @@ def test_a_superseded_standby_stays_closed_after_a_restart(env):
     node = superseded_standby(env)
     node.stop()
     env.crash()
-    node.start().wait_for("does not belong to a later history")
+    node.start().wait_for("does not continue this standby's data")
     method = next(m for m in METHODS if m.name == "KV/Range")
     assert CLOSED in send_json(node, env.tokens["root"], method, {"key": SECRET, "serializable": True})()
 

@@ -10,7 +10,7 @@ import urllib.request
 
 import pytest
 
-from harness.backup import Backup, fill, wait_archived
+from harness.backup import Backup, copy_archive, fill, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, run, wait_until
 from harness.faults import Rpc
 from harness.metrics import metric
@@ -103,7 +103,7 @@ def test_check_detects_missing_files(saved, backup):
 def test_members_report_the_age_of_the_last_verification(saved, backup):
     node = saved.nodes[0]
     assert metric(node, "holdfast_archive_verification_age_seconds") > 0  # counted from the start of the timeline
-    (verifications := next(backup.root.glob("*/*/timeline")).parent / "verifications").mkdir()
+    (verifications := next(backup.root.glob("*/*/base")).parent / "verifications").mkdir()
     (verifications / f"{1000:020}").touch()  # in 1970
     node.stop()
     node.start().wait_ready()
@@ -127,7 +127,7 @@ def test_a_base_backup_is_restorable_without_the_log_after_it(saved, backup, tmp
 
 
 def test_a_restore_point_is_created_only_once_it_is_archived(saved, backup, tmp_path):
-    shutil.copytree(backup.root, stale := tmp_path / "stale")
+    copy_archive(backup.root, stale := tmp_path / "stale")
     holdfastctl(saved.endpoints, "put", "later", "value")
     mark = ["backup", "mark", "m", "--endpoints", saved.endpoints]
     backup.ctl(*mark)
@@ -177,6 +177,10 @@ def test_the_log_before_a_damaged_segment_is_restorable(saved, backup):
     assert f"Passed    revision {revision}" in backup.ctl("backup", "drill", "--revision", revision)
 
 
+def lasting_files(backup):
+    return sorted(path for path in backup.root.rglob("*") if not {"heartbeats", ".unfinished"} & {*path.parts})
+
+
 def test_restore_points_and_pruning(saved, backup):
     run([HOLDFASTCTL, "--endpoints", saved.endpoints, "backup", "mark", "deploy-7", "--repository",
          backup.url, "--keys", backup.members])
@@ -187,13 +191,13 @@ def test_restore_points_and_pruning(saved, backup):
     assert "choose another name" in backup.ctl("backup", "mark", "deploy-7", "--revision", "2",
                                                check=False)
     assert "add --force" in backup.ctl("backup", "prune", "--window", "24h", check=False)
-    before = sorted(backup.root.rglob("*"))
+    before = lasting_files(backup)
     output = backup.ctl("backup", "prune", "--window", "1s", "--days", "0", "--weeks", "0", "--months",
                         "0", "--force")
     assert "Removed    0 files, 0 B; 0 base backups, 1 kept" in output  # the newest is always kept
     note, = backup.root.glob("*/*/window/*")
     assert note.read_text() == "1000\n"
-    assert sorted(backup.root.rglob("*")) == sorted([*before, note.parent, note])
+    assert lasting_files(backup) == sorted([*before, note.parent, note])
 
 
 def test_a_synthetic_backup_needs_all_keys(saved, backup, tmp_path):

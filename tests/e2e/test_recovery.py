@@ -8,7 +8,7 @@ import shutil
 
 import pytest
 
-from harness.backup import BUMP, fill, restore_member, wait_archived
+from harness.backup import BUMP, fill, restore_member, supersede, wait_archived
 from harness.cluster import (HOLDFASTCTL, Cluster, Node, ctl, free_ports, holdfastctl, keys_of, revision_of,
                              run, wait_until)
 from harness.metrics import metric
@@ -27,6 +27,7 @@ def test_a_cluster_that_lost_all_members_is_restored(archived, repository):
         output = restore_member(node, repository)
         assert f"Restored  revision {revision} of " in output
         assert f"The cluster starts at revision {revision + BUMP}\n" in output
+        supersede(node, pathlib.Path(repository[7:]))
     archived.start()
     assert keys_of(archived.endpoints) == keys
     assert revision_of(archived.endpoints) == revision + BUMP
@@ -132,7 +133,7 @@ def test_a_new_timeline_without_a_base_backup(archived, repository):
         node.kill()
         shutil.rmtree(node.data_dir)
     for node in archived.nodes:
-        restore_member(node, repository)
+        restore_member(supersede(node, root), repository)
     archived.start()
     wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 2, "no base backup")
     max(root.glob("*/*/base/*/manifest"), key=lambda path: path.parts[-4]).unlink()

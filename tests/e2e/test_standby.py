@@ -305,10 +305,10 @@ def test_only_one_of_two_concurrent_promotions_wins(archived, standby, other):
     output = promote(standby, other)
     winner, loser = (standby, other) if "Promotion complete" in output[0] else (other, standby)
     assert "Promotion complete" in output[winner is other]
-    assert f"{winner.name} ({winner.peer_url}) was promoted first" in output[winner is standby]
+    assert f"timeline 2 (promotion by {winner.name}, {winner.peer_url}, " in output[winner is standby]
     holdfastctl(winner.endpoint, "put", "key001", "new")
     wait_until(lambda: has_value(loser, "key001", "new"), "the new cluster is not followed")
-    assert b"was promoted first" in holdfastctl(loser.endpoint, "standby", "status").stdout
+    assert b"came first" in holdfastctl(loser.endpoint, "standby", "status").stdout
 
 
 def test_a_promotion_without_the_archive_yields_to_a_rival(archived, standby, other, repository):
@@ -328,10 +328,9 @@ def test_a_promotion_without_the_archive_yields_to_a_rival(archived, standby, ot
     away.rename(root)
     holdfastctl(other.endpoint, "standby", "promote")
     holdfastctl(other.endpoint, "put", "key002", "new")
-    other.wait_for("base backup complete")  # only its timeline record fences a rival
     follows = standby.flags[:2]
     standby.flags = standby.flags[2:]
-    standby.start().wait_for("was also promoted and takes precedence")
+    standby.start().wait_for("this cluster is fenced")
     wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
         standby.endpoint, "put", "key001", "late", check=False).stderr, "the superseded cluster still accepts writes")
 
@@ -403,7 +402,7 @@ def test_only_one_of_two_promotions_without_the_archive_survives(archived, stand
         holdfastctl(node.endpoint, "put", "key001", node.name)
     away.rename(root)
 
-    messages = ["was also promoted and takes precedence", "restarting as a standby"]
+    messages = ["this cluster is fenced", "restarting as a standby"]
     wait_until(lambda: any(message in node.log for node in both for message in messages), "neither cluster yielded")
     [loser] = [node for node in both if any(message in node.log for message in messages)]
     [winner] = [node for node in both if node is not loser]
@@ -444,8 +443,7 @@ def test_the_old_cluster_does_not_hide_the_new_one(archived, standby):
     holdfastctl(standby.endpoint, "put", "key001", "after the switch")
     standby.wait_for("base backup complete")
     wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "the archive did not catch up")
-    holdfastctl(archived.endpoints, "alarm", "disarm")
-    holdfastctl(archived.endpoints, "del", "key002", check=False)  # the alarm is raised again within seconds
+    assert b"cannot be disarmed" in holdfastctl(archived.endpoints, "alarm", "disarm", check=False).stderr
     wait_archived(archived)
     assert "16 bytes" in ctl("history", "key001", "--repository", standby.flags[1])
 
@@ -486,7 +484,7 @@ def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(arch
     hidden.rename(manifest)
 
     # A later timeline of the promoted cluster does not hide the lost write.
-    promoted = max(root.glob("*/*/timeline")).parent
+    promoted = max(root.glob("*/*/base")).parent
     obstruct_log(promoted, standby)
     holdfastctl(standby.endpoint, "put", "other", "1")
     wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 3, "no new timeline")

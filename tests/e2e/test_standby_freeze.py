@@ -9,13 +9,13 @@ import urllib.request
 
 import pytest
 
-from harness.backup import wait_archived
+from harness.backup import copy_archive, record_of, wait_archived
 from harness.cluster import HOLDFASTCTL, WAIT_S, Node, control, ctl, free_ports, wait_until
 from harness.metrics import metric
 from harness.standby import restore, timelines
 
 NEWER_USERS = "a member has newer users or roles"
-LATER_HISTORY = "a member has a later history"
+LATER_EPOCH = "a member has a later epoch"
 
 
 def post(node, path, body, token=""):
@@ -48,9 +48,14 @@ def follow(site, *nodes):
 def freeze(site, tmp_path):
     """From its next start, the standby sees the repository as it is now."""
     wait_archived(site.cluster)
-    shown = shutil.copytree(site.root, tmp_path / "shown", ignore=shutil.ignore_patterns(".unfinished"))
+    shown = copy_archive(site.root, tmp_path / "shown")
     site.standby.flags[3] = f"file://{shown}"
     return shown
+
+
+def show_without_base(site, timeline, shown):
+    copy = copy_archive(timeline, shown / timeline.relative_to(site.root), "base")
+    shutil.copy(record_of(timeline), record_of(copy))
 
 
 def plant_junk(root):
@@ -91,7 +96,7 @@ def test_a_provoked_timeline_does_not_stop_replication(site, tmp_path, shows_rec
     wait_until(lambda: timelines(site) - {first}, "no new timeline")
     if shows_record:
         second = (timelines(site) - {first}).pop()
-        shutil.copytree(second, shown / second.relative_to(site.root), ignore=shutil.ignore_patterns("base"))
+        show_without_base(site, second, shown)
     writers = [threading.Thread(target=lambda: [post(member, "/v3/kv/put", {"key": "aw=="})
                                                 for _ in range(writes // 8)]) for _ in range(8)]
     for writer in writers:
@@ -103,7 +108,7 @@ def test_a_provoked_timeline_does_not_stop_replication(site, tmp_path, shows_rec
     wait_until(lambda: site.read() == "current", "the member is not followed")
 
 
-def test_a_later_history_is_detected_before_its_fork_point(site, successor, tmp_path):
+def test_a_later_epoch_is_detected_before_its_fork_point(site, successor, tmp_path):
     [first], [member] = timelines(site), site.cluster.nodes
     follow(site, member, successor).stop()
     shown = freeze(site, tmp_path)
@@ -113,8 +118,8 @@ def test_a_later_history_is_detected_before_its_fork_point(site, successor, tmp_
     control(successor, "standby", "promote")
     wait_until(lambda: timelines(site) - {first}, "no new timeline")
     second = (timelines(site) - {first}).pop()
-    shutil.copytree(second, shown / second.relative_to(site.root), ignore=shutil.ignore_patterns("base"))
-    site.standby.start().wait_for(LATER_HISTORY)
+    show_without_base(site, second, shown)
+    site.standby.start().wait_for(LATER_EPOCH)
     assert not is_open(site.standby)
     assert "caught up with" not in status(site.standby)
 
@@ -123,12 +128,12 @@ def test_a_stale_member_does_not_hide_a_current_one(site, successor, tmp_path):
     """Neither the old cluster nor the standby sees the promotion in the repository."""
     [member] = site.cluster.nodes
     wait_archived(site.cluster)
-    elsewhere = shutil.copytree(site.root, tmp_path / "elsewhere")
+    elsewhere = copy_archive(site.root, tmp_path / "elsewhere")
     successor.flags[1] = successor.flags[3] = f"file://{elsewhere}"
     successor.start().wait_ready()
     follow(site, member, successor)
     control(successor, "standby", "promote", "--force")
-    site.standby.wait_for(LATER_HISTORY)
+    site.standby.wait_for(LATER_EPOCH)
     assert not is_open(site.standby)
 
 
@@ -199,7 +204,7 @@ def test_a_restore_is_followed_from_its_first_base_backup(site):
     standby.flags[3], hidden = f"{site.url}-away", standby.flags[3]
     restore(site, first)
     site.put("current")
-    standby.start().wait_for(LATER_HISTORY).stop()
+    standby.start().wait_for(LATER_EPOCH).stop()
     standby.flags[3] = hidden
     shutil.rmtree(first / "log")  # so that only a base backup leads to the new timeline
     standby.start()
@@ -207,7 +212,7 @@ def test_a_restore_is_followed_from_its_first_base_backup(site):
 
 
 @pytest.mark.parametrize("event", ["restore", "promotion"])
-def test_a_running_standby_follows_into_a_later_history(site, successor, event):
+def test_a_running_standby_follows_into_a_later_epoch(site, successor, event):
     [first], [member] = timelines(site), site.cluster.nodes
     standby = follow(site, member, successor)
     successor.start().wait_ready()
@@ -264,14 +269,14 @@ def test_a_restore_that_undoes_a_promotion_with_new_users_is_followed(site, succ
     restore(site, first)
     site.put("current")
     standby.flags[3], hidden = f"{site.url}-away", standby.flags[3]
-    standby.start().wait_for(LATER_HISTORY).stop()  # its journal still has the promotion's entries
+    standby.start().wait_for(LATER_EPOCH).stop()  # its journal still has the promotion's entries
     standby.flags[3] = hidden
     standby.start()
     wait_until(lambda: site.read() == "current" and is_open(standby), "the standby stayed closed")
 
 
-def test_a_standby_flushes_when_it_enters_a_history(site, successor):
-    """Otherwise it restarts in the old history, whose members could overwrite its journal."""
+def test_a_standby_flushes_when_it_enters_an_epoch(site, successor):
+    """Otherwise it restarts in the old epoch, whose members could overwrite its journal."""
     [member] = site.cluster.nodes
     standby = follow(site, member, successor)
     successor.start().wait_ready()

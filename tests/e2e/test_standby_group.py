@@ -6,7 +6,7 @@ import urllib.request
 
 import pytest
 
-from harness.backup import restore_member, wait_archived
+from harness.backup import record_of, restore_member, supersede, wait_archived
 from harness.cluster import Cluster, holdfastctl, wait_until
 from harness.standby import has_value, mirror_of, standbys_of, state
 
@@ -48,8 +48,8 @@ def test_frozen_standbys_do_not_outvote_the_promoted_one(source, repository, tmp
 
 
 @pytest.mark.parametrize("command", ["promote", "switch"])
-def test_a_standby_with_another_history_sets_its_data_aside(source, repository, tmp_path_factory, command):
-    """Both restores have the same terms, and the abandoned one has the longer log."""
+def test_a_standby_of_another_epoch_sets_its_data_aside(source, repository, tmp_path_factory, command):
+    """Both restores fork at the same entry, and the abandoned one has the longer log."""
     [member], [origin] = source.nodes, timelines(repository)
 
     def restore():
@@ -57,7 +57,7 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
         member.kill()
         shutil.rmtree(member.data_dir)
         restore_member(member, repository, "--timeline", origin.name)
-        member.start().wait_ready()
+        supersede(member, origin.parents[1]).start().wait_ready()
         wait_until(lambda: timelines(repository) - before, "no base backup")
 
     restore()
@@ -74,7 +74,7 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
         if command == "promote":
             member.kill()
         holdfastctl(first.endpoint, "standby", command, *["--from", source.endpoints] * (command == "switch"))
-        assert "history differs from the promoted standby" in sibling.log
+        assert "log has diverged from the promoted standby" in sibling.log
         for node in first, sibling:
             wait_until(lambda n=node: has_value(n, "key", "current"), "the histories are mixed")
         sibling.wait_for("repaired: the lost data has been restored")
@@ -84,7 +84,7 @@ def test_a_standby_with_another_history_sets_its_data_aside(source, repository, 
 
 
 def test_a_late_standby_does_not_join_with_a_sibling_promotion(source, repository, tmp_path_factory):
-    """Both promotions have the same terms and member IDs, and the abandoned one has the longer log."""
+    """Both promotions fork at the same entry, and the abandoned one has the longer log."""
     [origin] = timelines(repository)
     source.nodes[0].kill()
     with standbys_of(repository, repository, size=3) as group:
@@ -105,11 +105,17 @@ def test_a_late_standby_does_not_join_with_a_sibling_promotion(source, repositor
             node.kill()
             shutil.rmtree(node.data_dir)
         show([late], mirror_of(repository, tmp_path_factory.mktemp("mirror")))
-        shutil.rmtree((timelines(repository) - {origin}).pop())
-        shutil.rmtree(origin / "claim")
+        [abandoned] = timelines(repository) - {origin}
+        shutil.rmtree(abandoned)
+        record_of(abandoned).unlink()
         promote("current", 1)
+        late.start().wait_for("no running member confirms")
+        assert "restarting as a member" not in late.log
+        late.kill()
+        shutil.rmtree(late.data_dir)
+        show([late], repository)
         late.start().wait_for("restarting as a member")
-        wait_until(lambda: has_value(late, "key", "current"), "the histories are mixed")
+        wait_until(lambda: has_value(late, "key", "current"), "the logs are mixed")
         late.wait_for("repaired: the lost data has been restored")
         late.kill()
         late.start().wait_ready()

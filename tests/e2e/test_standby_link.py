@@ -25,8 +25,7 @@ def test_the_last_writes_survive_without_the_archive(archived, repository, tmp_p
         holdfastctl(group.nodes[0].endpoint, "standby", "promote")
         wait_until(lambda: accepts_writes(group.endpoints), "the promoted standbys do not accept writes")
         wait_value(group, "from another")
-        [first_timeline, *_] = sorted(record.parent.name for record in tmp_path.glob("*/*/timeline"))
-        assert "version 2" in ctl("history", "key", "--repository", repository, "--timeline", first_timeline)
+        assert "version 2" in ctl("history", "key", "--repository", repository, "--timeline", "1")
 
 
 def test_switchover_and_switchback(archived, repository):
@@ -50,9 +49,9 @@ def test_switchover_and_switchback(archived, repository):
             assert "with a new copy" not in node.log
 
 
-def test_a_wrong_url_is_reported(archived, repository):
+def test_a_wrong_url_is_reported(archived, repository, tmp_path_factory):
     """The log contains the correct URLs, so the standby still finds its cluster."""
-    with Cluster(1, ["--backup-repository", repository + "-other"], token="other") as other:
+    with Cluster(1, ["--backup-repository", f"file://{tmp_path_factory.mktemp('other')}"], token="other") as other:
         wrong = [other.start().nodes[0].peer_url, archived.nodes[0].client_url]
         with standbys_of(",".join(wrong), repository) as group:
             wait_replicating(group.start())

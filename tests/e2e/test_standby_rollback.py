@@ -11,16 +11,22 @@ import pytest
 from etcd3 import etcdrpc as pb
 
 from harness.auth import User
-from harness.backup import wait_archived
+from harness.backup import copy_archive, next_record, record_of, wait_archived
 from harness.cluster import (HOLDFASTCTL, WAIT_S, Cluster, Node, control, ctl, free_ports, holdfastctl,
                              leader_of, wait_until)
 from harness.metrics import metric
 from harness.standby import ALLOW, restore, timelines
 
 ROLLED_BACK = "ends before this standby's minimum recovery point"
-NOT_LATER = "does not belong to a later history"
+NOT_LATER = "does not continue this standby's data"
 AWAITS_MEMBER = "will serve clients once a member confirms"
 NO_AUTH = "serves no clients, because authentication is disabled"
+
+
+def hide(timeline, tmp_path):
+    """Takes a timeline and its record out of the repository. Returns a function that puts them back."""
+    moves = [(path, path.rename(tmp_path / f"hidden-{path.name}")) for path in (timeline, record_of(timeline))]
+    return lambda: [hidden.rename(path) for path, hidden in moves]
 
 
 def test_a_damaged_segment_does_not_discard_data(site):
@@ -49,7 +55,7 @@ def test_a_member_is_preferred_to_a_new_copy(site):
 def roll_back_a_new_copy(site, tmp_path):
     """Rolls back to before authentication was enabled. Returns a copy of the repository before the
     rollback."""
-    before = shutil.copytree(site.root, tmp_path / "before")
+    before = copy_archive(site.root, tmp_path / "before")
     site.standby.start().wait_ready()
     site.enable_auth()
     wait_until(site.demands_a_user, "the write was not replicated")
@@ -218,16 +224,15 @@ def test_a_waiting_promotion_does_not_outlive_authentication(site):
         token = root.metadata[0][1]
     control(member, "put", "key", "after the login")
     wait_until(lambda: b"after the login" in control(standby, "get", "--consistency=s", "key").stdout)
-    blocker = site.segments()[0].parents[2] / "z" / "timeline"
-    blocker.parent.mkdir()
-    blocker.symlink_to("nowhere")
+    blocker = next_record(site.root)
+    blocker.write_text("junk")
     connection = http.client.HTTPConnection(standby.address, standby.client_port, timeout=WAIT_S)
     connection.request("POST", "/v3/holdfast/standby", '{"promotes": true}', {"Authorization": token})
     with connection.getresponse() as response:
         assert response.status == 200
     control(member, "auth", "disable")
     wait_archived(site.cluster)
-    shutil.rmtree(blocker.parent)
+    blocker.unlink()
     standby.wait_for("the caller may not promote this standby")
     assert pathlib.Path(standby.data_dir, "role").read_text() == "follows\n"
 
@@ -248,27 +253,29 @@ def test_a_demoted_member_stays_closed_until_it_reaches_the_new_timeline(site, t
     site.standby.start().wait_ready()
     member.kill()
     control(site.standby, "standby", "promote")
-    site.standby.wait_for("base backup complete").kill()
-    [new] = {record.parent for record in old.parent.glob("*/timeline")} - {old}
-    hidden = new.rename(tmp_path / "hidden")
+    site.standby.wait_for("base backup complete")
+    [successor] = timelines(site) - {old}
+    wait_until(lambda: list(successor.glob("heartbeats/0*")), "no heartbeat")
+    site.standby.kill()
+    show = hide(successor, tmp_path)
 
     # Without its keys, the restart as a standby fails, which leaves time to hide the timeline again.
     member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
     member.start().wait_ready()
     keys = site.keys.rename(tmp_path / "away")
-    hidden.rename(new)
+    show()
     member.wait_for("restarting as a standby").wait_exit()
     keys.rename(site.keys)
-    new.rename(hidden)
+    show = hide(successor, tmp_path)
 
     member.start().wait_for(NOT_LATER)
     assert metric(member, "holdfast_auth_state_known") == 0
-    hidden.rename(new)
+    show()
     member.wait_ready()
 
 
 def test_a_standby_recovers_its_minimum_recovery_point_from_its_journal(site, tmp_path):
-    before = shutil.copytree(site.root, tmp_path / "before")
+    before = copy_archive(site.root, tmp_path / "before")
     site.standby.start().wait_ready()
     site.enable_auth()
     wait_until(site.demands_a_user, "the write was not replicated")
@@ -284,12 +291,12 @@ def test_a_standby_recovers_its_minimum_recovery_point_from_its_journal(site, tm
 def test_a_failing_fence_check_is_reported(site):
     [member], name = site.cluster.nodes, "holdfast_archive_fence_check_failing"
     assert metric(member, name) == 0
-    planted = site.segments()[0].parents[2] / "z" / "timeline"
-    planted.parent.mkdir()
-    planted.symlink_to("nowhere")
+    planted = next_record(site.root)
+    planted.write_text("junk")
     member.kill()
     member.start().wait_for("the fence check is failing")
     assert metric(member, name) == 1
+    site.put("a planted record stops no writes")
     planted.unlink()
     member.wait_for("the fence check has recovered")
     assert metric(member, name) == 0
@@ -326,7 +333,7 @@ def test_a_standby_never_returns_to_an_undone_promotion(site, tmp_path):
     site.standby.stop()
     member.kill()
 
-    hidden = current.rename(tmp_path / "hidden")
+    show = hide(current, tmp_path)
     site.standby.start().wait_for(NOT_LATER)
     wait_until(lambda: site.read() == "current", "the standby did not keep its data")
     site.standby.stop()
@@ -334,11 +341,11 @@ def test_a_standby_never_returns_to_an_undone_promotion(site, tmp_path):
         store.write(b"x" * 16384)
     site.standby.start().wait_for("is not later than this standby's data")
     assert len(site.copies()) == 1
-    hidden.rename(current)
+    show()
     wait_until(lambda: site.read() == "current", "the standby did not recover")
 
 
-def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site):
+def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site, tmp_path):
     [first], [member] = timelines(site), site.cluster.nodes
     site.standby.flags += ["--initial-cluster", f"standby={site.standby.peer_url}"]
     site.standby.start().wait_ready()
@@ -357,7 +364,7 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site):
     assert "  key\nuncommitted\n" in ctl("standby", "lost", "--repository", site.url, "--keys", site.keys, "--values")
 
     # The attacker hides the successor, and passes the tail off as each of the next segments.
-    shutil.rmtree((timelines(site) - {first}).pop())
+    hide((timelines(site) - {first}).pop(), tmp_path)
     [tail] = first.glob("tail/*")
     last = int(site.segments()[-1].stem)
     for index in range(last + 1, last + 10):
@@ -423,10 +430,9 @@ def test_conflicting_tails_are_not_spliced(tmp_path):
 
 
 @pytest.mark.parametrize("source", ["archive", "member"])
-def test_the_log_of_another_restore_is_not_applied(site, source):
-    """Both restores have the same terms, and the abandoned one has the longer log."""
-    node, first = site.cluster.nodes[0], next(site.root.glob("*/*/timeline")).parent
-
+def test_the_log_of_another_restore_is_not_applied(site, source, tmp_path):
+    """Both restores fork at the same entry, and the abandoned one has the longer log."""
+    [node], [first] = site.cluster.nodes, timelines(site)
     restore(site, first)
     for _ in range(20):
         holdfastctl(node.endpoint, "put", "key", "abandoned")
@@ -442,21 +448,21 @@ def test_the_log_of_another_restore_is_not_applied(site, source):
     wait_until(lambda: site.read() == "current", "the write was not replicated")
     site.standby.stop()
     node.kill()
-    (current / "timeline").unlink()
+    hide(current, tmp_path)
     if source == "member":
         shutil.rmtree(node.data_dir)
         shutil.move(abandoned, node.data_dir)
         node.start().wait_ready()
     site.standby.start().wait_for("does not continue this standby's data")
     if source == "member":
-        wait_until(lambda: "not known to continue" in site.standby.log or "history differs" in site.standby.log,
+        wait_until(lambda: "not known to continue" in site.standby.log or "log has diverged" in site.standby.log,
                    "the standby did not reject the member")
     wait_until(lambda: site.read() == "current", "the standby did not keep its data")
     assert not site.copies()
 
 
 def test_a_member_does_not_confirm_an_initial_copy_of_another_restore(site, tmp_path):
-    """The member's log reaches the term and index at which the abandoned restore ends."""
+    """The member's log reaches the index at which the abandoned restore ends."""
     [first], [member] = timelines(site), site.cluster.nodes
 
     def applied(node):
@@ -466,7 +472,7 @@ def test_a_member_does_not_confirm_an_initial_copy_of_another_restore(site, tmp_
     for _ in range(10):
         site.put("abandoned")
     member.kill()
-    shown = shutil.copytree(site.root, tmp_path / "shown")
+    shown = copy_archive(site.root, tmp_path / "shown")
     restore(site, first)
     member.stop()
     site.standby.flags[1], site.standby.flags[3] = member.peer_url, f"file://{shown}"
@@ -477,6 +483,6 @@ def test_a_member_does_not_confirm_an_initial_copy_of_another_restore(site, tmp_
     while applied(member) < end:
         site.put("current")
     site.standby.start()
-    wait_until(lambda: "a member has a later history" in site.standby.log or "caught-up" in site.standby.log,
+    wait_until(lambda: "a member has a later epoch" in site.standby.log or "caught-up" in site.standby.log,
                "the standby did not contact the member")
     assert metric(site.standby, "holdfast_auth_state_known") == 0

@@ -9,7 +9,7 @@ import os
 
 import pytest
 
-from harness.backup import wait_archived
+from harness.backup import records, wait_archived
 from harness.cluster import BUILD, HOLDFASTCTL, HOLDFASTD, Cluster, holdfastctl, revision_of, run, wait_until
 from harness.faults import Writers
 
@@ -109,7 +109,7 @@ def test_with_an_archive_and_a_standby(tmp_path):
             writers.stop()
             revision = revision_of(cluster.endpoints)
             wait_archived(cluster)
-            assert len(list(tmp_path.glob("*/*/timeline"))) == 1
+            assert len(records(tmp_path)) == 1
             run([NEXT_CTL, "backup", "verify", "--repository", url])
             output = run([NEXT_CTL, "backup", "drill", "--repository", url]).stdout
             assert f"Passed    revision {revision} ".encode() in output

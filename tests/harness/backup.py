@@ -1,5 +1,7 @@
 """Backup repositories: creating one, waiting for the archiver, and restoring from it."""
 
+import contextlib
+import shutil
 import subprocess
 import time
 
@@ -73,6 +75,36 @@ def restore_member(node, repository, *target, check=True):
     return ctl("restore", "--repository", repository, *target, "--name", node.name, "--data-dir",
                node.data_dir, "--initial-advertise-peer-urls", node.peer_url, "--initial-cluster",
                node.flags[1], "--initial-cluster-token", node.flags[3], check=check)
+
+
+def records(root):
+    """Returns the timeline records, with the current one last."""
+    return sorted(root.glob("*/timelines/0*"))
+
+
+def record_of(timeline):
+    return timeline.with_name("timelines") / timeline.name[:8]
+
+
+def next_record(root):
+    current = records(root)[-1]
+    return current.with_name(f"{int(current.name) + 1:08}")
+
+
+def supersede(node, root):
+    """Lets the node's restored or forced cluster supersede the current timeline without waiting."""
+    node.flags = [flag for flag in node.flags if not flag.startswith("--supersede-timeline")]
+    node.flags.append(f"--supersede-timeline={int(records(root)[-1].name)}")
+    return node
+
+
+def copy_archive(source, target, *ignored):
+    """Copies files of a repository whose leader may be replacing its heartbeat."""
+    def copy(*paths):
+        with contextlib.suppress(FileNotFoundError):
+            shutil.copy2(*paths)
+    return shutil.copytree(source, target, dirs_exist_ok=True, copy_function=copy,
+                           ignore=shutil.ignore_patterns(".*", *ignored))
 
 
 def fill(node, prefix, count):

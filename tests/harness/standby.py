@@ -4,7 +4,7 @@ import contextlib
 import pathlib
 import shutil
 
-from harness.backup import wait_archived
+from harness.backup import copy_archive, supersede, wait_archived
 from harness.cluster import Cluster, Node, ctl, free_ports, holdfastctl, wait_until
 
 ALLOW = "--standby-allow-no-auth"
@@ -67,7 +67,7 @@ def restore(site, timeline):
     ctl("restore", "--repository", site.url, "--keys", site.keys, "--timeline", timeline.name,
         "--data-dir", node.data_dir, "--name", node.name, "--initial-advertise-peer-urls", node.peer_url,
         "--initial-cluster", f"{node.name}={node.peer_url}", "--initial-cluster-token", "test")
-    node.start().wait_ready()
+    supersede(node, site.root).start().wait_ready()
     wait_until(lambda: timelines(site) - before, "no base backup")
     return (timelines(site) - before).pop()
 
@@ -97,7 +97,7 @@ def claim_directory(repository):
 
 def mirror_of(repository, path):
     """A standby that reads this copy receives the log only when it is copied again."""
-    shutil.copytree(repository[7:], path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(".*"))
+    copy_archive(repository[7:], path)
     return f"file://{path}"
 
 

@@ -262,7 +262,7 @@ static void test_fenced_cluster_forks(struct scenario_run *s)
     archive_cut(s, false);
     scenario_advance(s, 2 * TIMEOUT_MS);
     expect_fence(&t, old);
-    scenario_expect(s, !has_three_timelines(s), "a fenced cluster started a timeline");
+    scenario_expect(s, !has_three_timelines(s), "a fenced cluster appended a record");
     region_free(t.region);
 }
 
@@ -377,7 +377,7 @@ static void test_another_state(struct scenario_run *s)
                             !node_auth_is_known(node),
                         "%s replicates or serves clients", scenario_host(s, i)->name);
         scenario_expect(s, node_lineage_required(node).id.epoch > 0,
-                        "%s did not record its successor's history", scenario_host(s, i)->name);
+                        "%s did not record its successor's epoch", scenario_host(s, i)->name);
         scenario_expect(s, node_min_point_is_invalidated(node) && node_min_point_is_durable(node),
                         "%s would forget its divergence on restart", scenario_host(s, i)->name);
     }
@@ -447,7 +447,8 @@ const struct scenario scenarios_of_regions[] = {
       test_both_reach_the_archive, 0 },
     { "fence-after-a-fork", "a new timeline does not hide a promotion from the old cluster",
       test_fence_after_a_fork, 0 },
-    { "fenced-cluster-forks", "a fenced cluster starts no timeline", test_fenced_cluster_forks, 0 },
+    { "fenced-cluster-forks", "a fenced cluster saves its writes outside the chain",
+      test_fenced_cluster_forks, 0 },
     { "fork-of-another-state", "no member continues from a state that differs at the fork point",
       test_another_state, 0 },
     { "promoted-without-archive", "a promotion waits for the archive unless that is overridden",

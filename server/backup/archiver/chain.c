@@ -115,6 +115,7 @@ static void adoption_submit(struct archive *a, const struct timeline_record *rec
     LOG_INFOF(strcmp(timeline.text, adoption.from_timeline) != 0 ? "starting a new timeline"
                                                                  : "confirming the timeline",
               log_text("timeline", record->id.name), log_text("parent", record->parent.text));
+    a->ship.adopted = timeline;
     submit(a, succession_adopt_command(&adoption, a->chain.command));
 }
 

@@ -111,6 +111,8 @@ struct ship {
     struct log_reader *log;
     struct log_reader_batch batch; /* lent to the job */
     struct timeline_id timeline;
+    struct timeline_text
+        adopted; /* a timeline that this leader has started, until its first scan */
     struct scan_target expected;
     struct scan_result found;
     struct observed_state observed;

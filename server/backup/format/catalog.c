@@ -189,15 +189,34 @@ static bool named_read(struct catalog *c, const struct timeline_list *list, cons
                      list->items[list->count - 1].name);
 }
 
+/* A cluster writes to a timeline only once its record is current. If that record has been lost or
+ * damaged, a valid base backup in the only directory with the highest number proves as much. */
+static bool unrecorded_read(struct catalog *c, const struct timeline_list *list)
+{
+    const struct timeline_id *last = &list->items[list->count - 1];
+    const struct error why = *c->error;
+    struct timeline_head head;
+    uint32_t number = timeline_number(last);
+    if (!timelines_head(c->repository, last->cluster_id, &head, c->error))
+        return false;
+    bool is_newest = number > head.current.number && number >= head.number_max &&
+                     (list->count == 1 || timeline_number(last - 1) < number);
+    if (is_newest && !timeline_read(c, last))
+        return false;
+    if (c->base_count == 0)
+        return error_set(c->error,
+                         "%.700s. If no later timeline was used, everything can be restored: "
+                         "--timeline %s",
+                         why.message, last->name);
+    return true;
+}
+
 /* A new timeline may not have a base backup yet. */
 static bool current_read(struct catalog *c, const struct timeline_list *list)
 {
     struct timeline_record record;
     if (!timelines_current(c->repository, list->items[0].cluster_id, &record, c->error))
-        return error_set(c->error,
-                         "%.700s. To read a timeline regardless, name it with --timeline; the "
-                         "newest directory is %s",
-                         c->error->message, list->items[list->count - 1].name);
+        return unrecorded_read(c, list);
     while (timeline_read(c, &record.id)) {
         const struct timeline_record child = record;
         enum fetch_err err =

@@ -49,6 +49,16 @@ struct object_path path_dir(const struct timeline_id *timeline, const char *dir)
                    dir[0] != '\0' ? "/" : "");
 }
 
+struct object_path path_cluster(uint64_t cluster_id)
+{
+    return name_of(CLUSTER "/", cluster_id);
+}
+
+struct object_path path_after_timelines(uint64_t cluster_id, uint32_t number)
+{
+    return name_of(CLUSTER "/%0*" PRIu32 "_", cluster_id, RECORD_DIGITS, number);
+}
+
 struct object_path path_records(uint64_t cluster_id)
 {
     return name_of(CLUSTER "/" RECORDS "/", cluster_id);

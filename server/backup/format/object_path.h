@@ -54,6 +54,9 @@ struct object_path {
 
 /* Returns a subdirectory of the timeline, or its own directory for "". Ends with a slash. */
 struct object_path path_dir(const struct timeline_id *timeline, const char *dir);
+/* Returns a name that sorts after every timeline with this number, and before all higher ones. */
+struct object_path path_after_timelines(uint64_t cluster_id, uint32_t number);
+struct object_path path_cluster(uint64_t cluster_id); /* ends with a slash */
 struct object_path path_records(uint64_t cluster_id); /* ends with a slash */
 struct object_path path_record(uint64_t cluster_id, uint32_t number);
 /* Returns the path of the record that started the timeline. */

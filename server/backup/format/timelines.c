@@ -56,6 +56,31 @@ bool timelines_head(struct repository *r, uint64_t cluster_id, struct timeline_h
     return true;
 }
 
+/* Takes one name and stops. */
+static bool on_later_name(void *owner, const struct repository_entry *entry)
+{
+    struct timeline_id *later = owner;
+    if (!path_parse_timeline(entry->name, later))
+        later->name[0] = '\0';
+    return false;
+}
+
+/* A directory with a higher number shows that the repository has lost the newest record. */
+static bool later_check(struct repository *r, uint64_t cluster_id, uint32_t number,
+                        struct error *error)
+{
+    struct timeline_id later = { .name = "" };
+    if (repository_list(r, path_cluster(cluster_id).text,
+                        path_after_timelines(cluster_id, number).text, on_later_name,
+                        &later) != REPOSITORY_OK)
+        return error_set(error, "%s", repository_error(r));
+    return timeline_number(&later) <= number ||
+           error_set(error,
+                     "the current timeline is unknown: %.100s is missing. Restore that file, or "
+                     "remove the directory %s if no cluster wrote it",
+                     path_timeline_object(&later).text, later.name);
+}
+
 bool timelines_current(struct repository *r, uint64_t cluster_id,
                        struct timeline_record *ret_current, struct error *error)
 {
@@ -64,6 +89,8 @@ bool timelines_current(struct repository *r, uint64_t cluster_id,
         return false;
     if (error_is_set(&head.unreadable))
         return error_set(error, "%s", head.unreadable.message);
+    if (!later_check(r, cluster_id, head.current.number, error))
+        return false;
     *ret_current = head.current;
     return head.current.number > 0 ||
            error_set(error, "the archive has no timeline record of cluster %016" PRIx64 " in %s",

@@ -32,7 +32,7 @@ struct timeline_head {
 bool timelines_head(struct repository *r, uint64_t cluster_id, struct timeline_head *ret_head,
                     struct error *error) MUST_USE;
 
-/* Fails unless there is a current timeline, and no later record can exist. */
+/* Fails unless there is a current timeline, and nothing suggests that there was a later one. */
 bool timelines_current(struct repository *r, uint64_t cluster_id,
                        struct timeline_record *ret_current, struct error *error) MUST_USE;
 

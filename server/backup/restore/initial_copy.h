@@ -18,7 +18,7 @@ struct initial_copy_options {
 };
 
 /* Returns the base backup that initial_copy_standby would copy. Without a readable timeline record,
- * its history ID is zero, so it replaces nothing. */
+ * its lineage is zero, so it replaces nothing. */
 struct lineage_pos initial_copy_newest_base(const struct catalog *c);
 
 /* Copies the newest base backup. Sets *ret_can_retry if there is none yet, or if the repository is
@@ -27,7 +27,7 @@ bool initial_copy_standby(const struct initial_copy_options *options, struct lin
                           bool *ret_can_retry, struct error *error) MUST_USE;
 
 /* `target` is a recovery target (recovery_target.h) or the name of a restore point. The fork also
- * has the history since the preceding base backup. */
+ * has the epoch since the preceding base backup. */
 bool initial_copy_fork(const struct initial_copy_options *options, const char *target,
                        uint64_t now_ms, struct error *error) MUST_USE;
 

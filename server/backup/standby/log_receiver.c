@@ -171,7 +171,7 @@ static const char *why_rejected(const struct log_receiver *t)
         return "its log is not known to continue this standby's data";
     const struct lineage floor = node_lineage_required(t->options.node).id;
     if (t->has_history && lineage_compare(&t->history, &floor) == LINEAGE_NOT_LATER)
-        return "its history has been superseded";
+        return "its epoch has been superseded";
     return NULL;
 }
 
@@ -202,7 +202,7 @@ static void feed(struct log_receiver *t)
         succeed(t);
         break;
     case PENDING_SEGMENT_CONFLICT:
-        fail(t, "its history differs from the archive's");
+        fail(t, "its log has diverged from the archive's");
         break;
     case PENDING_SEGMENT_BAD_HASH:
         t->hash_differs = true;
@@ -226,7 +226,7 @@ static void on_response(struct peer_log_request *request, const struct peer_log_
     } else if (response->segment.size == 0 && !response->is_caught_up) {
         fail(t, "its response is empty");
     } else if (response->segment.size == 0 && !shares_history(t)) {
-        fail(t, "its history differs from this standby's");
+        fail(t, "its log has diverged from this standby's");
     } else if (response->segment.size == 0 && t->is_fenced) {
         stay_at_fence(t);
     } else if (response->segment.size == 0) {

@@ -159,7 +159,7 @@ static const char *why_mismatched(const struct node *node, struct raft_pos pos)
     uint64_t term = node_log_term(node, pos.index);
     if (term == 0)
         return log_gone_text;
-    return term == pos.term ? NULL : "its history differs from this standby's";
+    return term == pos.term ? NULL : "its log has diverged from this standby's";
 }
 
 static void query_wait_end(struct query *q)

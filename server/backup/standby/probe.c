@@ -16,7 +16,7 @@ static bool lacks_position(const struct probe *p, const struct probe_report *rep
     return lineage_pos_is_later(&report->applied, &own);
 }
 
-/* Auth epochs are comparable only within a history, which a restore, promotion or forced restart
+/* Auth epochs are comparable only within one lineage, which a restore, promotion or forced restart
  * ends. Until its first entry, a restored cluster shows the ID of its source with a higher epoch,
  * so the position must be one that the standby can reach. */
 static bool lacks_auth(const struct probe *p, const struct probe_report *report)
@@ -70,7 +70,7 @@ void probe_record(struct probe *p, const char *url, const struct peer_log_respon
         return;
     if (order == LINEAGE_LATER) {
         LOG_WARNF(
-            "a member has a later history: this standby serves no clients until it has caught up",
+            "a member has a later epoch: this standby serves no clients until it has caught up",
             log_text("url", url));
         clients_refuse(p, &report);
     } else if (node_auth_refusal(p->node) == ETCD_E_AUTH_UNKNOWN) {

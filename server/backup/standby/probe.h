@@ -5,10 +5,10 @@
  * log receiver (log_receiver.h) may run. The probe depends on neither. Every member in --standby-of
  * has its own connection, so one that is down or stale does not hide another. The rules are:
  *   - The standby serves no clients until each member has responded or failed once.
- *   - A later history makes it stop serving immediately. So does a higher auth epoch in its own
- *     history, unless it is already serving and reaches that epoch within PROBE_GRACE_MS. Its
+ *   - A later lineage makes it stop serving immediately. So does a higher auth epoch in its own
+ *     lineage, unless it is already serving and reaches that epoch within PROBE_GRACE_MS. Its
  *     minimum recovery point is raised to the member's position, so that this survives a restart.
- *   - Any other history is ignored, since the standby may be ahead of that member.
+ *   - Any other lineage is ignored, since the standby may be ahead of that member.
  *
  * Owner:    the standby (embedded).
  * Lifetime: probe_init; probe_stop before the node closes.

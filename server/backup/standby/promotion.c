@@ -36,19 +36,19 @@ void promotion_point_make(const struct node *node, struct promotion_point *ret_p
 const char *promotion_compare(const struct promotion_point *point,
                               const struct promotion_point *own, uint64_t hash_at_point)
 {
-    static const char differs[] = "its history differs from the promoted standby's";
+    static const char differs[] = "its log has diverged from the promoted standby's";
     if (point->hash_count == 0 || own->hash_count == 0)
         return "it has no state hash to compare";
     if (own->pos.index > point->pos.index) {
         if (epoch_of(own->pos.term) != epoch_of(point->pos.term))
             return differs;
         if (hash_at_point == 0)
-            return "it is too far ahead of the promoted standby to compare their histories";
+            return "it is too far ahead of the promoted standby to compare their logs";
         return hash_at_point == point->hashes[0] ? NULL : differs;
     }
     uint64_t lag = point->pos.index - own->pos.index;
     if (lag >= point->hash_count)
-        return "it is too far behind the promoted standby to compare their histories";
+        return "it is too far behind the promoted standby to compare their logs";
     return own->pos.term <= point->pos.term && own->hashes[0] == point->hashes[lag] ? NULL
                                                                                     : differs;
 }

@@ -401,7 +401,7 @@ void standby_read_feed(struct standby *s)
 /* ---- ahead of the archive ---- */
 
 /* Members do not know whether their cluster is superseded, but the archive does. They are therefore
- * not followed near the start of a later history, nor before the archive has had time to respond.
+ * not followed near the start of a later epoch, nor before the archive has had time to respond.
  * This only decides whose entries are applied: members are probed regardless (probe.h). */
 bool standby_may_follow_members(const struct standby *s)
 {

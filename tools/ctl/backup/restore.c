@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "server/backup/format/restore_point.h"
+#include "server/backup/format/timelines.h"
 #include "server/backup/restore/recovery.h"
 #include "server/backup/restore/snapshot_restore.h"
 #include "tools/ctl/backup/new_member.h"
@@ -32,6 +33,32 @@ static void result_print(const struct source *s, const char *data_dir,
             "          in %s, as member %" PRIx64 " of cluster %016" PRIx64 "\n"
             "          The cluster starts at revision %" PRId64 "\n",
             data_dir, result->member_id, result->cluster_id, result->revision);
+}
+
+/* Says what the restored cluster has to do before it may serve clients (chain_rule.h). */
+static void succession_print(struct source *s, uint64_t cluster_id)
+{
+    struct timeline_head head;
+    struct timeline_record restored;
+    struct error error;
+    if (!timelines_head(s->repository, cluster_id, &head, &error) || head.number_max == 0)
+        return;
+    if (!error_is_set(&head.unreadable) &&
+        fetch_timeline(s->repository, &s->catalog.timeline.id, &restored, &error) == FETCH_OK &&
+        restored.history == head.current.history && restored.epoch == head.current.epoch)
+        fprintf(s->ctl->out,
+                "Next      The cluster serves clients once timeline %" PRIu32
+                " has missed its heartbeats, normally for 20 s.\n"
+                "          To supersede it at once, start the members with "
+                "--supersede-timeline %" PRIu32 "\n",
+                head.number_max, head.number_max);
+    else
+        fprintf(s->ctl->out,
+                "Next      This data does not continue the current timeline, so the cluster will "
+                "serve no clients.\n"
+                "          To give up that timeline, start the members with "
+                "--supersede-timeline %" PRIu32 "\n",
+                head.number_max);
 }
 
 static bool bump_choose(struct source *s, const struct plan *plan, uint64_t *ret_bump,
@@ -83,9 +110,11 @@ static bool directory_restore(struct source *s, const struct plan *plan,
     struct recovery_result result;
     bool ok = recovery_run(&options, &result, &s->error);
     ctl_progress_end(&s->progress);
-    if (ok)
-        result_print(s, data_dir, &result);
-    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    if (!ok)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    result_print(s, data_dir, &result);
+    succession_print(s, result.cluster_id);
+    return true;
 }
 
 /* ---- the command ---- */

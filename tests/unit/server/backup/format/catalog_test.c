@@ -16,7 +16,7 @@ static void timeline_add(uint64_t cluster_id, const char *parent, uint64_t revis
     static uint32_t number = 1;
     struct error error;
     struct timeline_record timeline = { .id.cluster_id = cluster_id };
-    strcpy(timeline.parent.text, parent);
+    memcpy(timeline.parent.text, parent, strlen(parent) + 1);
     timeline_name(&timeline, ++number, 0);
     cr_assert(timelines_append(rig.repository, &timeline, &error));
     rig.timeline = timeline.id;

@@ -94,6 +94,22 @@ Test(timelines, readers_do_not_skip_a_file_that_is_not_the_record_of_its_number)
     free(copy);
 }
 
+Test(timelines, a_lost_record_does_not_make_its_parent_current)
+{
+    struct catalog c;
+    struct timeline_record current;
+    archive_rig_log(&rig, 10, 1);
+    cr_assert_eq(repository_remove(rig.repository, path_timeline_object(&second).text),
+                 REPOSITORY_OK);
+    cr_assert_not(timelines_current(rig.repository, ARCHIVE_RIG_CLUSTER, &current, &error));
+    cr_assert_not(catalog_open(&c, rig.repository, "", "", &error));
+    catalog_done(&c);
+    archive_rig_base(&rig, 1);
+    archive_rig_catalog(&rig, &c);
+    cr_assert_str_eq(c.timeline.id.name, second.name);
+    catalog_done(&c);
+}
+
 Test(timelines, a_timeline_without_a_base_backup_is_reported)
 {
     struct catalog c;

@@ -16,14 +16,14 @@ Test(promotion, only_data_of_the_promoted_history_is_kept)
         const char *why; /* NULL: the data is kept */
     } rows[] = {
         { "the same state", { 5, 100 }, 1000, 1000, NULL },
-        { "a sibling at the same position", { 5, 100 }, 1001, 1001, "history differs" },
+        { "a sibling at the same position", { 5, 100 }, 1001, 1001, "log has diverged" },
         { "a prefix, even from an earlier timeline", { 4, 98 }, 980, 0, NULL },
-        { "a shorter sibling", { 5, 99 }, 991, 0, "history differs" },
-        { "a later term with the same state", { 6, 99 }, 990, 0, "history differs" },
+        { "a shorter sibling", { 5, 99 }, 991, 0, "log has diverged" },
+        { "a later term with the same state", { 6, 99 }, 990, 0, "log has diverged" },
         { "no common index below", { 5, 97 }, 970, 0, "too far behind" },
         { "a continuation", { 6, 150 }, 1500, 1000, NULL },
-        { "a longer sibling", { 5, 150 }, 1500, 1001, "history differs" },
-        { "a restore from the point", { EPOCH_TERMS, 150 }, 1500, 1000, "history differs" },
+        { "a longer sibling", { 5, 150 }, 1500, 1001, "log has diverged" },
+        { "a restore from the point", { EPOCH_TERMS, 150 }, 1500, 1000, "log has diverged" },
         { "no common index above", { 5, 150 }, 1500, 0, "too far ahead" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

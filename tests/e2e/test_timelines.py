@@ -1,0 +1,116 @@
+"""Which cluster may write: a restore or forced restart supersedes another cluster only deliberately."""
+
+import shutil
+
+import pytest
+
+from harness.backup import BUMP, records, restore_member, supersede, wait_archived
+from harness.cluster import Cluster, Node, control, ctl, free_ports, holdfastctl, revision_of, wait_until
+from harness.standby import accepts_writes, standby_of
+
+FENCED = "this cluster is fenced"
+OBSERVES = "waiting to see whether another cluster is still writing"
+
+
+@pytest.fixture
+def root(tmp_path):
+    (tmp_path / "repository").mkdir()
+    return tmp_path / "repository"
+
+
+def archived_cluster(root, timeout):
+    cluster = Cluster(1, flags=["--backup-repository", f"file://{root}", "--backup-heartbeat-timeout", timeout])
+    holdfastctl(cluster.start().endpoints, "put", "key", "first")
+    wait_archived(cluster)
+    wait_until(lambda: list(root.glob("*/*/heartbeats/0*")), "no heartbeat")
+    return cluster
+
+
+def value(node):
+    return holdfastctl(node.endpoint, "get", "key", "--print-value-only").stdout.decode().strip()
+
+
+def latest(root):
+    return ctl("history", "key", "--values", "--repository", f"file://{root}")
+
+
+def twin_of(node, tmp_path):
+    """Returns a node with the same identity that listens on other ports, as on another machine."""
+    (tmp_path / "twin").mkdir()
+    return Node(node.name, str(tmp_path / "twin"), *free_ports(2),
+                [*node.flags, "--initial-advertise-peer-urls", node.peer_url])
+
+
+def test_a_restore_waits_until_its_parent_is_no_longer_live(root):
+    with archived_cluster(root, "2s") as cluster:
+        [node] = cluster.nodes
+        node.kill()
+        shutil.rmtree(node.data_dir)
+        restore_member(node, f"file://{root}")
+        node.start().wait_ready()
+        assert OBSERVES in node.log and value(node) == "first" and len(records(root)) == 2
+
+
+@pytest.mark.parametrize("origin", ["restore", "forced restart"])
+def test_a_copy_never_supersedes_the_live_cluster(root, tmp_path, origin):
+    """Not even later, when that cluster has an outage."""
+    with archived_cluster(root, "20s") as cluster:
+        [node] = cluster.nodes
+        twin = twin_of(node, tmp_path)
+        if origin == "restore":
+            ctl("restore", "--repository", f"file://{root}", "--data-dir", twin.data_dir, "--name", node.name,
+                "--initial-advertise-peer-urls", node.peer_url, *node.flags[:4])
+        else:
+            node.stop()
+            shutil.copytree(node.data_dir, twin.data_dir, ignore=shutil.ignore_patterns("*.sock"))
+            node.start().wait_ready()
+            twin.flags.append("--force-new-cluster")
+        try:
+            twin.start().wait_for("is still being written by a running cluster")
+            assert "unfence --supersede-timeline 1" in twin.log and not accepts_writes(twin.endpoint)
+            assert accepts_writes(node.endpoint)
+            node.kill()
+            twin.kill()
+            twin.start().wait_ready()
+            assert not accepts_writes(twin.endpoint) and len(records(root)) == 1
+        finally:
+            twin.kill()
+
+
+def test_forking_from_a_superseded_timeline_takes_its_successors_number(root):
+    """After a failover, a member of the old region is started with --force-new-cluster."""
+    with archived_cluster(root, "20s") as cluster:
+        [old], new = cluster.nodes, standby_of(cluster, f"file://{root}", "standby")
+        try:
+            new.start().wait_ready()
+            old.kill()
+            control(new, "standby", "promote")
+            holdfastctl(new.endpoint, "put", "key", "promoted")
+            promoted = revision_of(new.endpoint)
+            wait_until(lambda: "promoted" in latest(root), "the write was not archived")
+            old.flags.append("--force-new-cluster")
+            old.start().wait_for("timeline 2 (promotion by standby")
+            assert not accepts_writes(old.endpoint) and accepts_writes(new.endpoint)
+            assert "promoted" in latest(root)
+
+            old.stop()
+            supersede(old, root).start()
+            wait_until(lambda: accepts_writes(old.endpoint), "the fence was not lifted")
+            assert value(old) == "first" and revision_of(old.endpoint) > promoted + BUMP // 2
+            new.wait_for(FENCED)
+            wait_until(lambda: not accepts_writes(new.endpoint), "both clusters accept writes")
+        finally:
+            new.kill()
+
+
+def test_a_restored_cluster_waits_for_its_repository(root):
+    with archived_cluster(root, "20s") as cluster:
+        [node] = cluster.nodes
+        node.kill()
+        shutil.rmtree(node.data_dir)
+        restore_member(supersede(node, root), f"file://{root}")
+        away = root.rename(root.with_name("away"))
+        node.start().wait_for("the fence check is failing")
+        assert holdfastctl(node.endpoint, "put", "--command-timeout=4s", "key", "early", check=False).returncode != 0
+        away.rename(root)
+        assert value(node.wait_ready()) == "first"
