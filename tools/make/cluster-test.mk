@@ -36,7 +36,7 @@ test-forum: ## the example application in headless Chromium
 
 # ---- jepsen/README.md ----
 
-.PHONY: jepsen-bin jepsen jepsen-etcd jepsen-upgrade jepsen-mutants
+.PHONY: jepsen-bin jepsen jepsen-etcd jepsen-upgrade jepsen-operator jepsen-mutants
 
 JEPSEN_GO := $(addprefix $(B)/jepsen/,porcupine load-go)
 $(JEPSEN_GO): $(B)/jepsen/%: $(wildcard jepsen/porcupine/* jepsen/load-go/*)
@@ -59,6 +59,9 @@ jepsen-etcd: jepsen-bin peers ## the same with etcd, as a control
 
 jepsen-upgrade: jepsen-bin ## the same with members of two versions
 	@$(JEPSEN_RUN) --next $(B)/next/holdfastd
+
+jepsen-operator: e2e-tools ## a random operator on three sites; a minute per run: RUNS= SEED=
+	@HOLDFAST_BUILD=$(B) jepsen/operate --seed $(or $(SEED),1) --runs $(or $(RUNS),6)
 
 jepsen-mutants: deps ## check that these tests catch deliberate defects; half an hour
 	@tests/mutants/run --jepsen

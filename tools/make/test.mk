@@ -113,7 +113,7 @@ $(B)/jepsen/wire: $(call objects,jepsen/wire.c) $(LIB)
 $(B)/jepsen/load: $(call objects,jepsen/load) $(CLIENT_O) $(LIB)
 	$(LINK)
 
-$(B)/jepsen/clock.so: jepsen/clock.c
+$(B)/jepsen/%.so: jepsen/%.c
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(CPPFLAGS) -std=gnu17 -O2 $(WARN) -shared -fPIC -o $@ $<
 
@@ -123,7 +123,7 @@ sim-bin: $(B)/holdfast-sim
 crash-bin: $(B)/tests/crash/crash_images
 fuzz-bin: $(B)/tests/fuzz/fuzz
 e2e-bin: binaries $(NEXT) $(B)/holdfast-demo $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
-	$(addprefix $(B)/jepsen/,wire load clock.so)
+	$(addprefix $(B)/jepsen/,wire load clock.so gate.so)
 
 ##@ One layer, one suite or one test
 
