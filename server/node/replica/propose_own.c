@@ -1,5 +1,6 @@
 /* The entries that a leader proposes on its own behalf, without a request. */
 #include "base/assert.h"
+#include "proto/pb_value.h"
 #include "server/node/replica/batch.h"
 #include "server/node/replica/commit_notice.h"
 #include "server/node/replica/propose.h"
