@@ -24,6 +24,8 @@ struct node_rpcs {
     uint32_t incoming_count;
     node_stats_fn *stats; /* NULL: no handler is registered */
     void *stats_owner;
+    node_probe_fn *probe; /* likewise */
+    void *probe_owner;
 };
 
 /* An RPC that this member is handling. */
@@ -322,6 +324,17 @@ static void handle_stats(struct incoming *in, const Holdfastpb__MemberStatsReque
     respond(in, is_packed ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS, 0, bytes);
 }
 
+static void handle_probe(struct incoming *in, const Holdfastpb__ProbeRepositoriesRequest *request)
+{
+    struct node_rpcs *rpcs = in->node->rpcs;
+    Holdfastpb__ProbeRepositoriesResponse response = HOLDFASTPB__PROBE_REPOSITORIES_RESPONSE__INIT;
+    struct slice bytes = { 0 };
+    if (rpcs->probe)
+        response.reach = rpcs->probe(rpcs->probe_owner, request->round);
+    bool is_packed = pb_arena_pack(&in->arena, &response.base, &bytes);
+    respond(in, is_packed ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS, 0, bytes);
+}
+
 static void dispatch(struct incoming *in)
 {
     const Holdfastpb__LeaderRequest *request = in->request;
@@ -344,7 +357,8 @@ static void dispatch(struct incoming *in)
     case HOLDFASTPB__LEADER_REQUEST__BODY_FINISH_UPGRADE:
         handle_finish_upgrade(in);
         return;
-    case HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS: /* handled on arrival */
+    case HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS: /* both are handled on arrival */
+    case HOLDFASTPB__LEADER_REQUEST__BODY_PROBE_REPOSITORIES:
     case HOLDFASTPB__LEADER_REQUEST__BODY__NOT_SET:
     case _HOLDFASTPB__LEADER_REQUEST__BODY__CASE_IS_INT_SIZE:
         break;
@@ -373,6 +387,8 @@ void node_on_rpc_request(void *owner, uint64_t member, const struct peer_rpc_req
         respond(in, ETCD_E_REQUEST_TOO_LARGE, 0, (struct slice){ 0 });
     else if (in->request->body_case == HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS)
         handle_stats(in, in->request->member_stats);
+    else if (in->request->body_case == HOLDFASTPB__LEADER_REQUEST__BODY_PROBE_REPOSITORIES)
+        handle_probe(in, in->request->probe_repositories);
     else
         node_want_turn(node);
 }
@@ -421,6 +437,12 @@ void node_set_stats_handler(struct node *node, node_stats_fn *fn, void *owner)
 {
     node->rpcs->stats = fn;
     node->rpcs->stats_owner = owner;
+}
+
+void node_set_probe_handler(struct node *node, node_probe_fn *fn, void *owner)
+{
+    node->rpcs->probe = fn;
+    node->rpcs->probe_owner = owner;
 }
 
 /* ---- module hooks ---- */

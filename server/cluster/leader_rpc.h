@@ -47,6 +47,11 @@ typedef bool node_stats_fn(void *owner, const Holdfastpb__MemberStatsRequest *re
 void node_set_stats_handler(struct node *node, node_stats_fn *fn,
                             void *owner); /* NULL: unregister */
 
+/* Handles the leader's ProbeRepositoriesRequest, and returns the response's `reach`. */
+typedef uint32_t node_probe_fn(void *owner, uint64_t round);
+void node_set_probe_handler(struct node *node, node_probe_fn *fn,
+                            void *owner); /* NULL: unregister */
+
 extern const struct node_module node_rpc_module;
 
 #endif

@@ -20,6 +20,8 @@ struct node_prefer {
     uint64_t chosen;    /* the intended leader; 0: this member */
     uint64_t since_ms;  /* when `chosen` last changed */
     struct node_transfer transfer;
+    node_prefer_condition_fn *condition; /* NULL: none */
+    void *condition_owner;
 };
 
 /* The member with the highest rank leads. */
@@ -36,6 +38,26 @@ static bool is_healthy(const struct node *node, uint64_t id)
            progress.match + BEHIND_MAX >= raft_last_pos(node->raft).index;
 }
 
+bool node_prefer_is_eligible(const struct node *node, const struct membership_member *member)
+{
+    return member->id != node->identity.member_id && (member->roles & RAFT_VOTER) &&
+           !member->is_in_maintenance && is_healthy(node, member->id);
+}
+
+void node_prefer_set_condition(struct node *node, node_prefer_condition_fn *fn, void *owner)
+{
+    node->prefer->condition = fn;
+    node->prefer->condition_owner = owner;
+}
+
+static bool may_succeed(const struct node *node, const struct membership_member *own,
+                        const struct membership_member *member)
+{
+    const struct node_prefer *p = node->prefer;
+    return node_prefer_is_eligible(node, member) && (own->is_in_maintenance || !p->condition ||
+                                                     p->condition(p->condition_owner, member->id));
+}
+
 /* Returns the highest-ranking member that outranks us, or NULL. */
 static const struct membership_member *successor(const struct node *node, bool must_be_healthy)
 {
@@ -45,7 +67,7 @@ static const struct membership_member *successor(const struct node *node, bool m
     for (uint32_t i = 0; own && i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
         if ((member->roles & RAFT_VOTER) && rank(member) > rank(best) &&
-            (!must_be_healthy || is_healthy(node, member->id)))
+            (!must_be_healthy || may_succeed(node, own, member)))
             best = member;
     }
     return best == own ? NULL : best;

@@ -32,12 +32,14 @@ enum {
     GRPC_OVERHEAD_BYTES = 512 << 10, /* etcd: grpcOverheadBytes */
     CONCURRENT_REQUESTS_MIN = 12,    /* of the largest size that request memory must hold */
     PATH_BYTES_MAX = 4096,
+    CANCEL_WAIT_MS = 1000, /* for cancelled repository jobs, once the node has closed */
 };
 #define CONNECTION_OUT_BYTES_MAX ((uint64_t)4 << 20)
 
 /* The turn_end, stop and free hooks run in this order, except that the server is freed first,
  * because its calls use all the other components. */
 enum component_id {
+    COMPONENT_ARCHIVE_DRAIN,
     COMPONENT_NODE,
     COMPONENT_ARCHIVES,
     COMPONENT_BLANK_CHECK,
@@ -76,6 +78,8 @@ struct daemon {
     struct audit *audit; /* NULL: no audit log */
     const char *warnings[UNSAFE_COUNT_MAX + 1];
     uint32_t grace_ms;
+    uint64_t abandon_ms; /* when repository jobs are no longer waited for; 0: not set yet */
+    bool has_abandoned_jobs;
     void (*closed)(void *owner); /* NULL until daemon_close */
     void *closed_owner;
 };
@@ -377,6 +381,8 @@ static bool open_archive(struct daemon *d)
         .has_lease = d->options.flags->backup_lease,
         .supersedes = (uint32_t)d->options.flags->supersede_timeline,
         .start_over = d->options.flags->start_over,
+        .drain_timeout_ms = d->options.flags->backup_shutdown_timeout_ms,
+        .is_standby = d->start.kind == START_STANDBY,
         .open = d->options.open_repository,
     };
     const struct options_urls *urls = &d->options.flags->backup_repositories;
@@ -388,6 +394,7 @@ static bool open_archive(struct daemon *d)
             .io = options.io, .url = urls->texts[0], .keys = options.keys, .open = options.open });
     add(d, COMPONENT_BLANK_CHECK, &blank_check_component, &d->blank_check);
     d->archive = archives_open(&options, urls->texts, urls->count);
+    add(d, COMPONENT_ARCHIVE_DRAIN, &archives_drain_component, d->archive);
     add(d, COMPONENT_ARCHIVES, &archives_component, d->archive);
     d->monitor.archive = d->monitor.probes.archive = d->archive;
     if (!d->archive || d->start.kind == START_STANDBY)
@@ -575,14 +582,35 @@ enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_optio
     return code;
 }
 
+/* A system call on a hung file system ignores the cancellation, and only the end of the process
+ * interrupts it. Returns true if the component is left to that. */
+static bool abandon(struct daemon *d, size_t id)
+{
+    uint64_t now_ms = io_now_ms(d->options.io);
+    if (!d->options.on_abandoned || (id != COMPONENT_ARCHIVES && id != COMPONENT_ROLE_MANAGER))
+        return false;
+    if (d->abandon_ms == 0)
+        d->abandon_ms = now_ms + CANCEL_WAIT_MS;
+    if (now_ms < d->abandon_ms) {
+        io_wake_at(d->options.io, d->abandon_ms);
+        return false;
+    }
+    LOG_WARNF("exiting without waiting for a repository operation that cannot be cancelled");
+    d->components[id] = (struct component){ 0 };
+    d->has_abandoned_jobs = true;
+    return true;
+}
+
 /* Closes components in order as they become idle. Frees the daemon after the last one. */
 static void close_components(struct daemon *d)
 {
     if (!component_close(&d->components[COMPONENT_SERVER]))
         return;
     for (size_t i = 0; i < COMPONENT_COUNT; i++)
-        if (!component_close(&d->components[i]))
+        if (!component_close(&d->components[i]) && !abandon(d, i))
             return;
+    if (d->has_abandoned_jobs)
+        d->options.on_abandoned(d->options.owner);
     void (*fn)(void *owner) = d->closed;
     void *owner = d->closed_owner;
     tls_setup_close(&d->tls_setup);
@@ -601,8 +629,10 @@ void daemon_turn_end(struct daemon *d)
 
 void daemon_halt(struct daemon *d)
 {
-    if (d->node)
-        node_halt(d->node);
+    if (!d->node)
+        return;
+    node_halt(d->node);
+    archives_stop(d->archive);
 }
 
 void daemon_close(struct daemon *d, uint32_t grace_ms, void (*fn)(void *owner), void *owner)

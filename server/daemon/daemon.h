@@ -79,6 +79,9 @@ struct daemon_options {
     standby_copy_fn *copy;                      /* rebuilds a standby's data; may be NULL */
     void (*on_fatal)(void *owner, enum exit_code code, const char *text);
     void (*on_serving)(void *owner);
+    /* Must end the process. Runs instead of daemon_close's callback if all that remains is a hung
+     * repository job. NULL: the job is waited for. */
+    void (*on_abandoned)(void *owner);
     void *owner;
 };
 
@@ -94,7 +97,8 @@ void daemon_turn_end(struct daemon *d);
 /* Stops all outgoing messages. Afterwards the daemon can only be closed. */
 void daemon_halt(struct daemon *d);
 
-/* Gives clients grace_ms to finish, then closes the node. Calls `fn` once everything is freed. */
+/* Gives clients grace_ms to finish, drains the archives, then closes the node. Calls `fn` once
+ * everything is freed. */
 void daemon_close(struct daemon *d, uint32_t grace_ms, void (*fn)(void *owner), void *owner);
 
 /* Returns NULL once the node is closed, or if it never opened. */

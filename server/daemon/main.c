@@ -46,7 +46,7 @@ enum {
     COLD_THREADS = COLD_JOBS_MAX + SERVICE_LEASE_CHECKS_MAX + READ_AHEAD_WINDOW_JOBS_MAX + 4,
     HANDSHAKE_THREADS = 2,
     STANDBY_THREADS = 2, /* its repository job, and its requests to the other initial members */
-    ARCHIVE_THREADS = 3, /* per archive: for timeline records, segments and base backups */
+    ARCHIVE_THREADS = 5, /* per archive: the chain, segments, base backups, probes, the drain */
     PASSWORD_THREADS = 2,
     RECV_BUFFERS = 512,
     RECV_BUFFER_BYTES = 2048,
@@ -157,6 +157,12 @@ static void on_closed(void *owner)
     struct main *m = owner;
     m->daemon = NULL;
     loop_stop(m->loop);
+}
+
+static void on_abandoned(void *owner)
+{
+    (void)owner;
+    _exit(EXIT_CODE_OK);
 }
 
 static void handle_signal(struct main *m, uint32_t signal_number)
@@ -543,6 +549,7 @@ static enum exit_code open_daemon(struct main *m)
         .copy = on_copy_wanted,
         .on_fatal = on_fatal,
         .on_serving = on_serving,
+        .on_abandoned = on_abandoned,
         .owner = m,
     };
     install_fault_handler(m);

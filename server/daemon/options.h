@@ -103,6 +103,7 @@ struct options {
     uint64_t supersede_timeline; /* 0: none */
     const char *start_over_text;
     uint64_t start_over; /* a history ID; 0: none */
+    uint64_t backup_shutdown_timeout_ms;
     bool pre_vote;
     struct options_tls client_tls;
     struct options_tls peer_tls;

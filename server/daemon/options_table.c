@@ -209,6 +209,8 @@ static const struct flag *const flags[] = {
            "key file for encrypting and signing backups, created by `holdfastctl backup init`"),
     OPTION(backup_base_interval_ms, "backup-base-interval", FLAG_DURATION, "24h",
            "interval between base backups", .min = 60 * 1000, .max = UINT32_MAX),
+    OPTION(backup_shutdown_timeout_ms, "backup-shutdown-timeout", FLAG_DURATION, "5s",
+           "how long a shutdown waits for the last writes to be archived", .max = UINT32_MAX),
     OPTION(backup_heartbeat_timeout_ms, "backup-heartbeat-timeout", FLAG_DURATION, "20s",
            "time without a heartbeat in the repository after which this cluster counts as lost",
            .min = 1000, .max = 3600 * 1000),

@@ -459,6 +459,8 @@ static const struct metric metrics[] = {
       "On the leader: repositories whose check for a promoted standby fails or is overdue." },
     { "holdfast_archive_failures_total", COUNTER, AT(archive.counters.failures),
       "Backup repository operations that failed and were retried." },
+    { "holdfast_archive_leader_transfers_total", COUNTER, AT(archive.counters.handovers),
+      "Leadership transfers from this member because it could not reach a backup repository." },
     { "holdfast_archive_conflicts_total", COUNTER, AT(archive.counters.conflicts),
       "Log segments that another leader had already uploaded." },
     { "holdfast_archive_gaps_total", COUNTER, AT(archive.counters.gaps),

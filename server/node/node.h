@@ -202,6 +202,8 @@ struct node_log_progress {
     uint64_t bytes; /* total size of the counted entries since startup */
 };
 struct node_log_progress node_log_progress(const struct node *node);
+/* Also counts the entries that have overtaken a background delete. */
+struct node_log_progress node_log_progress_newest(const struct node *node);
 
 /* Reads older entries from the log store in a job. The caller keeps the struct and `entries` alive
  * until `done` runs. */

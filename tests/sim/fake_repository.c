@@ -45,6 +45,8 @@ struct trap {
 
 struct fake_repository {
     struct trap trap;
+    struct fake_repository *second; /* NULL: not used yet */
+    bool is_second;
     uint64_t delay_us; /* for the running job */
     uint64_t races;
     struct sim *sim;
@@ -94,7 +96,7 @@ static bool fails(struct fake_repository *v, const struct sim_host *host, uint64
         (v->trap.fault == FAKE_REPOSITORY_DOWN ||
          (host == v->trap.victim && !sim_host_is_up(host))))
         return true;
-    return (host && host->is_cut_off) ||
+    return (host && (v->is_second ? host->is_cut_off_from_second : host->is_cut_off)) ||
            (!v->is_healthy && (is_down(v) || prng_below(&v->rng, in) == 0));
 }
 
@@ -303,12 +305,26 @@ static struct repository *handle_new(struct fake_repository *v, const struct sim
     return &h->repository;
 }
 
+static struct fake_repository *second_of(struct fake_repository *v)
+{
+    if (!v->second) {
+        v->second = malloc(sizeof *v->second);
+        ASSERT(v->second != NULL);
+        *v->second =
+            (struct fake_repository){ .is_second = true, .sim = v->sim, .is_healthy = true };
+    }
+    return v->second;
+}
+
 enum repository_err fake_repository_open(struct repository **ret_repository, const char *url,
                                          struct error *error)
 {
     const struct sim_host *host = sim_proc_current()->host;
     struct fake_repository *v = host->sim->fake_repository;
-    ASSERT(strcmp(url, "inmem:") == 0);
+    if (strcmp(url, FAKE_REPOSITORY_SECOND_URL) == 0)
+        v = second_of(v);
+    else
+        ASSERT(strcmp(url, "inmem:") == 0);
     if (fails(v, host, FAIL_ONE_IN))
         return FAIL(error, REPOSITORY_E_UNAVAILABLE, "repository is unreachable");
     *ret_repository = handle_new(v, host);
@@ -337,6 +353,8 @@ struct fake_repository *fake_repository_new(struct sim *sim)
 
 void fake_repository_free(struct fake_repository *v)
 {
+    if (v && v->second)
+        fake_repository_free(v->second);
     for (size_t i = 0; v && i < v->count; i++)
         free(v->objects[i].bytes);
     for (size_t i = 0; v && i < v->gone_count; i++)

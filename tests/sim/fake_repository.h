@@ -16,6 +16,9 @@
 
 struct fake_repository;
 
+/* A separate repository without faults of its own, which the checks do not read. */
+#define FAKE_REPOSITORY_SECOND_URL "inmem:second"
+
 /* Returns NULL if this seed has no archive. */
 struct fake_repository *fake_repository_new(struct sim *sim);
 void fake_repository_free(struct fake_repository *fake_repository);

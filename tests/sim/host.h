@@ -85,6 +85,8 @@ struct sim_host {
     uint32_t copies;                   /* how often it had to discard its data for that */
     bool has_other_history;            /* a scenario lets it begin one, which the checkers ignore */
     bool is_cut_off;                   /* from the archive */
+    bool is_cut_off_from_second;       /* from the second repository, which only scenarios add */
+    bool is_repository_hung;           /* its repository jobs wait, even if they are cancelled */
     enum exit_code expected_exit_code; /* expected by a scenario; suppresses the restart */
     struct event late_write;           /* lands the writes of a dead process */
     struct event reap_event;           /* cleans up after a process that died in its own turn */

@@ -14,6 +14,7 @@ enum {
     SEND_US = 3,
     FILE_US = 4,
     CLOCK_US = 20, /* cost of the work between two clock reads */
+    JOB_HUNG_POLL_US = 20000,
     JOB_RUN_MIN_US = 20,
     JOB_RUN_MAX_US = 200,
     JOB_DONE_MIN_US = 50,
@@ -331,12 +332,33 @@ static void job_finish(struct sim_job *j)
     jobs_start(j->proc);
 }
 
+static void jobs_start(struct sim_proc *p);
+
+/* holdfastd has separate threads for repository jobs, so a hung one yields to the other kinds. */
+static void job_hang(struct sim_job *j)
+{
+    struct sim_proc *p = j->proc;
+    for (struct list *at = p->jobs_waiting.next; at != &p->jobs_waiting; at = at->next) {
+        if (LIST_ENTRY(at, struct io_job, link)->pool == IO_POOL_REMOTE)
+            continue;
+        list_push_back(&p->jobs_waiting, &j->job->link);
+        j->job = NULL;
+        jobs_start(p);
+        return;
+    }
+    event_set(&p->sim->events, &j->due, p->sim->now_us + JOB_HUNG_POLL_US);
+}
+
 static void job_on_due(void *owner)
 {
     struct sim_job *j = owner;
     struct sim_proc *p = j->proc;
     if (p->is_paused) { /* a paused process's threads are stopped too */
         event_set(&p->sim->events, &j->due, p->sim->now_us + JOB_DONE_MAX_US);
+        return;
+    }
+    if (p->host->is_repository_hung && j->job->pool == IO_POOL_REMOTE && !j->has_run) {
+        job_hang(j);
         return;
     }
     sim_trace(p->sim, TRACE_JOB, p->host->index, (uint64_t)(j - p->jobs), j->has_run);

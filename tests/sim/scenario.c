@@ -17,7 +17,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_members, scenarios_of_watches,     scenarios_of_alarms,    scenarios_of_locks,
     scenarios_of_leases,  scenarios_of_users,       scenarios_of_standbys,  scenarios_of_regions,
     scenarios_of_spares,  scenarios_of_streaming,   scenarios_of_groups,    scenarios_of_upgrades,
-    scenarios_of_fences,  scenarios_of_blank_disks, scenarios_of_histories,
+    scenarios_of_fences,  scenarios_of_blank_disks, scenarios_of_histories, scenarios_of_archiving,
 };
 
 static const char FAILOVER[] = "failover";
@@ -52,6 +52,7 @@ static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t
                           .standby_count = has_region ? STANDBYS : 0,
                           .follows_members = is_streaming,
                           .is_archived = is_drill || is_of(c, scenarios_of_standbys) ||
+                                         is_of(c, scenarios_of_archiving) ||
                                          is_of(c, scenarios_of_blank_disks),
                           .is_traced = r->is_traced,
                           .is_logged = r->is_logged });

@@ -45,6 +45,8 @@ static void slot_turn(struct archive *a)
     a->slot_request.command = replication_slot_command(&a->wanted, a->slot_command);
     a->slot_in_flight = true;
     node_submit(a->options.node, &a->slot_request);
+    if (a->drain.step == DRAIN_RUNNING)
+        a->wake_ms = 0; /* the node proposes it in its next turn */
 }
 
 /* ---- repository jobs ---- */
@@ -93,6 +95,7 @@ struct archive *archive_open(const struct archive_options *options)
     chain_init(a);
     ship_init(a);
     upload_init(a);
+    drain_init(a);
     return a;
 }
 
@@ -106,13 +109,25 @@ void archive_turn_end(struct archive *a)
     ship_turn(a, now_ms);
     upload_turn(a, now_ms);
     slot_turn(a);
+    drain_turn(a, now_ms);
     io_wake_at(a->options.io, a->wake_ms);
+}
+
+void archive_drain(struct archive *a)
+{
+    drain_begin(a);
+}
+
+bool archive_is_drained(const struct archive *a)
+{
+    return a->drain.step == DRAIN_OVER;
 }
 
 void archive_stop(struct archive *a)
 {
     a->is_stopped = true;
     chain_stop(a);
+    drain_stop(a);
     ship_stop(a);
     upload_stop(a);
 }
@@ -120,7 +135,7 @@ void archive_stop(struct archive *a)
 bool archive_is_idle(const struct archive *a)
 {
     return !a->chain.job.is_running && !a->ship.job.is_running && !a->upload.job.is_running &&
-           !a->upload.is_reading;
+           !a->upload.is_reading && !a->drain.job.is_running;
 }
 
 void archive_free(struct archive *a)
@@ -129,6 +144,7 @@ void archive_free(struct archive *a)
     chain_close(a);
     ship_close(a);
     upload_close(a);
+    drain_close(a);
     free(a);
 }
 

@@ -27,6 +27,7 @@ struct archive_options {
     struct node *node;
     const char *url;                /* borrowed */
     const char *slot;               /* name of the replication slot; borrowed */
+    uint32_t position;              /* among the cluster's archives, from 0 */
     const struct archive *first;    /* of the first repository, which decides; NULL: this one */
     const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
     uint64_t base_interval_ms;      /* between base backups */
@@ -34,6 +35,8 @@ struct archive_options {
     bool has_lease;                 /* clients wait while heartbeats fail */
     uint32_t supersedes;            /* a timeline that a new epoch may supersede; 0: none */
     uint64_t start_over;            /* likewise, a history */
+    uint64_t drain_timeout_ms;      /* at shutdown */
+    bool is_standby;                /* its log belongs to another cluster */
     archive_open_fn *open;          /* repository_open, or the simulator's */
 };
 
@@ -46,6 +49,7 @@ struct archive_counters {
     uint64_t conflicts;       /* segments that another leader had already uploaded */
     uint64_t gaps;            /* times that the log was trimmed before it was archived */
     uint64_t anomalies;       /* base backups with an anomaly (anomaly.h) */
+    uint64_t handovers;       /* leadership transfers (handover.h); set by archives_status */
     uint64_t failures;        /* failed repository operations */
 };
 
@@ -72,7 +76,12 @@ struct archive *archive_open(const struct archive_options *options);
 
 void archive_turn_end(struct archive *a); /* after node_turn_end */
 
-void archive_stop(struct archive *a);
+/* Starts archiving what this member has applied, up to a time limit (drain.h). Call it at shutdown,
+ * once clients are no longer served. */
+void archive_drain(struct archive *a);
+bool archive_is_drained(const struct archive *a); /* also after the limit, or archive_stop */
+
+void archive_stop(struct archive *a);          /* may be repeated until the node closes */
 bool archive_is_idle(const struct archive *a); /* no job is running */
 void archive_free(struct archive *a);          /* it must be stopped and idle */
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "server/backup/archiver/handover.h"
 
 const char *const archives_slots[ARCHIVES_MAX] = { ARCHIVE_SLOT, ARCHIVE_SLOT "-2",
                                                    ARCHIVE_SLOT "-3", ARCHIVE_SLOT "-4" };
@@ -10,6 +11,7 @@ const char *const archives_slots[ARCHIVES_MAX] = { ARCHIVE_SLOT, ARCHIVE_SLOT "-
 struct archives {
     struct archive *items[ARCHIVES_MAX];
     size_t count;
+    struct handover *handover;
 };
 
 static void archives_turn_end(void *self)
@@ -17,14 +19,47 @@ static void archives_turn_end(void *self)
     struct archives *all = self;
     for (size_t i = 0; i < all->count; i++)
         archive_turn_end(all->items[i]);
+    handover_turn_end(all->handover);
 }
 
-static void archives_stop(void *self)
+static void archives_stop_handover(void *self)
+{
+    struct archives *all = self;
+    handover_stop(all->handover);
+}
+
+static void archives_drain(void *self)
 {
     struct archives *all = self;
     for (size_t i = 0; i < all->count; i++)
+        archive_drain(all->items[i]);
+}
+
+static bool archives_are_drained(const void *self)
+{
+    const struct archives *all = self;
+    for (size_t i = 0; i < all->count; i++)
+        if (!archive_is_drained(all->items[i]))
+            return false;
+    return true;
+}
+
+void archives_stop(struct archives *all)
+{
+    for (size_t i = 0; all && i < all->count; i++)
         archive_stop(all->items[i]);
 }
+
+static void archives_end_drain(void *self)
+{
+    archives_stop(self);
+}
+
+const struct component_ops archives_drain_component = {
+    .drain = archives_drain,
+    .is_idle = archives_are_drained,
+    .free = archives_end_drain,
+};
 
 static bool archives_are_idle(const void *self)
 {
@@ -32,12 +67,13 @@ static bool archives_are_idle(const void *self)
     for (size_t i = 0; i < all->count; i++)
         if (!archive_is_idle(all->items[i]))
             return false;
-    return true;
+    return handover_is_idle(all->handover);
 }
 
 static void archives_free(void *self)
 {
     struct archives *all = self;
+    handover_free(all->handover);
     for (size_t i = 0; i < all->count; i++)
         archive_free(all->items[i]);
     free(all);
@@ -45,7 +81,7 @@ static void archives_free(void *self)
 
 const struct component_ops archives_component = {
     .turn_end = archives_turn_end,
-    .stop = archives_stop,
+    .stop = archives_stop_handover,
     .is_idle = archives_are_idle,
     .free = archives_free,
 };
@@ -54,22 +90,29 @@ struct archives *archives_open(const struct archive_options *options, const char
                                size_t count)
 {
     struct archives *all = calloc(1, sizeof *all);
-    ASSERT(count <= ARCHIVES_MAX);
-    for (size_t i = 0; all && i < count; i++) {
-        struct archive_options own = *options;
-        own.url = urls[i];
-        own.first = all->items[0];
-        own.slot = archives_slots[i];
-        all->items[i] = archive_open(&own);
-        if (all->items[i]) {
-            all->count++;
-            continue;
-        }
-        archives_stop(all);
-        archives_free(all);
+    ASSERT(count > 0 && count <= ARCHIVES_MAX);
+    if (!all)
         return NULL;
+    for (; all->count < count; all->count++) {
+        struct archive_options own = *options;
+        own.url = urls[all->count];
+        own.position = (uint32_t)all->count;
+        own.first = all->items[0];
+        own.slot = archives_slots[all->count];
+        all->items[all->count] = archive_open(&own);
+        if (!all->items[all->count])
+            break;
     }
-    return all;
+    if (all->count == count)
+        all->handover = handover_open(all->items, count);
+    if (all->handover)
+        return all;
+    for (size_t i = 0; i < all->count; i++) {
+        archive_stop(all->items[i]);
+        archive_free(all->items[i]);
+    }
+    free(all);
+    return NULL;
 }
 
 static void counters_add(struct archive_counters *to, const struct archive_counters *from)
@@ -104,6 +147,7 @@ struct archive_status archives_status(const struct archives *all)
             worst = status;
     }
     worst.counters = counters;
+    worst.counters.handovers = handover_count(all->handover);
     worst.has_alarm = has_alarm;
     worst.fence_error = fence_error;
     worst.failing_fence_checks = failing_fence_checks;

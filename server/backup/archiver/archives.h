@@ -18,7 +18,13 @@ struct archives;
 /* Sets options->url and options->slot for each archive. Returns NULL if out of memory. */
 struct archives *archives_open(const struct archive_options *options, const char *const *urls,
                                size_t count);
-extern const struct component_ops archives_component; /* after the node's */
+
+/* Register both. The first keeps the node open while the archives drain, and then stops them. */
+extern const struct component_ops archives_drain_component; /* before the node's */
+extern const struct component_ops archives_component;       /* after the node's */
+
+/* Stops archiving without a drain. The node must still be open. */
+void archives_stop(struct archives *all);
 
 /* Returns the status of the archive that lags most, with the counters summed over all archives. */
 struct archive_status archives_status(const struct archives *all);

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "server/backup/archiver/anomaly.h"
 #include "server/backup/archiver/chain.h"
+#include "server/backup/archiver/drain.h"
 #include "server/backup/archiver/repository_job.h"
 #include "server/node/log_reader.h"
 
@@ -140,6 +141,7 @@ struct archive {
     struct chain chain;
     struct ship ship;
     struct upload upload;
+    struct drain drain;
     /* The slot's target value. The replicated slot catches up as its commands commit. */
     struct replication_slot wanted;
     struct request slot_request;
@@ -171,6 +173,11 @@ uint64_t archive_leader_term(const struct archive *a);
 
 /* Whether the slot has yet to reach `wanted`. */
 bool archive_slot_lags(const struct archive *a);
+
+/* Returns the header, still to be completed by segment_pack, of the segment that follows
+ * `previous`. */
+struct segment segment_after(const struct segment *previous, const struct timeline_id *timeline,
+                             const struct log_reader_batch *batch);
 
 void ship_init(struct archive *a);
 void ship_turn(struct archive *a, uint64_t now_ms);

@@ -60,6 +60,7 @@ void repository_job_begin(struct repository_job *job, repository_job_run_fn *run
     job->done = done;
     error_clear(&job->error);
     job->is_running = true;
+    job->began_ms = io_now_ms(job->options.io);
     io_job_start(job->options.io, &job->io_job, IO_POOL_REMOTE, job_run, job_done);
 }
 

@@ -36,6 +36,7 @@ struct repository_job_options {
 struct repository_job {
     struct repository_job_options options;
     bool is_running;
+    uint64_t began_ms; /* of the latest job */
     uint32_t failures; /* consecutive; the owner resets this and last_error */
     struct error last_error;
     uint64_t not_before_ms; /* for the next job */

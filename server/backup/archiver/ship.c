@@ -291,7 +291,8 @@ static bool is_due(struct archive *a, uint64_t now_ms)
         s->waits_since_ms = now_ms;
     s->is_slot_only = !has_changes;
     uint64_t due_ms = s->waits_since_ms + (s->is_slot_only ? ARCHIVE_IDLE_MS : ARCHIVE_SEGMENT_MS);
-    if (waiting.bytes >= ARCHIVE_SEGMENT_BYTES || now_ms >= due_ms)
+    if (waiting.bytes >= ARCHIVE_SEGMENT_BYTES || now_ms >= due_ms ||
+        (has_changes && a->drain.step == DRAIN_RUNNING))
         return true;
     if (due_ms < a->wake_ms)
         a->wake_ms = due_ms;
@@ -323,6 +324,19 @@ static bool scan_is_due(const struct archive *a, uint64_t now_ms)
     return now_ms >= a->ship.scan_ms && !archive_slot_lags(a);
 }
 
+struct segment segment_after(const struct segment *previous, const struct timeline_id *timeline,
+                             const struct log_reader_batch *batch)
+{
+    return (struct segment){
+        .timeline = *timeline,
+        .first_index = batch->entries[0].pos.index,
+        .revision_before = previous->revision,
+        .revision = batch->digest.revision,
+        .prev_checksum = previous->checksum,
+        .state_hash = batch->digest.state_hash,
+    };
+}
+
 static void run_turn(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
@@ -339,14 +353,7 @@ static void run_turn(struct archive *a, uint64_t now_ms)
     switch (log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &s->batch)) {
     case LOG_READER_BATCH:
         batch_cut(s);
-        s->segment = (struct segment){
-            .timeline = s->timeline,
-            .first_index = log_reader_next(s->log),
-            .revision_before = s->previous.revision,
-            .revision = s->batch.digest.revision,
-            .prev_checksum = s->previous.checksum,
-            .state_hash = s->batch.digest.state_hash,
-        };
+        s->segment = segment_after(&s->previous, &s->timeline, &s->batch);
         repository_job_begin(&s->job, put_run, on_put);
         break;
     case LOG_READER_AGAIN:

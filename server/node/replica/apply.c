@@ -498,6 +498,11 @@ struct node_log_progress node_log_progress(const struct node *node)
     return node->apply->progress;
 }
 
+struct node_log_progress node_log_progress_newest(const struct node *node)
+{
+    return node->apply->newest;
+}
+
 uint64_t node_apply_unflushed_bytes(const struct node *node)
 {
     return node->apply->unflushed_bytes;

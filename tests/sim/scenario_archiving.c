@@ -1,0 +1,348 @@
+/* Archiving when some members cannot reach the repository, and at shutdown. */
+#include "server/backup/archiver/archives.h"
+#include "server/cluster/change.h"
+#include "tests/sim/fake_repository.h"
+#include "tests/sim/scenario.h"
+
+enum {
+    RESUME_MS = 11000, /* from the first write after a cut until the archive has it */
+    SETTLE_MS = 15000, /* enough for a transfer by priority */
+    QUIET_MS = 30000,  /* without an election */
+    TIMEOUT_MS = 30000,
+    STEP_MS = 10,
+};
+
+static uint32_t node_count(const struct scenario_run *s)
+{
+    return s->sim->options.node_count;
+}
+
+static void wait_archived(struct scenario_run *s, uint32_t within_ms)
+{
+    for (uint32_t ms = 0; !scenario_has_failed(s) && !fake_repository_is_caught_up(s->sim);
+         ms += STEP_MS) {
+        scenario_expect(s, ms < within_ms, "the archive did not catch up within %u ms", within_ms);
+        scenario_advance(s, STEP_MS);
+    }
+}
+
+/* Returns the leader, once the archive has begun. */
+static uint32_t begin(struct scenario_run *s)
+{
+    fake_repository_heal(s->sim->fake_repository);
+    scenario_start(s);
+    scenario_put(s, scenario_leader(s), "key", "first");
+    wait_archived(s, TIMEOUT_MS);
+    scenario_advance(s, prng_below(&s->rng, 3000));
+    return scenario_leader(s);
+}
+
+static void write_for(struct scenario_run *s, uint32_t for_ms)
+{
+    for (uint32_t ms = 0; ms < for_ms && !scenario_has_failed(s); ms += 500) {
+        scenario_await(s, scenario_begin_put(s, 0, "key", "value")); /* a transfer may fail it */
+        scenario_advance(s, 500);
+    }
+}
+
+static void expect_leader_stays(struct scenario_run *s, uint32_t leader)
+{
+    uint64_t term = scenario_term(s);
+    write_for(s, QUIET_MS);
+    scenario_expect(s, scenario_term(s) == term, "there was another election");
+    scenario_expect(s, scenario_leader(s) == leader, "node %u does not lead", leader);
+}
+
+static void cut(struct scenario_run *s, uint32_t node, bool hangs)
+{
+    scenario_host(s, node)->is_cut_off = !hangs;
+    scenario_host(s, node)->is_repository_hung = hangs;
+}
+
+static void reconnect(struct scenario_run *s, uint32_t node)
+{
+    scenario_host(s, node)->is_cut_off = scenario_host(s, node)->is_repository_hung = false;
+}
+
+static void reconnect_all(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < node_count(s); i++)
+        reconnect(s, i);
+}
+
+static bool coin(struct scenario_run *s)
+{
+    return prng_below(&s->rng, 2) == 0;
+}
+
+/* ---- the leader cannot reach the repository ---- */
+
+static void test_leader_cut_off(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    uint32_t able = scenario_other(s, leader, leader);
+    cut(s, leader, coin(s));
+    cut(s, scenario_other(s, leader, able), coin(s));
+    scenario_put(s, leader, "key", "second");
+    wait_archived(s, RESUME_MS);
+    expect_leader_stays(s, able);
+    if (scenario_has_failed(s))
+        return;
+    const struct archives *archives = daemon_monitor(scenario_host(s, leader)->daemon)->archive;
+    scenario_expect(s, archives_status(archives).counters.handovers == 1, "it was not counted");
+    reconnect_all(s);
+}
+
+/* The leader is the last to notice the end of each outage, and the first to notice the next. */
+static void test_outage(struct scenario_run *s)
+{
+    enum { OUTAGES = 4, LAG_MS = 2000 };
+    uint32_t leader = begin(s);
+    uint64_t term = scenario_term(s);
+    for (int outage = 0; outage < OUTAGES; outage++) {
+        bool hangs = coin(s);
+        cut(s, leader, hangs);
+        write_for(s, LAG_MS);
+        for (uint32_t i = 0; i < node_count(s); i++)
+            cut(s, i, hangs);
+        write_for(s, 7000 + (uint32_t)prng_below(&s->rng, 3000));
+        for (uint32_t i = 0; i < node_count(s); i++)
+            if (i != leader)
+                reconnect(s, i);
+        write_for(s, LAG_MS);
+        reconnect(s, leader);
+        write_for(s, 7000);
+    }
+    scenario_expect(s, scenario_term(s) == term, "an outage for every member caused an election");
+}
+
+static void test_first_repository_decides(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < node_count(s); i++) {
+        struct options_urls *urls = &scenario_host(s, i)->flags.backup_repositories;
+        urls->texts[urls->count++] = FAKE_REPOSITORY_SECOND_URL;
+    }
+    uint32_t leader = begin(s);
+    uint32_t with_first = scenario_other(s, leader, leader);
+    uint32_t third = scenario_other(s, leader, with_first);
+    cut(s, leader, false);
+    cut(s, third, false);
+    scenario_host(s, with_first)->is_cut_off_from_second = true;
+    write_for(s, RESUME_MS);
+    expect_leader_stays(s, with_first);
+    reconnect(s, third); /* now it reaches both */
+    write_for(s, RESUME_MS);
+    expect_leader_stays(s, third);
+    scenario_host(s, with_first)->is_cut_off_from_second = false;
+    reconnect_all(s);
+}
+
+static void test_priority(struct scenario_run *s)
+{
+    enum { PREFERRED = 1, SECOND = 2 };
+    scenario_host(s, PREFERRED)->flags.leader_priority = 2;
+    scenario_host(s, SECOND)->flags.leader_priority = 1;
+    begin(s);
+    write_for(s, SETTLE_MS);
+    scenario_expect(s, scenario_leader(s) == PREFERRED, "the preferred member does not lead");
+    cut(s, PREFERRED, coin(s));
+    write_for(s, RESUME_MS);
+    expect_leader_stays(s, SECOND);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        cut(s, i, false);
+    expect_leader_stays(s, SECOND);
+    reconnect_all(s);
+    write_for(s, SETTLE_MS);
+    scenario_expect(s, scenario_leader(s) == PREFERRED, "the preferred member did not return");
+}
+
+static void on_changed(struct member_change_request *request, enum etcd_error error)
+{
+    request->change_count = error == ETCD_OK ? 0 : request->change_count;
+}
+
+static void maintenance_begin(struct scenario_run *s, uint32_t leader, uint32_t node)
+{
+    static struct member_change change;
+    static struct member_change_request request;
+    struct sim_host *h = scenario_host(s, leader);
+    write_for(s, SETTLE_MS); /* a new leader rejects changes at first */
+    if (scenario_has_failed(s))
+        return;
+    change = (struct member_change){ .type = MEMBER_SET_MAINTENANCE,
+                                     .id = scenario_host(s, node)->member_id,
+                                     .is_in_maintenance = true };
+    request =
+        (struct member_change_request){ .changes = &change, .change_count = 1, .done = on_changed };
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    node_change_members(sim_host_node(h), &request);
+    sim_proc_enter(before);
+    scenario_advance(s, 2000);
+    scenario_expect(s, request.change_count == 0, "could not set maintenance mode");
+}
+
+/* A member in maintenance does not lead, even if no other member reaches the repository. */
+static void test_maintenance(struct scenario_run *s)
+{
+    uint32_t first = begin(s);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        if (i != first)
+            cut(s, i, false);
+    maintenance_begin(s, first, first);
+    expect_leader_stays(s, scenario_leader_except(s, first));
+    reconnect_all(s);
+}
+
+/* ---- shutdown ---- */
+
+static void stop(struct scenario_run *s, uint32_t node)
+{
+    if (!scenario_has_failed(s))
+        sim_host_terminate(scenario_host(s, node));
+}
+
+static void wait_stopped(struct scenario_run *s, uint32_t node, uint32_t within_ms)
+{
+    for (uint32_t ms = 0; !scenario_has_failed(s) && sim_host_node(scenario_host(s, node)); ms++) {
+        scenario_expect(s, ms < within_ms, "node %u did not stop within %u ms", node, within_ms);
+        scenario_advance(s, 1);
+    }
+}
+
+static void expect_restorable(struct scenario_run *s, int64_t revision)
+{
+    if (scenario_has_failed(s))
+        return;
+    struct fake_repository_restored r = fake_repository_restore(s->sim);
+    scenario_expect(s, r.is_ok && r.revision >= revision,
+                    "revision %lld was acknowledged, but the archive ends at %lld: %s",
+                    (long long)revision, (long long)r.revision, r.messages);
+}
+
+enum { PROMPT_MS = 4000 }; /* below --backup-shutdown-timeout */
+
+/* Stops the members in a random order, up to apart_ms apart, while clients write to all of them.
+ * Returns the highest acknowledged revision. */
+static int64_t stop_all(struct scenario_run *s, uint32_t apart_ms)
+{
+    static struct scenario_op *ops[SCENARIO_CALLS_MAX];
+    size_t count = 0;
+    uint32_t first = (uint32_t)prng_below(&s->rng, node_count(s));
+    int64_t revision = scenario_put(s, first, "key", "value");
+    for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++) {
+        uint64_t pause_ms = prng_below(&s->rng, apart_ms + 1);
+        for (uint64_t ms = 0; ms <= pause_ms; ms += 20) {
+            uint32_t running = i + (uint32_t)prng_below(&s->rng, node_count(s) - i);
+            ops[count++] = scenario_begin_put(s, (first + running) % node_count(s), "key", "value");
+            scenario_advance(s, apart_ms > 0 ? 20 : 0);
+        }
+        stop(s, (first + i) % node_count(s));
+    }
+    for (uint32_t i = 0; i < node_count(s); i++)
+        wait_stopped(s, i, PROMPT_MS);
+    for (size_t i = 0; i < count && !scenario_has_failed(s); i++) {
+        const struct scenario_response *response = scenario_await(s, ops[i]);
+        if (response->is_ok && response->revision > revision)
+            revision = response->revision;
+    }
+    return revision;
+}
+
+static void test_stop_at_once(struct scenario_run *s)
+{
+    begin(s);
+    expect_restorable(s, stop_all(s, 0));
+}
+
+static void test_stop_in_turn(struct scenario_run *s)
+{
+    begin(s);
+    expect_restorable(s, stop_all(s, coin(s) ? 100 : 2000));
+}
+
+/* Nothing can be restored before the first base backup is complete. */
+static void test_stop_new_cluster(struct scenario_run *s)
+{
+    fake_repository_heal(s->sim->fake_repository);
+    scenario_start(s);
+    expect_restorable(s, stop_all(s, 0));
+}
+
+/* The last member has no quorum, so it will never be the leader. */
+static void test_stop_without_leader(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    uint32_t last = scenario_other(s, leader, leader);
+    scenario_put(s, last, "key", "archived, but perhaps not according to the slot");
+    scenario_advance(s, 1000 + prng_below(&s->rng, 5));
+    int64_t revision = scenario_put(s, last, "key", "not archived");
+    for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++)
+        if (i != last)
+            sim_host_kill(scenario_host(s, i));
+    stop(s, last);
+    wait_stopped(s, last, PROMPT_MS);
+    expect_restorable(s, revision);
+    /* The next leader continues after the segment that the follower wrote. */
+    scenario_advance(s, 100);
+    scenario_heal(s);
+    scenario_reconnect(s);
+    revision = scenario_put(s, last, "key", "after the restart");
+    wait_archived(s, TIMEOUT_MS);
+    expect_restorable(s, revision);
+    scenario_expect(s, fake_repository_timelines(s->sim->fake_repository) == 1,
+                    "a new timeline was started");
+}
+
+static void test_stop_with_leader_cut_off(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    cut(s, leader, coin(s));
+    int64_t revision = scenario_put(s, scenario_other(s, leader, leader), "key", "value");
+    for (uint32_t i = 0; i < node_count(s); i++)
+        stop(s, i);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        wait_stopped(s, i, TIMEOUT_MS);
+    expect_restorable(s, revision);
+    reconnect_all(s);
+}
+
+static void test_stop_in_time(struct scenario_run *s)
+{
+    enum { CLOSE_MS = 1500 }; /* mostly for a leadership transfer that finds no target */
+    uint32_t leader = begin(s);
+    bool hangs = coin(s);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        cut(s, i, hangs);
+    scenario_put(s, leader, "key", "value");
+    for (uint32_t i = 0; i < node_count(s); i++)
+        stop(s, i);
+    scenario_advance(s, scenario_host(s, leader)->flags.backup_shutdown_timeout_ms + CLOSE_MS);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        wait_stopped(s, i, 0);
+    reconnect_all(s);
+}
+
+const struct scenario scenarios_of_archiving[] = {
+    { "leader-cut-off", "archiving moves to a member that can reach the repository",
+      test_leader_cut_off, 0 },
+    { "outage-for-all", "an outage for every member causes no election", test_outage, 0 },
+    { "first-repository", "leadership follows the first repository, and then the second",
+      test_first_repository_decides, 0 },
+    { "priority-cut-off", "a preferred member leads only while it can reach the repository",
+      test_priority, 0 },
+    { "maintenance-cut-off", "archiving does not move to a member in maintenance", test_maintenance,
+      0 },
+    { "stop-at-once", "members that stop together archive every write", test_stop_at_once, 0 },
+    { "stop-in-turn", "members that stop one by one archive every write", test_stop_in_turn, 0 },
+    { "stop-five", "the same with five members", test_stop_in_turn, 5 },
+    { "stop-single", "the same with one member", test_stop_at_once, 1 },
+    { "stop-new-cluster", "a new cluster completes its base backup before it stops",
+      test_stop_new_cluster, 0 },
+    { "stop-without-leader", "a follower without a quorum archives its writes before it stops",
+      test_stop_without_leader, 0 },
+    { "stop-leader-cut-off", "at shutdown, followers archive what the leader cannot",
+      test_stop_with_leader_cut_off, 0 },
+    { "stop-in-time", "an unreachable repository delays a shutdown only up to the limit",
+      test_stop_in_time, 0 },
+    { NULL, NULL, NULL, 0 },
+};
