@@ -10,7 +10,7 @@
 
 bool raft_is_promotable(const struct raft *r)
 {
-    if (!raft_pos_is_up_to_date(r->campaign_floor, r->log.last))
+    if (r->is_passive || !raft_pos_is_up_to_date(r->campaign_floor, r->log.last))
         return false;
     return r->may_vote && !r->awaits_repair && raft_is_voter(r) && !raft_disk_is_stalled(r);
 }
@@ -52,7 +52,7 @@ void raft_election_reset(struct raft *r)
 {
     uint64_t base_ms = r->options.election_timeout_ms;
     r->election_restart = false;
-    if (raft_quorum_is_self(r))
+    if (raft_quorum_is_self(r) && !r->is_passive)
         r->election_deadline_ms = r->now_ms; /* no other member to wait for */
     else
         r->election_deadline_ms = r->now_ms + base_ms + slot_ms(r, base_ms / 2);

@@ -329,6 +329,12 @@ void raft_set_may_vote(struct raft *r, bool may_vote)
     r->may_vote = may_vote;
 }
 
+void raft_set_passive(struct raft *r, bool is_passive)
+{
+    r->is_passive = is_passive;
+    r->election_restart = true;
+}
+
 /* ---- queries ---- */
 
 const struct raft_entry *raft_entry_at(const struct raft *r, uint64_t index)

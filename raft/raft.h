@@ -366,6 +366,10 @@ void raft_close(struct raft *r);
  * A node with an empty data directory must not vote (I7a). */
 void raft_set_may_vote(struct raft *r, bool may_vote);
 
+/* While a follower is passive, it starts no election, not even as the only voter. Unlike one that
+ * may not vote, it still accepts entries. */
+void raft_set_passive(struct raft *r, bool is_passive);
+
 /* Handles one event. Any result but RAFT_OK means that the event was rejected and nothing changed;
  * *ret_ready then contains only the deadline. */
 enum raft_err raft_step(struct raft *r, const struct raft_event *event,

@@ -93,6 +93,7 @@ struct raft {
     uint64_t now_ms;
     bool is_started;
     bool may_vote;
+    bool is_passive;
     struct raft_pos campaign_floor;
     struct prng prng;
 

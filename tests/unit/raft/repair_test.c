@@ -270,6 +270,26 @@ Test(raft_repair, leadership_is_not_transferred_to_the_node)
     rig_close(&rig);
 }
 
+Test(raft_repair, a_passive_sole_voter_follows_until_it_is_released)
+{
+    struct rig rig = rig_defaults();
+    rig.start.hard = (struct raft_hard_state){ .term = 3 };
+    rig.start.config.member_count = 1;
+    rig_open(&rig, "111");
+    raft_set_passive(rig.raft, true);
+    rig_tick(&rig, 0);
+    rig_append(&rig, 3, (struct raft_pos){ 1, 3 }, "1", 4, 10);
+    rig_durable(&rig);
+    rig_tick(&rig, 1);
+    cr_assert_eq(raft_status(rig.raft).leader, 2);
+    rig_tick(&rig, 20000);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    raft_set_passive(rig.raft, false);
+    rig_tick(&rig, 20000);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_CANDIDATE);
+    rig_close(&rig);
+}
+
 /* Unlike a node under repair, a standby that has set its data aside has never acknowledged any of
  * it. */
 Test(raft_repair, below_the_campaign_floor_a_node_only_votes)
