@@ -4,8 +4,10 @@
  * the next start ignore the flag. After a crash before that point, the flag is still set and the
  * next start repeats the procedure.
  *
- * Entries that a majority acknowledged but this member lacks are lost. The operator has accepted
- * that.
+ * With an archive, the node first replays what it lacks, and only then leaves its epoch and
+ * campaigns (server/backup/standby/roll_forward.h). Entries that a majority acknowledged but that
+ * are in neither place are lost. The operator has accepted that. Clients may have seen their
+ * revisions, so the revision is bumped.
  *
  * Promoted standbys do the same as a group: Raft treats the initial members as the only members. A
  * majority of them elects a leader, whose log is authoritative and which records all of them. Only
@@ -24,7 +26,10 @@
 #include "server/cluster/join.h"
 #include "server/keyspace/auth.h"
 #include "server/keyspace/users.h"
+#include "server/members/epoch.h"
+#include "server/node/auth_state.h"
 #include "server/node/replica/config.h"
+#include "server/node/replica/core.h"
 #include "server/node/replica/propose.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
@@ -90,6 +95,17 @@ static enum exit_code force_begin(struct node *node, struct error *error)
     return node_promoted_group(node) ? mark_unverified_data(node, error) : EXIT_CODE_OK;
 }
 
+/* The users and roles are not enforced until the archive has brought them up to date. */
+static enum exit_code force_after_recovery(struct node *node, struct error *error)
+{
+    (void)error;
+    if (node->new_cluster_due && node->options.start.rolls_forward) {
+        raft_set_passive(node->raft, true);
+        node_auth_state_hold(node, true);
+    }
+    return EXIT_CODE_OK;
+}
+
 /* Probes a peer URL. We cannot prove that we own the URL in the request, so a member that uses TLS
  * rejects it without revealing its cluster ID. Such a member is assumed to belong to our
  * cluster. */
@@ -123,6 +139,21 @@ static enum exit_code force_check(struct node *node, struct error *error)
         }
     }
     return EXIT_CODE_OK;
+}
+
+/* ---- after the archive has been replayed ---- */
+
+void node_force_proceed(struct node *node)
+{
+    node_raise_term(node, epoch_after(node->status.term, node->io->ops->random(node->io)));
+    node_auth_state_hold(node, false);
+    raft_set_passive(node->raft, false);
+    node_step(node, &(struct raft_event){ .type = RAFT_EV_TICK });
+}
+
+void node_force_refuse(struct node *node, const char *why)
+{
+    node_fail(node, EXIT_CODE_USAGE, "--force-new-cluster", why);
 }
 
 /* ---- an initial member that is ahead of the others ----
@@ -166,7 +197,7 @@ bool node_force_withdraw(struct node *node)
 
 /* ---- replacing the membership ---- */
 
-/* A former standby is not in the membership yet. */
+/* A former standby is not in the membership yet, and a removed member no longer is. */
 static enum membership_err self_add(const struct node *node, struct membership *next)
 {
     struct membership_member self = {
@@ -197,10 +228,11 @@ static bool sole_member_of(const struct node *node, struct membership *next)
         else
             membership_remove(next, member.id);
     }
-    bool is_new_member = !membership_by_id(m, node->identity.member_id);
-    if (err == MEMBERSHIP_OK && is_new_member)
+    bool is_listed = membership_by_id(m, node->identity.member_id) != NULL;
+    if (err == MEMBERSHIP_OK && !is_listed)
         err = self_add(node, next);
-    next->begins_cluster = is_new_member;
+    next->begins_cluster = !is_listed && !membership_is_removed(m, node->identity.member_id);
+    membership_forget_removed(next, node->identity.member_id);
     return err == MEMBERSHIP_OK && next->member_count == 1;
 }
 
@@ -240,7 +272,8 @@ static void propose(struct node *node)
     /* A proposal from an earlier term may have been lost. */
     if (f->bumped_term != node->status.term) {
         const struct start_mode *start = &node->options.start;
-        uint64_t bump = start->kind == START_PROMOTED ? start->promoted.revision_bump : 0;
+        uint64_t bump =
+            node_promoted_group(node) ? start->promoted.revision_bump : SUCCESSION_REVISION_BUMP;
         if (node_propose_bump(node, bump, start->kind == START_PROMOTED))
             f->bumped_term = node->status.term;
         return;
@@ -333,6 +366,7 @@ const struct node_module node_force_module = {
     .open = force_open,
     .on_turn = force_on_turn,
     .before_recovery = force_begin,
+    .after_recovery = force_after_recovery,
     .check_start = force_check,
     .on_raft_refused = force_on_refused,
     .done = force_done,

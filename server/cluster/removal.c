@@ -133,7 +133,7 @@ static void removal_on_status(struct node *node, const struct raft_status *befor
 static void removal_on_members(struct node *node)
 {
     const struct node_options *o = &node->options;
-    if (membership_is_removed(&node->membership, node->identity.member_id))
+    if (node_is_removed(node))
         stop_after(node,
                    node->status.role == RAFT_LEADER ? o->election_timeout_ms : o->heartbeat_ms,
                    true);

@@ -12,7 +12,7 @@ bool backup_keys_load(struct backup_keys *keys, const struct options *flags, str
         error_wrap(error, "--backup-keys");
     else if (!writes && !reads)
         error_set(error, "--backup-keys requires --backup-repository");
-    else if (keys->identity_count > 0 && !reads)
+    else if (keys->identity_count > 0 && !reads && !flags->force_new_cluster)
         error_set(error,
                   "%.200s contains a key that decrypts the backup; members need only the file that "
                   "`holdfastctl backup init` creates for them",

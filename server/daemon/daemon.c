@@ -4,6 +4,7 @@
 #include "server/backup/archiver/archives.h"
 #include "server/backup/standby/log_sender.h"
 #include "server/backup/standby/role_manager.h"
+#include "server/backup/standby/roll_forward.h"
 #include "server/daemon/alarms.h"
 #include "server/daemon/auth_token.h"
 #include "server/daemon/auto_compaction.h"
@@ -45,6 +46,7 @@ enum component_id {
     COMPONENT_BLANK_CHECK,
     COMPONENT_LOG_SENDER,
     COMPONENT_ROLE_MANAGER,
+    COMPONENT_ROLL_FORWARD,
     COMPONENT_DISK_SPACE,
     COMPONENT_ALARMS,
     COMPONENT_SERVER,
@@ -434,6 +436,24 @@ static bool open_role_manager(struct daemon *d)
     return true;
 }
 
+static bool open_roll_forward(struct daemon *d)
+{
+    const struct options *flags = d->options.flags;
+    const struct roll_forward_options options = {
+        .io = d->options.io,
+        .node = d->node,
+        .urls = flags->backup_repositories.texts,
+        .url_count = flags->backup_repositories.count,
+        .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
+        .open = d->options.open_repository,
+    };
+    if (d->start.rolls_forward && d->backup_keys.identity_count > 0)
+        LOG_WARNF("--backup-keys contains a key that decrypts the backup; return to the members' "
+                  "keys once this member is the only one");
+    return !d->start.rolls_forward || !node_status(d->node).new_cluster_due ||
+           add(d, COMPONENT_ROLL_FORWARD, &roll_forward_component, roll_forward_open(&options));
+}
+
 static bool open_auto_compaction(struct daemon *d)
 {
     const struct options *flags = d->options.flags;
@@ -542,7 +562,8 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         d->monitor.old_data_bytes = &d->disk_space.old_bytes;
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
-        if (open_archive(d) && open_role_manager(d) && open_auto_compaction(d))
+        if (open_archive(d) && open_role_manager(d) && open_roll_forward(d) &&
+            open_auto_compaction(d))
             return listeners_open(&d->listeners, flags, d->grpc, d->tls_setup.clients,
                                   d->options.control_socket, error);
     }

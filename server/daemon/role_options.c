@@ -25,6 +25,7 @@ struct start_mode role_options_start_mode(const struct role *role, const struct 
                                           const struct membership *group, bool joins)
 {
     bool force = flags->force_new_cluster;
+    bool rolls_forward = force && flags->backup_repositories.count > 0;
     bool requires_auth = flags->backup_keys[0] != '\0' && !flags->standby_allow_no_auth;
     if (flags->fork_of[0] != '\0')
         return (struct start_mode){ .kind = START_FORK, .read_only = { requires_auth } };
@@ -32,12 +33,15 @@ struct start_mode role_options_start_mode(const struct role *role, const struct 
         return (struct start_mode){ .kind = START_STANDBY, .read_only = { requires_auth } };
     if (role->kind == ROLE_JOINER)
         return (struct start_mode){ .kind = START_LATE_JOIN,
+                                    .rolls_forward = rolls_forward,
                                     .late_join = { force, role->member_id } };
     if (role->kind != ROLE_INITIAL_MEMBER)
         return (struct start_mode){ .kind = joins ? START_JOIN : START_MEMBER,
+                                    .rolls_forward = rolls_forward,
                                     .member = { force } };
     return (struct start_mode){
         .kind = START_PROMOTED,
+        .rolls_forward = rolls_forward,
         .promoted = { .group = force ? NULL : group,
                       .first_term = role->first_term,
                       .point = role->point.pos,

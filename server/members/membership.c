@@ -158,6 +158,18 @@ bool membership_remove(struct membership *m, uint64_t id)
     return false;
 }
 
+void membership_forget_removed(struct membership *m, uint64_t id)
+{
+    for (uint32_t i = 0; i < m->removed_count; i++) {
+        if (m->removed_ids[i] != id)
+            continue;
+        m->removed_count--;
+        memmove(&m->removed_ids[i], &m->removed_ids[i + 1],
+                (m->removed_count - i) * sizeof m->removed_ids[0]);
+        return;
+    }
+}
+
 bool membership_is_removed(const struct membership *m, uint64_t id)
 {
     for (uint32_t i = 0; i < m->removed_count; i++) {

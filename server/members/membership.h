@@ -90,6 +90,7 @@ enum membership_err membership_put(struct membership *m, const struct membership
  * removed IDs are remembered. */
 bool membership_remove(struct membership *m, uint64_t id);
 bool membership_is_removed(const struct membership *m, uint64_t id);
+void membership_forget_removed(struct membership *m, uint64_t id);
 
 /* `to` must be initialised, and is unchanged on error. */
 enum membership_err membership_copy(struct membership *to, const struct membership *from) MUST_USE;

@@ -171,18 +171,6 @@ static uint32_t learners_shown(const struct membership *m)
     return count;
 }
 
-static void forget_removed(struct membership *m, uint64_t id)
-{
-    for (uint32_t i = 0; i < m->removed_count; i++) {
-        if (m->removed_ids[i] != id)
-            continue;
-        m->removed_count--;
-        memmove(&m->removed_ids[i], &m->removed_ids[i + 1],
-                (m->removed_count - i) * sizeof m->removed_ids[0]);
-        return;
-    }
-}
-
 /* Makes the target the new half of a joint membership. Current voters keep their vote until the
  * joint membership is left. */
 static enum etcd_error make_joint(const struct membership *current, struct membership *target)
@@ -194,7 +182,7 @@ static enum etcd_error make_joint(const struct membership *current, struct membe
         const struct membership_member *kept = membership_by_id(target, old->id);
         struct membership_member member = kept ? *kept : *old;
         member.roles = kept ? kept->roles | RAFT_VOTER_OUTGOING : (unsigned)RAFT_VOTER_OUTGOING;
-        forget_removed(target, old->id); /* not removed until then */
+        membership_forget_removed(target, old->id); /* not removed until then */
         enum etcd_error error = error_of(membership_put(target, &member));
         if (error != ETCD_OK)
             return error;

@@ -16,8 +16,8 @@ enum {
 
 /* Fills one append message with as many entries as fit, and decodes the configurations among them.
  * Returns false if a configuration is malformed. */
-static bool batch_fill(const struct raft_entry *entries, uint32_t count, struct raft_msg_append *a,
-                       struct raft_config_at configs[CONFIGS_MAX])
+static bool batch_fill(const struct node *node, const struct raft_entry *entries, uint32_t count,
+                       struct raft_msg_append *a, struct raft_config_at configs[CONFIGS_MAX])
 {
     size_t bytes = 0;
     while (a->entry_count < count && a->entry_count < ENTRIES_MAX && bytes < BYTES_MAX &&
@@ -30,6 +30,7 @@ static bool batch_fill(const struct raft_entry *entries, uint32_t count, struct 
         config->index = entry->pos.index;
         if (!config_of_entry(entry->bytes, &config->config))
             return false;
+        node_core_override_config(node, &config->config);
     }
     return true;
 }
@@ -56,7 +57,7 @@ static bool batch_append(struct node *node, const struct raft_entry *entries, ui
     msg.append = (struct raft_msg_append){ .prev = { raft_term_at(node->raft, commit), commit },
                                            .entries = entries,
                                            .configs = configs };
-    if (!batch_fill(entries, count, &msg.append, configs))
+    if (!batch_fill(node, entries, count, &msg.append, configs))
         return false;
     msg.append.commit = commit + msg.append.entry_count;
     if (msg.append.entry_count > 0 && entries[msg.append.entry_count - 1].pos.term > msg.term)

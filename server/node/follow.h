@@ -3,7 +3,8 @@
  *
  * A standby is a follower that is in no configuration, so it has no vote and no links to members.
  * Everything that it receives is already committed. Entries are appended as if a leader had sent
- * them, and the rest of the node behaves as on any follower. */
+ * them, and the rest of the node behaves as on any follower. A member uses this too, to replay the
+ * archive before --force-new-cluster takes effect. */
 #ifndef SERVER_NODE_FOLLOW_H
 #define SERVER_NODE_FOLLOW_H
 

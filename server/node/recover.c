@@ -285,7 +285,7 @@ static enum exit_code open_membership(struct node *node, const struct store_stat
         return node_error_set(error, EXIT_CODE_USAGE, "cannot use the data directory",
                               node->options.data_dir,
                               "it has no member list yet; set --initial-cluster");
-    if (err == MEMBERSHIP_OK && membership_is_removed(&node->membership, node->identity.member_id))
+    if (err == MEMBERSHIP_OK && node_is_removed(node))
         return node_error_set(error, EXIT_CODE_REMOVED, "cannot use the data directory",
                               node->options.data_dir,
                               NODE_REMOVED_TEXT "; a new member needs a blank data directory");

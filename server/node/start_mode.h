@@ -23,6 +23,7 @@ enum start_kind {
 
 struct start_mode {
     enum start_kind kind;
+    bool rolls_forward; /* --force-new-cluster waits for node_force_proceed (force.h) */
     union {
         struct {
             bool force_new_cluster;

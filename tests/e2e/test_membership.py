@@ -325,6 +325,7 @@ def test_force_new_cluster_recovers_from_a_lost_quorum():
         c.nodes = [survivor]
         assert get(survivor, "k") == "v"
         assert list(members(c)) == ["n1"]
+        assert b"has been compacted" in holdfastctl(survivor.endpoint, "get", "k", "--rev=2", check=False).stderr
         assert lost[0].start().wait_exit() == EXIT_REMOVED
         # A member does not set its data aside based only on the survivor's claim.
         lost[1].flags += ["--spare", survivor.peer_url]

@@ -225,7 +225,7 @@ struct scenario_op *scenario_begin_compact(struct scenario_run *s, uint32_t node
 void scenario_reconnect(struct scenario_run *s)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
-        if (!s->clients[i] || scenario_has_failed(s))
+        if (!s->clients[i] || !scenario_host(s, i)->is_used || scenario_has_failed(s))
             continue;
         sim_client_move(s->clients[i]);
         for (uint64_t ms = 0; !sim_client_is_up(s->clients[i]) && !scenario_has_failed(s); ms++) {

@@ -147,8 +147,8 @@ struct scenario_op *scenario_begin_delete(struct scenario_run *s, uint32_t node,
 struct scenario_op *scenario_begin_compact(struct scenario_run *s, uint32_t node, int64_t revision,
                                            bool physical);
 
-/* Reconnects to all nodes, which must be up. Call it after faults, so that no request is sent on a
- * dead connection. */
+/* Reconnects to all nodes that are not retired, which must be up. Call it after faults, so that no
+ * request is sent on a dead connection. */
 void scenario_reconnect(struct scenario_run *s);
 
 /* Waits until the op completes or times out. */

@@ -67,7 +67,7 @@ static void adjust_hard_state(const struct node *node, struct raft_hard_state *h
 {
     if (node->new_cluster_due || node_is_read_only(node))
         hard->commit = 0;
-    if (!node->new_cluster_due)
+    if (!node->new_cluster_due || node->options.start.rolls_forward)
         return;
     uint64_t first = node_promoted_group(node)
                          ? node->options.start.promoted.first_term
@@ -76,9 +76,7 @@ static void adjust_hard_state(const struct node *node, struct raft_hard_state *h
         *hard = (struct raft_hard_state){ .term = first };
 }
 
-/* During --force-new-cluster or a promotion, overrides the log's configuration with this member
- * alone, or with the initial members (force.c). */
-static void override_config(const struct node *node, struct raft_config *config)
+void node_core_override_config(const struct node *node, struct raft_config *config)
 {
     if (!node->new_cluster_due)
         return;
@@ -96,7 +94,7 @@ static enum raft_err restore(const struct node *node, const struct raft_entry *e
         return raft_restore_entry(r, entry, NULL);
     if (!config_of_entry(entry->bytes, &config))
         return RAFT_E_STATE;
-    override_config(node, &config);
+    node_core_override_config(node, &config);
     return raft_restore_entry(r, entry, &config);
 }
 
@@ -125,7 +123,7 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .campaign_floor =
             node_promoted_group(node) ? node->options.start.promoted.point : (struct raft_pos){ 0 },
     };
-    override_config(node, &start.config);
+    node_core_override_config(node, &start.config);
     enum raft_err err = raft_open(&node->raft, node->core->memory, &options, &start);
     for (size_t i = 0; err == RAFT_OK && i < recovery->entry_count; i++)
         err = restore(node, &recovery->entries[i]);

@@ -40,6 +40,10 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
                                  struct journal_recovery *recovery, bool awaits_repair,
                                  struct error *error);
 
+/* During --force-new-cluster or a promotion, replaces a configuration from the log with this member
+ * alone, or with the initial members (server/cluster/force.c). */
+void node_core_override_config(const struct node *node, struct raft_config *config);
+
 extern const struct node_module node_core_module;
 
 #endif

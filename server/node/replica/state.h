@@ -126,6 +126,13 @@ static inline const struct membership *node_promoted_group(const struct node *no
     return start_promoted_group(&node->options.start);
 }
 
+/* --force-new-cluster takes a member back that the lost majority had removed. */
+static inline bool node_is_removed(const struct node *node)
+{
+    return membership_is_removed(&node->membership, node->identity.member_id) &&
+           !(node->new_cluster_due && !node_promoted_group(node));
+}
+
 void node_fail(struct node *node, enum exit_code code, const char *what, const char *why);
 
 /* Requests another turn immediately, for leftover work. */
