@@ -2,10 +2,14 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "command.pb-c.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
+#include "server/machine/succession.h"
+#include "server/members/bootstrap.h"
+#include "server/members/membership_change.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/repair_marker.h"
 #include "storage/journal/journal.h"
@@ -67,6 +71,22 @@ static void track_entries(struct data_dir_info *s, const struct journal_recovery
     }
 }
 
+/* A configuration is in force as soon as it is in the log (Raft §6). */
+static void track_log(struct data_dir_info *s, const struct journal_recovery *recovery)
+{
+    s->log.terms = calloc(recovery->entry_count + 1, sizeof *s->log.terms);
+    if (!s->log.terms)
+        refuse(s, "out of memory", "");
+    for (size_t i = 0; i < recovery->entry_count && !error_is_set(&s->why); i++) {
+        const struct raft_entry *entry = &recovery->entries[i];
+        local_log_add(&s->log, entry);
+        if (entry->type == RAFT_ENTRY_CONFIG &&
+            membership_apply(&s->members, entry_payload(entry->bytes), entry->pos.index) !=
+                MEMBERSHIP_OK)
+            refuse(s, "its membership cannot be read", "");
+    }
+}
+
 static void read_journal(struct data_dir_info *s, struct io *io, int fd,
                          const struct identity *identity, const struct cipher_keys *keys)
 {
@@ -91,26 +111,32 @@ static void read_journal(struct data_dir_info *s, struct io *io, int fd,
         s->last = recovery.entries[recovery.entry_count - 1].pos;
     if (recovery.hard.commit > s->commit)
         s->commit = recovery.hard.commit;
+    track_log(s, &recovery);
     track_entries(s, &recovery);
     journal_recovery_done(&recovery);
 }
 
 /* ---- store, keys and identity ---- */
 
-static void read_store(struct data_dir_info *s)
+static void read_store(struct data_dir_info *s, struct io *io, const struct cipher_keys *keys)
 {
-    struct store_state state;
+    struct store_peek peek = { .cipher = keys->count > 0 ? cipher_new(io, keys) : NULL,
+                               .row_key = succession_row_key() };
     char path[4096];
     int n = snprintf(path, sizeof path, "%s/store", s->dir);
-    enum store_err err =
-        n > 0 && (size_t)n < sizeof path ? store_peek(path, &s->arena, &state) : STORE_E_IO;
+    enum store_err err = keys->count > 0 && !peek.cipher    ? STORE_E_NOMEM
+                         : n > 0 && (size_t)n < sizeof path ? store_peek(path, &s->arena, &peek)
+                                                            : STORE_E_IO;
+    cipher_free(peek.cipher);
     if (err == STORE_E_GONE)
         return; /* nothing was flushed yet: everything is in the journal */
     if (err != STORE_OK) {
         refuse(s, "the store cannot be read", store_strerror(err));
         return;
     }
-    s->last = state.applied;
+    const struct store_state state = peek.state;
+    s->last = s->log.applied = state.applied;
+    s->log.history = succession_row_history(peek.row);
     s->commit = state.applied.index;
     s->revision = state.revision;
     if (state.membership.size > 0 &&
@@ -144,15 +170,18 @@ static void read_directory(struct data_dir_info *s, struct io *io, int fd,
         refuse(s, identity_strerror(err), "");
         return;
     }
-    s->cluster_id = identity->cluster_id;
+    s->cluster_id = s->log.cluster_id = identity->cluster_id;
     s->member_id = identity->member_id;
+    if (!identity->joined)
+        s->initial_voters = bootstrap_voter_count(
+            slice_of(identity->bootstrap, identity->bootstrap_bytes), identity->member_id);
     if (repair_marker_load(io, fd, &marker) != REPAIR_MARKER_OK || marker.state != REPAIR_NONE) {
         refuse(s, "it is damaged and awaiting repair from other members", "");
         return;
     }
     if (!read_keys(s, io, fd, master, identity->keys_id, &keys))
         return;
-    read_store(s);
+    read_store(s, io, &keys);
     if (!error_is_set(&s->why))
         read_journal(s, io, fd, identity, &keys);
 }
@@ -183,6 +212,7 @@ void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
 
 void data_dir_info_done(struct data_dir_info *s)
 {
+    free(s->log.terms);
     membership_done(&s->members);
     arena_done(&s->arena);
 }
@@ -205,4 +235,40 @@ const struct data_dir_info *data_dir_info_best(const struct data_dir_info *all, 
             best = s;
     }
     return best;
+}
+
+/* Returns the first usable directory of the member, so that a copy of one does not count twice. */
+static const struct data_dir_info *find_member(const struct data_dir_info *all, size_t count,
+                                               uint64_t id)
+{
+    for (size_t i = 0; i < count; i++)
+        if (all[i].member_id == id && !error_is_set(&all[i].why))
+            return &all[i];
+    return NULL;
+}
+
+static bool has_majority(const struct data_dir_info *all, size_t count, const struct membership *m,
+                         unsigned role)
+{
+    uint32_t voters = 0, found = 0;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        if (!(m->members[i].roles & role))
+            continue;
+        voters++;
+        found += find_member(all, count, m->members[i].id) != NULL;
+    }
+    return found > voters / 2;
+}
+
+bool data_dir_info_has_quorum(const struct data_dir_info *all, size_t count,
+                              const struct data_dir_info *best)
+{
+    const struct membership *m = &best->members;
+    if (m->member_count > 0)
+        return has_majority(all, count, m, RAFT_VOTER) &&
+               (!membership_is_joint(m) || has_majority(all, count, m, RAFT_VOTER_OUTGOING));
+    uint32_t found = 0;
+    for (size_t i = 0; i < count; i++)
+        found += all[i].initial_voters > 0 && find_member(all, count, all[i].member_id) == &all[i];
+    return best->initial_voters > 0 && found > best->initial_voters / 2;
 }

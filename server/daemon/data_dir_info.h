@@ -7,6 +7,7 @@
 
 #include "base/error.h"
 #include "base/io.h"
+#include "server/backup/standby/remainder.h"
 #include "server/members/membership.h"
 #include "storage/disk/keyring.h"
 
@@ -24,7 +25,9 @@ struct data_dir_info {
     uint64_t last_ms;     /* Unix time of the last entry; 0: the journal has none */
     struct slice keys[DATA_DIR_INFO_KEYS_MAX]; /* most recently written, newest first */
     size_t key_count;
-    struct membership members; /* in the store; empty if it was never flushed */
+    struct membership members; /* the newest in the log; empty: still that of the flags */
+    uint32_t initial_voters;   /* if `members` is empty; 0: unknown */
+    struct local_log log;
     struct arena arena;
 };
 
@@ -37,5 +40,10 @@ void data_dir_info_done(struct data_dir_info *s);
  * none is usable, or if they belong to different clusters (*ret_mixed). */
 const struct data_dir_info *data_dir_info_best(const struct data_dir_info *all, size_t count,
                                                bool *ret_mixed);
+
+/* Whether the usable directories include a majority of the voters that `best` knows of. During a
+ * joint membership change, that takes a majority of both sets. */
+bool data_dir_info_has_quorum(const struct data_dir_info *all, size_t count,
+                              const struct data_dir_info *best);
 
 #endif

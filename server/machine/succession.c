@@ -50,6 +50,18 @@ bool succession_load(struct succession *s, struct slice row)
     return true;
 }
 
+struct slice succession_row_key(void)
+{
+    static const uint8_t key[1 + sizeof row_key] = { MACHINE_TABLE_REPL_SLOTS };
+    return slice_of(key, sizeof key);
+}
+
+uint64_t succession_row_history(struct slice row)
+{
+    struct succession s = { 0 };
+    return succession_load(&s, row) ? s.lineage.history : 0;
+}
+
 static enum machine_err row_write(struct machine_write *w)
 {
     const struct succession *s = &w->m->succession;

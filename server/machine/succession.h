@@ -38,6 +38,11 @@ struct succession {
     struct fence fence;
 };
 
+/* For tools that read an offline store: the key of the row that holds this state, with its table
+ * number, and the history ID in such a row, which is 0 if the row is empty or invalid. */
+struct slice succession_row_key(void);
+uint64_t succession_row_history(struct slice row);
+
 /* Whether clients have changed any key in this epoch. */
 static inline bool succession_has_writes(const struct succession *s, int64_t revision)
 {

@@ -6,11 +6,18 @@
 #define STORAGE_STORE_PEEK_H
 
 #include "base/assert.h"
+#include "storage/disk/cipher.h"
 #include "storage/store/store.h"
 
-/* `path` is the store's directory. ret_state->membership is allocated in the arena. Returns
- * STORE_E_GONE if there is no store yet. */
-enum store_err store_peek(const char *path, struct arena *arena, struct store_state *ret_state)
-    MUST_USE;
+struct store_peek {
+    struct cipher *cipher; /* borrowed; NULL: the store is not encrypted */
+    struct slice row_key;  /* of a system table row to read (storage/tree/table.h) */
+    /* The results. The membership and the row are allocated in the arena. */
+    struct store_state state;
+    struct slice row; /* empty: there is none */
+};
+
+/* `path` is the store's directory. Returns STORE_E_GONE if there is no store yet. */
+enum store_err store_peek(const char *path, struct arena *arena, struct store_peek *peek) MUST_USE;
 
 #endif

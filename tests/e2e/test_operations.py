@@ -209,6 +209,21 @@ def test_recover_plan_forces_nothing_while_a_quorum_of_directories_is_usable(tri
     assert "which is a quorum" in plan and "--force-new-cluster" not in plan
 
 
+def test_recover_plan_counts_the_voters_in_the_journal(trio):
+    """The survivor is killed before its store has the removal, after which it is one of two voters."""
+    survivor, lost, removed = trio.nodes
+    removed_id = f"{members(trio)[removed.name]['ID']:x}"
+    removed.stop()
+    trio.nodes.remove(removed)
+    wait_until(lambda: "removed from" in ctl(trio, "member", "remove", removed_id, check=False))
+    put(trio, "key", "value")
+    survivor.kill()
+    lost.kill()
+    for other in (removed, survivor):
+        assert "--force-new-cluster" in ctl(trio, "recover", "plan", survivor.data_dir, other.data_dir)
+    assert "which is a quorum" in ctl(trio, "recover", "plan", survivor.data_dir, lost.data_dir)
+
+
 def test_recover_plan_selects_the_newest_data_directory(trio):
     put(trio, "first", "1")
     trio.nodes[1].stop()
@@ -220,7 +235,7 @@ def test_recover_plan_selects_the_newest_data_directory(trio):
     trio.nodes[2].kill()
     dirs = [trio.nodes[1].data_dir, survivor.data_dir]
     both = ctl(trio, "recover", "plan", *dirs)
-    assert f"Recover from {survivor.data_dir}" in both
+    assert f"{survivor.data_dir} has the most up-to-date log" in both and "which is a quorum" in both
     plan = ctl(trio, "recover", "plan", survivor.data_dir)
     assert '"last"' in plan and "--force-new-cluster" in plan
     trio.nodes = [survivor]

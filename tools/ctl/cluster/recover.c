@@ -4,8 +4,10 @@
 #include <time.h>
 
 #include "rpc/loop/loop.h"
+#include "server/backup/restore/trust.h"
 #include "server/daemon/data_dir_info.h"
 #include "storage/disk/operator_keys.h"
+#include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 
@@ -53,41 +55,120 @@ static void print_time(const char *what, uint64_t unix_ms)
         printf("%s%s\n", what, text);
 }
 
-static void print_plan(const struct data_dir_info *best, size_t usable)
+/* ---- the archive ---- */
+
+/* What --force-new-cluster would replay. */
+struct forecast {
+    uint64_t first_index; /* 0: nothing */
+    struct raft_pos end;  /* of the archive */
+    uint64_t last_ms;     /* when that entry was proposed, if it is replayed */
+};
+
+/* Reads every file that the member would, since any of them may be damaged. */
+static enum remainder_err remainder_read_all(struct repository *r, const struct local_log *log,
+                                             struct forecast *ret_forecast, struct error *error)
 {
-    uint32_t voters = 0;
-    for (uint32_t i = 0; i < best->members.member_count; i++)
-        voters += (best->members.members[i].roles & RAFT_VOTER) != 0;
-    printf("\nRecover from %s: it has the most up-to-date log.\n", best->dir);
-    if (voters > 0 && usable > voters / 2) {
-        printf("%zu of %" PRIu32 " voters' directories are usable, which is a quorum. No data is "
-               "lost: start these members normally.\n",
-               usable, voters);
-        return;
+    struct remainder m = { .log = log };
+    struct pending_segment p = { 0 };
+    enum remainder_err err = remainder_check(&m, r, error);
+    if (err == REMAINDER_OK)
+        err = remainder_find(&m, r, error);
+    uint64_t first_index = m.at.index < m.end.index ? m.at.index + 1 : 0;
+    while (err == REMAINDER_OK) {
+        err = remainder_read(&m, r, &p, error);
+        pending_segment_drop(&p);
     }
-    printf("Everything up to index %" PRIu64
-           " is preserved. Any later writes that only the failed members had are lost.\n",
-           best->last.index);
+    *ret_forecast = (struct forecast){ first_index, m.end, p.segment.wall_max_ms };
+    return err;
+}
+
+static bool forecast_make(const struct ctl *ctl, const struct data_dir_info *best,
+                          struct forecast *ret_forecast, struct ctl_error *ret_error)
+{
+    struct backup_keys keys = { 0 };
+    struct repository *r = NULL;
+    struct error error;
+    const char *path = ctl_flag_text(&ctl->args, &source_keys_flag);
+    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
+    enum remainder_err err = REMAINDER_FAILED;
+    if ((path[0] == '\0' || keys_read(&keys, path, &error)) &&
+        repository_open(&r, url, &error) == REPOSITORY_OK) {
+        repository_keys_set(r, path[0] != '\0' ? &keys : NULL);
+        if (trust_check(r, &error))
+            err = remainder_read_all(r, &best->log, ret_forecast, &error);
+        repository_close(r);
+    }
+    if (err == REMAINDER_UNUSABLE)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the archive may have changes that %s lacks and cannot replay (%s), so "
+                        "--force-new-cluster would refuse to start. Correct that, or use "
+                        "`holdfastctl restore` instead",
+                        best->dir, error.message);
+    if (err == REMAINDER_FOREIGN)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "%s, so a cluster forced from %s would be fenced. Find out whether that "
+                        "timeline's cluster is running; if not, use `holdfastctl restore`",
+                        error.message, best->dir);
+    return err == REMAINDER_END ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "cannot tell whether the archive has later writes than %s: %s", best->dir,
+                    error.message);
+}
+
+/* ---- the plan ---- */
+
+static void print_last_writes(const struct data_dir_info *best)
+{
     print_time("Last write: ", best->last_ms);
     for (size_t i = 0; i < best->key_count; i++) {
         fputs(i == 0 ? "Most recently written keys: " : ", ", stdout);
         text_print_quoted(stdout, best->keys[i]);
     }
-    puts("");
-    printf("\n"
+    if (best->key_count > 0)
+        puts("");
+}
+
+/* `archive` is NULL if it was not read. */
+static void print_outcome(const struct data_dir_info *best, const struct forecast *archive)
+{
+    bool replays = archive && archive->first_index > 0;
+    if (replays)
+        printf("The archive has entries that it lacks. The member will replay entries %" PRIu64
+               " to %" PRIu64 " from --backup-repository.\n",
+               archive->first_index, archive->end.index);
+    else if (archive)
+        printf("The archive ends at index %" PRIu64 ", and has nothing that it lacks.\n",
+               archive->end.index);
+    printf("Everything up to index %" PRIu64 " is preserved. ",
+           replays ? archive->end.index : best->last.index);
+    puts(archive ? "Any later writes that only the failed members had are lost."
+                 : "Later writes are lost unless an archive has them.\n"
+                   "Whether it does is unknown: pass --repository to find out.");
+    if (replays)
+        print_time("Last write: ", archive->last_ms);
+    else
+        print_last_writes(best);
+}
+
+static void print_steps(const struct data_dir_info *best, bool needs_key)
+{
+    printf("\nRecover from %s:\n"
            "1. Make sure that no other member is running or can restart automatically.\n"
            "2. Keep a copy: cp -a %s %s.before\n"
            "3. Start this member with its usual flags plus --force-new-cluster, "
            "which takes effect once.\n"
            "   If it uses a configuration file, as the package does, add this line instead:\n"
            "   force-new-cluster: true\n"
+           "%s"
            "4. Add members with empty data directories: holdfastd --join PEER_URL_OF_THIS_MEMBER\n",
-           best->dir, best->dir);
+           best->dir, best->dir, best->dir,
+           needs_key ? "   For this one start, add the recovery key to the file in --backup-keys.\n"
+                     : "");
 }
 
-static bool plan_choose(const struct data_dir_info *all, size_t count, struct ctl_error *ret_error)
+static bool plan_choose(const struct ctl *ctl, const struct data_dir_info *all, size_t count,
+                        struct ctl_error *ret_error)
 {
-    size_t usable = 0;
     bool is_mixed;
     for (size_t i = 0; i < count; i++) {
         if (all[i].is_inaccessible)
@@ -95,14 +176,25 @@ static bool plan_choose(const struct data_dir_info *all, size_t count, struct ct
                 ret_error, CTL_EXIT_ERROR,
                 "cannot plan the recovery until %s can be read: it may have the newest writes",
                 all[i].dir);
-        usable += !error_is_set(&all[i].why);
     }
     const struct data_dir_info *best = data_dir_info_best(all, count, &is_mixed);
     if (!best)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         is_mixed ? "these directories belong to different clusters"
                                  : "none of these directories can be used; restore a snapshot");
-    print_plan(best, usable);
+    printf("\n%s has the most up-to-date log.\n", best->dir);
+    if (data_dir_info_has_quorum(all, count, best)) {
+        puts("The usable directories belong to a majority of the voters, which is a quorum. No "
+             "data is lost: start these members normally.");
+        return true;
+    }
+    struct forecast forecast = { 0 };
+    bool has_archive = ctl_flag_text(&ctl->args, &source_repository_flag)[0] != '\0';
+    if (has_archive && !forecast_make(ctl, best, &forecast, ret_error))
+        return false;
+    print_outcome(best, has_archive ? &forecast : NULL);
+    print_steps(best, forecast.first_index > 0 &&
+                          ctl_flag_text(&ctl->args, &source_keys_flag)[0] != '\0');
     return true;
 }
 
@@ -128,7 +220,7 @@ static enum ctl_exit recover_plan_run(struct ctl *ctl)
         data_dir_inspect(&all[i], loop_io(loop), ctl_argument(ctl, i), &owner);
         print_data_dir(&all[i]);
     }
-    bool ok = plan_choose(all, count, &error);
+    bool ok = plan_choose(ctl, all, count, &error);
     for (size_t i = 0; i < count; i++)
         data_dir_info_done(&all[i]);
     free(all);
@@ -142,7 +234,8 @@ const struct ctl_command ctl_recover_plan_command = {
     .summary = "Plans recovery from a loss of quorum, using the surviving data directories",
     .details =
         "Pass all surviving data directories. The command finds the one with the newest data\n"
-        "and prints the next steps. It changes nothing.",
+        "and prints the next steps. With --repository, it also reports what the member will\n"
+        "replay from the archive. It changes nothing.",
     .run = recover_plan_run,
-    .flags = CTL_COMMAND_FLAGS(&encryption_key_flag),
+    .flags = CTL_COMMAND_FLAGS(&source_repository_flag, &source_keys_flag, &encryption_key_flag),
 };

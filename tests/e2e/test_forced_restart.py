@@ -1,0 +1,76 @@
+"""--force-new-cluster and `recover plan` on a member that is behind the archive."""
+
+import json
+
+import pytest
+
+from harness.backup import BUMP, wait_archived
+from harness.cluster import Cluster, ctl, holdfastctl, leader_of
+from harness.membership import EXIT_USAGE, get, put
+
+
+@pytest.fixture
+def survivor(backup):
+    """The last of three members, stopped. It lacks the key `late`, which the encrypted archive has."""
+    assert backup.init()[0] == 0
+    with Cluster(3, flags=["--backup-repository", backup.url, "--backup-keys", str(backup.members),
+                           "--backup-heartbeat-timeout=1s"]) as cluster:
+        cluster.start()
+        leader = leader_of(cluster)
+        node = next(n for n in cluster.nodes if n is not leader)
+        wait_archived(cluster)
+        node.stop()
+        cluster.nodes.remove(node)
+        put(cluster, "late", "acknowledged")
+        wait_archived(cluster)
+        for lost in cluster.nodes:
+            lost.kill()
+        cluster.nodes = [node]
+        node.flags.append("--force-new-cluster")
+        yield node
+
+
+def replace_flag(node, flag, value):
+    node.flags[node.flags.index(flag) + 1] = str(value)
+
+
+def test_a_forced_member_replays_the_archive_once_it_can_decrypt_it(survivor, backup):
+    assert "unknown: pass --repository" in ctl("recover", "plan", survivor.data_dir)
+    assert "would refuse to start" in backup.ctl("recover", "plan", survivor.data_dir, keys=backup.members,
+                                                 check=False)
+    assert "The member will replay entries" in backup.ctl("recover", "plan", survivor.data_dir)
+
+    assert survivor.start().wait_exit() == EXIT_USAGE
+    assert "add the recovery key" in survivor.log and "without --backup-repository" in survivor.log
+
+    replace_flag(survivor, "--backup-keys", backup.all_keys())
+    survivor.start().wait_for("this member is now the only member").wait_ready()
+    assert get(survivor, "late") == "acknowledged"
+    reply = json.loads(holdfastctl(survivor.endpoint, "get", "late", "-w", "json").stdout)
+    assert reply["header"]["revision"] == reply["kvs"][0]["mod_revision"] + BUMP
+
+
+def test_a_hung_repository_does_not_prevent_a_forced_restart(survivor):
+    replace_flag(survivor, "--backup-repository", "exec:exec sleep 1000 #")
+    survivor.start().wait_for("the repository did not respond within 5 s").wait_ready()
+    holdfastctl(survivor.endpoint, "put", "key", "value")
+    survivor.stop()
+
+
+def test_recover_plan_does_not_mix_two_histories(tmp_path):
+    """Two bootstraps with the same flags have the same cluster ID, and terms of the same epoch."""
+    with Cluster(2, flags=["--backup-repository", ""]) as cluster:
+        for name in ("first", "second"):
+            (tmp_path / name).mkdir()
+            ctl("backup", "init", "--repository", f"file://{tmp_path / name}")
+            for node in cluster.nodes:
+                replace_flag(node, "--backup-repository", f"file://{tmp_path / name}")
+                node.data_dir += f".{name}"
+            cluster.start()
+            put(cluster, "key", name)
+            wait_archived(cluster)
+            for node in cluster.nodes:
+                node.stop()
+        plan = ["recover", "plan", node.data_dir, "--repository"]
+        assert "has nothing that it lacks" in ctl(*plan, f"file://{tmp_path}/second")
+        assert "another history" in ctl(*plan, f"file://{tmp_path}/first", check=False)
