@@ -335,11 +335,6 @@ void harness_settle(void)
     }
 }
 
-void harness_mount_repository(void)
-{
-    ASSERT(mkdir(strstr(harness.repository_flag, harness.dir), 0700) == 0 || errno == EEXIST);
-}
-
 void harness_advance(uint64_t ms)
 {
     fake_io_advance(harness.io, ms);
@@ -378,7 +373,7 @@ static struct daemon_sizes sizes_small(void)
     return sizes;
 }
 
-/* Creates the directory and the archive's key file. */
+/* Creates the directory, the archive's key file, and the repository that a bootstrap waits for. */
 static void dir_create(void)
 {
     char recipient[AGE_RECIPIENT_TEXT_BYTES];
@@ -389,6 +384,7 @@ static void dir_create(void)
     *strrchr(harness.dir, '/') = '\0';
     ASSERT(snprintf(harness.repository_flag, FLAG_BYTES, "--backup-repository=file://%s/archive",
                     harness.dir) < FLAG_BYTES);
+    ASSERT(mkdir(strstr(harness.repository_flag, harness.dir), 0700) == 0);
     ASSERT(snprintf(harness.keys_flag, FLAG_BYTES, "--backup-keys=%s/keys", harness.dir) <
            FLAG_BYTES);
     age_recipient_format(&(struct age_recipient){ { 9 } }, recipient);

@@ -43,10 +43,6 @@ void harness_hang_up(enum harness_side side, int fd);
 /* While clients are stalled, the member's sends to them do not complete. */
 void harness_stall_clients(bool is_stalled);
 
-/* Makes the archive's repository available. Delaying this lets the base backup include the input's
- * writes, and makes inputs that never call it faster. */
-void harness_mount_repository(void);
-
 void harness_turn(void);
 void harness_settle(void); /* runs turns until the member is idle */
 void harness_advance(uint64_t ms);

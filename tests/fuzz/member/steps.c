@@ -91,7 +91,6 @@ static void time_advance(struct recipe *r)
     uint64_t root = fuzz_u8(&r->bytes);
     uint64_t ms = root * root < run.pass_ms_left ? root * root : run.pass_ms_left;
     run.pass_ms_left -= ms;
-    harness_mount_repository();
     for (unsigned i = 0; i < PASS_PARTS; i++)
         harness_advance(ms / PASS_PARTS);
 }
