@@ -9,6 +9,7 @@
 
 #include "base/buffer.h"
 #include "base/log.h"
+#include "server/backup/restore/directory.h"
 #include "server/daemon/tls_setup.h"
 #include "storage/disk/identity.h"
 
@@ -158,6 +159,10 @@ enum exit_code join_cluster(struct join *join, struct io *io, const struct optio
 {
     *join = (struct join){ 0 };
     membership_init(&join->cluster);
+    bool must_join =
+        endpoints_of(flags)->count > 0 || strcmp(flags->initial_cluster_state, "existing") == 0;
+    if (must_join)
+        directory_clear_if_unused(io, flags->data_dir);
     if (join_has_data(io, flags->data_dir))
         return EXIT_CODE_OK;
     if (has_file(flags->data_dir, "member/snap/db")) {
@@ -167,8 +172,6 @@ enum exit_code join_cluster(struct join *join, struct io *io, const struct optio
                   flags->data_dir);
         return EXIT_CODE_FOREIGN_DATA;
     }
-    bool must_join =
-        endpoints_of(flags)->count > 0 || strcmp(flags->initial_cluster_state, "existing") == 0;
     if (!must_join)
         return EXIT_CODE_OK;
     struct tls_setup tls_setup = { 0 };

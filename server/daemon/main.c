@@ -16,6 +16,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
+#include "server/backup/restore/directory.h"
 #include "server/backup/restore/initial_copy.h"
 #include "server/cluster/conflict.h"
 #include "server/cluster/removal.h"
@@ -450,6 +451,7 @@ static bool standby_bootstrap_wait(struct main *m, const struct initial_copy_opt
 static bool standby_prepare(struct main *m, const struct initial_copy_options *bootstrap,
                             struct error *error)
 {
+    directory_clear_if_unused(loop_io(m->loop), bootstrap->data_dir);
     if (!join_has_data(loop_io(m->loop), bootstrap->data_dir) &&
         !standby_bootstrap_wait(m, bootstrap, error))
         return false;

@@ -31,6 +31,25 @@ def test_a_refused_bootstrap_can_be_followed_by_a_restore(tmp_path):
         assert "not empty" in restore_member(node, backup.url, check=False)  # now it has data
 
 
+def test_a_refused_member_can_become_a_standby_or_join(repository):
+    with Cluster(3, flags=["--backup-repository", repository]) as cluster:
+        first, standby, joiner = cluster.start().nodes
+        holdfastctl(first.endpoint, "put", "key", "real")
+        wait_until(lambda: glob.glob(f"{repository[7:]}/*/*/base/*/manifest"), "no base backup")
+        wipe(joiner)
+        assert joiner.start().wait_exit() == EXIT_BLANK_DISK
+        holdfastctl(first.endpoint, "member", "replace", joiner.name, joiner.peer_url)
+        joiner.flags = ["--join", first.peer_url]
+        joiner.start().wait_ready()
+        wait_until(lambda: b"true" not in holdfastctl(first.endpoint, "member", "list").stdout, "still a learner")
+
+        wipe(standby)
+        assert standby.start().wait_exit() == EXIT_BLANK_DISK
+        standby.flags += ["--standby-of", repository]
+        standby.start().wait_ready()
+        wait_until(lambda: has_value(standby, "key", "real"))
+
+
 def test_a_standby_keeps_its_data_when_the_cluster_starts_over(repository):
     with (Cluster(1, flags=["--backup-repository", repository]) as cluster,
           standbys_of(cluster.peer_urls, repository) as group):

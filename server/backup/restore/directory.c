@@ -86,9 +86,9 @@ void directory_remove(const char *path)
            "either it does not exist, or creating it again reports the error");
 }
 
-/* A blank member that refused to bootstrap, or was stopped first, has left these files behind.
- * Anything else is not ours to delete. The identity goes last, so that this can be repeated. */
-static void unused_files_remove(struct io *io, const char *data_dir)
+/* Anything but these files is not ours to delete. The identity goes last, so that this can be
+ * repeated. */
+void directory_clear_if_unused(struct io *io, const char *data_dir)
 {
     static const char *const names[] = { "journal",      "store",    "fixtures",
                                          "keys",         "reserve",  "control.sock",
@@ -130,7 +130,7 @@ static bool keys_make(struct directory *d)
 bool directory_begin(struct directory *d)
 {
     const char *data_dir = d->options->data_dir;
-    unused_files_remove(d->io, data_dir);
+    directory_clear_if_unused(d->io, data_dir);
     if (rmdir(data_dir) != 0 && errno != ENOENT)
         return error_set(d->error, "data-dir \"%.200s\" not empty or could not be read", data_dir);
     size_t name_bytes = strlen(data_dir);

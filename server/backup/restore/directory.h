@@ -71,4 +71,8 @@ void directory_done(struct directory *d);
 /* Removes a directory and everything in it. */
 void directory_remove(const char *path);
 
+/* Removes the files of a blank member that refused to bootstrap, or was stopped first
+ * (identity_is_unused). Does nothing to any other directory, or to one that is locked. Blocks. */
+void directory_clear_if_unused(struct io *io, const char *data_dir);
+
 #endif
