@@ -180,10 +180,13 @@ class Operator:
 
     def auditor_state(self):
         """Starts the restored auditor, without a repository, and returns its keys."""
-        auditor = self.world.auditor
+        def read():
+            nonlocal state
+            state = auditor.state()
+            return state is not None or not auditor.is_running
+        auditor, state = self.world.auditor, None
         auditor.start([])
-        eventually(lambda: not auditor.is_running or auditor.state() is not None)
-        state = auditor.state()
+        eventually(read)
         auditor.wipe()
         self.oracle.require(state is not None, "a restored directory does not start")
         return state or {}

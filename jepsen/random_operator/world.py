@@ -185,7 +185,7 @@ class Node(Machine):
 
     def state(self):
         """Returns {key: (value, revision)} from a serializable read, or None if that fails."""
-        with contextlib.suppress(*FAILURES), contextlib.closing(self.connect(10)) as connection:
+        with contextlib.suppress(*FAILURES), contextlib.closing(self.connect()) as connection:
             found = post(connection, "kv/range", key="AA==", range_end="AA==", serializable=True)
             return {decode(kv["key"]): (decode(kv.get("value", "")), int(kv["mod_revision"]))
                     for kv in found.get("kvs", [])}
