@@ -305,13 +305,15 @@ static void test_missing(struct context *t)
     struct object_path name;
     struct timeline_id timeline;
     struct path_log bundle;
+    uint64_t base_index;
     if (!archive_fill(t, &name))
         return;
     fake_repository_remove(t->fake_repository, name.text);
-    /* No file lists bundles or manifests, so the message names the first missing segment or the
-     * directory instead. */
-    if (path_parse_bundle(name.text, &bundle) && path_parse_timeline(name.text, &timeline))
-        name = path_segment(&timeline, bundle.first_index);
+    /* No file lists bundles or manifests, so the message names the first segment after the base
+     * backup, or the directory, instead. */
+    if (path_parse_bundle(name.text, &bundle) && path_parse_timeline(name.text, &timeline) &&
+        path_parse_base(fake_repository_name(t->fake_repository, "/manifest", 0).text, &base_index))
+        name = path_segment(&timeline, base_index + 1);
     expect_end(t, strstr(name.text, "/manifest") ? "/base/ has no manifest" : name.text);
 }
 
@@ -340,8 +342,6 @@ static void test_rows_and_log(struct context *t)
                            fake_repository_name(t->fake_repository, ".tar", 0).text);
     expect_end(t, name.text);
 }
-
-/* ---- table of drills ---- */
 
 /* ---- wrong clocks ---- */
 
@@ -435,6 +435,8 @@ static void test_backdated_base(struct context *t)
     recover(t);
     expect_time(t, wall_ms, revision, revision + 3); /* the first two writes share a segment */
 }
+
+/* ---- table of drills ---- */
 
 static const struct drill drills[] = {
     { "killed-before-timeline", test_trap, "/timeline", FIRST,

@@ -108,7 +108,9 @@ Test(machine_cluster_state, moved_rejects_all_client_writes)
     cr_assert_eq(revoke(0), ETCD_E_MOVED);
     cr_assert_eq(revoke(1), ETCD_E_MOVED);
     cr_assert_str_eq(machine_rig_value(&rig, "k"), "v");
-    cr_assert(alarm_change(&rig, 7, MACHINE_ALARM_MOVED, false));
+    Holdfastpb__Unfence unfence = HOLDFASTPB__UNFENCE__INIT;
+    Holdfastpb__Command command = PB_COMMAND(UNFENCE, unfence, &unfence);
+    cr_assert_eq(machine_rig_apply(&rig, &command, NULL), MACHINE_OK);
     cr_assert_eq(machine_rig_put(&rig, make_put(a, "k", "w")), ETCD_OK);
 }
 
@@ -134,6 +136,8 @@ Test(machine_cluster_state, alarms_have_a_cap)
 {
     for (uint64_t member = 1; member <= MACHINE_ALARMS_MAX + 5; member++)
         alarm_change(&rig, member, MACHINE_ALARM_CORRUPT, true);
+    alarm_change(&rig, 1, MACHINE_ALARM_MOVED, true);
+    cr_assert(machine_alarm_is_on(machine_alarms(rig.machine), 0, MACHINE_ALARM_MOVED));
     cr_assert_eq(machine_alarms(rig.machine)->count, MACHINE_ALARMS_MAX);
     machine_rig_restart(&rig);
     cr_assert_eq(machine_alarms(rig.machine)->count, MACHINE_ALARMS_MAX);

@@ -2,7 +2,7 @@
 
 #include <criterion/criterion.h>
 
-#include "server/backup/archiver/internal.h"
+#include "server/backup/archiver/repository_job.h"
 #include "tests/support/fake_io.h"
 
 static bool on_run(struct repository_job *e)
@@ -21,17 +21,16 @@ static void on_done(struct repository_job *e, bool ok)
 Test(repository_job, a_job_that_outlives_the_node_skips_its_callback)
 {
     struct fake_io *io = fake_io_new(1);
-    const struct archive_options options = { .io = fake_io_io(io),
-                                             .url = "file:///tmp",
-                                             .open = repository_open };
-    struct archive *a = archive_open(&options);
-    cr_assert_not_null(a);
-    repository_job_begin(&a->ship.job, on_run, on_done);
-    archive_stop(a);
-    cr_assert_not(archive_is_idle(a));
+    struct repository_job job;
+    repository_job_init(&job, &(struct repository_job_options){ .io = fake_io_io(io),
+                                                                .url = "file:///tmp",
+                                                                .open = repository_open });
+    repository_job_begin(&job, on_run, on_done);
+    repository_job_stop(&job);
+    cr_assert(job.is_running);
     fake_io_run(io);
-    cr_assert(archive_is_idle(a));
-    archive_free(a);
+    cr_assert_not(job.is_running);
+    repository_job_close(&job);
     fake_io_free(io);
 }
 
