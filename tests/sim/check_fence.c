@@ -1,5 +1,6 @@
 /* Once a leader has applied the fence, and until any member of that epoch has applied its lifting,
- * the cluster confirms no linearizable read or renewal, and its revision stays the same. */
+ * the cluster confirms no linearizable read or renewal, and its revision stays the same, apart from
+ * the bump with which a new epoch begins. */
 #include <inttypes.h>
 
 #include "server/members/epoch.h"
@@ -12,19 +13,20 @@ void check_fence(struct sim_host *h, const struct node_debug_state *node)
     if (start_is_read_only(&node->options->start))
         return;
     bool is_fenced = machine_alarm_is_on(node_alarms(node->node), 0, MACHINE_ALARM_MOVED);
+    int64_t used = node->state->revision - node_succession(node->node)->first_revision;
     bool is_later = epoch_of(applied.term) == epoch_of(fence->pos.term)
                         ? applied.index > fence->pos.index
                         : applied.term > fence->pos.term;
     if (!is_later)
         return;
     if (fence->is_on && epoch_of(applied.term) == epoch_of(fence->pos.term)) {
-        if (is_fenced && node->state->revision != fence->revision)
-            sim_fail(h->sim, "%s is at revision %" PRId64 ", but was fenced at %" PRId64, h->name,
-                     node->state->revision, fence->revision);
+        if (is_fenced && used != fence->used)
+            sim_fail(h->sim, "%s has used %" PRId64 " revisions, but was fenced after %" PRId64,
+                     h->name, used, fence->used);
         fence->is_on = is_fenced;
         fence->pos = is_fenced ? fence->pos : applied;
     } else if (is_fenced && node->status.role == RAFT_LEADER && applied.term == node->status.term) {
-        *fence = (struct check_fence){ true, h->sim->now_us, applied, node->state->revision };
+        *fence = (struct check_fence){ true, h->sim->now_us, applied, used };
     }
 }
 

@@ -69,7 +69,7 @@ struct check_fence {
     bool is_on;
     uint64_t since_us;
     struct raft_pos pos; /* what that leader had applied by then */
-    int64_t revision;
+    int64_t used;        /* revisions, in this epoch */
 };
 
 struct sim_check {

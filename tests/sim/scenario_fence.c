@@ -263,6 +263,8 @@ static void test_fenced_methods(struct scenario_run *s)
             scenario_expect(s, !is_fenced(scenario_await(s, op)), "%s was fenced", path);
         else
             expect_fenced(s, op);
+        if (strcmp(path, "/holdfastpb.Operations/Unfence") == 0)
+            fence(s, node);
     }
 }
 
