@@ -187,7 +187,7 @@ static void open_done(struct io_job *job)
     if (why)
         fail(t, why);
     else if (!t->is_stopped && t->is_fenced && t->is_caught_up &&
-             !pending_segment_changes_alarms(&t->pending_segment))
+             !pending_segment_may_change_fence(&t->pending_segment))
         stay_at_fence(t);
 }
 

@@ -43,12 +43,24 @@ void pending_segment_drop(struct pending_segment *p)
     *p = (struct pending_segment){ .segment = p->segment };
 }
 
-bool pending_segment_changes_alarms(const struct pending_segment *p)
+/* A timeline without a number only saves the writes of a cluster that stays fenced. */
+static bool may_change_fence(struct slice payload)
+{
+    if (machine_command_case(payload) != HOLDFASTPB__COMMAND__COMMAND_ADOPT_TIMELINE)
+        return machine_command_case(payload) == HOLDFASTPB__COMMAND__COMMAND_ALARM;
+    Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
+    bool is_recorded = command &&
+                       command->command_case == HOLDFASTPB__COMMAND__COMMAND_ADOPT_TIMELINE &&
+                       command->adopt_timeline->number != 0;
+    holdfastpb__command__free_unpacked(command, NULL);
+    return is_recorded;
+}
+
+bool pending_segment_may_change_fence(const struct pending_segment *p)
 {
     for (uint32_t i = 0; i < p->entry_count; i++)
         if (p->entries[i].type == RAFT_ENTRY_COMMAND &&
-            machine_command_case(entry_payload(p->entries[i].bytes)) ==
-                HOLDFASTPB__COMMAND__COMMAND_ALARM)
+            may_change_fence(entry_payload(p->entries[i].bytes)))
             return true;
     return false;
 }

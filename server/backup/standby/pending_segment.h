@@ -23,8 +23,8 @@ bool pending_segment_fill(struct pending_segment *p, struct slice content, uint6
 
 void pending_segment_drop(struct pending_segment *p); /* keeps p->segment */
 
-/* Whether an entry raises or disarms an alarm. */
-bool pending_segment_changes_alarms(const struct pending_segment *p);
+/* Whether an entry changes an alarm, or adopts a timeline record, which lifts a fence. */
+bool pending_segment_may_change_fence(const struct pending_segment *p);
 
 enum pending_segment_outcome {
     PENDING_SEGMENT_AGAIN, /* not fully applied yet: call again in a later turn */
