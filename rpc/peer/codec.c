@@ -332,7 +332,7 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
 bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_query *ret_query)
 {
     if (pb->n_peer_urls == 0 || pb->n_peer_urls > PEER_URLS_MAX ||
-        (unsigned)pb->kind > PEER_JOIN_PROMOTE_BUMP ||
+        (unsigned)pb->kind > PEER_JOIN_REPORT ||
         pb->state_hashes.len > sizeof ret_query->point.hashes)
         return false;
     *ret_query = (struct peer_join_query){

@@ -12,6 +12,8 @@ void peer_net_observe(struct peer_net *net, peer_observer_fn *fn, void *owner)
 static const char *method_of_join(const Holdfastpb__JoinQuery *query)
 {
     enum peer_join_kind kind = (enum peer_join_kind)query->kind;
+    if (kind >= PEER_JOIN_POLL)
+        return "CheckGroup";
     return kind == PEER_JOIN_SPARE ? "Spare" : kind >= PEER_JOIN_PROMOTE ? "Promote" : "Join";
 }
 

@@ -196,6 +196,8 @@ enum peer_join_kind {
     PEER_JOIN_SPARE,        /* a spare, to replace a failed member */
     PEER_JOIN_PROMOTE,      /* a standby being promoted together with the recipient */
     PEER_JOIN_PROMOTE_BUMP, /* the same, with a revision bump */
+    PEER_JOIN_POLL,         /* a standby of the same group, which asks for a report */
+    PEER_JOIN_REPORT,       /* the same, which reports its applied position as `point` */
 };
 
 struct peer_join_query {

@@ -16,6 +16,7 @@ enum { RPC_BYTES_MAX = 64 << 10 };
 /* Only one leader RPC is in flight at a time. Other joining processes have to retry. */
 struct node_admit {
     struct node_promotion_request promotion;
+    struct node_group_contact contacts[RAFT_MEMBERS_MAX];
     struct node_rpc rpc;
     struct arena arena;
     uint64_t id;         /* ID that the new member will have */
@@ -182,6 +183,28 @@ const struct node_promotion_request *node_promotion_request(const struct node *n
     return &node->admit->promotion;
 }
 
+static void handle_group_check(struct node *node, const struct peer_join_query *query)
+{
+    const struct membership *group = node->options.initial;
+    const struct membership_member *sender =
+        node->options.start.kind == START_STANDBY ? member_of(group, query) : NULL;
+    if (!sender)
+        return;
+    struct node_group_contact *contact = &node->admit->contacts[sender - group->members];
+    if (query->kind == PEER_JOIN_POLL) {
+        contact->polls++;
+    } else {
+        contact->reports++;
+        contact->applied = query->point.pos;
+    }
+    node_want_turn(node);
+}
+
+const struct node_group_contact *node_group_contact(const struct node *node, uint32_t position)
+{
+    return &node->admit->contacts[position];
+}
+
 void node_on_join(void *owner, const struct peer_join_query *query,
                   struct peer_join_response *ret_response)
 {
@@ -191,6 +214,10 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     const char *conflict = node_conflict_refusal(node, query->history);
     if (conflict) {
         refuse(ret_response, "%s%s", conflict, "");
+        return;
+    }
+    if (query->kind >= PEER_JOIN_POLL) {
+        handle_group_check(node, query);
         return;
     }
     if (query->kind >= PEER_JOIN_PROMOTE) {

@@ -19,6 +19,15 @@ struct node_promotion_request {
 const struct node_promotion_request *node_promotion_request(
     const struct node *node); /* the one with the highest term */
 
+/* What another standby of this group has sent (server/backup/standby/group_check.h). */
+struct node_group_contact {
+    uint64_t polls;          /* count */
+    uint64_t reports;        /* count */
+    struct raft_pos applied; /* in the last report */
+};
+/* `position` is that of the standby in --initial-cluster. */
+const struct node_group_contact *node_group_contact(const struct node *node, uint32_t position);
+
 extern const struct node_module node_admit_module;
 
 #endif

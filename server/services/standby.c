@@ -50,13 +50,14 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
                                                          .caller = caller_identity(call) });
         if (r->is_dry_run)
             standby_check_promotion(api->options.standby, r->instead_of);
-        response.is_cancelled = r->cancels && standby_cancel_promotion(api->options.standby);
         struct standby_status status = standby_status(api->options.standby);
         response.is_standby = true;
         response.is_promoted = status.is_promoted;
         response.has_caught_up = status.quiet_ms != UINT64_MAX;
         response.lag_ms = response.has_caught_up ? status.quiet_ms : 0;
         response.wall_ms = status.wall_ms;
+        response.lacks_key = status.lacks_key;
+        response.lease_wait_ms = status.lease_wait_ms;
         /* packing does not modify the strings */
         response.archive_error = (char *)(uintptr_t)status.last_error;
         response.member = (char *)(uintptr_t)status.member;

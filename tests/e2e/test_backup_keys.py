@@ -128,7 +128,7 @@ def test_whoever_kept_the_old_keys_fails_loudly(deployment, backup, keys, tmp_pa
                           stdout=subprocess.PIPE, text=True) as promotion:
         waiting = next((line for line in promotion.stdout if line.startswith("Still waiting")), "")
         promotion.kill()
-    assert "none of the given keys decrypts it" in waiting
+    assert "none of the given keys decrypts it" in waiting and "--without-archive" not in waiting
     deployment.deploy(missed)
     deployment.put("third", missed)
 

@@ -15,7 +15,7 @@ from harness.bench import Bench
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, revision_of, run, status, wait_until
 from harness.faults import Rpc, Writers, error_of
 from harness.metrics import metric
-from harness.standby import accepts_writes, claim_directory, has_value, stale, standby_of
+from harness.standby import accepts_writes, has_value, record_blocker, stale, standby_of
 
 
 @pytest.fixture
@@ -147,23 +147,21 @@ def failed_switch(archived, standby):
     return (result.stdout + result.stderr).decode()
 
 
-def test_a_switch_checks_the_claim_before_it_stops_writes(archived, standby, repository):
+def test_a_switch_checks_the_timeline_records_before_it_stops_writes(archived, standby, repository):
     standby.start().wait_ready()
-    claim_directory(repository).mkdir()
-    (claim_directory(repository) / "0001").touch()
+    (next(pathlib.Path(repository[7:]).glob("*/timelines")) / "00000002").touch()
     output = failed_switch(archived, standby)
-    assert "switchover not started" in output and "claim/0001" in output
+    assert "switchover not started" in output and "timelines/00000002" in output
     assert accepts_writes(archived.endpoints)
 
 
-def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, repository):
-    """Only a write detects the directory. Removing it must not revive the promotion."""
+def test_a_switch_that_cannot_store_its_record_is_rolled_back(archived, standby, repository):
+    """Only a write detects the fault. Its end must not revive the promotion."""
+    blocker = record_blocker(standby, repository)
     standby.start().wait_ready()
-    blocker = claim_directory(repository) / "0001"
-    blocker.mkdir(parents=True)
     output = failed_switch(archived, standby)
-    assert "rolled back" in output and "claim/0001" in output
-    blocker.rmdir()
+    assert "rolled back" in output and "keeps retrying" in output
+    blocker.unlink()
     assert accepts_writes(archived.endpoints)
     wait_until(lambda: has_value(standby, "key001", "here"), "the write was not replicated")
     assert not accepts_writes(standby.endpoint)
@@ -171,9 +169,9 @@ def test_a_switch_that_cannot_store_its_claim_is_rolled_back(archived, standby, 
     assert accepts_writes(standby.endpoint) and not accepts_writes(archived.endpoints)
 
 
-def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repository):
+def test_a_rollback_keeps_the_fence_of_an_earlier_switch(archived, standby, repository):
+    record_blocker(standby, repository)
     standby.start().wait_ready()
-    (claim_directory(repository) / "0001").mkdir(parents=True)
     command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as first:
         while b"Promoting the standby" not in first.stdout.readline():
@@ -182,8 +180,10 @@ def test_a_rollback_keeps_the_alarm_of_an_earlier_switch(archived, standby, repo
     standby.kill()
     standby.start().wait_ready()
     output = failed_switch(archived, standby)
-    assert "may still reject writes" in output and "rolled back" not in output
+    assert "still rejects writes" in output and "rolled back" not in output
     assert not accepts_writes(archived.endpoints)
+    holdfastctl(archived.endpoints, "unfence")
+    assert accepts_writes(archived.endpoints)
 
 
 def test_a_promotion_does_not_wait_until_the_old_cluster_pauses(archived, standby):

@@ -1,68 +1,67 @@
 """Changes to users, roles and leases create no revision, so switchover and its tools use log positions."""
 
 import pathlib
-import subprocess
 
 from harness.backup import restore_member, wait_archived
-from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, wait_until
-from harness.standby import (claim_directory, has_value, mirror_of, standbys_of, unreachable, wait_replicating,
-                             wait_value)
+from harness.cluster import Cluster, ctl, holdfastctl, status, wait_until
+from harness.http1 import post
+from harness.standby import accepts_writes, gate, has_value, mirror_of, standbys_of
 
 
 def users(node):
     return holdfastctl(node.endpoint, "user", "list").stdout.decode().split()
 
 
-def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository, tmp_path_factory):
+def test_a_switch_does_not_accept_an_earlier_fence(archived, standby, repository):
     holdfastctl(archived.endpoints, "user", "add", "eve:secret")
+    frozen = gate(standby, repository, "get*/log/*", "sleep 0.1")
     standby.start().wait_ready()
-    blocker = claim_directory(repository) / "0001"
-    blocker.mkdir(parents=True)
-    command = [HOLDFASTCTL, "--endpoints", standby.endpoint, "standby", "switch", "--from", archived.endpoints]
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as first:
-        while b"Promoting the standby" not in first.stdout.readline():
-            assert first.poll() is None
-        first.kill()
-    standby.kill()
-    blocker.rmdir()
-    mirror = tmp_path_factory.mktemp("mirror")
-    standby.flags[1] = standby.flags[3] = mirror_of(repository, mirror)
-    standby.start().wait_ready()
-    holdfastctl(archived.endpoints, "alarm", "disarm")
+    assert post(archived.nodes[0], "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": "MOVED"})[0] == 200
+    wait_until(lambda: "MOVED" in str(status(standby).get("errors")), "the standby did not apply the fence")
+    frozen.touch()
+    holdfastctl(archived.endpoints, "unfence")
     holdfastctl(archived.endpoints, "user", "delete", "eve")
-    with subprocess.Popen(command, stdout=subprocess.PIPE) as second:
-        wait_until(lambda: b"MOVED" in holdfastctl(archived.endpoints, "alarm", "list").stdout, "no fence")
-        wait_archived(archived)
-        wait_until(lambda: mirror_of(repository, mirror) and second.poll() is not None, "the switchover did not finish")
-    assert second.returncode == 0 and users(standby) == []
+    assert post(archived.nodes[0], "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": "MOVED"})[0] == 200
+    position = status(archived.nodes[0])
+    request = {"promotes": True, "keeps_revisions": True, "fence_index": position["raftAppliedIndex"],
+               "fence_term": position["raftTerm"]}
+    assert not post(standby, "/v3/holdfast/standby", request)[1].get("has_fence")
+    frozen.unlink()
+    wait_until(lambda: accepts_writes(standby.endpoint), "the switchover did not finish")
+    assert users(standby) == []
 
 
-def test_a_fenced_standby_learns_from_a_member_that_the_fence_is_lifted(archived, repository):
-    with standbys_of(archived.peer_urls, repository) as group:
-        wait_replicating(group.start())
-        (claim_directory(repository) / "0001").mkdir(parents=True)
-        command = [HOLDFASTCTL, "--endpoints", group.endpoints, "standby", "switch", "--from", archived.endpoints]
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as switch:
-            while b"Promoting the standby" not in switch.stdout.readline():
-                assert switch.poll() is None
-            with unreachable(claim_directory(repository).parents[1]):
-                assert b"rolled back" in switch.stdout.read()
-                holdfastctl(archived.endpoints, "put", "key", "after the rollback")
-                wait_value(group, "after the rollback")
+def test_a_switch_checks_for_lost_changes_that_have_no_revision(archived, standby, repository):
+    standby.start().wait_ready()
+    wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
+    standby.stop()
+    root = pathlib.Path(repository[7:])
+    before = set(root.glob("*/*/log/*.seg"))
+    holdfastctl(archived.endpoints, "user", "add", "late:secret")
+    wait_archived(archived)
+    for node in archived.nodes:
+        node.kill()
+    ctl("backup", "roll", "--repository", repository)
+    for path in set(root.glob("*/*/log/*.seg")) - before:
+        path.unlink()
+    standby.start().wait_for("serving client traffic")
+    wait_until(lambda: "ends before its newest base backup" in str(
+        post(standby, "/v3/holdfast/standby", {"is_dry_run": True})[1].get("check_error")), "the dry run passes")
 
 
 def test_standbys_that_lack_the_fence_get_it_from_the_new_leader(archived, repository, tmp_path_factory):
     wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest")), "no base backup")
     mirror = tmp_path_factory.mktemp("mirror")
+    holdfastctl(archived.endpoints, "user", "add", "early:secret")
+    wait_archived(archived)
     with standbys_of(repository, repository, size=3) as group:
         first, *lagging = group.nodes
         for node in lagging:
             node.flags[node.flags.index("--standby-of") + 1] = mirror_of(repository, mirror)
         group.start()
-        holdfastctl(archived.endpoints, "user", "add", "late:secret")
         holdfastctl(first.endpoint, "standby", "switch", "--from", archived.endpoints)
         for node in group.nodes:
-            wait_until(lambda n=node: b"late" in holdfastctl(n.endpoint, "user", "list", check=False).stdout)
+            wait_until(lambda n=node: b"early" in holdfastctl(n.endpoint, "user", "list", check=False).stdout)
             assert "sets its data aside" not in node.log
 
 

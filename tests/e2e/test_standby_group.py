@@ -73,8 +73,10 @@ def test_a_standby_of_another_epoch_sets_its_data_aside(source, repository, tmp_
         wait_until(lambda: has_value(sibling, "key", "abandoned"), "the write was not replicated")
         if command == "promote":
             member.kill()
+        else:
+            absent.start().wait_ready()  # a switchover needs a majority on the current timeline
         holdfastctl(first.endpoint, "standby", command, *["--from", source.endpoints] * (command == "switch"))
-        assert "log has diverged from the promoted standby" in sibling.log
+        sibling.wait_for("log has diverged from the promoted standby")
         for node in first, sibling:
             wait_until(lambda n=node: has_value(n, "key", "current"), "the histories are mixed")
         sibling.wait_for("repaired: the lost data has been restored")

@@ -91,8 +91,21 @@ def accepts_writes(endpoints):
     return holdfastctl(endpoints, "put", "key001", "here", check=False).returncode == 0
 
 
-def claim_directory(repository):
-    return max(pathlib.Path(repository[7:]).glob("*/*/base")).with_name("claim")
+def gate(node, repository, calls="*", action="exit 44"):
+    """While the returned file exists, the standby runs `action` for each call that matches "OPERATION NAME"."""
+    path = pathlib.Path(node.data_dir + ".gate")
+    script = path.with_suffix(".sh")
+    script.write_text(f'case "$1 $2" in {calls}) while [ -e {path} ]; do {action}; done;; esac\n'
+                      f'exec examples/backup/store {repository[7:]} "$@"\n')
+    node.flags = [f"exec:sh {script}" if flag == repository else flag for flag in node.flags]
+    return path
+
+
+def record_blocker(node, repository):
+    """Keeps the standby from storing a timeline record, until the returned file is removed."""
+    path = gate(node, repository, "create*/timelines/*")
+    path.touch()
+    return path
 
 
 def mirror_of(repository, path):

@@ -509,7 +509,8 @@ static bool send_promotion_request(const char *url, struct wire_filter *filter,
     (void)filter, (void)timeout_ms;
     error_clear(error);
     *ret_answer = (struct peer_join_response){ .cluster_id = 0 };
-    if (!h || caller->is_dead || h->proc->is_paused || !sim_host_inspect(h))
+    if (!h || caller->is_dead || h->proc->is_paused || !sim_host_inspect(h) ||
+        h->drops_join_queries)
         return false;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_on_join(sim_host_node(h), query, ret_answer);

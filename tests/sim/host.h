@@ -87,6 +87,7 @@ struct sim_host {
     bool is_cut_off;                   /* from the archive */
     bool is_cut_off_from_second;       /* from the second repository, which only scenarios add */
     bool is_repository_hung;           /* its repository jobs wait, even if they are cancelled */
+    bool drops_join_queries;           /* those that are sent to it */
     enum exit_code expected_exit_code; /* expected by a scenario; suppresses the restart */
     struct event late_write;           /* lands the writes of a dead process */
     struct event reap_event;           /* cleans up after a process that died in its own turn */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "server/backup/archiver/repository_job.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/host.h"
@@ -357,7 +358,7 @@ static void job_on_due(void *owner)
         event_set(&p->sim->events, &j->due, p->sim->now_us + JOB_DONE_MAX_US);
         return;
     }
-    if (p->host->is_repository_hung && j->job->pool == IO_POOL_REMOTE && !j->has_run) {
+    if (p->host->is_repository_hung && repository_job_is(j->job) && !j->has_run) {
         job_hang(j);
         return;
     }

@@ -18,7 +18,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_leases,  scenarios_of_users,       scenarios_of_standbys,  scenarios_of_regions,
     scenarios_of_spares,  scenarios_of_streaming,   scenarios_of_groups,    scenarios_of_upgrades,
     scenarios_of_fences,  scenarios_of_blank_disks, scenarios_of_histories, scenarios_of_archiving,
-    scenarios_of_forcing,
+    scenarios_of_forcing, scenarios_of_switchovers, scenarios_of_aborts,
 };
 
 static const char FAILOVER[] = "failover";
@@ -42,9 +42,9 @@ static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t
 {
     struct scenario_run s;
     bool is_drill = c->run == NULL;
-    bool is_streaming = is_of(c, scenarios_of_streaming);
-    bool has_region =
-        is_streaming || is_of(c, scenarios_of_regions) || is_of(c, scenarios_of_groups);
+    bool is_streaming = is_of(c, scenarios_of_streaming) || is_of(c, scenarios_of_aborts);
+    bool has_region = is_streaming || is_of(c, scenarios_of_regions) ||
+                      is_of(c, scenarios_of_groups) || is_of(c, scenarios_of_switchovers);
     scenario_run_open(
         &s, &(struct scenario_run_options){
                 .seed = seed,

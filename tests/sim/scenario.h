@@ -35,6 +35,8 @@ extern const struct scenario scenarios_of_forcing[];   /* likewise */
 extern const struct scenario scenarios_of_regions[];   /* with an archive and a second region */
 extern const struct scenario scenarios_of_streaming[]; /* whose standbys stream from the members */
 extern const struct scenario scenarios_of_groups[];    /* whose standbys have different data */
+extern const struct scenario scenarios_of_switchovers[]; /* like scenarios_of_regions */
+extern const struct scenario scenarios_of_aborts[];      /* like scenarios_of_streaming */
 extern const struct scenario scenarios_of_blank_disks[]; /* with an archive */
 extern const struct scenario scenarios_of_histories[];   /* with a single initial member */
 

@@ -64,6 +64,11 @@ void repository_job_begin(struct repository_job *job, repository_job_run_fn *run
     io_job_start(job->options.io, &job->io_job, IO_POOL_REMOTE, job_run, job_done);
 }
 
+bool repository_job_is(const struct io_job *io_job)
+{
+    return io_job->run == job_run;
+}
+
 bool repository_job_fail(struct repository_job *job)
 {
     return error_set(&job->error, "%s", repository_error(job->repository));

@@ -62,6 +62,9 @@ bool repository_job_may_begin(const struct repository_job *job, uint64_t now_ms,
 void repository_job_begin(struct repository_job *job, repository_job_run_fn *run,
                           repository_job_done_fn *done);
 
+/* Whether this is a repository job. The simulator makes those hang. */
+bool repository_job_is(const struct io_job *io_job);
+
 /* For `run`: copies the repository's last error to `error`, and returns false. */
 bool repository_job_fail(struct repository_job *job);
 

@@ -76,10 +76,13 @@ static void on_exported(struct node_export *x)
         upload_end(u);
         return;
     }
+    uint64_t changed = node_log_progress(archive_of(&u->job)->options.node).index;
+    uint64_t index = x->state.applied.index;
     u->base = (struct base){
         .timeline = u->timeline,
         .snapshot_id = x->source_id,
         .pos = x->state.applied,
+        .slot_entries = changed > 0 && changed < index ? index - changed : 0,
         .revision = x->state.revision,
         .wall_ms = io->ops->wall_ms(io),
         .state_hash = machine_state_hash(&x->state),

@@ -64,6 +64,7 @@ bool base_manifest_pack(const struct backup_keys *keys, const struct base *base,
     m.file_count = base->file_count;
     m.index = base->pos.index;
     m.term = base->pos.term;
+    m.slot_entries = base->slot_entries;
     m.revision = base->revision;
     m.wall_ms = base->wall_ms;
     m.row_count = base->row_count;
@@ -83,13 +84,14 @@ static enum container_err manifest_read(const Holdfastpb__ArchiveBase *m, struct
         .snapshot_id = m->snapshot_id,
         .file_count = m->file_count,
         .pos = { .term = m->term, .index = m->index },
+        .slot_entries = m->slot_entries,
         .revision = m->revision,
         .wall_ms = m->wall_ms,
         .row_count = m->row_count,
         .row_bytes = m->row_bytes,
         .file_bytes = m->file_bytes,
     };
-    bool is_valid = m->index > 0 && m->revision > 0 && m->file_count > 0 &&
+    bool is_valid = m->index > m->slot_entries && m->revision > 0 && m->file_count > 0 &&
                     timeline_id_of(m->cluster_id, m->timeline, &ret_base->timeline);
     return is_valid ? CONTAINER_OK : CONTAINER_E_DAMAGED;
 }

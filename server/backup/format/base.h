@@ -20,6 +20,8 @@ struct base {
     uint64_t snapshot_id;
     uint32_t file_count;
     struct raft_pos pos; /* the entry after which the snapshot was taken */
+    /* How many entries up to there only advance a replication slot. The log may lack those. */
+    uint64_t slot_entries;
     int64_t revision;
     uint64_t wall_ms;    /* when it was taken: no change in it is newer */
     uint64_t state_hash; /* machine_state_hash; 0 if the reader's keys cannot decrypt it */

@@ -88,8 +88,8 @@ static enum cursor_err base_find(struct repository *r, struct raft_pos at,
 {
     struct base base;
     enum fetch_err err = fetch_base_newest(r, &cursor->timeline, UINT64_MAX, &base, error);
-    if (err == FETCH_OK && base.pos.index > at.index)
-        cursor->base_revision = base.revision;
+    if (err == FETCH_OK && base.pos.index - base.slot_entries > at.index)
+        cursor->base_index = base.pos.index - base.slot_entries;
     return err == FETCH_FAILED ? ARCHIVE_CURSOR_FAILED : ARCHIVE_CURSOR_OK;
 }
 
@@ -122,7 +122,7 @@ enum cursor_err archive_cursor_find_to(struct repository *r, const struct timeli
     if (found != FETCH_OK && found != FETCH_ABSENT)
         return ARCHIVE_CURSOR_FAILED;
     c->target = *target;
-    c->base_revision = 0;
+    c->base_index = 0;
     c->match_count = 0;
     c->last_index = child.number > 0 ? child.parent_index : UINT64_MAX;
     match_add(c, (struct raft_pos){ child.parent_term, child.parent_index });

@@ -34,7 +34,7 @@ struct archive_cursor {
     uint64_t fork_hash;         /* of the state at the fork; 0: unknown */
     uint64_t listed_index;      /* the timeline's last readable entry when it was listed */
     struct path_log unreadable; /* a listed file that may hold later entries; zero: none */
-    int64_t base_revision;      /* of a base backup beyond the end of the current log; 0: none */
+    uint64_t base_index;        /* of a change that a base backup has, but not the log; 0: none */
     /* Match points: archived entries. A log that has one of them has all earlier ones (Raft §5.3),
      * which need not be read. Set after any result except ARCHIVE_CURSOR_FAILED. */
     uint32_t match_count;

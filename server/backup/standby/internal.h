@@ -1,6 +1,7 @@
 /* internal.h: the state of the standby role. read.c follows the archive, succeed.c stores the
  * record of a promotion, standby.c chooses the next step, and status.c reports. One job runs at a
- * time, apart from those of the log receiver. */
+ * time, apart from those of the log receiver and the group check. A promotion may also leave behind
+ * a job that hangs. */
 #ifndef SERVER_BACKUP_STANDBY_INTERNAL_H
 #define SERVER_BACKUP_STANDBY_INTERNAL_H
 
@@ -8,6 +9,7 @@
 #include "server/backup/archiver/successor.h"
 #include "server/backup/standby/archive_cursor.h"
 #include "server/backup/standby/backfill.h"
+#include "server/backup/standby/group_check.h"
 #include "server/backup/standby/log_receiver.h"
 #include "server/backup/standby/promotion.h"
 #include "server/backup/standby/standby.h"
@@ -15,6 +17,8 @@
 #define HASH_MISMATCH_TEXT                                                                      \
     "this standby's state differs from the cluster's: stop it, delete its data directory, and " \
     "start it again; please report this as a bug"
+
+#define LOG_ENDS_EARLY_TEXT "the archive's log ends before its newest base backup"
 
 enum standby_state {
     STANDBY_FOLLOWING,
@@ -56,7 +60,7 @@ struct promotion_view {
     uint64_t standby_id;
     uint64_t epoch;           /* of the applied state */
     uint64_t requested_index; /* the applied index when it was requested */
-    uint64_t fence_index;     /* of a switchover; 0: none */
+    uint64_t fence_index;     /* of the entry that fenced the cluster for a switchover; 0: none */
     char instead_of[TIMELINE_WRITER_BYTES];
 };
 
@@ -66,6 +70,7 @@ struct standby {
     const char *replace_reason; /* static; for STANDBY_REPLACING */
     struct pending_promotion promotion;
     struct promotion_dry_run dry_run;
+    struct group_check group_check; /* the other half of the dry run */
     struct late_join late_join;
     struct role next_role; /* ROLE_MEMBER: none */
     struct role_change change;
@@ -83,6 +88,9 @@ struct standby {
     uint64_t epoch_min;    /* members of an older epoch have been superseded */
     uint64_t backfill_ms;  /* earliest retry after a failed backfill */
     bool has_followed;     /* since startup */
+    uint64_t stalled_ms;   /* the start of the last job that was reported as hanging */
+    /* Of the last record that a job has tried to store; 0: none. That job may never end. */
+    _Atomic uint64_t record_epoch;
     /* Owned by the repository job while it runs. */
     uint64_t cluster_id;          /* copied from the node, which the job must not access */
     struct lineage own;           /* of node_lineage_required */

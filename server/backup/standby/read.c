@@ -255,7 +255,7 @@ static void on_end(struct standby *s, uint64_t now_ms)
 
 static bool ends_before_base(const struct standby *s)
 {
-    return s->cursor.base_revision > node_machine_state(s->config->node)->revision;
+    return s->cursor.base_index > node_machine_state(s->config->node)->applied.index;
 }
 
 /* The log may trail a new base backup briefly. If it never gets there, segments have been lost, and
@@ -268,7 +268,7 @@ static void on_end_before_base(struct standby *s, uint64_t now_ms)
     s->job.not_before_ms = now_ms + ROLE_POLL_MS;
     if (!s->seeks_base)
         return;
-    error_set(&s->job.error, "the archive's log ends before its newest base backup");
+    error_set(&s->job.error, LOG_ENDS_EARLY_TEXT);
     on_log_missing(s);
 }
 
@@ -400,6 +400,15 @@ void standby_read_feed(struct standby *s)
 
 /* ---- ahead of the archive ---- */
 
+/* A standby that cannot store the record of a switchover must not fall behind once that has been
+ * aborted. */
+static bool switchover_needs_members(const struct standby *s)
+{
+    return standby_awaits_fence(s) ||
+           (s->promotion.fence.index > 0 && s->next_role.first_term == 0 &&
+            error_is_set(&s->job.last_error));
+}
+
 /* Members do not know whether their cluster is superseded, but the archive does. They are therefore
  * not followed near the start of a later epoch, nor before the archive has had time to respond.
  * This only decides whose entries are applied: members are probed regardless (probe.h). */
@@ -407,7 +416,7 @@ bool standby_may_follow_members(const struct standby *s)
 {
     const struct node *node = s->config->node;
     bool changes_role = standby_is_promoting(s) || s->next_role.kind != ROLE_MEMBER;
-    if (s->state != STANDBY_FOLLOWING || (changes_role && !standby_awaits_fence(s)))
+    if (s->state != STANDBY_FOLLOWING || (changes_role && !switchover_needs_members(s)))
         return false;
     if (s->scanned_ms == 0)
         return error_is_set(&s->job.last_error) ||

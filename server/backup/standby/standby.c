@@ -15,6 +15,7 @@ enum {
     /* If promoted by a peer, it waits this long for a failing archive, which may save a snapshot
      * transfer. */
     BY_PEER_TIMEOUT_MS = 5000,
+    STALL_MS = 10000, /* after this long, a repository job counts as failing */
 };
 
 void standby_fail(struct standby *s, const char *why)
@@ -121,19 +122,14 @@ static bool late_join_turn(struct standby *s, uint64_t now_ms)
 
 /* ---- promotion ---- */
 
-static void promotion_abandon(struct standby *s)
-{
-    s->promotion.state = PROMOTION_NONE;
-    s->promotion.fence = (struct raft_pos){ 0 };
-    s->promotion.lease_end_ms = 0;
-    s->next_role = (struct role){ .kind = ROLE_MEMBER };
-}
-
 void standby_refuse(struct standby *s, const char *why)
 {
     error_set(&s->promotion.refusal, "%s", why);
     LOG_WARNF("promotion refused", log_text("why", s->promotion.refusal.message));
-    promotion_abandon(s);
+    s->promotion.state = PROMOTION_NONE;
+    s->promotion.fence = (struct raft_pos){ 0 };
+    s->promotion.lease_end_ms = 0;
+    s->next_role = (struct role){ .kind = ROLE_MEMBER };
 }
 
 /* The rest of the archive may have enabled authentication, or revoked the caller's root role. */
@@ -148,15 +144,25 @@ static bool promotion_is_authorised(struct standby *s)
     return false;
 }
 
-/* If the fence was lifted, the old cluster may have acknowledged writes that have not arrived
- * yet. */
-static bool fence_holds(struct standby *s)
+/* If the fence was lifted, the old cluster may have acknowledged writes that have not arrived yet.
+ * Once the standby's record is stored, the old cluster can no longer lift it. */
+static void switchover_check(struct standby *s)
 {
-    if (s->promotion.fence.index == 0 || standby_has_fence(s, s->promotion.fence))
-        return true;
+    if (s->promotion.fence.index == 0 || s->next_role.first_term != 0 || standby_awaits_fence(s) ||
+        standby_has_fence(s, s->promotion.fence))
+        return;
     standby_refuse(s, "the fence of this switchover no longer holds: the old cluster accepts "
                       "writes again, or has been superseded");
-    return false;
+}
+
+/* For a promotion without a confirmed record. If an attempt to store one has succeeded after all,
+ * any other epoch would be fenced by it. */
+static uint64_t first_term_choose(const struct standby *s, uint64_t last_term)
+{
+    uint64_t attempted = s->record_epoch;
+    return attempted > epoch_of(last_term)
+               ? epoch_first_term(attempted)
+               : epoch_after(last_term, s->config->io->ops->random(s->config->io));
 }
 
 /* Applies the rule of promotion.h to the whole log, including what no source has confirmed since
@@ -177,17 +183,21 @@ static void initial_member_role_begin(struct standby *s)
     if (s->promotion.state != PROMOTION_BY_PEER)
         next->point = own;
     if (next->first_term == 0)
-        next->first_term = epoch_after(own.pos.term, s->config->io->ops->random(s->config->io));
+        next->first_term = first_term_choose(s, own.pos.term);
     role_change_begin(&s->change, &s->next_role);
+}
+
+static bool archive_has_timed_out(const struct standby *s, uint64_t now_ms)
+{
+    return error_is_set(&s->job.last_error) &&
+           now_ms - s->responded_ms >= s->promotion.archive_timeout_ms;
 }
 
 static void role_advance(struct standby *s, uint64_t now_ms)
 {
     struct role *next = &s->next_role;
-    bool timed_out = error_is_set(&s->job.last_error) &&
-                     now_ms - s->responded_ms >= s->promotion.archive_timeout_ms;
-    if (is_revocable(s) &&
-        (!promotion_is_authorised(s) || (next->first_term == 0 && !fence_holds(s))))
+    bool timed_out = archive_has_timed_out(s, now_ms);
+    if (is_revocable(s) && !promotion_is_authorised(s))
         return;
     if (next->kind == ROLE_INITIAL_MEMBER && next->first_term == 0 && !timed_out) {
         if (node_follow_commit_all(s->config->node))
@@ -237,10 +247,37 @@ static void follow_turn(struct standby *s, uint64_t now_ms)
     io_wake_at(s->config->io, is_due ? now_ms + LOG_FULL_MS : s->job.not_before_ms);
 }
 
+/* A call to a file:// repository on a hung mount can be neither cancelled nor timed out. A
+ * promotion that does without the archive therefore leaves the job running, and the restart ends
+ * it. */
+static void stall_turn(struct standby *s, uint64_t now_ms)
+{
+    uint64_t stall_ms = s->job.began_ms + STALL_MS;
+    io_wake_at(s->config->io, now_ms < stall_ms ? stall_ms : now_ms + ROLE_POLL_MS);
+    if (now_ms < stall_ms)
+        return;
+    if (s->stalled_ms != stall_ms &&
+        repository_job_defer(&s->job, 0, "the repository does not respond"))
+        LOG_WARNF("cannot follow the archive", log_text("why", s->job.last_error.message));
+    s->stalled_ms = stall_ms;
+    if (s->state != STANDBY_FOLLOWING || s->log_receiver.hash_differs ||
+        role_change_is_pending(&s->change, now_ms))
+        return;
+    peer_promotion_adopt(s);
+    point_hash_keep(s);
+    if (promotion_is_due(s, now_ms) && archive_has_timed_out(s, now_ms) &&
+        node_follow_is_applied(s->config->node))
+        role_advance(s, now_ms);
+}
+
 void standby_turn_end(struct standby *s, uint64_t now_ms)
 {
     probe_turn_end(&s->probe);
+    switchover_check(s);
     log_receiver_turn_end(&s->log_receiver, standby_may_follow_members(s), standby_is_fenced(s));
+    group_check_turn_end(&s->group_check, s->state == STANDBY_FOLLOWING);
+    if (s->job.is_running)
+        stall_turn(s, now_ms);
     if (is_busy(s))
         return;
     if (s->log_receiver.hash_differs && s->state != STANDBY_INCONSISTENT)
@@ -264,7 +301,7 @@ void standby_turn_end(struct standby *s, uint64_t now_ms)
 void standby_init(struct standby *s, const struct role_config *config)
 {
     s->config = config;
-    s->late_join.config = config;
+    s->late_join.config = s->group_check.config = config;
     s->change = (struct role_change){ .config = config, .on_failure = on_role_change_failure };
     s->needs_rescan = true;
     s->opened_ms = s->progress_ms = s->responded_ms = io_now_ms(config->io);
@@ -291,7 +328,7 @@ void standby_stop(struct standby *s)
 
 bool standby_is_idle(const struct standby *s)
 {
-    return !is_busy(s) && !s->log_receiver.is_running;
+    return !is_busy(s) && !s->log_receiver.is_running && !s->group_check.is_sending;
 }
 
 void standby_done(struct standby *s)
@@ -306,6 +343,7 @@ void standby_done(struct standby *s)
 void standby_check_promotion(struct standby *s, const char *instead_of)
 {
     s->dry_run.is_requested = true;
+    group_check_begin(&s->group_check);
     snprintf(s->dry_run.instead_of, sizeof s->dry_run.instead_of, "%s", instead_of);
 }
 
@@ -344,17 +382,4 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     if (request->fence.index > s->promotion.fence.index ||
         (request->fence.index == 0 && request->without_archive))
         s->promotion.fence = request->fence;
-}
-
-/* An initial member gets its first term before it saves its role or contacts its group, and a
- * running job may be about to obtain one. A joiner is about to enter a cluster that already
- * exists. */
-bool standby_cancel_promotion(struct standby *s)
-{
-    if (!standby_is_promoting(s) || is_busy(s) || s->next_role.kind != ROLE_INITIAL_MEMBER ||
-        s->next_role.first_term != 0)
-        return false;
-    LOG_WARNF("promotion cancelled; this standby keeps following");
-    promotion_abandon(s);
-    return true;
 }

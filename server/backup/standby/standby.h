@@ -26,14 +26,16 @@ struct standby_status {
     const char *member;        /* the peer URL of the member that it follows; "": none */
     const char *members_error; /* why it follows no member; "": it does, or is not trying */
     const char *last_error;    /* why it cannot follow the archive; "": it can */
+    bool lacks_key;            /* that error is about --backup-keys, not the repository */
+    uint64_t lease_wait_ms;    /* until the old cluster's lease expires; 0: it is not waiting */
     const char *refusal;       /* why its last promotion was abandoned; "": it was not */
     bool is_checking;          /* standby_check_promotion has no result yet */
     const char *check_error;   /* the last result of that check; "": it passed */
 };
 struct standby_status standby_status(const struct standby *s);
 
-/* Starts a dry run of a promotion, which reads the repository but writes nothing. standby_status
- * reports the result. */
+/* Starts a dry run of a promotion, which reads the repository but writes nothing, and checks the
+ * rest of the group (group_check.h). standby_status reports the result. */
 void standby_check_promotion(struct standby *s, const char *instead_of);
 
 /* Whether the standby has applied the log up to `fence`, where a switchover stopped writes, and
@@ -45,7 +47,7 @@ struct standby_promotion {
     struct raft_pos fence; /* of a switchover, which the standby must reach; zero: none */
     /* If false, the revision jumps by 10^9, because clients may have seen lost revisions. */
     bool keeps_revisions;
-    /* Do not wait for an unreachable archive; entries that only it has are lost. */
+    /* Do not wait for an archive that fails or hangs; entries that only it has are lost. */
     bool without_archive;
     const char *instead_of; /* a standby that was promoted earlier but never came up; "": none */
     /* Authorised again once the rest of the archive is applied. The name is copied. */
@@ -54,11 +56,10 @@ struct standby_promotion {
 
 /* Reads the rest of the archive, and restarts the process to form a cluster with the rest of the
  * group. If another standby was promoted first, this one keeps following. Fails if the
- * standby has diverged from the cluster. */
+ * standby has diverged from the cluster.
+ *
+ * There is no cancellation. A switchover is aborted by the old cluster, whose record then competes
+ * with this standby's (server/machine/succession.h). */
 void standby_promote(struct standby *s, const struct standby_promotion *promotion);
-
-/* Cancels a pending promotion. Returns true if it is certain not to take place. Returns false if
- * none was pending, if it is too late, or if a job is running (try again). */
-bool standby_cancel_promotion(struct standby *s) MUST_USE;
 
 #endif

@@ -1,6 +1,15 @@
 /* What a standby reports about itself. */
+#include "server/backup/format/container.h"
 #include "server/backup/standby/internal.h"
 #include "server/members/epoch.h"
+
+/* Errors reach the standby as text, through several layers. */
+static bool is_about_keys(const char *why)
+{
+    return strstr(why, container_strerror(CONTAINER_E_NO_KEY)) ||
+           strstr(why, container_strerror(CONTAINER_E_SIGNER)) || strstr(why, "--backup-keys") ||
+           strstr(why, "the key file");
+}
 
 struct standby_status standby_status(const struct standby *s)
 {
@@ -21,11 +30,16 @@ struct standby_status standby_status(const struct standby *s)
         .members_error = s->log_receiver.last_error.message,
         .is_promoted = standby_is_promoting(s) && s->state != STANDBY_INCONSISTENT,
         .last_error = s->job.last_error.message,
+        .lacks_key = is_about_keys(s->job.last_error.message),
+        .lease_wait_ms =
+            s->promotion.lease_end_ms > now_ms ? s->promotion.lease_end_ms - now_ms : 0,
         .refusal = standby_is_promoting(s) && s->state == STANDBY_INCONSISTENT
                        ? HASH_MISMATCH_TEXT
                        : s->promotion.refusal.message,
-        .is_checking = s->dry_run.is_requested || s->dry_run.is_running,
-        .check_error = s->dry_run.check_error.message,
+        .is_checking =
+            s->dry_run.is_requested || s->dry_run.is_running || s->group_check.is_checking,
+        .check_error = error_is_set(&s->dry_run.check_error) ? s->dry_run.check_error.message
+                                                             : s->group_check.result.message,
     };
 }
 

@@ -12,11 +12,17 @@
 void succeed_view_update(struct standby *s, const char *instead_of)
 {
     const struct node *node = s->config->node;
+    /* Any record that is newer than the fence lifts it, even if the switchover has named a later
+     * position. */
+    uint64_t fence_index = s->promotion.fence.index;
+    uint64_t raised_index = node_succession(node)->fence.index;
+    if (raised_index != 0 && raised_index < fence_index)
+        fence_index = raised_index;
     s->view = (struct promotion_view){ .is_active = s->promotion.state == PROMOTION_REQUESTED,
                                        .standby_id = node_status(node).member_id,
                                        .epoch = node_lineage(node)->epoch,
                                        .requested_index = s->promotion.applied_index,
-                                       .fence_index = s->promotion.fence.index };
+                                       .fence_index = fence_index };
     snprintf(s->view.instead_of, sizeof s->view.instead_of, "%s", instead_of);
 }
 
@@ -107,6 +113,7 @@ static bool record_run(struct repository_job *job)
             return true;
         uint64_t epoch = head.current.epoch > s->view.epoch ? head.current.epoch : s->view.epoch;
         record->epoch = epoch_of(epoch_far_after(epoch_first_term(epoch), s->successor.random));
+        s->record_epoch = record->epoch;
         if (!successor_complete(&s->successor, job->repository, &head, &job->error) ||
             !timelines_append(job->repository, record, &job->error) || !head_read(s, &head))
             return false;
@@ -122,6 +129,8 @@ static bool record_run(struct repository_job *job)
 static void record_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
+    if (!standby_is_promoting(s) || s->next_role.first_term != 0)
+        return; /* the promotion has ended, or continued without this job */
     if (!ok) {
         standby_fail(s, job->error.message);
     } else if (error_is_set(&s->verdict)) {
@@ -173,9 +182,15 @@ static bool dry_run(struct repository_job *job)
     if (!head_read(s, &head) || !succeed_check(&s->view, &head.current, &job->error) ||
         !heartbeat_find(job->repository, &head.current.id, &heartbeat, &job->error))
         return false;
+    if (head.current.epoch == s->view.epoch && heartbeat.number == 0)
+        return error_set(&job->error,
+                         "the cluster has written no heartbeat to this standby's repository, which "
+                         "must be the cluster's first --backup-repository");
     enum cursor_err err = succeed_cursor_find(s, s->dry_run.applied, &cursor);
     if (err == ARCHIVE_CURSOR_DIVERGED)
         return error_set(&job->error, "its log has diverged from the current timeline");
+    if (err == ARCHIVE_CURSOR_OK && cursor.base_index > 0)
+        return error_set(&job->error, LOG_ENDS_EARLY_TEXT);
     return err == ARCHIVE_CURSOR_OK &&
            archive_cursor_check_end(&cursor, UINT64_MAX, &job->error) == ARCHIVE_CURSOR_END_REACHED;
 }

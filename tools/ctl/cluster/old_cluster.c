@@ -81,17 +81,15 @@ static bool fence_through(const struct ctl_probe *probe)
     return ok;
 }
 
-/* The old members could take up to a minute to learn of the new cluster from the repository. Each
+/* The old members may be unable to learn of the new cluster from the repository. Each
  * responder's identity is checked, because an address may have moved to the new cluster, and
  * because a standby that is promoted late joins the very cluster that it was following. */
-void old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old)
+bool old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old)
 {
     struct ctl_error error;
     Etcdserverpb__MemberListResponse *now = old ? old_cluster_members(ctl, &error) : NULL;
-    if (now == NULL) {
-        fputs("Warning: the old members were not fenced: stop them\n", ctl->errors);
-        return;
-    }
+    if (now == NULL)
+        return false;
     struct ctl_probes probes = members_probe(ctl, old);
     bool is_fenced = false;
     for (size_t i = 0; i < probes.count && probes.items && !is_fenced; i++)
@@ -99,4 +97,5 @@ void old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResp
                     fence_through(&probes.items[i]);
     ctl_probes_done(&probes);
     protobuf_c_message_free_unpacked(&now->base, NULL);
+    return is_fenced;
 }

@@ -17,8 +17,8 @@ Etcdserverpb__MemberListResponse *old_cluster_members(const struct ctl *ctl,
 bool old_cluster_is_down(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *list,
                          struct ctl_error *ret_error);
 
-/* After the promotion, raises the MOVED alarm through any old member that responds. Prints a
- * warning if `old` is NULL or a member does not confirm. */
-void old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old);
+/* After the promotion, raises the MOVED alarm through any old member that responds. Returns
+ * whether one has confirmed that. `old` may be NULL. */
+bool old_cluster_fence(const struct ctl *ctl, const Etcdserverpb__MemberListResponse *old);
 
 #endif

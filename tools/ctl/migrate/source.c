@@ -68,17 +68,6 @@ bool ctl_revision_read(const struct ctl *ctl, int64_t *ret_revision, struct ctl_
     return ok;
 }
 
-void ctl_writes_stop_announce(const struct ctl *ctl)
-{
-    struct slice from = ctl_flag_slice(&ctl->args, &ctl_from_flag);
-    fprintf(
-        ctl->out,
-        "Stopping writes on the old cluster. If this command is interrupted, re-enable them with:\n"
-        "    holdfastctl --endpoints %.*s alarm disarm\n",
-        (int)from.size, (const char *)from.data);
-    fflush(ctl->out);
-}
-
 bool ctl_writes_stop(struct client *client, Etcdserverpb__AlarmType type, int64_t *ret_revision,
                      struct client_error *ret_error)
 {

@@ -20,10 +20,6 @@ bool ctl_revision_get(struct client *client, int64_t *ret_revision, struct clien
 bool ctl_revision_read(const struct ctl *ctl, int64_t *ret_revision, struct ctl_error *ret_error)
     MUST_USE;
 
-/* Prints how to re-enable writes on the --from cluster if the command fails or is interrupted. Call
- * it before stopping them. */
-void ctl_writes_stop_announce(const struct ctl *ctl);
-
 /* Raises an alarm that stops all writes, and sets *ret_revision to the revision at which it took
  * effect. Safe to retry. */
 bool ctl_writes_stop(struct client *client, Etcdserverpb__AlarmType type, int64_t *ret_revision,

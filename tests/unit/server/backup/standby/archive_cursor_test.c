@@ -128,9 +128,9 @@ Test(archive_cursor, reports_a_base_backup_beyond_the_end_of_the_log)
     rig.index = FORK + 30;
     archive_rig_base(&rig, 2000000);
     cr_assert_eq(find((struct raft_pos){ NEW_TERM, FORK + 20 }, &history), ARCHIVE_CURSOR_OK);
-    cr_assert_eq(history.base_revision, FORK + 30);
+    cr_assert_eq(history.base_index, FORK + 30);
     cr_assert_eq(find((struct raft_pos){ NEW_TERM, FORK + 30 }, &history), ARCHIVE_CURSOR_OK);
-    cr_assert_eq(history.base_revision, 0);
+    cr_assert_eq(history.base_index, 0);
 }
 
 /* The sibling's terms are lower, so only the epoch shows that the standby is not on its path. */

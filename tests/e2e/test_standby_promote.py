@@ -1,0 +1,69 @@
+"""What `standby switch` and `standby promote` check, and what they tell the operator about the old region."""
+
+from harness.backup import wait_archived
+from harness.cluster import Cluster, holdfastctl
+from harness.standby import accepts_writes, gate, standby_of, standbys_of
+
+
+def test_a_switch_needs_a_majority_of_the_group(archived, repository):
+    with standbys_of(archived.peer_urls, repository, size=3) as group:
+        first, second, third = group.start().nodes
+        second.kill()
+        third.kill()
+        refused = holdfastctl(first.endpoint, "standby", "switch", "--from", archived.endpoints, check=False)
+        assert refused.returncode == 1 and b"not started" in refused.stderr and b"n2 is unreachable" in refused.stderr
+        assert b"Stopping writes" not in refused.stdout and accepts_writes(archived.endpoints)
+        second.start().wait_ready()
+        holdfastctl(f"{third.endpoint},{first.endpoint}", "--command-timeout=3s", "standby", "switch",
+                    "--from", archived.endpoints)
+        assert accepts_writes(first.endpoint)
+
+
+def test_a_promotion_warns_of_the_old_region(archived, standby):
+    standby.start().wait_ready()
+    for node in archived.nodes:
+        node.kill()
+    assert b"may still be taking writes" in holdfastctl(standby.endpoint, "standby", "promote").stderr
+
+
+def test_a_promotion_shows_its_wait_for_the_lease(repository):
+    with Cluster(1, flags=["--backup-repository", repository, "--backup-lease", "--backup-heartbeat-timeout=5s"]) as old, \
+            standbys_of(repository, repository) as group:
+        wait_archived(old.start())
+        group.start()
+        old.nodes[0].kill()
+        result = holdfastctl(group.endpoints, "standby", "promote")
+        assert b"for the lease of the old cluster to expire" in result.stdout and b"has expired" in result.stdout
+        assert b"may still be taking writes" not in result.stderr
+
+
+def test_a_promotion_leaves_a_hung_repository_behind(archived, standby, repository):
+    hang = gate(standby, repository, action="sleep 0.2")
+    standby.start().wait_ready()
+    hang.touch()
+    try:
+        for node in archived.nodes:
+            node.kill()
+        assert b"nothing could be fenced" in holdfastctl(standby.endpoint, "standby", "promote",
+                                                         "--without-archive").stderr
+        assert accepts_writes(standby.endpoint)
+    finally:
+        hang.unlink()
+
+
+def test_a_promotion_fails_if_the_new_cluster_is_fenced(archived, standby, repository):
+    """As a standby it cannot see the other promotion, but as a cluster it can."""
+    cut = gate(standby, repository)
+    standby.flags[3] = repository
+    other = standby_of(archived, repository, "other")
+    try:
+        for node in standby, other:
+            node.start().wait_ready()
+        for node in archived.nodes:
+            node.kill()
+        cut.touch()
+        holdfastctl(other.endpoint, "standby", "promote")
+        result = holdfastctl(standby.endpoint, "standby", "promote", "--without-archive", check=False)
+        assert result.returncode == 1 and b"the new cluster is fenced: timeline 2" in result.stderr
+    finally:
+        other.kill()

@@ -1,0 +1,109 @@
+/* standby promote: fails over to a standby. */
+#include <inttypes.h>
+
+#include "server/machine/succession.h"
+#include "tools/ctl/cluster/old_cluster.h"
+#include "tools/ctl/cluster/promotion.h"
+#include "tools/ctl/commands.h"
+
+static const struct flag keep_revisions_flag =
+    FLAG("keep-revisions", FLAG_BOOL, "false",
+         "do not bump the revision; safe only if no writes were lost");
+static const struct flag force_flag =
+    FLAG("force", FLAG_BOOL, "false", "promote even if the old cluster still responds");
+static const struct flag without_archive_flag =
+    FLAG("without-archive", FLAG_BOOL, "false",
+         "promote even if the archive is unreachable; changes that only it has are lost");
+
+static bool request_send(const struct ctl *ctl, struct promotion *p)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    request.keeps_revisions = ctl_flag_bool(&ctl->args, &keep_revisions_flag);
+    request.without_archive = ctl_flag_bool(&ctl->args, &without_archive_flag);
+    Holdfastpb__StandbyResponse *r = promotion_begin(p, &request);
+    if (!r)
+        return false;
+    if (r->archive_error[0] != '\0')
+        printf("The standby cannot replicate: %s\n", r->archive_error);
+    if (r->is_below_min_point && request.without_archive)
+        fputs("Warning: this standby is behind its minimum recovery point, so the new cluster may "
+              "accept revoked credentials. Review its users and roles before clients connect.\n",
+              ctl->errors);
+    holdfastpb__standby_response__free_unpacked(r, NULL);
+    puts("Applying the rest of the archive and contacting the other standbys in the group.");
+    fflush(stdout);
+    return true;
+}
+
+/* The revision can be too low only if another standby of the group was also promoted, and won. */
+static bool outcome_report(const struct ctl *ctl, struct promotion *p)
+{
+    bool keeps = ctl_flag_bool(&ctl->args, &keep_revisions_flag);
+    int64_t min_revision = p->last.revision + (keeps ? 0 : (int64_t)SUCCESSION_REVISION_BUMP);
+    if (p->requires_auth && !p->has_auth)
+        fputs("Warning: authentication is disabled in the new cluster, which will serve anonymous "
+              "clients. If it was enabled in the old cluster, the backup was rolled back.\n",
+              ctl->errors);
+    if (p->revision < min_revision)
+        return ctl_fail(&p->why, CTL_EXIT_ERROR,
+                        "the new cluster is at revision %" PRId64
+                        ", but this standby's data implies at least %" PRId64
+                        ": check the data before you send clients to it",
+                        p->revision, min_revision);
+    /* This standby, or another in its group, may have received more since the last poll. */
+    printf("The standby received everything up to %s",
+           p->revision == min_revision ? "" : "at least ");
+    standby_received_print(p->last);
+    puts("Promotion complete. Point clients at the new endpoints.");
+    fflush(stdout);
+    return true;
+}
+
+/* Old members that do not respond to this machine may still serve their own region. */
+static void old_region_report(const struct ctl *ctl, const struct promotion *p, bool is_fenced)
+{
+    if (!p->has_record && !is_fenced)
+        fputs("Warning: nothing could be fenced, because the new cluster has no timeline record in "
+              "the repository. The old region may still be taking writes, and will not learn of "
+              "this promotion: stop its members, and promote no other standby.\n",
+              ctl->errors);
+    else if (!p->has_record)
+        fputs("Warning: the new cluster has no timeline record in the repository, so nothing "
+              "prevents a second primary: promote no other standby, and do not run `unfence` on "
+              "the old cluster.\n",
+              ctl->errors);
+    else if (!is_fenced && p->lease_ms > 0)
+        puts("The lease of the old cluster has expired, so it serves no clients.");
+    else if (!is_fenced)
+        fputs("Warning: the old region may still be taking writes. It is fenced only once it reads "
+              "the repository: stop its members, and list what was lost with `standby lost`.\n",
+              ctl->errors);
+}
+
+static enum ctl_exit standby_promote_run(struct ctl *ctl)
+{
+    static struct ctl chosen; /* large */
+    struct promotion p = { .group = ctl, .chosen = &chosen };
+    bool is_forced = ctl_flag_bool(&ctl->args, &force_flag);
+    standby_choose(ctl, &chosen);
+    Etcdserverpb__MemberListResponse *old = old_cluster_members(&chosen, &p.why);
+    bool ok = (is_forced || (old && old_cluster_is_down(ctl, old, &p.why))) &&
+              request_send(ctl, &p) && promotion_wait(&p) && outcome_report(ctl, &p);
+    if (ok)
+        old_region_report(ctl, &p, is_forced && old_cluster_fence(&chosen, old));
+    etcdserverpb__member_list_response__free_unpacked(old, NULL);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &p.why);
+}
+
+const struct ctl_command ctl_standby_promote_command = {
+    .name = "standby promote",
+    .summary = "Fails over to a standby after the primary cluster is lost",
+    .details =
+        "The standby applies the rest of the archive and forms a cluster with the other\n"
+        "standbys in its --initial-cluster, a majority of which must be reachable. The revision\n"
+        "is bumped by 1,000,000,000, because clients may have seen revisions that were lost.\n"
+        "If standbys in several regions are promoted, only the first promotion succeeds.",
+    .run = standby_promote_run,
+    .flags = CTL_COMMAND_FLAGS(&keep_revisions_flag, &force_flag, &without_archive_flag,
+                               &standby_instead_of_flag),
+};

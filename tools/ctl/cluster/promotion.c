@@ -1,0 +1,151 @@
+#include "tools/ctl/cluster/promotion.h"
+
+#include <inttypes.h>
+
+#include "tools/ctl/cluster/fence.h"
+#include "tools/ctl/migrate/source.h"
+
+enum { EXPLAIN_MS = 5000 };
+
+Holdfastpb__StandbyResponse *promotion_begin(struct promotion *p,
+                                             Holdfastpb__StandbyRequest *request)
+{
+    request->promotes = true;
+    request->instead_of =
+        (char *)(uintptr_t)ctl_flag_slice(&p->chosen->args, &standby_instead_of_flag).data;
+    Holdfastpb__StandbyResponse *r = standby_require(p->chosen, request, &p->why);
+    p->since_ms = clock_now_ms();
+    if (r) {
+        p->last = standby_received_of(r);
+        p->requires_auth = r->requires_auth;
+    }
+    return r;
+}
+
+/* ---- polling ---- */
+
+static enum promotion_phase because(struct promotion *p, enum promotion_phase phase,
+                                    const char *why)
+{
+    ctl_fail(&p->why, CTL_EXIT_ERROR, "%s", why);
+    return phase;
+}
+
+/* After a restart, it may have withdrawn in favour of another standby of its group, whose cluster
+ * it is about to join. */
+static enum promotion_phase standby_phase(struct promotion *p, const Holdfastpb__StandbyResponse *r)
+{
+    if (r->header->revision > p->last.revision)
+        p->since_ms = clock_now_ms();
+    if (r->header->revision >= p->last.revision)
+        p->last = standby_received_of(r);
+    if (r->refusal[0] != '\0')
+        return because(p, PROMOTION_FAILED, r->refusal);
+    if (!r->is_promoted)
+        return because(p, p->has_restarted ? PROMOTION_UNREACHABLE : PROMOTION_FAILED,
+                       "the standby restarted before the promotion completed, and is still a "
+                       "standby; if no other cluster has been promoted, promote it again");
+    if (r->lease_wait_ms > 0) {
+        p->lease_ms = p->lease_ms > 0 ? p->lease_ms : r->lease_wait_ms;
+        return because(p, PROMOTION_LEASE, "the lease of the old cluster has not expired");
+    }
+    if (r->archive_error[0] == '\0')
+        return because(p, PROMOTION_PENDING, "the standby is still reading the archive");
+    ctl_fail(&p->why, CTL_EXIT_ERROR, "the standby keeps retrying: %s. %s", r->archive_error,
+             r->lacks_key ? "Restart it with the right --backup-keys, and promote it again"
+                          : "If the archive is lost, run `standby promote --without-archive`");
+    return PROMOTION_STUCK;
+}
+
+/* The fence is read again after the revision, since only a cluster that serves clients is known to
+ * have adopted its record or done without. */
+static enum promotion_phase member_phase(struct promotion *p, const struct ctl *ctl)
+{
+    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(ctl, &p->why);
+    bool is_serving = fence && !fence->is_fenced && ctl_revision_read(ctl, &p->revision, &p->why);
+    if (is_serving) {
+        holdfastpb__fence_status_response__free_unpacked(fence, NULL);
+        fence = ctl_fence_get(ctl, &p->why);
+    }
+    enum promotion_phase phase = PROMOTION_FORMING;
+    if (fence && fence->is_fenced) {
+        ctl_fail(&p->why, CTL_EXIT_ERROR, "the new cluster is fenced: %s", fence->reason);
+        phase = fence->is_from_repository ? PROMOTION_FAILED : phase;
+    } else if (fence && is_serving) {
+        p->fork_index = fence->fork_index;
+        p->has_record = fence->timeline != 0;
+        phase = PROMOTION_SERVING;
+    }
+    holdfastpb__fence_status_response__free_unpacked(fence, NULL);
+    return phase;
+}
+
+/* The rest of the group can form the cluster even if the promoted standby is lost. A successful
+ * read alone proves nothing, because a new leader serves reads before it has bumped the revision
+ * and replaced the old members. */
+static enum promotion_phase phase_find(struct promotion *p)
+{
+    static const Holdfastpb__StandbyRequest query = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    struct ctl_error why;
+    const struct ctl *ctl = p->chosen;
+    Holdfastpb__StandbyResponse *r = standby_call(ctl, &query, &why);
+    if (!r && p->group->args.endpoint_count > 1)
+        r = standby_call(ctl = p->group, &query, &why);
+    enum promotion_phase phase = PROMOTION_UNREACHABLE;
+    if (!r || (r->is_standby && ctl != p->chosen)) {
+        ctl_fail(&p->why, CTL_EXIT_ERROR,
+                 "the standby does not respond (%s), so it is down, or is waiting for a majority "
+                 "of its group: start the other standbys in its --initial-cluster",
+                 why.cause.message);
+    } else if (r->is_standby) {
+        phase = standby_phase(p, r);
+    } else if (r->awaits_group) {
+        phase = because(p, PROMOTION_FORMING, standby_waiting_message);
+    } else {
+        p->has_auth = r->has_auth;
+        phase = member_phase(p, ctl);
+    }
+    holdfastpb__standby_response__free_unpacked(r, NULL);
+    return phase;
+}
+
+void promotion_poll(struct promotion *p)
+{
+    enum promotion_phase phase = phase_find(p);
+    p->has_restarted |= phase == PROMOTION_UNREACHABLE || phase == PROMOTION_FORMING;
+    if (phase != p->phase)
+        p->since_ms = clock_now_ms();
+    p->phase = phase;
+}
+
+/* ---- waiting ---- */
+
+/* An archive that fails intermittently makes the first two phases alternate, so the whole wait has
+ * a limit too. */
+bool promotion_wait(struct promotion *p)
+{
+    uint64_t end_ms = clock_now_ms() + 3 * STANDBY_TIMEOUT_MS;
+    unsigned explained = 0; /* a bit for each phase */
+    for (promotion_poll(p); p->phase < PROMOTION_FAILED; promotion_poll(p)) {
+        uint64_t now_ms = clock_now_ms();
+        bool is_lease = p->phase == PROMOTION_LEASE;
+        if (!is_lease &&
+            (now_ms > p->since_ms + STANDBY_TIMEOUT_MS || now_ms > end_ms + p->lease_ms))
+            return ctl_fail(&p->why, CTL_EXIT_ERROR,
+                            "the promotion has not completed, but stays pending: %s",
+                            p->why.cause.message);
+        if (!(explained >> p->phase & 1) && (is_lease || now_ms >= p->since_ms + EXPLAIN_MS)) {
+            explained |= 1u << p->phase;
+            if (is_lease)
+                printf("Waiting %" PRIu64 " s for the lease of the old cluster to expire.\n",
+                       (p->lease_ms + 999) / 1000);
+            else
+                printf("Still waiting: %s.\nInterrupting this command does not cancel the "
+                       "promotion.\n",
+                       p->why.cause.message);
+            fflush(stdout);
+        }
+        clock_sleep_ms(STANDBY_POLL_MS);
+    }
+    return p->phase == PROMOTION_SERVING;
+}
