@@ -22,12 +22,25 @@ enum {
 
 /* ---- link events ---- */
 
+/* With a repository, a forced member may yet turn out to have left a healthy majority behind. Until
+ * it serves clients, it has no right to stop the members that it has removed. */
+static bool is_succession_undecided(const struct node *node)
+{
+    const struct succession *own = node_succession(node);
+    return node->suspension.fn && own->lineage.unrecorded > 0 &&
+           (own->fence.index != 0 || node->status.role != RAFT_LEADER || node_is_suspended(node));
+}
+
 static const char *check_hello(struct node *node, const struct peer_hello *hello,
                                enum peer_rejection *ret_why)
 {
     if (membership_is_removed(&node->membership, hello->member_id)) {
         node->counters.removed_refused++;
         bool is_fenced = hello->epoch < epoch_of(node->status.term);
+        if (is_fenced && is_succession_undecided(node)) {
+            *ret_why = PEER_REJECTION_TEMPORARY;
+            return "it was restarted with --force-new-cluster, but has not superseded this cluster";
+        }
         *ret_why = is_fenced ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
         return NODE_REMOVED_TEXT;
     }
