@@ -186,6 +186,10 @@ static void roll_forward_turn_end(void *self)
         return;
     struct source *s = &f->sources[f->current];
     uint64_t now_ms = io_now_ms(f->options.io);
+    if (node_succession(f->options.node)->is_restored) { /* its log ends at the recovery target */
+        source_end(f);
+        return;
+    }
     if (f->deadline_ms == 0) {
         f->deadline_ms = now_ms + ROLL_FORWARD_CONTACT_MS;
         if (!source_begin(s, f->options.node)) {
