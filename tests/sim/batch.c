@@ -42,6 +42,7 @@ struct batch {
     uint64_t op_count;
     uint64_t virtual_us;
     uint64_t fault_count;
+    struct tally tally;
 };
 
 static double wall_s(void)
@@ -142,6 +143,7 @@ static void slot_end(struct batch *m, struct slot *slot, int status)
     m->op_count += slot->result->op_count;
     m->virtual_us += slot->result->virtual_us;
     m->fault_count += slot->result->fault_count;
+    tally_merge(&m->tally, &slot->result->tally);
     if (run_succeeded(status, slot->result)) {
         m->good++;
         return;
@@ -182,6 +184,7 @@ static void print_summary(const struct batch *m, FILE *to)
 {
     double took_s = wall_s() - m->began_s;
     double hours = (double)m->virtual_us / 3.6e9;
+    tally_print(&m->tally, to);
     fprintf(to,
             "seeds %" PRIu64 "-%" PRIu64 ": %.1f virtual hours in %.0f s, %" PRIu64
             " operations, %" PRIu64 " faults\n",

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/archiver/internal.h"
 #include "server/backup/format/tail.h"
@@ -62,6 +63,9 @@ struct fake_repository {
     struct object *gone; /* removed since the last rollback */
     size_t gone_count;
     size_t gone_capacity;
+    struct object *late; /* puts that have timed out, and are not stored yet */
+    size_t late_count;
+    size_t late_capacity;
 };
 
 struct handle {
@@ -92,6 +96,8 @@ static bool is_down(const struct fake_repository *v)
 
 static bool fails(struct fake_repository *v, const struct sim_host *host, uint64_t in)
 {
+    if (host && host->repository_call_us > 0 && sim_host_is_up(host))
+        v->delay_us = min_u64(v->delay_us + host->repository_call_us, FAKE_REPOSITORY_DELAY_US_MAX);
     if (host && v->trap.hits > 0 &&
         (v->trap.fault == FAKE_REPOSITORY_DOWN ||
          (host == v->trap.victim && !sim_host_is_up(host))))
@@ -134,10 +140,15 @@ static enum fake_repository_fault trap_check(struct fake_repository *v, const st
 /* Returns the index of the first object whose name is >= `name`. */
 static size_t object_seek(const struct fake_repository *v, const char *name)
 {
-    size_t i = 0;
-    while (i < v->count && strcmp(v->objects[i].name, name) < 0)
-        i++;
-    return i;
+    size_t low = 0, high = v->count;
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (strcmp(v->objects[middle].name, name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
 }
 
 static struct object *object_find(const struct fake_repository *v, const char *name)
@@ -202,6 +213,34 @@ static enum repository_err kind_put_write(struct repository_put *put, struct sli
     return REPOSITORY_OK;
 }
 
+static enum repository_err put_delay(struct handle_put *p, const struct sim_host *host)
+{
+    struct fake_repository *v = fake_repository_of(p->put.repository);
+    objects_grow(&v->late, v->late_count, &v->late_capacity);
+    struct object *object = &v->late[v->late_count++];
+    *object = (struct object){ .writer = host, .bytes = p->bytes, .size = p->size };
+    memcpy(object->name, p->put.name, strlen(p->put.name) + 1);
+    p->bytes = NULL;
+    return unavailable(p->put.repository);
+}
+
+void fake_repository_land_late_puts(struct fake_repository *v)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < v->late_count; i++) {
+        struct object *object = &v->late[i];
+        if (object->writer->has_late_puts) {
+            v->late[kept++] = *object;
+        } else if (object_find(v, object->name)) {
+            free(object->bytes);
+        } else {
+            object->number = v->put_count++;
+            object_insert(v, object);
+        }
+    }
+    v->late_count = kept;
+}
+
 static enum repository_err kind_put_commit(struct repository_put *put)
 {
     struct handle_put *p = (struct handle_put *)put;
@@ -213,6 +252,8 @@ static enum repository_err kind_put_commit(struct repository_put *put)
         return unavailable(put->repository);
     if (fault == FAKE_REPOSITORY_FULL)
         return repository_fail(put->repository, REPOSITORY_E_FULL, "storage exhausted");
+    if (host && host->has_late_puts)
+        return put_delay(p, host);
     const struct object *existing = object_find(v, put->name);
     v->races += existing && existing->writer != host;
     if (existing || fault == FAKE_REPOSITORY_TAKEN)
@@ -336,6 +377,13 @@ struct repository *fake_repository_reader_open(struct fake_repository *v)
     return handle_new(v, NULL);
 }
 
+struct repository *fake_repository_operator_open(struct fake_repository *v)
+{
+    struct repository *repository = handle_new(v, NULL);
+    ((struct handle *)repository)->may_remove = true;
+    return repository;
+}
+
 /* ---- lifecycle ---- */
 
 struct fake_repository *fake_repository_new(struct sim *sim)
@@ -359,6 +407,9 @@ void fake_repository_free(struct fake_repository *v)
         free(v->objects[i].bytes);
     for (size_t i = 0; v && i < v->gone_count; i++)
         free(v->gone[i].bytes);
+    for (size_t i = 0; v && i < v->late_count; i++)
+        free(v->late[i].bytes);
+    free(v ? v->late : NULL);
     free(v ? v->gone : NULL);
     free(v ? v->objects : NULL);
     free(v);
@@ -560,8 +611,7 @@ void fake_repository_merge(struct fake_repository *v)
         return;
     v->merge_us = v->sim->now_us + MERGE_US;
     struct loop *loop = fake_repository_loop_open();
-    struct repository *repository = handle_new(v, NULL);
-    ((struct handle *)repository)->may_remove = true;
+    struct repository *repository = fake_repository_operator_open(v);
     const struct merge_options options = { .catalog = &catalog,
                                            .worker_pool = { loop, &repository, 1 },
                                            .segments_max = MERGED_SEGMENTS };

@@ -14,6 +14,9 @@
 #include "server/backup/repository/repository.h"
 #include "tests/sim/sim.h"
 
+/* The most by which sim_host.repository_call_us delays a job. */
+enum { FAKE_REPOSITORY_DELAY_US_MAX = 5000000 };
+
 struct fake_repository;
 
 /* A separate repository without faults of its own, which the checks do not read. */
@@ -37,6 +40,9 @@ void fake_repository_roll_back(struct fake_repository *fake_repository);
 /* Rolls the repository back to the point at which fake_repository_puts returned `puts`. */
 void fake_repository_lose(struct fake_repository *fake_repository, uint64_t puts);
 uint64_t fake_repository_puts(const struct fake_repository *fake_repository);
+
+/* Stores the puts that timed out (sim_host.has_late_puts), if that fault has ended. */
+void fake_repository_land_late_puts(struct fake_repository *fake_repository);
 
 enum fake_repository_fault {
     FAKE_REPOSITORY_HEALTHY,
@@ -76,6 +82,8 @@ void fake_repository_flip(struct fake_repository *fake_repository, const char *n
  * The caller closes both. */
 struct repository *fake_repository_reader_open(struct fake_repository *fake_repository);
 struct loop *fake_repository_loop_open(void);
+/* Like fake_repository_reader_open, with the permission to remove objects. */
+struct repository *fake_repository_operator_open(struct fake_repository *fake_repository);
 
 /* Corrupts the parent's state hash in every timeline record that has one. */
 void fake_repository_forge_forks(struct fake_repository *fake_repository);

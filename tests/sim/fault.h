@@ -84,6 +84,7 @@ const char *sim_fault_name(enum sim_fault_kind kind);
 struct sim_profile {
     const char *name;
     const char *about;
+    bool has_operator; /* operator/random.h runs it, and the other fields are unused */
     bool is_wan;
     uint32_t faults_per_minute;
     uint32_t drift_ppm;

@@ -251,6 +251,9 @@ static const struct sim_profile profiles[] = {
                    [FAULT_LOSS] = 3,
                    [FAULT_RESET] = 3,
                    [FAULT_DISK_STALL] = 2 } },
+    { .name = "operator",
+      .about = "a random operator: restores, promotions, forced restarts and wiped disks",
+      .has_operator = true },
 };
 
 const struct sim_profile *sim_profile_find(const char *name)

@@ -18,7 +18,7 @@
 enum {
     START_US_MIN = 5000, /* the time for exec, reading the journal and opening LMDB */
     START_US_MAX = 30000,
-    ARGS_MAX = 32,
+    ARGS_MAX = 40,
     ARG_BYTES = 1024,
     GRACE_MS = 1000,
     RESTART_US = 1000000,
@@ -105,16 +105,25 @@ static void args_fill(struct args *a, const struct sim_host *h)
     }
 }
 
-static void flags_parse(struct sim_host *h)
+static void flags_parse(struct sim_host *h, const char *const *more)
 {
     static struct args args;
     args.argc = 0;
     args_fill(&args, h);
+    for (; more && *more; more++)
+        arg_add(&args, "%s", *more);
     args.argv[args.argc] = NULL;
     char *environment[] = { NULL };
     struct error error;
     if (!options_parse(&h->flags, args.argc, args.argv, environment, &error))
         sim_fail(h->sim, "%s: flags: %s", h->name, error.message);
+}
+
+void sim_host_flags_override(struct sim_host *h, const char *const *flags)
+{
+    ASSERT(!h->proc);
+    options_done(&h->flags);
+    flags_parse(h, flags);
 }
 
 /* ---- host lifecycle ---- */
@@ -187,7 +196,7 @@ void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim
         snprintf(h->store_path, sizeof h->store_path, "%s/%s/store", sim->options.scratch, h->name);
     ASSERT(n > 0 && (size_t)n < sizeof h->store_path);
     store_dir_make(h);
-    flags_parse(h);
+    flags_parse(h, NULL);
 }
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
@@ -409,7 +418,8 @@ static void reap(struct sim_host *h)
     h->is_serving = false;
     h->is_stopping = false;
     sim_check_on_end(h);
-    check_exit(h);
+    if (!h->sim->has_operator)
+        check_exit(h);
 }
 
 bool sim_host_may_stay_down(const struct sim_host *h)
@@ -518,6 +528,21 @@ static bool send_promotion_request(const char *url, struct wire_filter *filter,
     return true;
 }
 
+bool __wrap_peer_join_request(const char *url, struct wire_filter *filter,
+                              const struct peer_join_query *query, uint32_t timeout_ms,
+                              struct peer_join_response *ret_answer, struct error *error);
+
+/* Replaces the probe of --force-new-cluster at link time, which would use the real network. */
+bool __wrap_peer_join_request(const char *url, struct wire_filter *filter,
+                              const struct peer_join_query *query, uint32_t timeout_ms,
+                              struct peer_join_response *ret_answer, struct error *error)
+{
+    const struct sim_host *from = sim_proc_current()->host;
+    const struct sim_host *to = host_at(from->sim, url);
+    return to && !sim_net_link(&from->sim->net, from->index, to->index)->blocked &&
+           send_promotion_request(url, filter, query, timeout_ms, ret_answer, error);
+}
+
 /* Returns the join options, or NULL once the node has changed its role and relies on its flags. */
 static const struct daemon_join *join_of(struct sim_host *h)
 {
@@ -568,7 +593,8 @@ bool sim_host_start(struct sim_host *h)
     sim_proc_wake(h->proc, h->proc->busy_until_us);
     h->member_id = sim_host_inspect(h)->member_id;
     sim_trace_line(h->sim, "%s starts", h->name);
-    sim_check_on_start(h);
+    if (!h->sim->has_operator)
+        sim_check_on_start(h);
     return true;
 }
 

@@ -88,6 +88,8 @@ struct sim_host {
     bool is_cut_off_from_second;       /* from the second repository, which only scenarios add */
     bool is_repository_hung;           /* its repository jobs wait, even if they are cancelled */
     bool drops_join_queries;           /* those that are sent to it */
+    uint32_t repository_call_us;       /* the latency of each call to it */
+    bool has_late_puts;                /* its puts time out, and may take effect later */
     enum exit_code expected_exit_code; /* expected by a scenario; suppresses the restart */
     struct event late_write;           /* lands the writes of a dead process */
     struct event reap_event;           /* cleans up after a process that died in its own turn */
@@ -102,6 +104,10 @@ struct node *sim_host_node(const struct sim_host *h);
 const struct operator_keys *sim_host_encryption(const struct sim_host *h); /* NULL: none */
 /* Returns the node's current internal state, or NULL if there is no node or it is closing. */
 const struct node_debug_state *sim_host_inspect(const struct sim_host *h);
+
+/* Replaces the flags by the usual ones, followed by this NULL-terminated list. The host must have
+ * no process. */
+void sim_host_flags_override(struct sim_host *h, const char *const *flags);
 
 /* Starts the daemon. Returns false on failure, with the reason in exit_text. */
 bool sim_host_start(struct sim_host *h);

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "tests/sim/batch.h"
+#include "tests/sim/operator/random.h"
 
 static bool fails(const struct run_options *options, struct run_result *ret_result)
 {
@@ -84,7 +85,7 @@ bool minimise(const struct run_options *options)
     /* A run that crashed could not report how many faults it had. */
     struct sim_plan plan;
     run_plan(&o, &plan);
-    fewer_faults(&o, plan.count);
+    fewer_faults(&o, o.profile->has_operator ? random_operator_actions(&o) : plan.count);
     fewer_clients(&o);
     less_time(&o);
     batch_print_command(&o, stdout);

@@ -459,7 +459,8 @@ static void on_wake(void *owner)
         return;
     }
     sim_trace(p->sim, TRACE_TURN, p->host->index, p->cost_us, p->ops_live);
-    sim_check_turn(p->host);
+    if (!p->sim->has_operator)
+        sim_check_turn(p->host);
     if (has_work(p))
         sim_proc_wake(p, p->busy_until_us);
     wake_for_timers(p);

@@ -17,6 +17,7 @@
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/history.h"
 #include "tests/sim/lease_clients.h"
+#include "tests/sim/operator/random.h"
 #include "tests/sim/release.h"
 #include "tests/sim/watchers.h"
 #include "tests/sim/workload.h"
@@ -466,6 +467,8 @@ static void open_sim(struct run *r)
 
 struct run_result run(const struct run_options *options)
 {
+    if (options->profile->has_operator)
+        return random_operator_run(options);
     struct run r = { .options = options };
     open_sim(&r);
     start_all(&r);

@@ -10,6 +10,7 @@
 #include <sys/types.h>
 
 #include "tests/sim/fault.h"
+#include "tests/sim/tally.h"
 
 enum { RUN_LEFT_OUT_MAX = SIM_FAULTS_MAX, RUN_CLIENTS = 8 };
 
@@ -38,6 +39,7 @@ struct run_result {
     uint64_t watch_event_count; /* events delivered to watchers */
     uint64_t applied_count;
     uint32_t fault_count;
+    struct tally tally;
 };
 
 struct run_result run(const struct run_options *options);

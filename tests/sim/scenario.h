@@ -39,6 +39,7 @@ extern const struct scenario scenarios_of_switchovers[]; /* like scenarios_of_re
 extern const struct scenario scenarios_of_aborts[];      /* like scenarios_of_streaming */
 extern const struct scenario scenarios_of_blank_disks[]; /* with an archive */
 extern const struct scenario scenarios_of_histories[];   /* with a single initial member */
+extern const struct scenario scenarios_of_operators[];   /* with an archive (operator/world.h) */
 
 /* Adds the users root and guest, and enables authentication. */
 void scenario_enable_auth(struct scenario_run *s);

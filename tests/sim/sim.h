@@ -84,6 +84,7 @@ struct sim {
     char token[SIM_TOKEN_BYTES];             /* root's token; "": authentication is disabled */
     bool is_ending;                          /* members are no longer restarted */
     bool expects_hash_mismatch;              /* a scenario makes members report a wrong hash */
+    bool has_operator;                       /* operator/world.h supervises and checks the hosts */
     bool has_failed;                         /* a checker has failed, which ends the run */
 };
 

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "server/members/bootstrap.h"
+#include "server/members/epoch.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/keyring.h"
 #include "storage/disk/role.h"
@@ -19,7 +20,7 @@ struct copy {
     struct cipher_keys made_keys;
     const struct cipher_keys *keys; /* NULL: not encrypted */
     struct identity identity;
-    struct base base;
+    struct data_origin origin;
     bool is_done; /* the last operation has completed */
 };
 
@@ -51,6 +52,15 @@ static void identity_begin(struct copy *c)
         uint64_t random = c->io->ops->random(c->io);
         memcpy(is->incarnation + i, &random, sizeof random);
     }
+}
+
+static void identity_finish(struct copy *c)
+{
+    struct identity *is = &c->identity;
+    is->cluster_id = c->origin.cluster_id;
+    is->member_id = c->origin.member_id;
+    if (is->member_id != 0)
+        return;
     is->member_id = identity_replica_id(is->incarnation);
     is->formed = is->joined = true;
     is->bootstrap_bytes = bootstrap_single(is->member_id, is->incarnation, is->bootstrap).size;
@@ -69,20 +79,22 @@ static void keys_make(struct copy *c)
 /* Creates a journal that records a snapshot at the base backup's position. */
 static void journal_make(struct copy *c)
 {
+    const uint64_t term = c->origin.pos.term;
     const struct journal_options options = {
         .io = c->io,
         .dir_fd = c->dir_fd,
         .segment_bytes = SEGMENT_BYTES,
         .segment_count_max = SEGMENTS_MAX,
-        .cluster_id = c->base.timeline.cluster_id,
+        .cluster_id = c->origin.cluster_id,
         .incarnation = slice_of(c->identity.incarnation, INCARNATION_BYTES),
         .keys = c->keys,
     };
     const struct journal_batch batch = {
         .reset = JOURNAL_RESET_DROP,
-        .reset_pos = c->base.pos,
-        .hard = { .term = c->base.pos.term, .commit = c->base.pos.index },
-        .prev = c->base.pos,
+        .reset_pos = c->origin.pos,
+        .hard = { .term = c->origin.member_id != 0 ? epoch_after(term, 0) : term,
+                  .commit = c->origin.pos.index },
+        .prev = c->origin.pos,
     };
     struct journal *journal;
     struct journal_recovery recovery = { 0 };
@@ -94,7 +106,7 @@ static void journal_make(struct copy *c)
     await(c);
 }
 
-static bool directory_make(struct copy *c)
+static bool directory_make(struct copy *c, data_store_fn *store_make, void *owner)
 {
     const struct role role = { .kind = ROLE_STANDBY };
     char dir[SIM_PATH_BYTES];
@@ -102,19 +114,18 @@ static bool directory_make(struct copy *c)
     identity_begin(c);
     keys_make(c);
     sim_proc_enter(NULL); /* the restore runs its own event loop */
-    bool ok = fake_repository_store_make(c->host->sim->fake_repository, dir, c->keys, &c->base);
+    bool ok = store_make(owner, dir, c->keys, &c->origin);
     sim_proc_enter(c->host->proc);
     if (!ok)
         return false;
     journal_make(c);
-    c->identity.cluster_id = c->base.timeline.cluster_id;
+    identity_finish(c);
     ASSERT(identity_save(c->io, c->dir_fd, &c->identity) == IDENTITY_OK);
-
-    ASSERT(role_save_at(c->io, c->dir_fd, &role) == 0);
+    ASSERT(c->origin.member_id != 0 || role_save_at(c->io, c->dir_fd, &role) == 0);
     return true;
 }
 
-bool standby_copy_create(struct sim_host *h)
+bool data_directory_create(struct sim_host *h, data_store_fn *store_make, void *owner)
 {
     static struct copy c; /* 64 KiB */
     sim_host_wipe(h);
@@ -124,17 +135,34 @@ bool standby_copy_create(struct sim_host *h)
     struct sim_proc *before = sim_proc_enter(h->proc);
     c.dir_fd = identity_dir_open(c.io, h->flags.data_dir);
     ASSERT(c.dir_fd >= 0);
-    bool ok = directory_make(&c);
+    bool ok = directory_make(&c, store_make, owner);
     c.io->ops->file_close(c.io, c.dir_fd);
     sim_proc_enter(before);
     sim_proc_free(h->proc);
     h->proc = NULL;
     if (ok) {
         sim_trace_line(h->sim, "%s is bootstrapped up to index %lu", h->name,
-                       (unsigned long)c.base.pos.index);
+                       (unsigned long)c.origin.pos.index);
         h->damage = DAMAGE_NONE;
         h->was_repairing = false;
         h->lacks_copy = false;
+    } else {
+        sim_host_wipe(h);
     }
     return ok;
+}
+
+static bool newest_base_copy(void *owner, const char *dir, const struct cipher_keys *keys,
+                             struct data_origin *ret_origin)
+{
+    struct base base;
+    if (!fake_repository_store_make(owner, dir, keys, &base))
+        return false;
+    *ret_origin = (struct data_origin){ .cluster_id = base.timeline.cluster_id, .pos = base.pos };
+    return true;
+}
+
+bool standby_copy_create(struct sim_host *h)
+{
+    return data_directory_create(h, newest_base_copy, h->sim->fake_repository);
 }

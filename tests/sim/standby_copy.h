@@ -7,6 +7,21 @@
 
 #include "tests/sim/host.h"
 
+struct data_origin {
+    uint64_t cluster_id;
+    uint64_t member_id; /* of a restored member; 0: a standby */
+    struct raft_pos pos;
+};
+
+/* Builds a store in `dir`. Returns false if it cannot. */
+struct cipher_keys;
+typedef bool data_store_fn(void *owner, const char *dir, const struct cipher_keys *keys,
+                           struct data_origin *ret_origin);
+
+/* Wipes the disk of a host without a process, and writes a data directory around that store, as
+ * server/backup/restore/directory.h does on a real disk. After a failure the disk is blank. */
+bool data_directory_create(struct sim_host *h, data_store_fn *store_make, void *owner) MUST_USE;
+
 /* Wipes the host's disk and creates the copy. The host must have no process. Returns false if the
  * archive is still empty or is unreachable. */
 bool standby_copy_create(struct sim_host *h) MUST_USE;

@@ -32,10 +32,13 @@ support = $(call objects,$(patsubst %,tests/support/%.c,$(1)))
 without_main = $(filter-out %/main.o,$(1))
 
 SUPPORT_O := $(call objects,tests/support)
-SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O))
+SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O) $(CTL_O)) $(CLIENT_O)
 # The simulator intercepts LMDB's commits and directory operations (tests/sim/disk.c), so that those
-# of a crashed process have no effect.
-SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir
+# of a crashed process have no effect, and one blocking use of the network (tests/sim/host.c).
+SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir -Wl,--wrap=peer_join_request
+# It also runs holdfastctl, on its own network and clock (tests/sim/operator/tool.h).
+SIM_WRAP  += $(addprefix -Xlinker --wrap=,client_open client_close client_call client_endpoint \
+	repository_open clock_gettime nanosleep pthread_create)
 # These link a stand-in for the next release into a program (tests/support/next_release.h).
 NEXT_WRAP := -Wl,--wrap=machine_level_max -Wl,--wrap=machine_level_needed
 NEXT_O    := $(call support,next_release)

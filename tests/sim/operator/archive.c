@@ -1,0 +1,246 @@
+/* `restore` and `backup prune`, and a standby's initial copy. These call the libraries in the order
+ * in which the programs do, because a host's journal is on a simulated disk. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "rpc/loop/loop.h"
+#include "server/backup/format/timelines.h"
+#include "server/backup/restore/directory.h"
+#include "server/backup/restore/fallback.h"
+#include "server/backup/restore/merge.h"
+#include "server/backup/restore/prune.h"
+#include "storage/kv/kv.h"
+#include "tests/sim/fake_repository.h"
+#include "tests/sim/operator/world.h"
+#include "tests/sim/standby_copy.h"
+
+enum { ARENA_BYTES = 1 << 20, MERGED_SEGMENTS = 4 };
+
+struct source {
+    struct world *world;
+    struct error error;
+    struct loop *loop;
+    struct repository *repository;
+    struct catalog catalog;
+    /* For a restore. */
+    struct world_host *member; /* NULL: it makes no data directory */
+    struct recovery_target target;
+    bool has_warned;
+    struct oracle_state state;
+};
+
+static bool source_open(struct source *s)
+{
+    char cluster[17];
+    snprintf(cluster, sizeof cluster, "%016" PRIx64, s->world->oracle.cluster_id);
+    s->loop = fake_repository_loop_open();
+    s->repository = fake_repository_operator_open(s->world->sim->fake_repository);
+    return catalog_open(&s->catalog, s->repository, cluster, "", &s->error);
+}
+
+static void source_close(struct source *s)
+{
+    catalog_done(&s->catalog);
+    loop_close(s->loop);
+    repository_close(s->repository);
+}
+
+struct timeline_record archive_current(struct world *w)
+{
+    struct error error;
+    struct timeline_head head;
+    struct repository *r = fake_repository_reader_open(w->sim->fake_repository);
+    ASSERT(timelines_head(r, w->oracle.cluster_id, &head, &error));
+    repository_close(r);
+    return head.current;
+}
+
+/* ---- copies ---- */
+
+static bool copy_store_make(void *owner, const char *dir, const struct cipher_keys *keys,
+                            struct data_origin *ret_origin)
+{
+    struct source *s = owner;
+    struct replay *replay = NULL;
+    bool ok = source_open(s);
+    if (ok) {
+        const struct base *base = &s->catalog.bases[s->catalog.base_count - 1];
+        const struct replay_options options = {
+            .loop = s->loop, .repository = s->repository, .dir = dir, .base = base, .keys = keys
+        };
+        *ret_origin =
+            (struct data_origin){ .cluster_id = base->timeline.cluster_id, .pos = base->pos };
+        ok = replay_open(&replay, &options, &s->error);
+    }
+    replay_close(replay);
+    source_close(s);
+    return ok;
+}
+
+bool archive_copy(struct world_host *h)
+{
+    struct source s = { .world = h->world };
+    h->is_unseen = false;
+    h->has_data = data_directory_create(h->host, copy_store_make, &s);
+    return h->has_data;
+}
+
+/* ---- restores ---- */
+
+static void on_warning(void *owner, const char *text)
+{
+    struct source *s = owner;
+    s->has_warned = true;
+    sim_trace_line(s->world->sim, "restore: warning: %s", text);
+}
+
+static void state_check(struct source *s, struct replay *replay)
+{
+    struct oracle *o = &s->world->oracle;
+    int64_t revision = replay_state(replay)->revision;
+    const struct kv_range range = { .start = slice_of_text(ORACLE_KEY_PREFIX),
+                                    .end = slice_of_text("x"),
+                                    .revision = revision };
+    struct kv_view *view = replay_view(replay);
+    struct kv_cursor *cursor;
+    struct kv_record record;
+    struct arena arena;
+    bool found;
+    arena_init(&arena, ARENA_BYTES);
+    ASSERT(view && kv_cursor_open(view, &range, &arena, &cursor) == KV_OK);
+    s->state = (struct oracle_state){ .count = 0 };
+    while (kv_cursor_next(cursor, &record, &found) == KV_OK && found)
+        oracle_state_add(o, &s->state, record.key, record.mod.main);
+    kv_cursor_close(cursor);
+    kv_view_close(view);
+    arena_done(&arena);
+    sim_trace_line(o->sim, "restore: revision %" PRId64 ", write %u", revision, s->state.last);
+    oracle_check_restore(o, &s->state, revision,
+                         s->target.kind == RECOVERY_TARGET_LATEST && !s->has_warned);
+    if (s->target.kind == RECOVERY_TARGET_REVISION && revision != s->target.revision)
+        sim_fail(o->sim, "a restore to revision %" PRId64 " succeeded with revision %" PRId64,
+                 s->target.revision, revision);
+}
+
+static bool cluster_create(struct source *s, struct replay *replay, const struct plan *plan,
+                           struct data_origin *ret_origin)
+{
+    struct world_host *h = s->member;
+    struct membership members;
+    uint64_t bump;
+    membership_init(&members);
+    ASSERT(membership_parse_initial(&members, world_initial_cluster(s->world, h->site),
+                                    h->host->flags.initial_cluster_token,
+                                    &s->error) == MEMBERSHIP_OK);
+    ret_origin->cluster_id = membership_cluster_id(&members);
+    ret_origin->member_id = membership_by_name(&members, world_identity(h)->host->name)->id;
+    bool ok = catalog_bump_find(&s->catalog, plan->base, SUCCESSION_REVISION_BUMP, &bump) &&
+              replay_create_cluster(replay, &members, ret_origin->cluster_id, bump);
+    ret_origin->pos = replay_state(replay)->applied;
+    membership_done(&members);
+    return ok;
+}
+
+static bool restore_store_make(void *owner, const char *dir, const struct cipher_keys *keys,
+                               struct data_origin *ret_origin)
+{
+    struct source *s = owner;
+    struct recovery_target target = s->target;
+    struct plan plan = { .base = NULL };
+    struct replay *replay = NULL;
+    struct redo_result result;
+    bool ok = source_open(s) && recovery_target_timeline_find(&target, &s->catalog) &&
+              plan_make(&s->catalog, &target, &plan, &s->error) &&
+              plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error);
+    if (ok)
+        plan_warn(&s->catalog, &plan, on_warning, s);
+    const struct replay_options options = {
+        .loop = s->loop, .repository = s->repository, .dir = dir, .base = plan.base, .keys = keys
+    };
+    const struct redo_options redo = { .catalog = &s->catalog,
+                                       .loop = s->loop,
+                                       .recovery_target = plan.recovery_target };
+    ok = ok && fallback_open(&replay, &options, &redo, &s->error) &&
+         redo_run(replay, &redo, &result, &s->error);
+    if (ok)
+        state_check(s, replay);
+    ok = ok && (!s->member || cluster_create(s, replay, &plan, ret_origin));
+    if (!ok)
+        sim_trace_line(s->world->sim, "restore: %s", s->error.message);
+    replay_close(replay);
+    source_close(s);
+    return ok;
+}
+
+bool archive_restore(struct world *w, uint32_t site, struct recovery_target target)
+{
+    static const char *const kinds[] = { [RECOVERY_TARGET_LATEST] = "",
+                                         [RECOVERY_TARGET_TIME] = " --time",
+                                         [RECOVERY_TARGET_REVISION] = " --revision" };
+    bool ok = true;
+    WORLD_EACH_AT (h, w, site)
+        world_wipe(h);
+    WORLD_EACH_AT (h, w, site) {
+        struct source s = { .world = w, .member = h, .target = target };
+        ok = ok && !w->sim->has_failed && data_directory_create(h->host, restore_store_make, &s);
+        h->has_data = ok;
+    }
+    WORLD_EACH_AT (h, w, site) {
+        oracle_permit(&w->oracle, PERMIT_RECOVERY, h->host->index, 0);
+        oracle_permit(&w->oracle, PERMIT_REWIND, h->host->index, 0);
+    }
+    tally_add(&w->tally, "restore%s: %s", kinds[target.kind], ok ? "succeeded" : "failed");
+    return ok;
+}
+
+uint32_t archive_drill(struct world *w)
+{
+    struct source s = { .world = w, .target.kind = RECOVERY_TARGET_LATEST };
+    ASSERT(mkdir("restored", 0700) == 0);
+    bool ok = restore_store_make(&s, "restored", NULL, NULL);
+    directory_remove("restored");
+    tally_add(&w->tally, "test restore: %s", ok ? "succeeded" : "failed");
+    return ok ? s.state.last : 0;
+}
+
+/* ---- changes to the repository ---- */
+
+void archive_prune(struct world *w, uint64_t window_ms)
+{
+    struct source s = { .world = w };
+    struct prune_result result = { .objects_removed = 0 };
+    struct merge_result merged;
+    struct io *io = sim_host_io(&w->sim->hosts[w->host_count]);
+    bool ok = source_open(&s);
+    const struct worker_pool pool = { s.loop, &s.repository, 1 };
+    const struct prune_options prune = { .catalog = &s.catalog,
+                                         .worker_pool = pool,
+                                         .rules.window_ms = window_ms,
+                                         .now_ms = io->ops->wall_ms(io),
+                                         .is_forced = true };
+    const struct merge_options merge = { .catalog = &s.catalog,
+                                         .worker_pool = pool,
+                                         .segments_max = MERGED_SEGMENTS };
+    ok = ok && prune_run(&prune, &result, &s.error) && merge_run(&merge, &merged, &s.error);
+    source_close(&s);
+    w->oracle.is_pruned |= result.bases_removed > 0;
+    sim_trace_line(w->sim, "prune: %zu files removed%s%s", result.objects_removed, ok ? "" : ": ",
+                   ok ? "" : s.error.message);
+    tally_add(&w->tally, "backup prune: %s",
+              !ok                        ? "failed"
+              : result.bases_removed > 0 ? "removed a base backup"
+                                         : "kept all base backups");
+}
+
+void archive_roll_back(struct world *w, uint64_t puts)
+{
+    struct fake_repository *v = w->sim->fake_repository;
+    uint32_t number = archive_current(w).number;
+    uint64_t count = fake_repository_puts(v);
+    sim_trace_line(w->sim, "the repository loses its last %" PRIu64 " puts", puts);
+    fake_repository_lose(v, count > puts ? count - puts : 1); /* the first is the marker */
+    bool loses_records = archive_current(w).number != number;
+    oracle_on_rollback(&w->oracle, loses_records);
+    tally_add(&w->tally, "rollback: %s", loses_records ? "of a timeline record" : "of other files");
+}

@@ -1,0 +1,116 @@
+/* The commands that the real holdfastctl runs (tool.h), and checks of what they report. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "tests/sim/operator/world.h"
+
+enum { LINE_BYTES = 256, DISARM_MS = 3000 };
+
+static void advance(void *owner, uint64_t for_ms)
+{
+    world_advance(owner, for_ms);
+}
+
+static struct tool_result run(struct world *w, const char *name, const char *line,
+                              uint64_t patience_ms)
+{
+    const struct tool_options options = { w->run, advance, w, patience_ms };
+    if (w->sim->has_failed)
+        return (struct tool_result){ TOOL_INTERRUPTED, "" };
+    struct tool_result r = tool_run(&options, line);
+    tally_add(&w->tally, "%s: %s", name,
+              r.code == 0                  ? "succeeded"
+              : r.code == TOOL_INTERRUPTED ? "interrupted"
+                                           : "failed");
+    return r;
+}
+
+static struct tool_result run_at(struct world_host *h, const char *name, const char *command,
+                                 uint64_t patience_ms)
+{
+    char line[2 * LINE_BYTES];
+    snprintf(line, sizeof line, "%s --endpoints=10.0.0.%u:%d --command-timeout=1500ms", command,
+             h->host->index + 1, SIM_CLIENT_PORT);
+    return run(h->world, name, line, patience_ms);
+}
+
+static struct tool_result run_offline(struct world *w, const char *name)
+{
+    char line[LINE_BYTES];
+    snprintf(line, sizeof line, "%s --repository=inmem: --cluster=%016" PRIx64, name,
+             w->oracle.cluster_id);
+    return run(w, name, line, 0);
+}
+
+struct tool_result command_promote(struct world_host *h, struct promote_flags flags,
+                                   uint64_t patience_ms)
+{
+    struct oracle *o = &h->world->oracle;
+    struct oracle_state state;
+    char command[LINE_BYTES];
+    snprintf(command, sizeof command, "standby promote%s%s%s%s%s", flags.forces ? " --force" : "",
+             flags.without_archive ? " --without-archive" : "",
+             flags.keeps_revisions ? " --keep-revisions" : "",
+             flags.instead_of ? " --instead-of=" : "", flags.instead_of ? flags.instead_of : "");
+    oracle_permit(o, PERMIT_PROMOTION, h->host->index, 0);
+    if (flags.without_archive)
+        oracle_permit(o, PERMIT_REWIND, h->host->index, 0);
+    if (flags.instead_of)
+        oracle_permit(o, PERMIT_SUPERSEDE, h->host->index, archive_current(h->world).number);
+    o->keeps_revisions |= flags.keeps_revisions;
+    struct tool_result r = run_at(h,
+                                  flags.instead_of        ? "standby promote --instead-of"
+                                  : flags.without_archive ? "standby promote --without-archive"
+                                                          : "standby promote",
+                                  command, patience_ms);
+    if (r.code != 0)
+        return r;
+    const char *claim = strstr(r.output, "received everything up to ");
+    const char *revision = claim ? strstr(claim, "revision ") : NULL;
+    if (!strstr(r.output, "may still be taking writes") && !strstr(r.output, "cluster is fenced") &&
+        !(o->has_lease && strstr(r.output, "has expired")))
+        sim_fail(o->sim, "`standby promote` did not say whether the old cluster may still write");
+    else if (!revision)
+        sim_fail(o->sim, "`standby promote` did not report a recovery point");
+    else if (writers_read(h, &state))
+        oracle_check_reaches(o, state.last, strtoll(revision + strlen("revision "), NULL, 10));
+    return r;
+}
+
+struct tool_result command_switch(struct world_host *from, struct world_host *to,
+                                  uint64_t patience_ms)
+{
+    struct oracle *o = &to->world->oracle;
+    const struct oracle_cluster *old = o->writes[from->acked].cluster;
+    struct oracle_state state;
+    char command[LINE_BYTES];
+    snprintf(command, sizeof command, "standby switch --from=10.0.0.%u:%d", from->host->index + 1,
+             SIM_CLIENT_PORT);
+    oracle_permit(o, PERMIT_PROMOTION, to->host->index, 0);
+    struct tool_result r = run_at(to, "standby switch", command, patience_ms);
+    if (r.code == 0 && old && writers_read(to, &state) &&
+        !oracle_includes(o, state.last, old->last))
+        sim_fail(o->sim, "`standby switch` succeeded, but lost write %u", old->last);
+    return r;
+}
+
+struct tool_result command_unfence(struct world_host *h, uint32_t supersedes, uint64_t patience_ms)
+{
+    char command[LINE_BYTES];
+    if (supersedes == 0)
+        return run_at(h, "unfence", "unfence", patience_ms);
+    snprintf(command, sizeof command, "unfence --supersede-timeline=%" PRIu32, supersedes);
+    oracle_permit(&h->world->oracle, PERMIT_SUPERSEDE, h->host->index, supersedes);
+    return run_at(h, "unfence --supersede-timeline", command, patience_ms);
+}
+
+struct tool_result command_disarm(struct world_host *h)
+{
+    return run_at(h, "alarm disarm", "alarm disarm", DISARM_MS);
+}
+
+struct tool_result command_lost(struct world *w)
+{
+    return run_offline(w, "standby lost");
+}

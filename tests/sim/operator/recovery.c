@@ -1,0 +1,204 @@
+/* The end of a run: an operator who makes no more mistakes tries the runbook's remedies, from the
+ * least destructive to the most, and does what their messages say. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "tests/sim/operator/world.h"
+
+enum {
+    /* For an election, a heartbeat timeout and a lease, after calls to the repository have hung. */
+    SETTLE_MS = 18000,
+    ARCHIVE_MS = 100000, /* the archiver notices a rollback within a minute */
+    DRILL_MS = 4000,
+    DEMOTION_MS = 3000,
+    REFUSAL_MS = 2000,
+    ROUNDS_MAX = 4,
+    NAME_BYTES = 16,
+};
+
+static bool is_working(struct world *w)
+{
+    return world_await_primary(w, ORACLE_NOTICE_US, SETTLE_MS);
+}
+
+/* Returns the text after `flag` and its separator, or NULL. */
+static const char *advice_find(const char *message, const char *flag)
+{
+    const char *found = strstr(message, flag);
+    return found ? found + strlen(flag) + 1 : NULL;
+}
+
+static bool expect_working(struct world *w, const char *command)
+{
+    return scenario_expect(w->run, is_working(w), "`%s` succeeded, but no cluster accepts writes",
+                           command);
+}
+
+/* Whether the host is a member of a cluster with the ID, which has a leader. */
+static bool has_leader(const struct world_host *h)
+{
+    const struct node_debug_state *node = sim_host_inspect(h->host);
+    return node && !world_is_standby(h) && node->status.leader != 0 &&
+           node_status(sim_host_node(h->host)).cluster_id == h->world->oracle.cluster_id;
+}
+
+/* ---- remedies; each returns whether a cluster works ---- */
+
+static bool by_restarting(struct world *w)
+{
+    WORLD_EACH (h, w)
+        if (!h->is_enabled)
+            world_start(h, h->flags);
+    return is_working(w);
+}
+
+static bool by_unfencing(struct world *w)
+{
+    WORLD_EACH (h, w) {
+        if (!has_leader(h))
+            continue;
+        struct tool_result r = command_unfence(h, 0, WORLD_PATIENCE_MS);
+        const char *number = advice_find(r.output, "unfence --supersede-timeline");
+        if (r.code != 0 && number)
+            r = command_unfence(h, (uint32_t)strtoul(number, NULL, 10), WORLD_PATIENCE_MS);
+        if (r.code == 0)
+            return expect_working(w, "unfence");
+        if (!is_working(w))
+            sim_fail(w->sim, "%s has a leader, but `unfence` does not help: %s", h->host->name,
+                     r.output);
+        return true;
+    }
+    return false;
+}
+
+static bool by_promoting(struct world *w)
+{
+    WORLD_EACH (h, w) {
+        char name[NAME_BYTES];
+        struct promote_flags flags = { .forces = true };
+        bool has_group = true;
+        WORLD_EACH_AT (peer, w, h->site)
+            has_group &= world_is_standby(peer);
+        if (!has_group || h != world_site(w, h->site))
+            continue;
+        struct tool_result r = command_promote(h, flags, WORLD_PATIENCE_MS);
+        const char *other = advice_find(r.output, "--instead-of");
+        if (r.code != 0 && other && sscanf(other, "%15[a-z0-9]", name) == 1) {
+            flags.instead_of = name;
+            r = command_promote(h, flags, WORLD_PATIENCE_MS);
+        }
+        if (r.code == 0)
+            return expect_working(w, "standby promote");
+    }
+    return false;
+}
+
+static bool by_restoring(struct world *w)
+{
+    WORLD_EACH (h, w)
+        world_stop(h, false);
+    if (!archive_restore(w, 0, (struct recovery_target){ .kind = RECOVERY_TARGET_LATEST }))
+        return false;
+    WORLD_EACH_AT (h, w, 0)
+        world_start(h, (struct world_flags){ .follows = false });
+    return is_working(w) || by_unfencing(w) || expect_working(w, "restore");
+}
+
+/* Only for an archive whose current timeline has no base backup, or was rolled back. */
+static bool by_starting_over(struct world *w)
+{
+    WORLD_EACH_AT (h, w, 0) {
+        world_wipe(h);
+        world_start(h, (struct world_flags){ .follows = false });
+    }
+    world_advance(w, REFUSAL_MS);
+    const char *history = advice_find(w->hosts->host->exit_text.message, "--start-over");
+    const struct world_flags flags = { .start_over = history ? strtoull(history, NULL, 16) : 0 };
+    WORLD_EACH_AT (h, w, 0)
+        world_start(h, flags);
+    return is_working(w);
+}
+
+static void cluster_recover(struct world *w)
+{
+    static const struct {
+        const char *name;
+        bool (*run)(struct world *w);
+    } remedies[] = { { "restarting", by_restarting },
+                     { "unfence", by_unfencing },
+                     { "a promotion", by_promoting },
+                     { "a restore", by_restoring },
+                     { "starting over", by_starting_over } };
+    for (size_t i = 0; i < sizeof remedies / sizeof remedies[0] && !w->sim->has_failed; i++) {
+        sim_trace_line(w->sim, "recovery by %s", remedies[i].name);
+        if (remedies[i].run(w)) {
+            tally_add(&w->tally, "end: recovered by %s", remedies[i].name);
+            return;
+        }
+    }
+    scenario_expect(w->run, false, "no remedy yields a cluster that accepts writes");
+}
+
+/* ---- accounting ---- */
+
+static bool serves_primary(const struct world_host *h)
+{
+    const struct oracle *o = &h->world->oracle;
+    return h->host->daemon && o->writes[h->acked].cluster == o->primary;
+}
+
+/* Members of the primary that are still catching up lose nothing by this. */
+static void others_demote(struct world *w)
+{
+    WORLD_EACH (h, w)
+        if (!serves_primary(h) && !(h->is_enabled && h->flags.follows))
+            world_start(h, (struct world_flags){ .follows = true });
+    world_advance(w, DEMOTION_MS);
+}
+
+/* Returns false if another cluster has become the primary meanwhile. */
+static bool archive_await(struct world *w)
+{
+    const struct oracle_cluster *primary = w->oracle.primary;
+    uint32_t write = primary->last;
+    others_demote(w);
+    for (uint32_t ms = 0; !w->sim->has_failed; ms += DRILL_MS) {
+        if (w->oracle.primary != primary || !oracle_is_live(&w->oracle, 0))
+            return false;
+        if (oracle_includes(&w->oracle, archive_drill(w), write))
+            return true;
+        scenario_expect(w->run, ms < ARCHIVE_MS, "write %u cannot be restored", write);
+        world_advance(w, DRILL_MS);
+    }
+    return false;
+}
+
+static void writes_account(struct world *w)
+{
+    struct oracle_state state;
+    struct world_host *h = w->hosts;
+    w->is_writing = false;
+    world_advance(w, DEMOTION_MS);
+    while (h < w->hosts + w->host_count && !(serves_primary(h) && writers_read(h, &state)))
+        h++;
+    if (!scenario_expect(w->run, h < w->hosts + w->host_count, "the primary cannot be read"))
+        return;
+    struct tool_result r = command_lost(w);
+    uint32_t count = oracle_check_lost(&w->oracle, state.last, r.output, r.code == 0);
+    tally_add(&w->tally, "end: %s",
+              count == 0    ? "no write was lost"
+              : r.code == 0 ? "all lost writes were listed"
+                            : "the list of lost writes is incomplete");
+}
+
+void recovery_finish(struct world *w)
+{
+    world_heal(w);
+    uint32_t rounds = 0;
+    do
+        cluster_recover(w);
+    while (!w->sim->has_failed && !archive_await(w) &&
+           scenario_expect(w->run, ++rounds < ROUNDS_MAX, "no cluster stays the primary"));
+    if (!w->sim->has_failed)
+        writes_account(w);
+}

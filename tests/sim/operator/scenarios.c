@@ -1,0 +1,152 @@
+/* Scripted mistakes of an operator. The oracle does the checking, as it does for the random one. */
+#include "tests/sim/operator/world.h"
+#include "tests/sim/scenario.h"
+
+enum { FIRST, SECOND, TWIN, DECISION_MS = 3 * ORACLE_HEARTBEAT_TIMEOUT_MS };
+
+static const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+
+static struct world *begin(struct scenario_run *s, bool has_lease)
+{
+    const struct world_shape shape = { { 1, 1, 1 }, .has_lease = has_lease, .has_twin = true };
+    return world_open(s, &shape);
+}
+
+static void end(struct world *w, uint32_t primary)
+{
+    world_advance(w, DECISION_MS);
+    scenario_expect(w->run,
+                    oracle_is_live(&w->oracle, 0) && w->oracle.primary->hosts == 1u << primary,
+                    "%s is not the primary", w->hosts[primary].host->name);
+    recovery_finish(w);
+    world_close(w);
+}
+
+static void expect_success(struct world *w, struct tool_result r)
+{
+    scenario_expect(w->run, r.code == 0, "exit code %d: %s", r.code, r.output);
+    world_advance(w, 2 * ORACLE_NOTICE_US / 1000);
+}
+
+static void promote(struct world *w)
+{
+    expect_success(w, command_promote(&w->hosts[SECOND], (struct promote_flags){ .forces = true },
+                                      WORLD_PATIENCE_MS));
+}
+
+static void twin_restore(struct world *w)
+{
+    scenario_expect(w->run, archive_restore(w, TWIN, latest), "the restore failed");
+}
+
+static void test_restore_beside(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    twin_restore(w);
+    world_start(&w->hosts[TWIN], (struct world_flags){ .follows = false });
+    end(w, FIRST);
+}
+
+static void test_restore_cut_off(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    world_fault_set(&w->hosts[TWIN], WORLD_CUT_OFF);
+    twin_restore(w);
+    world_start(&w->hosts[TWIN], (struct world_flags){ .follows = false });
+    end(w, FIRST);
+}
+
+static void test_stale_force(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    world_fault_set(&w->hosts[FIRST], WORLD_CUT_OFF);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    promote(w);
+    world_stop(&w->hosts[SECOND], false);
+    world_start(&w->hosts[FIRST], (struct world_flags){ .forces = true });
+    world_heal(w);
+    world_advance(w, DECISION_MS);
+    world_start(&w->hosts[SECOND], w->hosts[SECOND].flags);
+    end(w, SECOND);
+}
+
+/* The probe of --force-new-cluster cannot see the majority, but the repository can. */
+static void test_force_beside(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
+    const struct oracle_cluster *primary = w->oracle.primary;
+    scenario_isolate(s, 0);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    world_start(&w->hosts[0], (struct world_flags){ .forces = true });
+    world_advance(w, prng_below(&s->rng, ORACLE_HEARTBEAT_TIMEOUT_MS));
+    world_heal(w);
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, w->oracle.primary == primary && oracle_is_live(&w->oracle, 0),
+                    "the forced member has stopped the majority");
+    recovery_finish(w);
+    world_close(w);
+}
+
+/* The unit file still has the flag of an earlier attempt to recover. */
+static void test_restore_forced(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    uint32_t write = w->hosts[FIRST].acked;
+    const struct recovery_target target = { .kind = RECOVERY_TARGET_REVISION,
+                                            .revision = w->oracle.writes[write].revision };
+    world_advance(w, ORACLE_ARCHIVED_US / 1000);
+    world_stop(&w->hosts[FIRST], false);
+    scenario_expect(s, archive_restore(w, TWIN, target), "the restore failed");
+    world_start(&w->hosts[TWIN], (struct world_flags){ .forces = true });
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, scenario_has_failed(s) || w->oracle.primary->base == write,
+                    "the cluster does not start at the recovery target");
+    end(w, TWIN);
+}
+
+static void test_stale_flag(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    uint32_t number = archive_current(w).number;
+    twin_restore(w);
+    promote(w);
+    world_start(&w->hosts[TWIN], (struct world_flags){ .supersedes = number });
+    end(w, SECOND);
+}
+
+static void test_lease(struct scenario_run *s)
+{
+    struct world *w = begin(s, true);
+    world_fault_set(&w->hosts[FIRST], WORLD_CUT_OFF);
+    promote(w);
+    end(w, SECOND);
+}
+
+static void test_switch_undone(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    expect_success(w, command_switch(&w->hosts[FIRST], &w->hosts[SECOND], WORLD_PATIENCE_MS));
+    expect_success(w,
+                   command_unfence(&w->hosts[FIRST], archive_current(w).number, WORLD_PATIENCE_MS));
+    end(w, FIRST);
+}
+
+const struct scenario scenarios_of_operators[] = {
+    { "restore-beside-primary", "a test restore does not supersede a live cluster",
+      test_restore_beside, 0 },
+    { "restore-cut-off", "a restored cluster serves no clients without a timeline record",
+      test_restore_cut_off, 0 },
+    { "force-after-promotion", "a forced member of a superseded cluster is fenced",
+      test_stale_force, 0 },
+    { "force-beside-majority", "a forced member does not stop a majority that is still archiving",
+      test_force_beside, 5 },
+    { "restore-then-force", "a leftover --force-new-cluster does not undo a point-in-time recovery",
+      test_restore_forced, 0 },
+    { "stale-supersede-flag", "--supersede-timeline gives up only the timeline that it names",
+      test_stale_flag, 0 },
+    { "promotion-awaits-lease", "with a lease, a cut-off cluster stops before its successor starts",
+      test_lease, 0 },
+    { "switch-undone", "a cluster that supersedes its successor reuses no revision",
+      test_switch_undone, 0 },
+    { NULL, NULL, NULL, 0 },
+};

@@ -1,0 +1,151 @@
+/* world.h: three sites that share a repository, with their clients, and what an operator can do to
+ * them. Site 0 bootstraps the cluster, and the others begin as its standbys.
+ *
+ * Every operation tells the oracle what it has done, and checks what it was told. As in
+ * scenario_run.h, operations advance virtual time, and do nothing of consequence after a failure.
+ * The checkers of check.h are off, because they assume an operator who makes no mistakes.
+ *
+ * Lifetime: world_open .. world_close, within one scenario_run of world_host_count nodes.
+ * Thread:   the simulator's. */
+#ifndef TESTS_SIM_OPERATOR_WORLD_H
+#define TESTS_SIM_OPERATOR_WORLD_H
+
+#include "server/backup/restore/recovery_target.h"
+#include "tests/sim/operator/oracle.h"
+#include "tests/sim/operator/tool.h"
+#include "tests/sim/tally.h"
+
+enum { WORLD_SITES = 3, WORLD_PATIENCE_MS = 20000 };
+
+struct world_shape {
+    uint32_t sizes[WORLD_SITES];
+    bool has_lease;
+    bool streams; /* --standby-of names members, rather than the repository */
+    /* The last site has the flags of the first, and hence its cluster ID, like a test machine in
+     * another network. Both have one host. */
+    bool has_twin;
+};
+
+/* The flags that an operator edits. They stay until the next edit. */
+struct world_flags {
+    bool follows; /* --standby-of */
+    bool forces;
+    uint32_t supersedes;
+    uint64_t start_over;
+};
+
+enum world_fault {
+    WORLD_HEALTHY,
+    WORLD_CUT_OFF,
+    WORLD_SLOW,
+    WORLD_HUNG,
+    WORLD_LATE_PUTS, /* puts time out, and take effect when the fault ends */
+    WORLD_PAUSED,    /* the process is stopped */
+    WORLD_FAULT_COUNT
+};
+
+struct world_host {
+    struct world *world;
+    struct sim_host *host;
+    uint32_t site;
+    struct world_flags flags;
+    bool is_enabled; /* its supervisor keeps it running */
+    bool has_data;
+    uint64_t copy_us; /* earliest time of its next attempt to copy the archive */
+    enum world_fault fault;
+    uint64_t healthy_us; /* since when it has had no fault; UINT64_MAX: it has one */
+    bool is_unseen;      /* it has been cut off ever since it was wiped, and was not forced */
+    /* Its client. */
+    uint32_t write;    /* in flight; 0: none */
+    uint64_t write_us; /* when the next one is due */
+    uint32_t acked;    /* the last one that this process has acknowledged; 0: none */
+};
+
+struct world {
+    struct scenario_run *run;
+    struct sim *sim;
+    struct world_shape shape;
+    struct world_host hosts[SIM_NODES_MAX];
+    uint32_t host_count;
+    uint32_t heads[WORLD_SITES]; /* the newest write that each site's clients know */
+    bool is_writing;
+    struct tally tally;
+    struct oracle oracle;
+};
+
+#define WORLD_EACH(h, w) \
+    for (struct world_host *h = (w)->hosts; h < (w)->hosts + (w)->host_count; h++)
+#define WORLD_EACH_AT(h, w, at) \
+    for (struct world_host *h = world_site(w, at); h < world_site(w, (at) + 1); h++)
+
+/* ---- world.c ---- */
+
+uint32_t world_host_count(const struct world_shape *shape);
+
+/* Returns once the first site is the primary, and the others follow it. */
+struct world *world_open(struct scenario_run *run, const struct world_shape *shape);
+void world_close(struct world *w);
+
+struct world_host *world_site(struct world *w, uint32_t site);     /* its first host */
+const char *world_initial_cluster(struct world *w, uint32_t site); /* valid until the next call */
+const struct world_host *world_identity(struct world_host *h);     /* whose name and URL it uses */
+bool world_is_standby(const struct world_host *h);
+
+void world_advance(struct world *w, uint64_t for_ms);
+/* Waits until the primary has been live for `for_us`. Returns false after `within_ms`. */
+bool world_await_primary(struct world *w, uint64_t for_us, uint64_t within_ms);
+
+void world_stop(struct world_host *h, bool is_graceful);
+void world_start(struct world_host *h, struct world_flags flags); /* restarts a running one */
+void world_wipe(struct world_host *h);                            /* stops it first */
+void world_fault_set(struct world_host *h, enum world_fault fault);
+void world_heal(struct world *w); /* ends all faults and partitions */
+
+/* ---- writers.c: one client per host ---- */
+
+void writers_turn(struct world *w);
+
+/* Reads all writes from a host, and checks them. Returns false if it does not respond. */
+bool writers_read(struct world_host *h, struct oracle_state *ret_state);
+
+/* ---- archive.c: the repository, and the commands that write files ---- */
+
+/* The current timeline record, as `backup status` shows it; number 0: none. */
+struct timeline_record archive_current(struct world *w);
+
+/* Gives a blank host the initial copy of a standby. */
+bool archive_copy(struct world_host *h);
+
+/* Wipes the site and restores each of its hosts, without starting them. */
+bool archive_restore(struct world *w, uint32_t site, struct recovery_target target);
+
+/* Restores the latest state to a scratch directory. Returns its last write, or 0. */
+uint32_t archive_drill(struct world *w);
+
+void archive_prune(struct world *w, uint64_t window_ms);
+void archive_roll_back(struct world *w, uint64_t puts); /* undoes this many */
+
+/* ---- commands.c: holdfastctl ---- */
+
+struct promote_flags {
+    bool forces;
+    bool without_archive;
+    bool keeps_revisions;
+    const char *instead_of; /* NULL: none */
+};
+
+struct tool_result command_promote(struct world_host *h, struct promote_flags flags,
+                                   uint64_t patience_ms);
+struct tool_result command_switch(struct world_host *from, struct world_host *to,
+                                  uint64_t patience_ms);
+struct tool_result command_unfence(struct world_host *h, uint32_t supersedes, uint64_t patience_ms);
+struct tool_result command_disarm(struct world_host *h);
+struct tool_result command_lost(struct world *w);
+
+/* ---- recovery.c ---- */
+
+/* Ends all faults, and follows the tools' messages until one cluster serves and archives writes.
+ * Then demotes all others, and accounts for every acknowledged write. */
+void recovery_finish(struct world *w);
+
+#endif
