@@ -328,9 +328,9 @@ void catalog_done(struct catalog *c)
 
 struct catalog_end catalog_end(const struct catalog *c)
 {
-    const struct base *base = &c->bases[c->base_count - 1];
-    if (c->last.last.index > base->pos.index)
+    if (c->base_count == 0 || c->last.last.index > c->bases[c->base_count - 1].pos.index)
         return (struct catalog_end){ c->last.revision, c->last.wall_max_ms, c->last.last.index };
+    const struct base *base = &c->bases[c->base_count - 1];
     return (struct catalog_end){ base->revision, base->wall_ms, base->pos.index };
 }
 

@@ -274,7 +274,8 @@ static void time_track(struct redo *p, uint64_t wall_ms)
 static void time_track_applied(struct redo *p, uint64_t wall_ms)
 {
     uint64_t target_ms = p->options->recovery_target.wall_ms;
-    int64_t oldest = p->options->catalog->bases[0].revision;
+    const struct catalog *c = p->options->catalog;
+    int64_t oldest = c->base_count > 0 ? c->bases[0].revision : 0;
     if (wall_ms > target_ms && p->newest_ms <= target_ms)
         p->ordered_revision = p->revision_before > oldest ? p->revision_before : oldest;
     time_track(p, wall_ms);
