@@ -71,9 +71,10 @@ static void update_alarm(struct disk_space *r)
 static void old_data_report(struct disk_space *r)
 {
     if (r->old_bytes_found > 0 && r->old_bytes == 0)
-        LOG_WARNF("old data is using disk space; delete DATA_DIR.diverged-* and DATA_DIR.removed-* "
-                  "once they are no longer needed",
-                  log_text("data-dir", r->data_dir), log_number("bytes", r->old_bytes_found));
+        LOG_WARNF(
+            "old data is using disk space in DATA_DIR.diverged-* or DATA_DIR.removed-*; a diverged "
+            "directory without the file \"archived\" may have the only copy of some writes",
+            log_text("data-dir", r->data_dir), log_number("bytes", r->old_bytes_found));
     r->old_bytes = r->old_bytes_found;
 }
 

@@ -93,19 +93,20 @@ static void restart_as_spare(const struct options *flags)
 }
 
 /* Restarts a standby with its finished new copy. Returns only on failure. */
-static void restart_with_copy(const struct options *flags, const char *why)
+static void restart_with_copy(const struct standby_copy *copy, const char *why)
 {
     struct error error;
     LOG_WARNF(why);
-    if (standby_copy_commit(flags->data_dir, &error))
+    if (standby_copy_commit(copy, &error))
         reexec();
     fail(error.message);
 }
 
-static bool on_copy_wanted(void *owner, uint64_t cluster_id, const struct lineage_pos *own)
+static bool on_copy_wanted(void *owner, uint64_t cluster_id, const struct lineage_pos *own,
+                           struct raft_pos last)
 {
     struct main *m = owner;
-    return standby_copy_poll(&m->copy, cluster_id, own, io_now_ms(loop_io(m->loop)));
+    return standby_copy_poll(&m->copy, cluster_id, own, last, io_now_ms(loop_io(m->loop)));
 }
 
 /* Fail-stop: nothing more may be sent, so the process exits immediately, without cleanup (I6). */
@@ -123,7 +124,7 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
         reexec();
     }
     if (code == EXIT_CODE_DIVERGED)
-        restart_with_copy(&m->options, text);
+        restart_with_copy(&m->copy, text);
     LOG_AT(LOG_FATAL, text);
     fail(text);
     _exit((int)code);
@@ -499,7 +500,7 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
         bool ok = standby_copy_build(&m->options, cluster_id, &own, &copy_pos, &error);
         bootstrap_signals_allow(false);
         if (ok) {
-            restart_with_copy(&m->options, why);
+            restart_with_copy(&m->copy, why);
             return EXIT_CODE_DIVERGED;
         }
         LOG_WARNF("cannot replace the damaged data of this standby; retrying",

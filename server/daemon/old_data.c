@@ -49,10 +49,10 @@ static bool copies_find(const char *data_dir, const char *suffix, glob_t *ret_fo
     return buffer_add_text(&text, suffix) && glob(pattern, 0, NULL, ret_found) == 0;
 }
 
-static bool has_caught_up(const char *copy)
+static bool has_file(const char *copy, const char *name)
 {
     char path[PATH_BYTES_MAX];
-    return snprintf(path, sizeof path, "%s/" CAUGHT_UP_FILE, copy) < PATH_BYTES_MAX &&
+    return snprintf(path, sizeof path, "%s/%s", copy, name) < PATH_BYTES_MAX &&
            access(path, F_OK) == 0;
 }
 
@@ -78,14 +78,17 @@ bool old_data_keep(const char *data_dir, const char *kind)
 void old_data_prune(const char *data_dir)
 {
     glob_t found;
+    size_t left = 0;
     if (!copies_find(data_dir, ".diverged-[0-9]*[0-9]", &found))
         return;
-    size_t left = found.gl_pathc;
+    for (size_t i = 0; i < found.gl_pathc; i++)
+        left += has_file(found.gl_pathv[i], OLD_DATA_ARCHIVED_FILE);
     for (int pass = 0; pass < 2; pass++) {
         for (size_t i = 0; i < found.gl_pathc && left > OLD_DATA_DIVERGED_MAX; i++) {
-            if (has_caught_up(found.gl_pathv[i]) != (pass == 1))
+            if (!has_file(found.gl_pathv[i], OLD_DATA_ARCHIVED_FILE) ||
+                has_file(found.gl_pathv[i], CAUGHT_UP_FILE) != (pass == 1))
                 continue;
-            LOG_WARNF("deleting an old copy of this standby's data",
+            LOG_WARNF("deleting an old copy of this standby's data, whose writes are archived",
                       log_text("old-data", found.gl_pathv[i]));
             directory_remove(found.gl_pathv[i]);
             left--;

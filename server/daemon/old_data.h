@@ -12,14 +12,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Marks a DATA_DIR.diverged-TIME whose writes were all found in the repository. One without this
+ * file may have the only copy of acknowledged writes. */
+#define OLD_DATA_ARCHIVED_FILE "archived"
+
 /* The copy that was just replaced, and one more in case that one is damaged or incomplete. */
 enum { OLD_DATA_DIVERGED_MAX = 2 };
 
 /* Renames the data directory to DATA_DIR.KIND-TIME, and logs the outcome. */
 bool old_data_keep(const char *data_dir, const char *kind);
 
-/* Deletes DATA_DIR.diverged-TIME directories beyond the limit: first those that never caught up,
- * then the oldest. */
+/* Deletes the archived DATA_DIR.diverged-TIME directories beyond the limit: first those that never
+ * caught up, then the oldest. The others are neither counted nor deleted. */
 void old_data_prune(const char *data_dir);
 
 /* Returns their total disk usage, skipping anything unreadable. */

@@ -393,5 +393,5 @@ void options_print_help(int fd)
         "another cluster, 5 data directory in use, 6 disk full, 7 corrupt data, 8 disk failure,\n"
         "9 empty data directory for an existing member, 10 --io-engine not supported by the\n"
         "kernel, 11 data written by a newer version, 12 removed from the cluster, 13 damaged\n"
-        "data (restart to repair), 14 standby needs a new copy (delete its data).\n");
+        "data (restart to repair), 14 standby needs a new copy (move its data aside).\n");
 }

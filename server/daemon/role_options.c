@@ -58,6 +58,6 @@ enum exit_code role_options_check_cluster(const struct options *flags, uint64_t 
         return EXIT_CODE_OK;
     return FAIL(error, EXIT_CODE_FOREIGN_DATA,
                 "the data directory is a copy of cluster %s, but --archive-cluster names %.64s; "
-                "delete the directory to start from a copy of that cluster",
+                "move the directory aside to start from a copy of that cluster",
                 id, flags->archive_cluster);
 }

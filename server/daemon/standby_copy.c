@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "server/backup/format/timeline_set.h"
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/initial_copy.h"
 #include "server/daemon/backup_keys.h"
@@ -21,6 +22,8 @@
 #include "storage/disk/identity.h"
 
 enum { BACKOFF_MS_MIN = 1000, BACKOFF_MS_MAX = 60000, SUFFIX_BYTES_MAX = 64 };
+
+#define REPLACES_ARCHIVED_FILE "replaces-archived"
 
 struct paths {
     char data[PATH_MAX - SUFFIX_BYTES_MAX]; /* without a trailing slash */
@@ -66,10 +69,9 @@ bool standby_copy_find_origin(struct io *io, const struct options *flags, uint64
     if (fd >= 0)
         io->ops->file_close(io, fd);
     if (!has_point)
-        return error_set(
-            error,
-            "the file \"" MIN_POINT_FILE
-            "\" of this standby is also damaged; delete the data directory to create a new copy");
+        return error_set(error, "the file \"" MIN_POINT_FILE
+                                "\" of this standby is also damaged; move the data directory aside "
+                                "to create a new copy");
     ret_own->pos = (struct raft_pos){ 0 };
     *ret_cluster_id = is_known ? identity.cluster_id : strtoull(flags->archive_cluster, NULL, 16);
     return *ret_cluster_id != 0 ||
@@ -103,10 +105,29 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
     return ok;
 }
 
+static bool old_data_is_archived(const struct standby_copy *c)
+{
+    struct backup_keys keys = { 0 };
+    struct repository *r = NULL;
+    struct timeline_set set = { .count = 0 };
+    struct error ignored;
+    bool is = backup_keys_load(&keys, c->flags, &ignored) &&
+              repository_open(&r, c->flags->standby_of, &ignored) == REPOSITORY_OK;
+    if (is && c->flags->backup_keys[0] != '\0')
+        repository_keys_set(r, &keys);
+    is = is && timeline_set_read(&set, r, c->cluster_id, &ignored) &&
+         timeline_set_holds(&set, r, c->own.id.history, c->last);
+    timeline_set_done(&set);
+    repository_close(r);
+    OPENSSL_cleanse(&keys, sizeof keys);
+    return is;
+}
+
 static void *build_run(void *owner)
 {
     struct standby_copy *c = owner;
     c->is_ready = standby_copy_build(c->flags, c->cluster_id, &c->own, &c->copy_pos, &c->error);
+    c->is_archived = c->is_ready && old_data_is_archived(c);
     c->is_building = false;
     return NULL;
 }
@@ -123,7 +144,7 @@ static void build_fail(struct standby_copy *c, const char *why, uint64_t now_ms)
 }
 
 bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct lineage_pos *own,
-                       uint64_t now_ms)
+                       struct raft_pos last, uint64_t now_ms)
 {
     if (c->is_building)
         return false;
@@ -133,6 +154,7 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
         if (!c->is_ready)
             build_fail(c, c->error.message, now_ms);
     }
+    c->is_archived &= !position_is_newer(last, c->last);
     if (c->is_ready && lineage_pos_is_later(&c->copy_pos, own)) /* `own` may have advanced */
         return true;
     if (now_ms < c->retry_ms)
@@ -140,6 +162,7 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
     LOG_INFOF("creating a new copy of the standby's data");
     c->cluster_id = cluster_id;
     c->own = *own;
+    c->last = last;
     c->is_ready = false;
     c->is_building = true;
     int err = pthread_create(&c->thread, NULL, build_run, c);
@@ -165,10 +188,28 @@ static bool rename_durably(const char *from, const char *to, struct error *error
     return ok;
 }
 
-bool standby_copy_commit(const char *data_dir, struct error *error)
+/* The marker travels with the copy, so that it never describes data that is still in use. */
+bool standby_copy_commit(const struct standby_copy *c, struct error *error)
 {
     struct paths p;
-    return paths_make(&p, data_dir, error) && rename_durably(p.copy, p.replacement, error);
+    char marker[PATH_MAX + SUFFIX_BYTES_MAX];
+    if (!paths_make(&p, c->flags->data_dir, error))
+        return false;
+    snprintf(marker, sizeof marker, "%s/" REPLACES_ARCHIVED_FILE, p.copy);
+    int fd = c->is_archived ? open(marker, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
+    if (fd >= 0) /* without it, the old data is merely kept */
+        close(fd);
+    return rename_durably(p.copy, p.replacement, error);
+}
+
+/* Returns whether the old data is marked as archived. */
+static bool marker_move(const struct paths *p, const char *aside)
+{
+    char from[PATH_MAX + SUFFIX_BYTES_MAX], to[PATH_MAX + SUFFIX_BYTES_MAX];
+    snprintf(from, sizeof from, "%s/" REPLACES_ARCHIVED_FILE, p->replacement);
+    snprintf(to, sizeof to, "%s/" OLD_DATA_ARCHIVED_FILE, aside);
+    unlink(to); /* the directory may have been set aside before, and used again since */
+    return rename(from, to) == 0;
 }
 
 static bool old_data_set_aside(const struct paths *p, struct error *error)
@@ -182,8 +223,13 @@ static bool old_data_set_aside(const struct paths *p, struct error *error)
     while (access(aside, F_OK) == 0);
     if (!standby_data_detach(p->data, error) || !rename_durably(p->data, aside, error))
         return false;
-    LOG_WARNF("the old data can be deleted once this standby has caught up",
-              log_text("old-data", aside));
+    if (marker_move(p, aside))
+        LOG_WARNF("the old data can be deleted once this standby has caught up, since the archive "
+                  "has all of its writes",
+                  log_text("old-data", aside));
+    else
+        LOG_WARNF("keep the old data: it may have the only copy of writes that were acknowledged",
+                  log_text("old-data", aside));
     return true;
 }
 

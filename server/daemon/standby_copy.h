@@ -32,13 +32,15 @@ struct standby_copy {
     uint64_t cluster_id;
     struct lineage_pos own;
     struct lineage_pos copy_pos;
+    struct raft_pos last; /* of the old data */
+    bool is_archived;     /* the repository has all of its writes (old_data.h) */
     bool is_ready;
     struct error error;
 };
 
 /* Runs step 1 in the background (see standby_copy_fn). Failures are logged and retried. */
 bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct lineage_pos *own,
-                       uint64_t now_ms);
+                       struct raft_pos last, uint64_t now_ms);
 
 /* Finds the cluster and epoch of a data directory that is too damaged to open. The position is
  * zero, because none of the data is usable. */
@@ -51,7 +53,7 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
                         struct error *error) MUST_USE;
 
 /* Runs step 2. */
-bool standby_copy_commit(const char *data_dir, struct error *error) MUST_USE;
+bool standby_copy_commit(const struct standby_copy *c, struct error *error) MUST_USE;
 
 /* Runs step 3, if a replacement was committed. Call at each start, before reading the directory. */
 bool standby_copy_swap(const char *data_dir, struct error *error) MUST_USE;

@@ -95,7 +95,8 @@ enum exit_code node_open(struct node **ret_node, const struct node_options *opti
 
 void node_turn_end(struct node *node);
 
-/* Stops all output from the node, as after on_fatal. For an owner whose process is about to die. */
+/* Stops all output from the node, as after on_fatal. For an owner whose process is about to die or
+ * restart. The log and the state in memory stay readable, and no longer change. */
 void node_halt(struct node *node);
 
 /* Closes the node. A leader first spends up to one election timeout transferring leadership. `fn`
@@ -226,6 +227,12 @@ bool node_log_read(struct node *node, struct node_log_read *read);
 
 /* Returns 0 if the entry is no longer in the log. */
 uint64_t node_log_term(const struct node *node, uint64_t index);
+
+/* Returns the configuration in force at the end of the log, which may be uncommitted. */
+struct raft_config_at node_log_config(const struct node *node);
+
+/* Whether the log may lack entries that this member has acknowledged (I7). */
+bool node_log_awaits_repair(const struct node *node);
 
 /* The state just after an entry. It is kept only for the newest entries; node_digest_at returns
  * false for older ones. */

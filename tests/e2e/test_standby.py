@@ -446,6 +446,7 @@ def test_the_old_cluster_does_not_hide_the_new_one(archived, standby):
     assert b"cannot be disarmed" in holdfastctl(archived.endpoints, "alarm", "disarm", check=False).stderr
     wait_archived(archived)
     assert "16 bytes" in ctl("history", "key001", "--repository", standby.flags[1])
+    assert "Nothing was written" in ctl("standby", "lost", "--repository", standby.flags[1])
 
 
 def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(archived, standby, repository):
@@ -458,7 +459,7 @@ def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(arch
     holdfastctl(standby.endpoint, "standby", "promote")
     standby.wait_for("base backup complete")
     assert " put " in ctl("history", "key019", "--repository", repository)
-    assert "Nothing was written" in ctl("standby", "lost", "--repository", repository)
+    assert "may have acknowledged more writes" in ctl("standby", "lost", "--repository", repository, check=False)
 
     root = pathlib.Path(repository[7:])
     away = root.rename(root.with_name("away"))

@@ -85,7 +85,7 @@ def test_lost_users_and_leases_are_reported(archived, standby, repository):
     standby.wait_for("base backup complete")
     for path, content in late.items():
         path.write_bytes(content)
-    output = ctl("standby", "lost", "--repository", repository)
+    output = ctl("standby", "lost", "--repository", repository, check=False)
     assert "users, roles" in output and "leases were granted" in output and "Nothing was written" not in output
 
 

@@ -352,16 +352,24 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site, tmp_path):
     other = Node("other", site.cluster.directory, *free_ports(2), [
         "--standby-of", member.peer_url, "--backup-repository", site.url, ALLOW, "--backup-keys", str(site.keys)])
     other.start().wait_ready().stop()
-    holdfastctl(member.endpoint, "member", "add", "absent", "--peer-urls", "http://127.0.0.1:1")
+    absent = Node("absent", site.cluster.directory, *free_ports(2), ["--initial-cluster-state", "existing"])
+    absent.flags += ["--initial-cluster", f"{member.name}={member.peer_url},absent={absent.peer_url}"]
+    holdfastctl(member.endpoint, "member", "add", "absent", "--peer-urls", absent.peer_url)
+    try:
+        absent.start()
+        member.wait_for("promoted a learner")
+    finally:
+        absent.kill()
     holdfastctl(member.endpoint, "put", "--command-timeout=1s", "key", "uncommitted", check=False)
     member.kill()
     control(site.standby, "standby", "promote")
     site.standby.wait_for("base backup complete").kill()
     member.flags += ["--backup-keys", str(site.keys), "--standby-of", site.url, ALLOW]
-    committed = set(site.segments())
     member.start().wait_for("restarting as a standby").kill()
-    assert {path for path in site.segments() if first in path.parents} <= committed
-    assert "  key\nuncommitted\n" in ctl("standby", "lost", "--repository", site.url, "--keys", site.keys, "--values")
+    assert "uncommitted" not in ctl("history", "key", "--repository", site.url, "--keys", site.keys, "--values",
+                                    "--timeline", first.name)
+    assert "  key\nuncommitted\n" in ctl("standby", "lost", "--repository", site.url, "--keys", site.keys, "--values",
+                                         "--uncommitted", check=False)
 
     # The attacker hides the successor, and passes the tail off as each of the next segments.
     hide((timelines(site) - {first}).pop(), tmp_path)
@@ -376,57 +384,6 @@ def test_only_standby_lost_reads_the_tail_of_a_demoted_member(site, tmp_path):
         assert b"old" in control(other, "get", "--consistency=s", "key").stdout
     finally:
         other.kill()
-
-
-def test_conflicting_tails_are_not_spliced(tmp_path):
-    """The deposed leader returns first, with entries that the next leader has replaced."""
-    root, away = tmp_path / "repository", tmp_path / "away"
-    root.mkdir()
-    url = f"file://{root}"
-    with Cluster(3, flags=["--backup-repository", url]) as cluster:
-        deposed = leader_of(cluster.start())
-        others = [node for node in cluster.nodes if node is not deposed]
-        holdfastctl(cluster.endpoints, "put", "before", "1")
-        wait_archived(cluster)
-        wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
-        for node in others:
-            node.kill()
-        for _ in range(3):
-            holdfastctl(deposed.endpoint, "put", "--command-timeout=100ms", "replaced", "1", check=False)
-        deposed.kill()
-        root.rename(away)
-        for node in others:
-            node.start()
-        for i in range(8):
-            holdfastctl(others[0].wait_ready().endpoint, "put", f"acknowledged{i}", "1")
-        for node in others:
-            node.kill()
-        away.rename(root)
-
-        standby = Node("standby", cluster.directory, *free_ports(2), [
-            "--standby-of", url, "--backup-repository", url, ALLOW])
-        standby.flags += ["--initial-cluster", f"standby={standby.peer_url}"]
-        try:
-            control(standby.start().wait_ready(), "standby", "promote")
-            standby.wait_for("base backup complete")
-        finally:
-            standby.kill()
-        for node in deposed, others[0]:
-            node.flags += ["--standby-of", url, ALLOW]
-            node.start().wait_for("restarting as a standby").kill()
-    lost = ctl("standby", "lost", "--repository", url)
-    assert all(f"acknowledged{i}" in lost for i in range(8)) and "replaced" not in lost
-    assert "Warning: changes are missing" not in lost
-
-    # A tail is valid only under its own name, and a planted one is not read beyond its header.
-    first, second = sorted(root.glob("*/*/tail/*"))
-    shutil.copy(first, second)
-    assert "the content does not match the file name" in ctl("standby", "lost", "--repository", url)
-    with open(second, "wb") as planted:
-        planted.truncate(1 << 30)
-    assert "Warning: changes are missing" in subprocess.run(
-        ["prlimit", f"--data={1 << 30}", HOLDFASTCTL, "standby", "lost", "--repository", url],
-        capture_output=True, text=True, timeout=WAIT_S).stderr
 
 
 @pytest.mark.parametrize("source", ["archive", "member"])

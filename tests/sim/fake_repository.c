@@ -10,6 +10,7 @@
 #include "base/number.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/archiver/internal.h"
+#include "server/backup/format/demotion_record.h"
 #include "server/backup/format/tail.h"
 #include "server/backup/repository/kind.h"
 #include "server/backup/restore/merge.h"
@@ -654,6 +655,23 @@ uint64_t fake_repository_first_end(const struct sim *sim)
     bool has_one = sim->fake_repository->count > 0 &&
                    path_parse_timeline(sim->fake_repository->objects[0].name, &timeline);
     return has_one ? timeline_end(sim, timeline.name, true) : 0;
+}
+
+uint64_t fake_repository_first_proven_end(const struct sim *sim)
+{
+    struct fake_repository *v = sim->fake_repository;
+    struct timeline_id timeline;
+    struct demotion_records records = { .count = 0 };
+    struct error error;
+    bool was_healthy = v->is_healthy;
+    v->is_healthy = true;
+    struct repository *repository = handle_new(v, NULL);
+    bool ok = v->count > 0 && path_parse_timeline(v->objects[0].name, &timeline) &&
+              demotion_records_read(&records, repository, &timeline, &error) &&
+              demotion_records_have_quorum(&records);
+    repository_close(repository);
+    v->is_healthy = was_healthy;
+    return ok ? demotion_records_newest(&records)->last.index : 0;
 }
 
 void fake_repository_plant_segments(const struct sim *sim)

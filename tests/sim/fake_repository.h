@@ -118,6 +118,8 @@ uint64_t fake_repository_index(const struct sim *sim);
 uint64_t fake_repository_end(const struct sim *sim);
 /* Does the same for the first cluster's timeline, including the tails of demoted members. */
 uint64_t fake_repository_first_end(const struct sim *sim);
+/* Returns the end of that cluster's log according to a quorum of demotion records, or 0. */
+uint64_t fake_repository_first_proven_end(const struct sim *sim);
 
 /* ---- fake_repository_restore.c ---- */
 

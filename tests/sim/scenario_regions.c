@@ -150,6 +150,7 @@ static void old_region_return(struct context *t)
         sim_host_power_on(scenario_host(s, i));
     }
     archive_cut(s, false);
+    bool has_crashes = t->crashes > 0; /* one may fall between the role and the record */
     for (uint32_t ms = 0; ms < CRASHING_MS && t->crashes > 0; ms += STEP_MS)
         step(t);
     t->crashes = 0;
@@ -161,6 +162,12 @@ static void old_region_return(struct context *t)
     scenario_reconnect(s);
     scenario_expect(s, scenario_has_failed(s) || fake_repository_first_end(s->sim) >= t->lost_index,
                     "unreplicated writes were not preserved (holdfastctl standby lost)");
+    uint64_t proven = scenario_has_failed(s) ? 0 : fake_repository_first_proven_end(s->sim);
+    scenario_expect(s,
+                    proven == 0
+                        ? has_crashes
+                        : proven >= t->lost_index && proven <= fake_repository_first_end(s->sim),
+                    "the demotion records do not account for the old log");
     for (uint32_t i = 0; i < NODES && !scenario_has_failed(s); i++) {
         struct scenario_response response = scenario_get_serializable(s, i, "key");
         scenario_expect(s, strcmp(response.value, "after") == 0, "%s has: %s",
@@ -293,7 +300,7 @@ static void test_return_without_space(struct scenario_run *s)
     wait_until(&t, is_archived, "the new cluster was not archived");
     uint32_t leader = scenario_leader(s);
     struct sim_host *follower = scenario_host(s, scenario_other(s, leader, leader));
-    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_FULL, "/tail/");
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_FULL, "/log/");
     follower->is_cut_off = false;
     scenario_isolate(s, follower->index); /* without a leader it polls continuously */
     scenario_advance(s, LAG_MS);

@@ -277,6 +277,16 @@ bool catalog_open_newest(struct catalog *c, struct repository *repository, const
     return catalog_log_list(c);
 }
 
+bool catalog_open_timeline(struct catalog *c, struct repository *repository,
+                           const struct timeline_id *id, struct catalog_window window,
+                           struct error *error)
+{
+    *c = (struct catalog){
+        .repository = repository, .error = error, .window = window, .is_chosen = true
+    };
+    return timeline_read(c, id) && catalog_log_list(c);
+}
+
 bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_found)
 {
     struct timeline_record timeline;

@@ -65,6 +65,10 @@ bool catalog_open(struct catalog *c, struct repository *repository, const char *
 /* Likewise for the current timeline, with a window that starts after its newest base backup. */
 bool catalog_open_newest(struct catalog *c, struct repository *repository, const char *cluster,
                          struct error *error) MUST_USE;
+/* Opens any timeline, even one without a base backup, where base_count is 0. */
+bool catalog_open_timeline(struct catalog *c, struct repository *repository,
+                           const struct timeline_id *id, struct catalog_window window,
+                           struct error *error) MUST_USE;
 void catalog_done(struct catalog *c);
 
 /* Switches to the parent timeline. *ret_index is the last entry that both share. *ret_found is

@@ -4,6 +4,7 @@
  *   log/<first index>.seg          a log segment (segment.h)
  *   bundles/<first>-<last>.tar     a segment bundle (bundle.h)
  *   tail/<number>                  the log tail of a demoted member (tail.h)
+ *   demoted/<member>               its demotion record (demotion_record.h)
  *   base/<index>/<file>            a file of a base backup (base.h)
  *   base/<index>/manifest          written last: the base backup is complete
  *   restore-points/<name>          a restore point (restore_point.h)

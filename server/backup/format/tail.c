@@ -61,9 +61,27 @@ bool tails_list(struct repository *r, const struct timeline_id *timeline, struct
         if (err == FETCH_FAILED)
             return error_set(error, "%s", ret_tails->damaged.message);
         if (err == FETCH_OK)
-            ret_tails->items[kept++] = (struct tail){ number, head.first_index, head.last };
+            ret_tails->items[kept++] = (struct tail){ number, head.prev_checksum & INT64_MAX,
+                                                      head.first_index, head.last };
     }
     ret_tails->count = kept;
     qsort(ret_tails->items, kept, sizeof *ret_tails->items, tail_compare);
     return true;
+}
+
+static const struct tail *previous_find(const struct tails *tails, const struct tail *tail)
+{
+    for (size_t i = 0; i < tails->count; i++)
+        if (tails->items[i].number == tail->previous &&
+            tails->items[i].first_index < tail->first_index)
+            return &tails->items[i];
+    return NULL;
+}
+
+const struct tail *tails_next(const struct tails *tails, uint64_t index)
+{
+    const struct tail *tail = tails->count > 0 ? &tails->items[0] : NULL;
+    while (tail && tail->first_index > index + 1)
+        tail = previous_find(tails, tail);
+    return tail && tail->last.index > index ? tail : NULL;
 }

@@ -1,5 +1,4 @@
-/* tail.h: the entries of a demoted member that the archive lacks, saved for `holdfastctl standby
- * lost`.
+/* tail.h: the entries that a demoted member had not applied, saved for `holdfastctl standby lost`.
  *
  * These entries may never have been committed, and the tails of two members may conflict. They are
  * therefore signed as tails and stored apart from the log, so that no restore, fork or standby can
@@ -17,7 +16,8 @@
 enum { TAILS_MAX = 1024 };
 
 struct tail {
-    uint64_t number; /* for fetch_tail */
+    uint64_t number;   /* for fetch_tail */
+    uint64_t previous; /* the number of the tail that it continues, if it continues one */
     uint64_t first_index;
     struct raft_pos last;
 };
@@ -36,5 +36,10 @@ bool tail_put(struct repository *r, struct segment *end, const struct raft_entry
 /* Lists the tails of a timeline, reading only their headers. */
 bool tails_list(struct repository *r, const struct timeline_id *timeline, struct tails *ret_tails,
                 struct error *error) MUST_USE;
+
+/* Returns the segment of the most up-to-date tail that has the entry after `index`, or NULL. Of two
+ * tails that conflict, only the more up to date one can hold committed entries. A chain is
+ * therefore followed backward from its end: an earlier segment says nothing about which wins. */
+const struct tail *tails_next(const struct tails *tails, uint64_t index);
 
 #endif

@@ -108,7 +108,7 @@ static bool base_check(struct copy *s, struct lineage_pos *ret_base)
     return lineage_pos_is_later(ret_base, &s->options->replaces) ||
            error_set(s->error,
                      "the newest base backup, of timeline %s, is not later than this standby's "
-                     "data: repair the repository, or delete the data directory to accept it",
+                     "data: repair the repository, or move the data directory aside to accept it",
                      s->catalog.timeline.id.name);
 }
 

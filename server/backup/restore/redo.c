@@ -517,7 +517,6 @@ static bool tail_redo(struct redo *p, const struct tail *tail, struct segment *e
     return ok;
 }
 
-/* Of two tails that conflict, only the more up to date one can hold committed entries. */
 static bool tails_redo(struct redo *p)
 {
     const struct catalog *c = p->options->catalog;
@@ -525,14 +524,13 @@ static bool tails_redo(struct redo *p)
     struct tails tails;
     if (!tails_list(c->repository, &c->timeline.id, &tails, p->error))
         return false;
-    for (size_t i = 0; i < tails.count && !p->is_over;) {
-        const struct tail *tail = &tails.items[i++];
-        uint64_t index = end.last.index;
-        if (tail->first_index > index + 1 || tail->last.index <= index)
-            continue;
+    if (!tails_next(&tails, end.last.index)) /* it may follow a base backup instead */
+        end = (struct segment){ .last = replay_state(p->replay)->applied };
+    for (const struct tail *tail; !p->is_over && (tail = tails_next(&tails, end.last.index));) {
         if (!tail_redo(p, tail, &end))
             return false;
-        i = end.last.index > index ? 0 : i;
+        if (end.last.index != tail->last.index)
+            break;
     }
     const char *why = tails.damaged.message;
     if (tails.count > 0 && !p->is_over &&

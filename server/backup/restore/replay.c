@@ -326,6 +326,11 @@ const struct machine_state *replay_state(const struct replay *r)
     return machine_state(r->machine);
 }
 
+const struct succession *replay_succession(const struct replay *r)
+{
+    return machine_succession(r->machine);
+}
+
 struct kv_view *replay_view(struct replay *r)
 {
     struct kv_view *view;

@@ -48,7 +48,8 @@ void backfill_end(struct backfill *backfill)
 }
 
 bool backfill_put(struct repository *r, const struct segment *end,
-                  const struct log_reader_batch *batch, struct error *error)
+                  const struct log_reader_batch *batch, struct segment *ret_stored,
+                  struct error *error)
 {
     uint8_t *bytes;
     size_t size;
@@ -62,8 +63,9 @@ bool backfill_put(struct repository *r, const struct segment *end,
     struct object_path name = path_segment(&segment.timeline, segment.first_index);
     enum repository_err err = repository_create(r, name.text, slice_of(bytes, size));
     free(bytes);
+    *ret_stored = segment;
     if (err == REPOSITORY_E_EXISTS) /* the leader or another standby may have won the race */
-        return fetch_segment_header(r, &end->timeline, segment.first_index, &segment, error) ==
+        return fetch_segment_header(r, &segment.timeline, segment.first_index, ret_stored, error) ==
                FETCH_OK;
     return err == REPOSITORY_OK || error_set(error, "%s", repository_error(r));
 }

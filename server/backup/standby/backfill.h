@@ -35,8 +35,9 @@ enum backfill_step backfill_prepare(struct backfill *backfill, struct node *node
 void backfill_end(struct backfill *backfill);
 
 /* Uploads the entries as the segment after `end`, unless another writer has stored one there.
- * Returns false if the repository fails. */
+ * *ret_stored is the header of whichever was stored. Returns false if the repository fails. */
 bool backfill_put(struct repository *r, const struct segment *end,
-                  const struct log_reader_batch *batch, struct error *error) MUST_USE;
+                  const struct log_reader_batch *batch, struct segment *ret_stored,
+                  struct error *error) MUST_USE;
 
 #endif

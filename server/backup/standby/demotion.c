@@ -1,12 +1,7 @@
 #include "server/backup/standby/demotion.h"
 
-#include <stdlib.h>
-
-#include "base/block.h"
 #include "base/log.h"
-#include "server/backup/format/catalog.h"
 #include "server/backup/format/heartbeat.h"
-#include "server/backup/format/tail.h"
 #include "server/backup/format/timelines.h"
 #include "server/members/epoch.h"
 #include "server/node/min_point.h"
@@ -17,8 +12,6 @@ enum {
     LEADERLESS_TIMEOUTS = 3, /* longer than an election */
     STARTUP_MS = 60000,      /* a region that recovers may have been superseded meanwhile */
     STARTUP_SCAN_MS = 5000,
-    ENTRIES_MAX = 16384,
-    BYTES_MAX = 4 << 20,
 };
 
 /* ---- on the loop ---- */
@@ -38,33 +31,6 @@ static bool should_check(struct demotion *d, uint64_t now_ms)
             now_ms >= d->leaderless_ms + LEADERLESS_TIMEOUTS * d->config->election_timeout_ms);
 }
 
-/* Includes uncommitted entries, since they may have been committed without this member's knowledge.
- * Entries that are no longer in memory are in the store, which is then kept as a whole. */
-static bool entries_collect(struct demotion *d, uint64_t index)
-{
-    const struct raft_entry *entry;
-    size_t bytes = 0;
-    d->entry_count = 0;
-    d->term_before = node_log_term(d->config->node, index - 1);
-    d->entries = calloc(ENTRIES_MAX, sizeof *d->entries);
-    if (!d->entries)
-        return false;
-    while ((entry = node_log_any_entry(d->config->node, index)) != NULL &&
-           d->entry_count < ENTRIES_MAX && bytes < BYTES_MAX) {
-        d->entries[d->entry_count++] = *entry;
-        block_ref(entry->block);
-        bytes += entry->bytes.size;
-        index++;
-    }
-    d->has_more = entry != NULL;
-    return true;
-}
-
-static uint64_t first_wanted(const struct demotion *d, const struct replication_slot *slot)
-{
-    return slot->index + 1 > d->next_index ? slot->index + 1 : d->next_index;
-}
-
 /* A restored directory is never discarded automatically, and a cluster that is about to append a
  * record of its own is not superseded yet. */
 static bool may_be_demoted(const struct node *node)
@@ -78,64 +44,17 @@ static bool may_be_demoted(const struct node *node)
 
 static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake_ms)
 {
-    const struct replication_slot *slot =
-        replication_slot_find(node_repl_slots(d->config->node), ARCHIVE_SLOT);
     *ret_wake_ms = now_ms + POLL_MS;
     if (now_ms < d->job.not_before_ms)
         *ret_wake_ms = d->job.not_before_ms;
     d->last_term = node_log_term(d->config->node, node_status(d->config->node).last_index);
+    d->cluster_id = node_status(d->config->node).cluster_id;
     d->own = node_lineage_required(d->config->node).id;
-    return now_ms >= d->job.not_before_ms && should_check(d, now_ms) && slot &&
-           may_be_demoted(d->config->node) && timeline_id_parse(slot->timeline, &d->timeline) &&
-           entries_collect(d, first_wanted(d, slot));
-}
-
-static void entries_drop(struct demotion *d)
-{
-    for (size_t i = 0; i < d->entry_count; i++)
-        block_unref(d->entries[i].block);
-    free(d->entries);
-    d->entries = NULL;
-    d->entry_count = 0;
+    return now_ms >= d->job.not_before_ms && should_check(d, now_ms) &&
+           may_be_demoted(d->config->node);
 }
 
 /* ---- in the job ---- */
-
-/* Finds the segment that this member's next entries must continue: its own tail so far, or else the
- * end of the log. */
-static bool end_find(struct demotion *d, struct repository *r, struct segment *ret_end,
-                     struct error *error)
-{
-    struct catalog c = { .repository = r,
-                         .error = error,
-                         .timeline = { .id = d->timeline },
-                         .window = catalog_window_from(d->next_index) };
-    bool ok = catalog_log_list(&c);
-    *ret_end = d->tail.last.index > c.last.last.index ? d->tail : c.last;
-    ret_end->timeline = d->timeline;
-    catalog_done(&c);
-    return ok;
-}
-
-/* Stores nothing after a gap, which only the leader can fill. Nor does it if the terms differ,
- * since the archive then has the entries that replaced these (Raft §5.3). */
-static bool tail_save(struct demotion *d, struct repository *r, struct error *error)
-{
-    struct segment end;
-    size_t skipped = 0;
-    if (!end_find(d, r, &end, error))
-        return false;
-    while (skipped < d->entry_count && d->entries[skipped].pos.index <= end.last.index)
-        skipped++;
-    uint64_t term = skipped > 0 ? d->entries[skipped - 1].pos.term : d->term_before;
-    if (skipped == d->entry_count || d->entries[skipped].pos.index != end.last.index + 1 ||
-        (term != 0 && term != end.last.term))
-        return true;
-    if (!tail_put(r, &end, d->entries + skipped, d->entry_count - skipped, error))
-        return false;
-    d->tail = end;
-    return true;
-}
 
 /* A member that was down may not know yet that its own cluster has begun an epoch: either its log
  * shows that, or the cluster has lifted its fence, which keeps its members. */
@@ -162,7 +81,7 @@ static bool check_run(struct repository_job *job)
     struct timeline_head head;
     struct heartbeat heartbeat;
     d->is_superseded = false;
-    if (!timelines_head(r, d->timeline.cluster_id, &head, error))
+    if (!timelines_head(r, d->cluster_id, &head, error))
         return false;
     d->successor = (struct lineage_pos){ timeline_lineage(&head.current),
                                          { .term = epoch_first_term(head.current.epoch) } };
@@ -173,28 +92,15 @@ static bool check_run(struct repository_job *job)
         return own == FETCH_OK;
     if (!heartbeat_find(r, &head.current.id, &heartbeat, error))
         return false;
-    if (heartbeat.number == 0)
-        return true;
-    d->is_superseded = tail_save(d, r, error);
-    return d->is_superseded;
+    d->is_superseded = heartbeat.number > 0;
+    return true;
 }
 
 /* ---- the role ---- */
 
-/* A standby restarts from its last flush. Requiring it to reach the successor's timeline covers
- * every change of users and roles since then, even those that this member has lost or never had. */
-static void demote(struct demotion *d)
-{
-    node_min_point_raise_to(d->config->node, &d->successor);
-    d->state = DEMOTION_DEMOTING;
-}
-
 static void check_done(struct repository_job *job, bool ok)
 {
     struct demotion *d = job->options.owner;
-    if (d->is_superseded && d->entry_count > 0)
-        d->next_index = d->entries[d->entry_count - 1].pos.index + 1;
-    entries_drop(d);
     d->scanned_ms = io_now_ms(d->config->io);
     if (!ok) {
         if (repository_job_defer(job, RETRY_MS, job->error.message))
@@ -202,9 +108,42 @@ static void check_done(struct repository_job *job, bool ok)
                       log_text("why", job->error.message));
     } else if (!d->is_superseded) {
         job->not_before_ms = d->scanned_ms + RETRY_MS;
-    } else if (!d->has_more) {
-        demote(d);
+    } else {
+        d->state = DEMOTION_UPLOADING;
     }
+}
+
+/* The upload may take long, and the operator may lift the fence meanwhile. */
+static bool is_still_superseded(const struct demotion *d)
+{
+    const struct node *node = d->config->node;
+    return may_be_demoted(node) &&
+           epoch_of(node_log_term(node, node_status(node).last_index)) == epoch_of(d->last_term);
+}
+
+/* A standby restarts from its last flush. Requiring it to reach the successor's timeline covers
+ * every change of users and roles since then, even those that this member has lost or never had. */
+static void upload_turn(struct demotion *d, uint64_t now_ms)
+{
+    if (final_upload_is_idle(&d->upload) && !is_still_superseded(d)) {
+        final_upload_done(&d->upload);
+        final_upload_init(&d->upload, d->config);
+        d->state = DEMOTION_WATCHING;
+    } else if (final_upload_stored(&d->upload, now_ms)) {
+        node_min_point_raise_to(d->config->node, &d->successor);
+        if (!role_await_min_point(d->config))
+            return;
+        node_halt(d->config->node);
+        d->state = DEMOTION_HALTED;
+    } else {
+        return;
+    }
+    io_wake_at(d->config->io, now_ms);
+}
+
+static void on_role_saved(struct role_change *change)
+{
+    LIST_ENTRY(change, struct demotion, change)->state = DEMOTION_RECORDING;
 }
 
 /* Until it has joined, a member would mistake its own cluster for a successor. */
@@ -218,6 +157,7 @@ void demotion_init(struct demotion *d, const struct role_config *config, enum de
 {
     *d = (struct demotion){ .config = config, .state = state, .change.config = config };
     role_job_init(&d->job, config, d);
+    final_upload_init(&d->upload, config);
 }
 
 void demotion_turn_end(struct demotion *d, uint64_t now_ms)
@@ -226,27 +166,46 @@ void demotion_turn_end(struct demotion *d, uint64_t now_ms)
     if (d->job.is_running || role_change_is_pending(&d->change, now_ms) ||
         !has_entered_cluster(d->config->node))
         return;
-    if (d->state == DEMOTION_DEMOTING)
-        role_change_begin(&d->change, &(struct role){ .kind = ROLE_STANDBY });
-    else if (check_is_due(d, now_ms, &wake_ms))
-        repository_job_begin(&d->job, check_run, check_done);
-    else
-        io_wake_at(d->config->io, wake_ms);
+    const struct role standby = { .kind = ROLE_STANDBY };
+    switch (d->state) {
+    case DEMOTION_WATCHING:
+        if (check_is_due(d, now_ms, &wake_ms))
+            repository_job_begin(&d->job, check_run, check_done);
+        else
+            io_wake_at(d->config->io, wake_ms);
+        break;
+    case DEMOTION_UPLOADING:
+        upload_turn(d, now_ms);
+        break;
+    case DEMOTION_HALTED:
+        d->change.on_saved = on_role_saved;
+        if (final_upload_rest(&d->upload, now_ms))
+            role_change_begin(&d->change, &standby);
+        break;
+    case DEMOTION_RECORDING:
+        if (final_upload_record(&d->upload, now_ms))
+            role_change_restart(&d->change);
+        break;
+    case DEMOTION_WITHDRAWING:
+        role_change_begin(&d->change, &standby);
+        break;
+    }
 }
 
 void demotion_stop(struct demotion *d)
 {
     role_change_stop(&d->change);
     repository_job_stop(&d->job);
+    final_upload_stop(&d->upload);
 }
 
 bool demotion_is_idle(const struct demotion *d)
 {
-    return !d->job.is_running && !d->change.is_running;
+    return !d->job.is_running && !d->change.is_running && final_upload_is_idle(&d->upload);
 }
 
 void demotion_done(struct demotion *d)
 {
-    entries_drop(d);
+    final_upload_done(&d->upload);
     repository_job_close(&d->job);
 }

@@ -2,22 +2,26 @@
  *
  * With --standby-of, each member checks the archive while writes are refused (MACHINE_ALARM_MOVED),
  * while it has no leader, and for a while after startup. If its cluster is superseded, it stores
- * the tail of its log (server/backup/format/tail.h) and then changes its role.
+ * whatever the archive lacks (final_upload.h), changes its role, and only then writes its demotion
+ * record: a member that crashes earlier rejoins its cluster, and may accept more entries.
  *
  * Owner:    the role manager (embedded).
  * Lifetime: demotion_init; demotion_stop before the node closes; demotion_done once it is idle.
  * Thread:   the loop's; the repository is used in jobs.
- * Bounds:   memory: one segment.
+ * Bounds:   memory: as in final_upload.h.
  * Errors:   failed operations are retried. */
 #ifndef SERVER_BACKUP_STANDBY_DEMOTION_H
 #define SERVER_BACKUP_STANDBY_DEMOTION_H
 
-#include "server/backup/format/segment.h"
+#include "server/backup/standby/final_upload.h"
 #include "server/backup/standby/role.h"
 
 enum demotion_state {
-    DEMOTION_WATCHING, /* for a cluster that supersedes this member's */
-    DEMOTION_DEMOTING, /* it is about to restart as a standby */
+    DEMOTION_WATCHING,    /* for a cluster that supersedes this member's */
+    DEMOTION_UPLOADING,   /* from its store, while it is still a member */
+    DEMOTION_HALTED,      /* its log is final; it uploads the rest and saves the role */
+    DEMOTION_RECORDING,   /* it writes the demotion record and restarts */
+    DEMOTION_WITHDRAWING, /* an initial member that lost a promotion; it has nothing to upload */
 };
 
 struct demotion {
@@ -28,17 +32,12 @@ struct demotion {
     uint64_t leaderless_ms; /* when the leader was lost; 0: there is a leader */
     uint64_t opened_ms;
     uint64_t scanned_ms;
-    struct timeline_id timeline; /* from the slot; may be outdated after a restart */
-    struct lineage own;          /* of node_lineage_required */
-    uint64_t last_term;          /* of the newest entry in the log */
-    struct raft_entry *entries;  /* that the archive may lack; referenced */
-    size_t entry_count;
-    uint64_t term_before; /* of the entry before them; 0: unknown */
-    bool has_more;        /* more entries follow them */
-    uint64_t next_index;  /* the archive has all entries before this one */
+    uint64_t cluster_id;
+    struct lineage own; /* of node_lineage_required */
+    uint64_t last_term; /* of the newest entry in the log */
+    struct final_upload upload;
     /* Results of the job. */
-    struct segment tail;          /* the last part that was stored; last.index 0: none */
-    bool is_superseded;           /* and the entries are saved; false after a failure */
+    bool is_superseded;           /* false after a failure */
     struct lineage_pos successor; /* the start of the successor cluster */
 };
 

@@ -15,7 +15,8 @@
 #include "server/backup/standby/standby.h"
 
 #define HASH_MISMATCH_TEXT                                                                      \
-    "this standby's state differs from the cluster's: stop it, delete its data directory, and " \
+    "this standby's state differs from the cluster's: stop it, move its data directory aside, " \
+    "and "                                                                                      \
     "start it again; please report this as a bug"
 
 #define LOG_ENDS_EARLY_TEXT "the archive's log ends before its newest base backup"

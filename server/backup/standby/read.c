@@ -83,8 +83,10 @@ static bool segment_run(struct repository_job *job)
 static void copy_request(struct standby *s, const char *why)
 {
     const struct lineage_pos own = node_lineage_received(s->config->node);
+    const uint64_t index = node_status(s->config->node).last_index;
+    const struct raft_pos last = { node_log_term(s->config->node, index), index };
     if (lineage_pos_is_later(&s->newest_base, &own) &&
-        (!s->config->copy || s->config->copy(s->config->owner, s->cluster_id, &own))) {
+        (!s->config->copy || s->config->copy(s->config->owner, s->cluster_id, &own, last))) {
         s->state = STANDBY_REPLACING;
         s->replace_reason = why;
     }
@@ -237,7 +239,7 @@ static void on_end(struct standby *s, uint64_t now_ms)
         struct error error;
         error_set(&error,
                   "its cluster has stopped archiving, and was restored as cluster %016" PRIx64
-                  ". To follow that cluster, delete the data directory and start with "
+                  ". To follow that cluster, move the data directory aside and start with "
                   "--archive-cluster %016" PRIx64,
                   s->restored_id, s->restored_id);
         standby_fail(s, error.message);
@@ -434,7 +436,9 @@ bool standby_read_is_idle(const struct standby *s, uint64_t now_ms)
 static bool backfill_run(struct repository_job *job)
 {
     struct standby *s = job->options.owner;
-    return backfill_put(s->job.repository, &s->backfill.end, &s->backfill.batch, &s->job.error);
+    struct segment stored;
+    return backfill_put(s->job.repository, &s->backfill.end, &s->backfill.batch, &stored,
+                        &s->job.error);
 }
 
 /* A promotion continues after a failure, since the new cluster's first base backup has the

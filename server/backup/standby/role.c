@@ -56,15 +56,23 @@ static void save_fail(struct role_change *change)
         change->on_failure(change, error.message);
 }
 
+void role_change_restart(struct role_change *change)
+{
+    const struct role_config *config = change->config;
+    if (!change->is_stopped)
+        config->restart(config->owner, EXIT_CODE_REPAIR, restart_reason(change->role.kind));
+}
+
 static void save_done(struct io_job *job)
 {
     struct role_change *change = LIST_ENTRY(job, struct role_change, job);
-    const struct role_config *config = change->config;
     change->is_running = false;
     if (change->err < 0)
         save_fail(change);
-    else if (!change->is_stopped)
-        config->restart(config->owner, EXIT_CODE_REPAIR, restart_reason(change->role.kind));
+    else if (change->on_saved)
+        change->on_saved(change);
+    else
+        role_change_restart(change);
 }
 
 bool role_change_is_pending(const struct role_change *change, uint64_t now_ms)

@@ -20,8 +20,9 @@ typedef bool promotion_request_fn(const char *url, struct wire_filter *filter,
 
 /* Builds a new copy of the cluster next to the data directory, in the background. Call it
  * repeatedly. Returns true once a verified copy that is later than `own` is ready; a restart with
- * EXIT_CODE_DIVERGED swaps it in. */
-typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct lineage_pos *own);
+ * EXIT_CODE_DIVERGED swaps it in. `last` is the end of the log that it replaces. */
+typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct lineage_pos *own,
+                             struct raft_pos last);
 
 /* All pointers are borrowed. */
 struct role_config {
@@ -53,6 +54,7 @@ bool role_await_min_point(const struct role_config *config);
 struct role_change {
     const struct role_config *config;
     void (*on_failure)(struct role_change *change, const char *why); /* optional */
+    void (*on_saved)(struct role_change *change); /* optional; replaces the restart */
     /* The rest is initially zero. */
     struct role role; /* being saved; ROLE_MEMBER: no change has started */
     bool is_running;
@@ -68,6 +70,9 @@ bool role_change_is_pending(const struct role_change *change, uint64_t now_ms);
 
 /* Saves the role and restarts. Call again in later turns: it may have to wait, or fail. */
 void role_change_begin(struct role_change *change, const struct role *role);
+
+/* Restarts in the saved role. For the owner of on_saved. */
+void role_change_restart(struct role_change *change);
 
 /* A write in progress completes, but the process is no longer restarted. */
 void role_change_stop(struct role_change *change);

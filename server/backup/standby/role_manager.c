@@ -53,7 +53,7 @@ static void become_member(struct role_manager *d, enum demotion_state state)
 static void on_cluster_formed(struct role_manager *d, uint64_t now_ms)
 {
     bool withdraws = d->initial_member.state == INITIAL_MEMBER_WITHDRAWING;
-    become_member(d, withdraws ? DEMOTION_DEMOTING : DEMOTION_WATCHING);
+    become_member(d, withdraws ? DEMOTION_WITHDRAWING : DEMOTION_WATCHING);
     io_wake_at(d->config.io, now_ms);
 }
 

@@ -1,6 +1,7 @@
 #include "server/daemon/old_data.h"
 
 #include <criterion/criterion.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -12,7 +13,7 @@ static void file_write(const char *subdir, const char *name)
     char path[128];
     const char text[4096] = "";
     snprintf(path, sizeof path, "%s/%s", dir, subdir);
-    cr_assert_eq(mkdir(path, 0700), 0);
+    cr_assert(mkdir(path, 0700) == 0 || errno == EEXIST);
     snprintf(path, sizeof path, "%s/%s/%s", dir, subdir, name);
     FILE *file = fopen(path, "we");
     cr_assert(file && fwrite(text, 1, sizeof text, file) == sizeof text && fclose(file) == 0);
@@ -40,7 +41,7 @@ static bool exists(const char *subdir)
     return stat(path, &status) == 0;
 }
 
-Test(old_data, keeps_the_newest_copies_that_had_caught_up)
+Test(old_data, keeps_unarchived_copies_and_the_newest_that_had_caught_up)
 {
     char data_dir[128];
     cr_assert_not_null(mkdtemp(dir));
@@ -50,7 +51,13 @@ Test(old_data, keeps_the_newest_copies_that_had_caught_up)
     file_write("data.diverged-1700000002", "caught-up");
     file_write("data.diverged-1700000003", "caught-up");
     file_write("data.diverged-1700000004", "identity");
+    file_write("data.diverged-1700000001", OLD_DATA_ARCHIVED_FILE);
+    file_write("data.diverged-1700000002", OLD_DATA_ARCHIVED_FILE);
+    file_write("data.diverged-1700000003", OLD_DATA_ARCHIVED_FILE);
+    file_write("data.diverged-1700000004", OLD_DATA_ARCHIVED_FILE);
+    file_write("data.diverged-1700000000", "identity");
     old_data_prune(data_dir);
+    cr_assert(exists("data.diverged-1700000000"), "it may have the only copy of some writes");
     cr_assert(!exists("data.diverged-1700000001") && !exists("data.diverged-1700000004"));
     cr_assert(exists("data.diverged-1700000002") && exists("data.diverged-1700000003"));
     cr_assert(exists("data.removed-1700000000"));

@@ -1,0 +1,502 @@
+/* standby lost: lists the writes that superseded clusters committed and the current timeline lacks.
+ *
+ * Each epoch other than the current one is replayed from where it leaves the current timeline
+ * (timeline_set.h). The list for an epoch is known to be complete if its log has no gap, and either
+ * ends with the cluster fenced, or a quorum of its members has been demoted (demotion_record.h).
+ * Otherwise the command prints what it has, says what is unknown, and fails. */
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "base/number.h"
+#include "server/backup/format/demotion_record.h"
+#include "server/backup/format/tail.h"
+#include "server/backup/format/timeline_set.h"
+#include "storage/kv/changes.h"
+#include "tools/ctl/backup/change.h"
+#include "tools/ctl/backup/source.h"
+#include "tools/ctl/commands.h"
+
+static const struct flag uncommitted_flag =
+    FLAG("uncommitted", FLAG_BOOL, "false",
+         "list writes that are in doubt even if too few old members have been demoted");
+
+enum {
+    RECORD_BYTES_MAX = 64 << 20,
+    ANCESTORS_MAX = 16, /* in a row without a usable base backup */
+};
+
+/* A superseded epoch. */
+struct epoch {
+    const struct timeline_record *timeline; /* being read */
+    const char *cause;
+    struct raft_pos listed;   /* the changes up to this entry are printed, or not lost */
+    uint32_t number;          /* of its latest timeline record */
+    bool is_fenced;           /* at `listed`, for good */
+    uint64_t committed_index; /* later entries come from a tail */
+    struct demotion_records records;
+    const struct timeline_record *tail_timeline; /* has the most up-to-date tail; NULL: none */
+    struct raft_pos tail_last;
+    size_t withheld; /* changes in doubt that were not printed */
+};
+
+struct lost {
+    struct ctl *ctl;
+    struct source source;
+    struct timeline_set set;
+    struct change_printer printer;
+    struct epoch epoch;
+    bool has_heading; /* for the timeline being read */
+    bool is_incomplete;
+};
+
+__attribute__((format(printf, 2, 3))) static void unknown(struct lost *l, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    fprintf(l->ctl->errors, "Unknown: timeline %s: ", l->epoch.timeline->id.name);
+    vfprintf(l->ctl->errors, format, arguments);
+    fputc('\n', l->ctl->errors);
+    va_end(arguments);
+    l->is_incomplete = true;
+}
+
+/* ---- printing ---- */
+
+static void lost_print(struct lost *l, struct change change)
+{
+    change.timeline = l->epoch.timeline->id.name;
+    change.cause = l->epoch.cause;
+    if (!l->has_heading && l->ctl->format != CTL_JSON)
+        fprintf(l->ctl->out, "Timeline %s (%s):\n", change.timeline, change.cause);
+    l->has_heading = true;
+    change_print(&l->printer, &change);
+}
+
+/* A forced restart may have kept entries that the old cluster replaced with those of a later
+ * term. */
+static bool is_after(struct raft_pos pos, struct raft_pos fork)
+{
+    return pos.index > fork.index || (fork.term != 0 && pos.term > fork.term);
+}
+
+/* Until a quorum has been demoted, the best tail so far may be that of a deposed leader. */
+static bool on_change(void *owner, const struct kv_record *record, const struct entry_header *entry)
+{
+    struct lost *l = owner;
+    struct epoch *e = &l->epoch;
+    enum entry_fate fate = entry->pos.index > e->committed_index
+                               ? demotion_records_fate(&e->records, entry->pos)
+                               : ENTRY_FATE_COMMITTED;
+    if (!is_after(entry->pos, e->listed) || fate == ENTRY_FATE_ABORTED)
+        return true;
+    if (fate == ENTRY_FATE_IN_DOUBT && !demotion_records_have_quorum(&e->records) &&
+        !ctl_flag_bool(&l->ctl->args, &uncommitted_flag)) {
+        e->withheld++;
+        return true;
+    }
+    lost_print(l, (struct change){ .record = *record,
+                                   .user = entry->user,
+                                   .wall_ms = entry->wall_ms,
+                                   .request_id = entry->request_id,
+                                   .is_in_doubt = fate == ENTRY_FATE_IN_DOUBT });
+    return true;
+}
+
+/* Prints the changes after a revision that the state still has. */
+static void state_print(struct lost *l, struct replay *replay, int64_t revision)
+{
+    struct kv_changes changes;
+    struct arena arena;
+    struct kv_view *view = replay_view(replay);
+    enum kv_err err = view ? KV_OK : KV_E_NOMEM;
+    arena_init(&arena, RECORD_BYTES_MAX);
+    if (view)
+        kv_changes_begin(&changes, view, revision + 1, replay_state(replay)->revision);
+    for (bool found = true; found && err == KV_OK;) {
+        struct kv_record record;
+        arena_reset(&arena);
+        err = kv_changes_next(&changes, &arena, &record, &found);
+        if (err == KV_OK && found)
+            lost_print(l, (struct change){ .record = record });
+    }
+    if (err != KV_OK)
+        unknown(l, "cannot read a base backup: %s", kv_strerror(err));
+    arena_done(&arena);
+    kv_view_close(view);
+}
+
+/* ---- replaying a timeline ---- */
+
+static bool catalog_switch(struct source *s, const struct timeline_id *id)
+{
+    catalog_done(&s->catalog);
+    return catalog_open_timeline(&s->catalog, s->repository, id, (struct catalog_window){ 0 },
+                                 &s->error);
+}
+
+/* Returns NULL on failure. */
+static struct replay *base_open(struct source *s, const struct base *base)
+{
+    const struct plan plan = {
+        .recovery_target = { .kind = RECOVERY_TARGET_ENTRY, .index = base->pos.index },
+        .base = base,
+    };
+    struct replay *replay;
+    struct ctl_error error;
+    if (source_replay(s, &plan, NULL, NULL, &replay, &error))
+        return replay;
+    error_set(&s->error, "%s", error.cause.message);
+    return NULL;
+}
+
+/* A restore changes the state without an entry, so its log does not continue the parent's. */
+static bool log_continues_parent(const struct timeline_record *timeline)
+{
+    return timeline->continues || timeline->reason != EPOCH_RESTORE;
+}
+
+/* Returns a replay at or before `pos`, from a base backup of the timeline or of an ancestor, or
+ * NULL if there is none. The caller switches the catalog afterwards. */
+static struct replay *state_find(struct source *s, const struct timeline_record *timeline,
+                                 struct raft_pos pos, uint32_t depth)
+{
+    struct timeline_id id;
+    struct timeline_record parent;
+    struct ctl_error ignored;
+    if (depth > ANCESTORS_MAX || !catalog_switch(s, &timeline->id))
+        return NULL;
+    for (size_t i = s->catalog.base_count; i-- > 0;)
+        if (!is_after(s->catalog.bases[i].pos, pos))
+            return base_open(s, &s->catalog.bases[i]);
+    if (!timeline_id_parse(timeline->parent.text, &id) ||
+        fetch_timeline(s->repository, &id, &parent, &s->error) != FETCH_OK)
+        return NULL;
+    const struct raft_pos fork = { .index = min_u64(pos.index, timeline->parent_index) };
+    const struct recovery_target target = { .kind = RECOVERY_TARGET_ENTRY, .index = fork.index };
+    struct replay *replay = state_find(s, &parent, fork, depth + 1);
+    if (replay && catalog_switch(s, &parent.id) &&
+        (log_continues_parent(&parent) ||
+         replay_state(replay)->applied.index >= parent.begin_index))
+        IGNORE(!source_replay_continue(s, replay, &target, NULL, NULL, &ignored),
+               "stopping short of the fork shows as a gap");
+    return replay;
+}
+
+/* Prints the changes in the log, as far as it continues the state. Returns false with the reason in
+ * source.error if the log or a tail has more. */
+static bool log_print(struct lost *l, struct replay *replay)
+{
+    struct source *s = &l->source;
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    struct ctl_error ignored;
+    bool ok = source_replay_continue(s, replay, &latest, on_change, l, &ignored);
+    if (s->replayed.auth_index > l->epoch.listed.index)
+        unknown(l, "users, roles or authentication were changed, but only keys are listed");
+    if (s->replayed.lease_index > l->epoch.listed.index)
+        fprintf(l->ctl->errors,
+                "Warning: timeline %s: leases were granted or revoked; only keys are listed\n",
+                l->epoch.timeline->id.name);
+    return ok;
+}
+
+/* A timeline record that the state has not adopted may have lifted its fence. */
+static void listed_advance(struct epoch *e, const struct replay *replay)
+{
+    const struct machine_state *state = replay_state(replay);
+    if (state->applied.index < e->listed.index)
+        return;
+    e->listed = state->applied;
+    e->is_fenced = replay_succession(replay)->fence.index != 0 &&
+                   replay_succession(replay)->lineage.timeline >= e->number;
+}
+
+/* Prints what a base backup shows of the entries since `before`, which the log lacks. */
+static void gap_print(struct lost *l, const struct machine_state *before, struct replay *replay)
+{
+    const struct machine_state *state = replay_state(replay);
+    const struct epoch *e = &l->epoch;
+    const struct timeline_record *timeline = e->timeline;
+    bool begins_epoch = !timeline->continues && e->listed.index <= timeline->parent_index;
+    int64_t revision = before->revision;
+    if (begins_epoch && timeline->first_revision > revision)
+        revision = timeline->first_revision;
+    if (revision == 0) {
+        unknown(l, "the log and base backups before revision %" PRId64 " are missing",
+                state->revision);
+        return;
+    }
+    /* A restored cluster takes its first base backup as it starts, right after its revision bump.
+     */
+    if (begins_epoch && state->revision == revision &&
+        (state->applied.index == timeline->begin_index || !log_continues_parent(timeline)))
+        return;
+    state_print(l, replay, revision);
+    unknown(l,
+            "the log lacks entries %" PRIu64 " to %" PRIu64 ". Their keys are listed from a base "
+            "backup, which does not show changes to users and roles%s%s",
+            max_u64(before->applied.index, e->listed.index) + 1, state->applied.index,
+            state->compact_revision > revision ? ", or compacted revisions" : "",
+            revision == before->revision && before->applied.index < e->listed.index
+                ? ". The first of them may not be lost"
+                : "");
+}
+
+static const struct base *base_after(const struct catalog *c, uint64_t index)
+{
+    for (size_t i = 0; i < c->base_count; i++)
+        if (c->bases[i].pos.index > index)
+            return &c->bases[i];
+    return NULL;
+}
+
+/* Starts reading a timeline. Returns a state at or before epoch.listed, or NULL. */
+static struct replay *timeline_begin(struct lost *l, const struct timeline_record *timeline)
+{
+    l->epoch.timeline = timeline;
+    l->has_heading = false;
+    return state_find(&l->source, timeline, l->epoch.listed, 0);
+}
+
+static bool log_applies_to(const struct timeline_record *timeline, const struct replay *replay)
+{
+    return replay && (log_continues_parent(timeline) ||
+                      replay_state(replay)->applied.index > timeline->parent_index);
+}
+
+/* Prints the timeline's changes after epoch.listed, up to the first gap. */
+static void timeline_log_print(struct lost *l, const struct timeline_record *timeline)
+{
+    struct replay *replay = timeline_begin(l, timeline);
+    if (log_applies_to(timeline, replay) && catalog_switch(&l->source, &timeline->id)) {
+        IGNORE(!log_print(l, replay), "timeline_print reports it");
+        listed_advance(&l->epoch, replay);
+    }
+    replay_close(replay);
+}
+
+/* Prints the timeline's changes after epoch.listed. After a gap in the log, resumes at the next
+ * base backup. Returns the final state, or NULL. */
+static struct replay *timeline_print(struct lost *l, const struct timeline_record *timeline)
+{
+    struct source *s = &l->source;
+    struct epoch *e = &l->epoch;
+    struct machine_state before = { .revision = 0 }; /* unknown */
+    struct replay *replay = timeline_begin(l, timeline);
+    bool ok = catalog_switch(s, &timeline->id);
+    for (bool is_open = ok; is_open;) {
+        if (log_applies_to(timeline, replay) ||
+            (replay && !base_after(&s->catalog, timeline->parent_index)))
+            ok = log_print(l, replay);
+        if (replay) {
+            before = *replay_state(replay);
+            listed_advance(e, replay);
+        }
+        const struct base *next =
+            base_after(&s->catalog, max_u64(before.applied.index, e->listed.index));
+        if (!next)
+            break;
+        replay_close(replay);
+        replay = base_open(s, next);
+        ok = is_open = replay != NULL;
+        if (replay) {
+            gap_print(l, &before, replay);
+            listed_advance(e, replay);
+        }
+    }
+    if (!ok)
+        unknown(l, "%s", s->error.message);
+    else if (!replay && s->catalog.max_index > e->listed.index)
+        unknown(l, "its log cannot be replayed, because no base backup precedes it");
+    else if (error_is_set(&s->catalog.damaged))
+        unknown(l, "%s", s->catalog.damaged.message);
+    return replay;
+}
+
+/* ---- an epoch ---- */
+
+/* Reads what demoted members have left in a timeline. */
+static void demotions_read(struct lost *l, const struct timeline_record *timeline)
+{
+    struct source *s = &l->source;
+    struct epoch *e = &l->epoch;
+    struct tails tails;
+    e->timeline = timeline;
+    e->number = timeline->number > e->number ? timeline->number : e->number;
+    if (!demotion_records_read(&e->records, s->repository, &timeline->id, &s->error) ||
+        !tails_list(s->repository, &timeline->id, &tails, &s->error)) {
+        unknown(l, "%s", s->error.message);
+        return;
+    }
+    if (error_is_set(&tails.damaged))
+        unknown(l, "%s", tails.damaged.message);
+    if (tails.count > 0 && position_is_newer(tails.items[0].last, e->tail_last)) {
+        e->tail_timeline = timeline;
+        e->tail_last = tails.items[0].last;
+    }
+}
+
+/* `replay` is at the end of epoch.timeline, and is closed here. */
+static void tail_print(struct lost *l, struct replay *replay)
+{
+    struct epoch *e = &l->epoch;
+    if (e->tail_timeline && e->tail_last.index > e->listed.index &&
+        position_is_newer(e->tail_last, e->listed)) {
+        if (e->tail_timeline != e->timeline) {
+            replay_close(replay);
+            replay = timeline_print(l, e->tail_timeline);
+        }
+        e->committed_index = e->listed.index;
+        l->source.with_uncommitted = true;
+        if (!replay || !log_print(l, replay))
+            unknown(l, "%s", replay ? l->source.error.message : "its log tail cannot be replayed");
+        else
+            e->listed = replay_state(replay)->applied;
+        l->source.with_uncommitted = false;
+    }
+    replay_close(replay);
+}
+
+static void quorum_report(struct lost *l)
+{
+    const struct epoch *e = &l->epoch;
+    const struct demotion_record *newest = demotion_records_newest(&e->records);
+    char ids[RAFT_MEMBERS_MAX * 17 + 32];
+    struct buffer missing = buffer_text(ids, sizeof ids);
+    for (uint32_t i = 0; newest && i < newest->config.config.member_count; i++) {
+        const struct raft_member *member = &newest->config.config.members[i];
+        if (member->roles != RAFT_LEARNER && !demotion_records_find(&e->records, member->id))
+            buffer_add_format(&missing, "%s %" PRIx64, missing.size == 0 ? "; missing:" : "",
+                              member->id);
+    }
+    unknown(
+        l,
+        "its cluster may have acknowledged more writes, which only its members have. Keep their "
+        "data, and restart a majority of them with --standby-of (demoted so far: %zu%s)",
+        e->records.count, ids);
+    if (e->withheld > 0)
+        unknown(l, "%zu more changes may never have been committed; --uncommitted lists them",
+                e->withheld);
+    if (error_is_set(&e->records.damaged))
+        unknown(l, "%s", e->records.damaged.message);
+}
+
+static void completeness_check(struct lost *l)
+{
+    const struct epoch *e = &l->epoch;
+    const struct demotion_record *newest = demotion_records_newest(&e->records);
+    if (e->is_fenced)
+        return;
+    if (!demotion_records_have_quorum(&e->records))
+        quorum_report(l);
+    else if (is_after(newest->last, e->listed) && position_is_newer(newest->last, e->listed))
+        unknown(l,
+                "member %" PRIx64 " stored entries up to %" PRIu64 ", but those after %" PRIu64
+                " are missing from the repository",
+                newest->member_id, newest->last.index, e->listed.index);
+}
+
+static void epoch_print(struct lost *l, const struct timeline_record *timeline)
+{
+    const struct timeline_set *set = &l->set;
+    const struct timeline_fork fork = timeline_set_fork(set, timeline);
+    struct replay *replay = NULL;
+    if (fork.successor && fork.successor->reason == EPOCH_UNFENCE)
+        return; /* the same cluster continued its log */
+    l->epoch = (struct epoch){
+        .cause = fork.successor ? epoch_reason_name(fork.successor->reason) : "abandoned",
+        .listed = fork.pos,
+        .committed_index = UINT64_MAX,
+    };
+    size_t timeline_count = 0;
+    for (size_t i = 0; i < set->count; i++) {
+        if (!timeline_has_same_epoch(&set->items[i], timeline))
+            continue;
+        demotions_read(l, &set->items[i]);
+        timeline_count++;
+    }
+    /* The leader and a demoted member may each have started one, and only one has the log. */
+    for (size_t i = 0; i < set->count && timeline_count > 1; i++)
+        if (timeline_has_same_epoch(&set->items[i], timeline))
+            timeline_log_print(l, &set->items[i]);
+    for (size_t i = 0; i < set->count; i++) {
+        if (!timeline_has_same_epoch(&set->items[i], timeline))
+            continue;
+        replay_close(replay);
+        replay = timeline_print(l, &set->items[i]);
+    }
+    tail_print(l, replay);
+    completeness_check(l);
+}
+
+/* ---- the command ---- */
+
+static bool is_first_of_epoch(const struct timeline_set *set, size_t at)
+{
+    for (size_t i = 0; i < at; i++)
+        if (timeline_has_same_epoch(&set->items[i], &set->items[at]))
+            return false;
+    return true;
+}
+
+static bool lost_list(struct lost *l, struct ctl_error *ret_error)
+{
+    struct source *s = &l->source;
+    const struct timeline_set *set = &l->set;
+    const bool is_chosen = s->catalog.is_chosen;
+    const struct timeline_id chosen = s->catalog.timeline.id;
+    size_t epoch_count = 0;
+    if (!timeline_set_read(&l->set, s->repository, chosen.cluster_id, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    if (set->current.number == 0)
+        return ctl_fail(
+            ret_error, CTL_EXIT_ERROR,
+            "the current timeline is unknown: the repository has no valid timeline record");
+    for (size_t i = 0; i < set->count; i++) {
+        bool is_wanted =
+            is_chosen ? strcmp(chosen.name, set->items[i].id.name) == 0 : is_first_of_epoch(set, i);
+        if (!is_wanted || timeline_has_same_epoch(&set->items[i], &set->current))
+            continue;
+        epoch_print(l, &set->items[i]);
+        epoch_count++;
+    }
+    change_print_end(&l->printer);
+    if (error_is_set(&set->damaged))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "the list may be incomplete: %s",
+                        set->damaged.message);
+    if (l->is_incomplete)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the list may be incomplete; do not delete the data of the old members");
+    if (epoch_count == 0)
+        fputs("No superseded cluster was found, so no writes were lost to one\n", l->ctl->errors);
+    else if (l->printer.count == 0)
+        fputs("Nothing was written to the old cluster after the failover\n", l->ctl->errors);
+    return true;
+}
+
+static enum ctl_exit lost_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    struct lost l = { .ctl = ctl, .printer = { .ctl = ctl, .shows_keys = true } };
+    bool ok = (ctl->args.argument_count == 0 ||
+               ctl_fail(&error, CTL_EXIT_BAD_ARGS, "standby lost takes no arguments")) &&
+              source_open(&l.source, ctl, &error) && lost_list(&l, &error);
+    timeline_set_done(&l.set);
+    source_close(&l.source);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+}
+
+const struct ctl_command ctl_standby_lost_command = {
+    .name = "standby lost",
+    .arguments = "--repository <URL>",
+    .summary = "Lists the writes of superseded clusters that the current cluster lacks",
+    .details =
+        "A partitioned region may keep accepting writes after a failover. Restart its members\n"
+        "with --standby-of, and then save those writes to a file:\n"
+        "    holdfastctl standby lost --repository URL --values -w json > lost.json\n"
+        "Forced restarts and restores are covered too; --timeline selects one old cluster.\n"
+        "Exits with status 1, and says what is unknown, if the list may be incomplete.",
+    .run = lost_run,
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &change_values_flag, &uncommitted_flag),
+};
