@@ -330,7 +330,7 @@ class Operator:
         self.oracle.notice(site.name, PROMOTED)
         if "--keep-revisions" in flags:
             self.oracle.notice(site.name, KEPT_REVISIONS)
-        result = run("standby", "promote", "--endpoints", node.endpoint, *flags)
+        result = run("standby", "promote", *flags)
         if result and (state := node.state()):
             self.oracle.check_state(f"promoted {node.name}", state)
             revision = number_in(r"up to (?:at least )?revision (\d+)", result.out)
@@ -353,7 +353,9 @@ class Operator:
             (f"--instead-of={self.rng.choice(self.world.nodes).member}", 0.1)] if self.chance(probability)]
         if "--without-archive" in flags and self.chance(0.6):
             self.faults.repository_fault(site)
-        self.promote_run(site, self.node_of(site), flags, lambda *words: self.ctl(site, *words))
+        node = self.node_of(site)
+        flags += self.rng.choice([["--endpoints", node.endpoint], ["--socket", node.name]])
+        self.promote_run(site, node, flags, lambda *words: self.ctl(site, *words))
 
     @action(5)
     def switch(self):

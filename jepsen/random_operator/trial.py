@@ -72,10 +72,12 @@ class Trial(Operator):
         def ctl(*words):
             return self.world.auditor.ctl(*words, timeout_s=SETTLE_S)
         for site in self.world.sites:
-            if len(site.running) == len(site.nodes) and ctl("standby", "status", "--endpoints", site.endpoints):
-                result = self.promote_run(site, site.nodes[0], ["--force"], ctl)
+            node = site.nodes[0]
+            socket = ["--socket", node.name]  # a standby that is in doubt serves nothing else
+            if len(site.running) == len(site.nodes) and ctl("standby", "status", *socket):
+                result = self.promote_run(site, node, [*socket, "--force"], ctl)
                 if advice := not result and re.search(r"--instead-of=\w+", result.text):
-                    result = self.promote_run(site, site.nodes[0], ["--force", advice[0]], ctl)
+                    result = self.promote_run(site, node, [*socket, "--force", advice[0]], ctl)
                 if result:
                     return self.oracle.require(self.serving(3 * SETTLE_S), f"promoted {site.name} does not serve")
         return False
