@@ -331,6 +331,8 @@ class Operator:
         if "--keep-revisions" in flags:
             self.oracle.notice(site.name, KEPT_REVISIONS)
         result = run("standby", "promote", *flags)
+        if result and "may still be taking writes" not in result.errors:
+            self.oracle.assurances.append((site.name, self.world.now()))
         if result and (state := node.state()):
             self.oracle.check_state(f"promoted {node.name}", state)
             revision = number_in(r"up to (?:at least )?revision (\d+)", result.out)

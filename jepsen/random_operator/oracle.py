@@ -18,7 +18,7 @@ GRACE_S = 6  # for a leader to notice a record: six checks of the repository
 PAUSE_S = 2  # a cluster that acknowledges nothing for longer is not serving
 
 # What the operator overrode or was told before a cluster's first write.
-PROMOTED = "promoted"  # `standby promote`, which says that the old region may still accept writes
+PROMOTED = "promoted"  # `standby promote`
 SUPERSEDED = "superseded"  # --supersede-timeline or --start-over
 UNRECORDED = "unrecorded"  # the leader logged that it serves without a timeline record
 KEPT_REVISIONS = "kept revisions"  # --keep-revisions
@@ -88,6 +88,7 @@ class Oracle:
         self.skews = []  # intervals in which some wall clock was wrong
         self.rollbacks = []  # (time of the copy, time of the rollback, whether it erased a timeline record)
         self.discards = collections.defaultdict(list)  # site: when the operator gave up a data directory
+        self.assurances = []  # (site, time): a promotion there ended without a warning about the old region
         self.violations = []
         self.exceptions = collections.Counter()
 
@@ -155,6 +156,10 @@ class Oracle:
             return None
         if UNRECORDED in old.notices | new.notices:
             return "overlap: a cluster warned that it has no timeline record"
+        replaces_old = new.writes[0].parent in {w.id for w in old.writes}
+        if replaces_old and any(site == new.site and abs(at_s - new.began_s) < PAUSE_S and at_s < write.sent_s
+                                for site, at_s in self.assurances):
+            return None
         is_cut_off = overlaps(self.outages[old.site], write.sent_s - GRACE_S, write.acked_s)
         if not is_cut_off and write.sent_s > new.began_s + GRACE_S:
             return None

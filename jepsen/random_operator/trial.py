@@ -151,6 +151,8 @@ class Trial(Operator):
         if not oracle.rollbacks:
             oracle.require(ctl("backup", "verify", *self.source), "the last archive fails verification")
         lost = ctl("standby", "lost", *self.source, "-w", "json")
+        if not oracle.require(lost.code in (0, 1), "`standby lost` did not finish"):
+            return
         changes = [(decode(c["key"]), c.get("in_doubt")) for c in json.loads(lost.out or "[]")]
         changes = [(int(key[2:]), is_in_doubt) for key, is_in_doubt in changes if key != "head"]
         oracle.check_accounting(current, {i for i, _ in changes}, {i for i, doubt in changes if doubt}, bool(lost))

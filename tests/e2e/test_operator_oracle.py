@@ -79,6 +79,15 @@ def test_a_write_to_the_old_cluster(has_lease, notices, outage, stale_s, is_vali
     assert ("split brain" not in history.verdict()) == is_valid
 
 
+@pytest.mark.parametrize("stale_s, is_valid", [(10.5, True), (11.5, False)])
+def test_a_promotion_without_a_warning_has_stopped_the_old_cluster(stale_s, is_valid):
+    history = History()
+    history.fail_over(oracle.PROMOTED)
+    history.oracle.assurances.append(("b", 11))
+    history.continue_old(stale_s)
+    assert (history.verdict() == "") == is_valid
+
+
 @pytest.mark.parametrize("erases_record", [False, True])
 def test_a_rollback_excuses_an_overlap_only_if_it_erased_a_record(erases_record):
     history = History(has_lease=True)
