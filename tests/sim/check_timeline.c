@@ -46,7 +46,7 @@ struct check_timeline *check_timeline_fork(struct sim_host *h, struct raft_pos f
     if (fork < kept || fork > parent->log_count)
         sim_fail(h->sim,
                  "failover: the cluster of %s forked after entry %" PRIu64
-                 ", but had to keep %" PRIu64 " of %" PRIu64 " entries" PRIu64,
+                 ", but had to keep %" PRIu64 " of %" PRIu64 " entries",
                  h->name, fork, kept, parent->log_count);
     if (h->sim->lease_clients)
         lease_clients_on_fork(h->sim->lease_clients, fork);
