@@ -265,7 +265,7 @@ class Operator:
         hold_for(self.rng.choice([0, 2]))  # it may fall behind the archive
         self.stop(site.nodes if self.chance(0.85) else [])
         if self.chance(0.3):
-            self.ctl(site, "recover", "plan", node.name, *self.source)
+            self.ctl(site, "recover", "plan", node.name, *[w for w in self.source if "--cluster" not in w])
         if site is self.b and not os.path.exists(self.world.path(f"{node.name}/identity")):
             return  # it would bootstrap a cluster with another ID
         archived, began_s = self.audit(), self.world.now()

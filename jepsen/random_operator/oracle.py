@@ -89,6 +89,7 @@ class Oracle:
         self.rollbacks = []  # (time of the copy, time of the rollback, whether it erased a timeline record)
         self.discards = collections.defaultdict(list)  # site: when the operator gave up a data directory
         self.assurances = []  # (site, time): a promotion there ended without a warning about the old region
+        self.archived = set()  # IDs of the writes that some restore has returned
         self.violations = []
         self.exceptions = collections.Counter()
 
@@ -228,7 +229,9 @@ class Oracle:
         last = state["head"][1] if "head" in state else 1
         self.require(ends_at(revision, last),
                      f"{what} reported revision {revision}, but its last write has revision {last}")
-        return self.check_state(what, state)
+        ids = self.check_state(what, state)
+        self.archived |= ids
+        return ids
 
     def check_includes(self, what, ids, writes):
         for write in [w for w in writes if w.id not in ids][:1]:
@@ -260,26 +263,28 @@ class Oracle:
 
     # ---- every acknowledged write is accounted for ----
 
-    def why_unlisted(self, write, is_complete):
+    def why_unlisted(self, write, is_complete, is_in_tail):
         cluster = write.cluster
         is_discarded = any(at_s > write.sent_s for at_s in self.discards[cluster.site])
         if any(copied_s < write.acked_s + GRACE_S and write.sent_s < at_s
                for copied_s, at_s, _ in self.rollbacks) and (not is_complete or self.lost_its_record(cluster)):
             return "unlisted: a rollback erased it"
+        if write.id in self.archived or not is_in_tail:
+            return None
         if is_discarded and UNRECORDED in cluster.notices:
             return "unlisted: a cluster without a timeline record was discarded"
-        if is_complete:
-            return None
-        if is_discarded:
+        if is_discarded and not is_complete:
             return "unlisted: its disks were discarded, and `standby lost` said so"
         return None
 
     def check_accounting(self, current, listed, in_doubt, is_complete):
         """`current` are the IDs in the current timeline, and `listed` those that `standby lost` printed."""
-        kept = sorted(listed - in_doubt & current)
+        known, kept = current | listed, sorted((listed - in_doubt) & current)
         self.require(not is_complete or not kept, f"`standby lost` lists writes {kept[:5]}, which are not lost")
         for cluster in self.clusters.values():
-            missing = [w for w in cluster.writes if w.id not in current | listed]
-            for exception, write in {self.why_unlisted(w, is_complete): w for w in reversed(missing)}.items():
+            missing = [w for w in cluster.writes if w.id not in known]
+            last = max((w.id for w in cluster.writes if w.id in known), default=0)
+            reasons = {self.why_unlisted(w, is_complete, w.id > last): w for w in reversed(missing)}
+            for exception, write in reasons.items():
                 self.excuse(exception, f"{write} is neither in the current timeline nor listed by `standby "
                                        f"lost`, like {len(missing) - 1} more of that cluster")

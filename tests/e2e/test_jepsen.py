@@ -1,4 +1,4 @@
-"""A short version of `make jepsen`."""
+"""Short versions of `make jepsen` and `make jepsen-operator`."""
 
 import os
 
@@ -6,12 +6,20 @@ import pytest
 
 from harness.cluster import run
 
-JEPSEN = os.path.join(os.path.dirname(__file__), "..", "..", "jepsen", "run")
+JEPSEN = os.path.join(os.path.dirname(__file__), "..", "..", "jepsen")
 
 
-def test_a_short_trial():
-    output = run([JEPSEN, "--minutes", "0", "--seconds", "30", "--faults",
-                  "kill-leader partition-halves power-some"], timeout_s=600).stdout.decode()
+def check_passes(program, *flags):
+    output = run([os.path.join(JEPSEN, program), *flags], timeout_s=600).stdout.decode()
     if "skipped" in output:
         pytest.skip(output.partition("\n")[0])
     assert output.endswith("\n1 passed, 0 failed\n")
+
+
+def test_a_short_trial():
+    check_passes("run", "--minutes", "0", "--seconds", "30", "--faults", "kill-leader partition-halves power-some")
+
+
+def test_the_operators_deployment_and_final_checks():
+    """The random actions are left out, since the oracle's limits on them are in seconds."""
+    check_passes("operate", "--seconds", "0", "--seed", "14")

@@ -183,6 +183,7 @@ def test_a_restore_to_a_point_in_time(count, skew, is_valid):
     ({9}, False, None, False),  # the old members still had the write
     ({9}, False, 3, False),
     ({9}, False, 20, True),
+    ({10}, False, 20, False),  # only the end of a log can be lost with the disks
     ({8, 9, 10}, True, None, False),  # write 8 is not lost
 ])
 def test_lost_writes(listed, is_complete, discard_s, is_valid):
@@ -191,3 +192,11 @@ def test_lost_writes(listed, is_complete, discard_s, is_valid):
     history.oracle.discards["a"] += [discard_s] if discard_s else []
     history.oracle.check_accounting(current, listed, set(), is_complete)
     assert (history.verdict() == "") == is_valid
+
+
+def test_a_write_that_was_once_restored_is_not_lost_with_the_disks():
+    history = History()
+    history.oracle.check_restore("it", state_of(history.old), 11)
+    history.oracle.discards["a"].append(20)
+    history.oracle.check_accounting(history.oracle.path(history.fail_over()[-1].id), {9}, set(), False)
+    assert "write 10" in history.verdict()
