@@ -102,6 +102,28 @@ def test_writes_that_are_only_in_the_state_are_listed(repository):
     assert status == 1 and "the log lacks entries" in messages
 
 
+def test_writes_are_listed_although_the_older_archive_is_gone(repository):
+    with Cluster(1, flags=["--snapshot-catchup-entries", "1", "--backup-repository", repository]) as cluster:
+        [node] = cluster.start().nodes
+        fill(node, "kept", 2)
+        stop_archiving(cluster)
+        [old] = pathlib.Path(repository[7:]).glob("*/*/base")
+        at = node.flags.index("--backup-repository")
+        del node.flags[at:at + 2]
+        node.start().wait_ready()
+        for prefix in "lost", "later":
+            fill(node, prefix, 20)
+            flush(node, cluster.directory)
+        node.kill()
+        promote(cluster, repository)
+        for directory in old, old.with_name("log"):
+            shutil.rmtree(directory, ignore_errors=True)
+        demote(node, repository).kill()
+    status, changes, messages = lost(repository)
+    assert set(changes) >= keys("lost", 20) | keys("later", 20), messages
+    assert status == 1 and "some may not be lost" in messages
+
+
 def test_the_tail_of_a_deposed_leader_is_not_reported_and_hides_nothing(archived, repository):
     stop_archiving(archived)
     deposed = leader_of(archived.start())

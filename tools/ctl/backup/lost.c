@@ -223,7 +223,10 @@ static void gap_print(struct lost *l, const struct machine_state *before, struct
     if (begins_epoch && timeline->first_revision > revision)
         revision = timeline->first_revision;
     if (revision == 0) {
-        unknown(l, "the log and base backups before revision %" PRId64 " are missing",
+        state_print(l, replay, replay_succession(replay)->first_revision);
+        unknown(l,
+                "the log and base backups before revision %" PRId64 " are missing. Every key that "
+                "its cluster changed is listed from a base backup, so some may not be lost",
                 state->revision);
         return;
     }
