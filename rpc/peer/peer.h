@@ -23,16 +23,19 @@
  *           chunk. There are four connections per member. Until it authenticates, a connection uses
  *           a slot reserved for its host, or else one of unidentified_max (rpc/peer/accept.c).
  * Backoff:  exponential with jitter, from backoff_min_ms to backoff_max_ms, but at most
- *           PEER_REFUSED_BACKOFF_MS while the member's host refuses connections. An established
- * link that is lost is redialled immediately, at most once per backoff_max_ms. Timeouts: the
- * dialling side pings every second, and drops the connection after three seconds without a reply or
- * if a send takes more than ten. The accepting side drops it after five seconds without input. A
- * partition or a dead host thus appears as a lost link. Identity: cluster bootstrap relies on three
- * guarantees. A member has at most one accepted connection, the newest. A Hello from a new process
- * closes all connections to the previous one. A dialled connection carries nothing but the Hello
- * until it gets a response. Errors:   a frame that is malformed, invalid, or from another cluster
- * or version is dropped, counted and reported once (on_link_error), and the connection is closed.
- * The dialling side redials after a backoff. */
+ *           PEER_REFUSED_BACKOFF_MS while the member's host refuses connections.
+ *           An established link that is lost is redialled immediately, at most once per
+ *           backoff_max_ms.
+ * Timeouts: the dialling side pings every second, and drops the connection after three seconds
+ *           without a reply or if a send takes more than ten. The accepting side drops it after
+ *           five seconds without input. A partition or a dead host thus appears as a lost link.
+ * Identity: cluster bootstrap relies on three guarantees. A member has at most one accepted
+ *           connection, the newest. A Hello from a new process closes all connections to the
+ *           previous one. A dialled connection carries nothing but the Hello until it gets a
+ *           response.
+ * Errors:   a frame that is malformed, invalid, or from another cluster or version is dropped,
+ *           counted and reported once (on_link_error), and the connection is closed. The dialling
+ *           side redials after a backoff. */
 #ifndef RPC_PEER_PEER_H
 #define RPC_PEER_PEER_H
 

@@ -184,7 +184,8 @@ static void test_small_disks(struct context *t)
     write_one(t);
     wait_until(t, is_trapped, "the fault was not triggered");
     uint64_t archived = fake_repository_index(t->scenario_run->sim);
-    scenario_write_bulk(t->scenario_run, scenario_leader(t->scenario_run));
+    for (int i = 0; i < 2; i++) /* the limit is rounded up to whole flushes */
+        scenario_write_bulk(t->scenario_run, scenario_leader(t->scenario_run));
     for (uint32_t i = 0; i < NODES && !scenario_has_failed(t->scenario_run); i++) {
         const struct sim_host *h = scenario_host(t->scenario_run, i);
         scenario_expect(t->scenario_run,

@@ -539,7 +539,7 @@ bool __wrap_peer_join_request(const char *url, struct wire_filter *filter,
 {
     const struct sim_host *from = sim_proc_current()->host;
     const struct sim_host *to = host_at(from->sim, url);
-    return to && !sim_net_link(&from->sim->net, from->index, to->index)->blocked &&
+    return to && to != from && !sim_net_link(&from->sim->net, from->index, to->index)->blocked &&
            send_promotion_request(url, filter, query, timeout_ms, ret_answer, error);
 }
 

@@ -6,13 +6,14 @@
  *     it, and
  *   - the timestamps next to the position are plausible: the one before it is not older than an
  *     earlier entry's, and the one after it is neither newer than a later entry's nor in the
- * future. Otherwise the time is ambiguous. The log cannot tell a clock that was ahead before a jump
- * from one that is behind after it, so the operator has to choose a revision.
+ *     future.
+ * Otherwise the time is ambiguous. The log cannot tell a clock that was ahead before a jump from
+ * one that is behind after it, so the operator has to choose a revision.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   reads the headers of TIMESTAMPS_SCAN_SEGMENTS segments in each direction, and more once
- * it has found a jump. Memory: one log file per handle. Errors:   false if the repository fails,
- * with a message in `error`. Damaged files are skipped. */
+ *           it has found a jump. Memory: one log file per handle.
+ * Errors:   false if the repository fails, with a message in `error`. Damaged files are skipped. */
 #ifndef SERVER_BACKUP_RESTORE_TIMESTAMPS_H
 #define SERVER_BACKUP_RESTORE_TIMESTAMPS_H
 
