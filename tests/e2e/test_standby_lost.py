@@ -124,6 +124,27 @@ def test_writes_are_listed_although_the_older_archive_is_gone(repository):
     assert status == 1 and "some may not be lost" in messages
 
 
+def test_writes_that_only_a_forced_successor_archived_are_listed(repository):
+    def has_timelines(count):
+        return len(list(pathlib.Path(repository[7:]).glob("*/*/base/*/manifest"))) >= count
+    with Cluster(1, flags=["--backup-repository", repository]) as cluster:
+        [node] = cluster.start().nodes
+        flags = list(node.flags)
+        stop_archiving(cluster)
+        fill(node.start().wait_ready(), "inherited", 3)
+        node.kill()
+        node.flags = [*flags, "--force-new-cluster", "--supersede-timeline=1"]
+        node.start()
+        wait_until(lambda: has_timelines(2), "the forced cluster has no base backup")
+        node.kill()
+        shutil.rmtree(node.data_dir)
+        history = next(pathlib.Path(repository[7:]).glob("*/00000001-*")).name.split("-")[1]
+        node.flags = [*flags, f"--start-over={history}"]
+        node.start()
+        wait_until(lambda: has_timelines(3), "the empty cluster has no base backup")
+    assert set(lost(repository)[1]) == keys("inherited", 3)
+
+
 def test_the_tail_of_a_deposed_leader_is_not_reported_and_hides_nothing(archived, repository):
     stop_archiving(archived)
     deposed = leader_of(archived.start())

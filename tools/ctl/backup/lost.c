@@ -220,7 +220,10 @@ static void gap_print(struct lost *l, const struct machine_state *before, struct
     const struct timeline_record *timeline = e->timeline;
     bool begins_epoch = !timeline->continues && e->listed.index <= timeline->parent_index;
     int64_t revision = before->revision;
-    if (begins_epoch && timeline->first_revision > revision)
+    /* A forced member or a promoted standby may have had entries that its parent never archived. */
+    bool inherits = revision > 0 && log_continues_parent(timeline) &&
+                    before->applied.index < timeline->parent_index;
+    if (begins_epoch && !inherits && timeline->first_revision > revision)
         revision = timeline->first_revision;
     if (revision == 0) {
         state_print(l, replay, replay_succession(replay)->first_revision);
