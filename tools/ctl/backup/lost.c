@@ -223,7 +223,13 @@ static void gap_print(struct lost *l, const struct machine_state *before, struct
     /* A forced member or a promoted standby may have had entries that its parent never archived. */
     bool inherits = revision > 0 && log_continues_parent(timeline) &&
                     before->applied.index < timeline->parent_index;
-    if (begins_epoch && !inherits && timeline->first_revision > revision)
+    /* A record that was stored late has a first revision above the writes that preceded it. */
+    bool has_early_writes =
+        log_continues_parent(timeline) &&
+        (revision != 0
+             ? (timeline->first_revision - revision) % (int64_t)SUCCESSION_REVISION_BUMP != 0
+             : timeline->begin_index > timeline->parent_index && timeline->parent_index > 0);
+    if (begins_epoch && !inherits && !has_early_writes && timeline->first_revision > revision)
         revision = timeline->first_revision;
     if (revision == 0) {
         state_print(l, replay, replay_succession(replay)->first_revision);
