@@ -11,7 +11,9 @@
 enum {
     AT_FORK_TERM = LINEAGE_BYTES,
     AT_FORK_INDEX = AT_FORK_TERM + 8,
-    AT_FIRST_REVISION = AT_FORK_INDEX + 8,
+    AT_DEPARTURE_TERM = AT_FORK_INDEX + 8,
+    AT_DEPARTURE_INDEX = AT_DEPARTURE_TERM + 8,
+    AT_FIRST_REVISION = AT_DEPARTURE_INDEX + 8,
     AT_FENCE_INDEX = AT_FIRST_REVISION + 8,
     AT_SUPERSEDES = AT_FENCE_INDEX + 8,
     AT_REASON = AT_SUPERSEDES + 4,
@@ -38,6 +40,8 @@ bool succession_load(struct succession *s, struct slice row)
         .lineage = lineage_decode(row.data),
         .reason = (enum epoch_reason)row.data[AT_REASON],
         .fork = { get_le64(row.data + AT_FORK_TERM), get_le64(row.data + AT_FORK_INDEX) },
+        .departure = { get_le64(row.data + AT_DEPARTURE_TERM),
+                       get_le64(row.data + AT_DEPARTURE_INDEX) },
         .first_revision = (int64_t)get_le64(row.data + AT_FIRST_REVISION),
         .is_restored = row.data[AT_FLAGS] & FLAG_RESTORED,
         .fence = { .index = get_le64(row.data + AT_FENCE_INDEX),
@@ -70,6 +74,8 @@ static enum machine_err row_write(struct machine_write *w)
     lineage_encode(&s->lineage, row);
     put_le64(row + AT_FORK_TERM, s->fork.term);
     put_le64(row + AT_FORK_INDEX, s->fork.index);
+    put_le64(row + AT_DEPARTURE_TERM, s->departure.term);
+    put_le64(row + AT_DEPARTURE_INDEX, s->departure.index);
     put_le64(row + AT_FIRST_REVISION, (uint64_t)s->first_revision);
     put_le64(row + AT_FENCE_INDEX, s->fence.index);
     put_le32(row + AT_SUPERSEDES, s->fence.supersedes);
@@ -94,6 +100,14 @@ static enum epoch_reason reason_of(const struct succession *s, uint64_t epoch)
     return s->fence.supersedes != 0 ? EPOCH_UNFENCE : EPOCH_FORCE;
 }
 
+static bool lacks_timeline(const struct replication_slots *slots)
+{
+    for (uint32_t i = 0; i < slots->count; i++)
+        if (!slots->items[i].has_ended)
+            return false;
+    return slots->count > 0;
+}
+
 enum machine_err succession_on_term(struct machine_write *w, uint64_t random)
 {
     struct succession *s = &w->m->succession;
@@ -106,6 +120,8 @@ enum machine_err succession_on_term(struct machine_write *w, uint64_t random)
         s->fork = (struct raft_pos){ 0 };
     else if (!s->is_restored)
         s->fork = w->m->state.applied;
+    if (!has_history || !lacks_timeline(&w->m->repl_slots))
+        s->departure = s->fork;
     s->lineage.history = has_history ? s->lineage.history : random;
     s->lineage.epoch = epoch;
     s->lineage.unrecorded++;
@@ -128,7 +144,7 @@ enum machine_err succession_on_restore(struct machine_write *w)
 {
     struct succession *s = &w->m->succession;
     s->is_restored = true;
-    s->fork = w->m->state.applied;
+    s->departure = s->fork = w->m->state.applied;
     s->fence = (struct fence){ 0 };
     enum machine_err err = replication_slots_end(w, s->fork.index);
     return err == MACHINE_OK ? row_write(w) : err;

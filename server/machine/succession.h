@@ -32,7 +32,10 @@ struct fence {
 struct succession {
     struct lineage lineage;
     enum epoch_reason reason;
-    struct raft_pos fork;   /* the last entry before the epoch; zero: it began the history */
+    struct raft_pos fork; /* the last entry before the epoch; zero: it began the history */
+    /* The last entry of the newest ancestor that had a timeline. It is before `fork` if the epochs
+     * in between never got one. */
+    struct raft_pos departure;
     int64_t first_revision; /* of the epoch, after its revision bump */
     bool is_restored;       /* and no leader has begun the new epoch yet; `fork` is already set */
     struct fence fence;

@@ -2,6 +2,7 @@
 
 #include "base/checksum.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "server/backup/archiver/internal.h"
 #include "server/members/epoch.h"
 #include "server/node/suspend.h"
@@ -305,6 +306,8 @@ static void on_checked(struct repository_job *job, bool ok)
     if (archive_leader_term(a) != c->term)
         return;
     health_update(a, ok, now_ms);
+    /* A longer backoff would make a cluster look lost after the repository has recovered. */
+    job->not_before_ms = min_u64(job->not_before_ms, now_ms + heartbeat_interval_ms(a));
     t->is_current = ok && c->verdict == CHAIN_CURRENT;
     if (c->beats && ok)
         t->heartbeat_ms = c->began_ms + heartbeat_interval_ms(a);
@@ -328,8 +331,18 @@ static void successor_describe(struct archive *a, struct successor *s, const str
     successor_prepare(s, a->options.io, node,
                       membership_by_id(node_membership(node), node_status(node).member_id),
                       v->timeline.text, fork);
+    if (!v->has_timeline)
+        successor_depart(s, &v->own);
     s->record.continues = v->has_timeline;
     s->record.lease_ms = a->options.has_lease ? a->options.heartbeat_timeout_ms : 0;
+}
+
+/* Whether clients may have made writes that no timeline has, in this epoch or in earlier ones. */
+static bool has_unsaved_writes(const struct archive *a, const struct succession *own)
+{
+    return own->fork.index > own->departure.index ||
+           (own->fork.index > 0 &&
+            succession_has_writes(own, node_machine_state(a->options.node)->revision));
 }
 
 static void check_begin(struct archive *a, uint64_t now_ms)
@@ -346,12 +359,8 @@ static void check_begin(struct archive *a, uint64_t now_ms)
     successor_describe(a, &c->next, &c->view);
     c->beats = decides(a) && own->lineage.unrecorded == 0 && c->view.has_timeline &&
                own->fence.index == 0 && now_ms >= t->heartbeat_ms;
-    c->saves_writes =
-        own->fence.index != 0 && !own->fence.is_lift_requested &&
-        (c->view.has_timeline
-             ? c->view.needs_timeline
-             : own->fork.index > 0 &&
-                   succession_has_writes(own, node_machine_state(a->options.node)->revision));
+    c->saves_writes = own->fence.index != 0 && !own->fence.is_lift_requested &&
+                      (c->view.has_timeline ? c->view.needs_timeline : has_unsaved_writes(a, own));
     if (now_ms >= t->observed_ms + timeout_ms)
         c->dead = t->observed;
     fence_check_expect(&a->chain.health, now_ms);

@@ -41,17 +41,45 @@ void successor_prepare(struct successor *s, struct io *io, const struct node *no
                  writer->peer.urls[0]);
 }
 
+void successor_depart(struct successor *s, const struct succession *own)
+{
+    struct timeline_record *t = &s->record;
+    if (own->departure.index >= t->parent_index)
+        return;
+    s->fork = own->fork;
+    t->parent_index = own->departure.index;
+    t->parent_term = own->departure.term;
+    t->parent_hash = 0;
+}
+
 /* The node's slot may name an earlier timeline of the epoch, or one in another repository. It
  * stands if the chain has no better one. */
-static bool parent_find(struct timeline_record *t, struct repository *r,
-                        struct timeline_record candidate, struct error *error)
+static enum fetch_err parent_try(struct timeline_record *t, struct raft_pos fork,
+                                 struct repository *r, struct timeline_record candidate,
+                                 struct error *error)
 {
     enum fetch_err err = FETCH_OK;
-    while (err == FETCH_OK && (candidate.epoch != epoch_of(t->parent_term) ||
-                               candidate.parent_index > t->parent_index))
+    while (err == FETCH_OK &&
+           (candidate.epoch != epoch_of(fork.term) || candidate.parent_index > fork.index))
         err = timelines_parent(r, &candidate, error);
-    if (err == FETCH_OK && t->parent_term != 0)
+    if (err == FETCH_OK && fork.term != 0) {
         t->parent = timeline_id_text(&candidate.id);
+        t->parent_index = fork.index;
+        t->parent_term = fork.term;
+    }
+    return err;
+}
+
+/* The previous epoch may have stored its record, and ended before it could adopt that. */
+static bool parent_find(struct successor *s, struct repository *r,
+                        const struct timeline_record *current, struct error *error)
+{
+    struct timeline_record *t = &s->record;
+    const struct raft_pos named = { .term = t->parent_term, .index = t->parent_index };
+    enum fetch_err err =
+        s->fork.index > 0 ? parent_try(t, s->fork, r, *current, error) : FETCH_ABSENT;
+    if (err != FETCH_OK && err != FETCH_FAILED)
+        err = parent_try(t, named, r, *current, error);
     return err != FETCH_FAILED;
 }
 
@@ -100,14 +128,15 @@ bool successor_complete(struct successor *s, struct repository *r, const struct 
         return true;
     if (current->history != t->history)
         return lease_find(s, r, current, error);
-    if (!parent_find(t, r, *current, error))
+    if (!parent_find(s, r, current, error))
         return false;
     if (current->epoch == t->epoch) { /* it corrects the record of a promoted standby */
         if (current->first_revision > t->first_revision)
             t->first_revision = current->first_revision;
         return true;
     }
-    bool is_ancestor = current->epoch == epoch_of(t->parent_term) || current->number < s->known;
+    uint64_t fork_term = s->fork.index > 0 ? s->fork.term : t->parent_term;
+    bool is_ancestor = current->epoch == epoch_of(fork_term) || current->number < s->known;
     return (is_ancestor || revision_raise(t, r, current, error)) &&
            lease_find(s, r, current, error);
 }

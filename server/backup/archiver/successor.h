@@ -12,6 +12,7 @@ struct successor {
     struct timeline_record record; /* without a name until successor_complete */
     uint32_t known;                /* the highest timeline number that the writer has seen */
     uint32_t random;               /* for the name */
+    struct raft_pos fork;          /* of the epoch, if the record names an earlier one; else zero */
     uint64_t wait_ms;              /* result: for the lease of the superseded cluster to expire */
 };
 
@@ -20,6 +21,10 @@ struct successor {
 void successor_prepare(struct successor *s, struct io *io, const struct node *node,
                        const struct membership_member *writer, const char *parent,
                        struct raft_pos fork);
+
+/* For the first timeline of the node's epoch. If the epochs before it have no timeline either, the
+ * parent's log ended earlier than this epoch began, and the record has to say where. */
+void successor_depart(struct successor *s, const struct succession *own);
 
 /* Names the record as the next after `head`, which must be readable. For a new epoch, it also finds
  * the parent in this repository, raises the first revision above those of a timeline that it gives

@@ -105,13 +105,15 @@ static void timeline_find(struct final_upload *u)
     const struct raft_pos applied = node_machine_state(node)->applied;
     uint64_t epoch = epoch_of(node_log_term(node, status.last_index));
     const struct raft_pos fork = epoch == succession->lineage.epoch ? succession->fork : applied;
+    /* The slot's timeline ends earlier if the epochs since then have none. */
+    const struct raft_pos shared = slot && slot->has_ended ? succession->departure : fork;
     u->applied_index = applied.index;
     u->timeline = (struct timeline_record){ .id.cluster_id = status.cluster_id,
                                             .history = succession->lineage.history,
                                             .epoch = epoch,
                                             .reason = succession->reason,
-                                            .parent_index = fork.index,
-                                            .parent_term = fork.term,
+                                            .parent_index = shared.index,
+                                            .parent_term = shared.term,
                                             .begin_index = fork.index,
                                             .first_revision = succession->first_revision,
                                             .began_ms = io->ops->wall_ms(io),
