@@ -115,6 +115,14 @@ static bool is_overridden(const struct oracle *o)
            is_permitted(o, PERMIT_START_OVER);
 }
 
+void oracle_on_force(struct oracle *o, uint32_t host)
+{
+    oracle_permit(o, PERMIT_RECOVERY, host, 0);
+    for (uint32_t i = 0; i < o->cluster_count; i++)
+        if (o->clusters[i].hosts & 1u << host)
+            o->clusters[i].forced_us = o->sim->now_us;
+}
+
 void oracle_on_wipe(struct oracle *o, uint32_t host)
 {
     permits_end(o, host, o->sim->now_us, o->sim->now_us);
@@ -205,7 +213,9 @@ static void archived_advance(struct oracle *o)
     if (id == 0 || o->writes[id].acked_us < c->live_us || o->rolled_back_us != 0)
         return;
     o->archived = id;
-    o->writes[id].is_archived = true;
+    for (; id != 0 && o->writes[id].acked_us >= c->live_us && !o->writes[id].is_archived;
+         id = o->writes[id].parent)
+        o->writes[id].is_archived = true;
 }
 
 void oracle_on_ack(struct oracle *o, const struct oracle_ack *ack)
@@ -289,9 +299,11 @@ static bool may_vanish(const struct oracle *o, const struct oracle_write *w, boo
 {
     if (w->acked_us < o->rolled_back_us)
         return true;
+    bool is_wiped = w->cluster->wiped_us > w->acked_us;
+    bool is_forced = w->cluster->forced_us > w->acked_us;
     if (!is_complete)
-        return o->is_pruned || (!w->is_archived && w->cluster->wiped_us > w->acked_us);
-    return !w->is_recorded && w->cluster->wiped_us > w->acked_us;
+        return o->is_pruned || (!w->is_archived && (is_wiped || is_forced));
+    return (!w->is_recorded || o->has_lost_records) && is_wiped;
 }
 
 uint32_t oracle_check_lost(struct oracle *o, uint32_t last, const char *listing, bool is_complete)

@@ -13,8 +13,7 @@
  *    timeline. Without that flag, it must fork from the primary.
  * 2. A restore, promotion or switchover that succeeds has the data that it reports. A write that
  *    the primary has had time to archive survives, unless the operator chose an earlier state.
- * 3. An acknowledged write is in the final state, or `standby lost` lists it, or that command
- *    fails. Even then it lists the archived ones.
+ * 3. An acknowledged write is in the final state, or `standby lost` lists it.
  * 4. Within one tree and cluster ID, no two writes have the same revision.
  *
  * These are the only exceptions:
@@ -25,8 +24,9 @@
  *   writes disappear with its disks. --keep-revisions may reuse revisions too.
  * - A rollback of the repository may lose earlier writes of other clusters than the final one. If
  *   it removes a timeline record, new primaries need no reason, former ones may return twice,
- *   revisions may be reused, and leases no longer apply.
- * - After a prune, a `standby lost` that fails need not list anything.
+ *   revisions may be reused, leases no longer apply, and writes may disappear with their disks.
+ * - A `standby lost` that fails may omit unarchived writes of a cluster whose member has since been
+ *   wiped or forced, and anything after a prune has removed a base backup.
  *
  * Owner:  the world (embedded).
  * Errors: a violation fails the run (sim_fail). */
@@ -76,6 +76,7 @@ struct oracle_cluster {
     uint64_t healthy_us; /* of its last write with a healthy repository */
     uint64_t live_us;    /* since when such writes have not paused */
     uint64_t wiped_us;   /* when one of its hosts last lost its disk */
+    uint64_t forced_us;  /* when one of them was last forced */
     uint32_t returns;    /* how often it may still become the primary again */
     struct oracle_timeline timeline;
 };
@@ -141,6 +142,7 @@ void oracle_on_ack(struct oracle *o, const struct oracle_ack *ack);
 void oracle_permit(struct oracle *o, enum oracle_permit_kind kind, uint32_t host, uint64_t value);
 /* Whether such a permit may still take effect. */
 bool oracle_is_pending(const struct oracle *o, enum oracle_permit_kind kind, uint32_t host);
+void oracle_on_force(struct oracle *o, uint32_t host);
 void oracle_on_wipe(struct oracle *o, uint32_t host);
 void oracle_on_rollback(struct oracle *o, bool loses_records);
 

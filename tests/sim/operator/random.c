@@ -159,15 +159,15 @@ static void outage_choose(struct action *a, struct world_host *target)
     uint32_t site = one_in(a, 2) ? target->site : likely_host(a, is_primary)->site;
     if (!one_in(a, 3))
         return;
-    WORLD_EACH_AT(h, a->world, site)
+    WORLD_EACH_AT (h, a->world, site)
         world_fault_set(h, WORLD_CUT_OFF);
     world_advance(a->world, below(a, OUTAGE_MS));
 }
 
 static void isolate(const struct world_host *target, bool is_site)
 {
-    WORLD_EACH(h, target->world) {
-        WORLD_EACH(other, target->world) {
+    WORLD_EACH (h, target->world) {
+        WORLD_EACH (other, target->world) {
             if (covers(target, h, is_site) != covers(target, other, is_site))
                 scenario_block(h->world->run, h->host->index, other->host->index);
         }
@@ -186,6 +186,8 @@ static void force(struct action *a)
     WORLD_EACH_AT (peer, a->world, h->site)
         if (is_alone)
             world_stop(peer, false);
+    if (!one_in(a, 4))
+        world_force_again(h);
     world_start(h, flags);
 }
 

@@ -104,6 +104,52 @@ static void test_restore_forced(struct scenario_run *s)
     end(w, TWIN);
 }
 
+/* The second epoch begins long after the log has left the first cluster's timeline. */
+static struct world *begin_unrecorded_twice(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    const struct promote_flags flags = { .forces = true, .without_archive = true };
+    world_fault_set(&w->hosts[SECOND], WORLD_CUT_OFF);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    expect_success(w, command_promote(&w->hosts[SECOND], flags, WORLD_PATIENCE_MS));
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    world_force_again(&w->hosts[SECOND]);
+    world_start(&w->hosts[SECOND], (struct world_flags){ .forces = true });
+    return w;
+}
+
+static void test_unrecorded_twice(struct scenario_run *s)
+{
+    struct world *w = begin_unrecorded_twice(s);
+    world_advance(w, DECISION_MS);
+    world_heal(w);
+    end(w, SECOND);
+}
+
+/* The second epoch is fenced before its first write, but has those of the first. */
+static void test_unrecorded_twice_fenced(struct scenario_run *s)
+{
+    struct world *w = begin_unrecorded_twice(s);
+    world_stop(&w->hosts[SECOND], false);
+    expect_success(w, command_unfence(&w->hosts[FIRST], 0, WORLD_PATIENCE_MS));
+    world_heal(w);
+    world_start(&w->hosts[SECOND], w->hosts[SECOND].flags);
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, strstr(command_lost(w).output, " put "), "no lost write is listed");
+    end(w, FIRST);
+}
+
+static void test_outage_ends(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    world_fault_set(&w->hosts[FIRST], WORLD_CUT_OFF);
+    scenario_isolate(s, FIRST);
+    world_start(&w->hosts[SECOND], (struct world_flags){ .forces = true });
+    world_advance(w, DECISION_MS + prng_below(&s->rng, DECISION_MS));
+    world_heal(w);
+    end(w, SECOND);
+}
+
 static void test_stale_flag(struct scenario_run *s)
 {
     struct world *w = begin(s, false);
@@ -142,6 +188,12 @@ const struct scenario scenarios_of_operators[] = {
       test_force_beside, 5 },
     { "restore-then-force", "a leftover --force-new-cluster does not undo a point-in-time recovery",
       test_restore_forced, 0 },
+    { "unrecorded-twice", "a timeline forks where the first of its unrecorded epochs began",
+      test_unrecorded_twice, 0 },
+    { "unrecorded-twice-fenced", "`standby lost` accounts for an epoch that never had a timeline",
+      test_unrecorded_twice_fenced, 0 },
+    { "outage-ends", "a superseded cluster is fenced soon after a long outage of the repository",
+      test_outage_ends, 0 },
     { "stale-supersede-flag", "--supersede-timeline gives up only the timeline that it names",
       test_stale_flag, 0 },
     { "promotion-awaits-lease", "with a lease, a cut-off cluster stops before its successor starts",

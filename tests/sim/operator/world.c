@@ -1,5 +1,6 @@
 #include "tests/sim/operator/world.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -208,7 +209,7 @@ void world_start(struct world_host *h, struct world_flags flags)
                    h->host->name, flags.follows ? " --standby-of" : "",
                    flags.forces ? " --force-new-cluster" : "", flags.supersedes, flags.start_over);
     if (flags.forces)
-        oracle_permit(o, PERMIT_RECOVERY, index, 0);
+        oracle_on_force(o, index);
     if (flags.supersedes != 0)
         oracle_permit(o, PERMIT_SUPERSEDE, index, flags.supersedes);
     if (flags.start_over != 0)
@@ -225,6 +226,17 @@ void world_wipe(struct world_host *h)
     world_stop(h, false);
     if (!h->world->sim->has_failed)
         data_discard(h);
+}
+
+void world_force_again(struct world_host *h)
+{
+    world_stop(h, false);
+    struct fake_disk *disk = h->host->disk;
+    if (h->world->sim->has_failed || fake_disk_path_size(disk, "data/forced") < 0)
+        return;
+    int fd = fake_disk_open_dir(disk, AT_FDCWD, "data", false);
+    ASSERT(fake_disk_remove(disk, fd, "forced") == 0);
+    fake_disk_close(disk, fd);
 }
 
 /* ---- faults ---- */

@@ -98,6 +98,8 @@ bool world_await_primary(struct world *w, uint64_t for_us, uint64_t within_ms);
 void world_stop(struct world_host *h, bool is_graceful);
 void world_start(struct world_host *h, struct world_flags flags); /* restarts a running one */
 void world_wipe(struct world_host *h);                            /* stops it first */
+/* Stops the host and deletes the file "forced", so that the flag applies again. */
+void world_force_again(struct world_host *h);
 void world_fault_set(struct world_host *h, enum world_fault fault);
 void world_heal(struct world *w); /* ends all faults and partitions */
 
