@@ -98,12 +98,6 @@ void fake_repository_merge(struct fake_repository *fake_repository);
 size_t fake_repository_timelines(const struct fake_repository *fake_repository);
 size_t fake_repository_bases(const struct fake_repository *fake_repository);
 
-/* Creates a store in `dir` from the newest base backup. Returns false if there is none yet or the
- * repository is unreachable. */
-struct cipher_keys;
-bool fake_repository_store_make(struct fake_repository *fake_repository, const char *dir,
-                                const struct cipher_keys *keys, struct base *ret_base) MUST_USE;
-
 /* Returns true if the archive has a base backup and every entry that the members have applied. */
 bool fake_repository_is_caught_up(const struct sim *sim);
 
@@ -122,6 +116,12 @@ uint64_t fake_repository_first_end(const struct sim *sim);
 uint64_t fake_repository_first_proven_end(const struct sim *sim);
 
 /* ---- fake_repository_restore.c ---- */
+
+/* Creates a store in `dir` from the newest base backup. Returns false if there is none yet or the
+ * repository is unreachable. */
+struct cipher_keys;
+bool fake_repository_store_make(struct fake_repository *fake_repository, const char *dir,
+                                const struct cipher_keys *keys, struct base *ret_base) MUST_USE;
 
 struct fake_repository_restored {
     bool is_ok;

@@ -9,7 +9,6 @@
 #include <sys/stat.h>
 
 #include "base/assert.h"
-#include "server/cluster/admit.h"
 #include "storage/disk/keyring.h"
 #include "storage/disk/role.h"
 #include "tests/sim/check.h"
@@ -497,52 +496,6 @@ const struct operator_keys *sim_host_encryption(const struct sim_host *h)
     return is_encrypted ? &operator_key : NULL;
 }
 
-/* Returns the running host with this peer URL, or NULL. */
-static struct sim_host *host_at(struct sim *sim, const char *url)
-{
-    for (uint32_t i = 0; i < sim->host_count; i++) {
-        struct sim_host *h = &sim->hosts[i];
-        if (sim_host_is_up(h) && strcmp(h->peer_urls[0], url) == 0)
-            return h;
-    }
-    return NULL;
-}
-
-/* Delivers a join query: from one standby to another during a promotion, or to a member to confirm
- * the standby's position. */
-static bool send_promotion_request(const char *url, struct wire_filter *filter,
-                                   const struct peer_join_query *query, uint32_t timeout_ms,
-                                   struct peer_join_response *ret_answer, struct error *error)
-{
-    const struct sim_proc *caller = sim_proc_current();
-    struct sim_host *h = host_at(caller->host->sim, url);
-    (void)filter, (void)timeout_ms;
-    error_clear(error);
-    *ret_answer = (struct peer_join_response){ .cluster_id = 0 };
-    if (!h || caller->is_dead || h->proc->is_paused || !sim_host_inspect(h) ||
-        h->drops_join_queries)
-        return false;
-    struct sim_proc *before = sim_proc_enter(h->proc);
-    node_on_join(sim_host_node(h), query, ret_answer);
-    sim_proc_enter(before);
-    return true;
-}
-
-bool __wrap_peer_join_request(const char *url, struct wire_filter *filter,
-                              const struct peer_join_query *query, uint32_t timeout_ms,
-                              struct peer_join_response *ret_answer, struct error *error);
-
-/* Replaces the probe of --force-new-cluster at link time, which would use the real network. */
-bool __wrap_peer_join_request(const char *url, struct wire_filter *filter,
-                              const struct peer_join_query *query, uint32_t timeout_ms,
-                              struct peer_join_response *ret_answer, struct error *error)
-{
-    const struct sim_host *from = sim_proc_current()->host;
-    const struct sim_host *to = host_at(from->sim, url);
-    return to && to != from && !sim_net_link(&from->sim->net, from->index, to->index)->blocked &&
-           send_promotion_request(url, filter, query, timeout_ms, ret_answer, error);
-}
-
 /* Returns the join options, or NULL once the node has changed its role and relies on its flags. */
 static const struct daemon_join *join_of(struct sim_host *h)
 {
@@ -567,7 +520,7 @@ bool sim_host_start(struct sim_host *h)
         .sizes = h->sim->options.uses_defaults ? sizes_default() : sizes_small(h),
         .disk_space = h->disk_space_bytes != 0 ? disk_space : NULL,
         .open_repository = fake_repository_open,
-        .send_request = send_promotion_request,
+        .send_request = sim_join_request,
         .on_fatal = on_fatal,
         .on_serving = on_serving,
         .owner = h,
