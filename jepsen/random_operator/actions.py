@@ -278,7 +278,6 @@ class Operator:
 
     @action(5)
     def restore(self):
-        """Site b cannot be restored under the same cluster ID."""
         site, target = self.rng.choice([self.a, self.c]), self.target()
         if self.chance(0.5):
             self.stop(self.primary().nodes)

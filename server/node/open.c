@@ -196,8 +196,11 @@ static enum exit_code check_identity(struct node *node, struct error *error)
         return code;
     if (is->joined)
         return EXIT_CODE_OK; /* the flags do not determine its member ID */
-    if (!wanted->must_match_initial || (is->cluster_id == wanted->initial_cluster_id &&
-                                        is->member_id == wanted->initial_member_id))
+    /* A restore from the archive keeps the cluster ID. The member ID still covers the peer URLs and
+     * the token, and recover.c compares the member list. */
+    bool is_same_cluster = !is->was_created_empty || is->cluster_id == wanted->initial_cluster_id;
+    if (!wanted->must_match_initial ||
+        (is_same_cluster && is->member_id == wanted->initial_member_id))
         return EXIT_CODE_OK;
     return FAIL(error, EXIT_CODE_FOREIGN_DATA,
                 "the data directory %s belongs to member %llx of cluster %llx, but the flags "

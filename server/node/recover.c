@@ -271,6 +271,15 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
     return EXIT_CODE_OK;
 }
 
+/* Until a restored cluster has formed, its store has the members that `restore` was given. */
+static bool contradicts_restore(const struct node *node)
+{
+    const struct identity *is = &node->identity;
+    return node->options.must_match_initial && !is->was_created_empty && !is->joined &&
+           !is->formed &&
+           membership_cluster_id(&node->membership) != node->options.initial_cluster_id;
+}
+
 /* Loads the membership from the store. Before the first flush, uses the initial membership, or an
  * empty one for a joining member. */
 static enum exit_code open_membership(struct node *node, const struct store_state *state,
@@ -285,6 +294,11 @@ static enum exit_code open_membership(struct node *node, const struct store_stat
         return node_error_set(error, EXIT_CODE_USAGE, "cannot use the data directory",
                               node->options.data_dir,
                               "it has no member list yet; set --initial-cluster");
+    if (err == MEMBERSHIP_OK && contradicts_restore(node))
+        return node_error_set(error, EXIT_CODE_FOREIGN_DATA, "cannot use the data directory",
+                              node->options.data_dir,
+                              "it was restored with other members; pass the same --initial-cluster "
+                              "as to the restore");
     if (err == MEMBERSHIP_OK && node_is_removed(node))
         return node_error_set(error, EXIT_CODE_REMOVED, "cannot use the data directory",
                               node->options.data_dir,

@@ -10,7 +10,7 @@ import urllib.request
 
 import pytest
 
-from harness.backup import BUMP, fill, obstruct_log, restore_member, wait_archived
+from harness.backup import BUMP, fill, obstruct_log, restore_member, supersede, wait_archived
 from harness.bench import Bench
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, revision_of, run, status, wait_until
 from harness.faults import Rpc, Writers, error_of
@@ -587,7 +587,7 @@ def test_a_damaged_base_backup_falls_back_to_the_previous_one(archived, standby,
 
 
 def test_other_clusters_in_the_repository(archived, standby, repository):
-    """As after a restore. A standby that has data follows the cluster that the data belongs to."""
+    """A standby that has data follows the cluster that the data belongs to."""
     standby.start().wait_ready()
     standby.stop()
     with Cluster(1, flags=["--backup-repository", repository], token="another") as other:
@@ -607,27 +607,15 @@ def test_other_clusters_in_the_repository(archived, standby, repository):
     wait_until(lambda: has_value(standby, "key001", "newer"), "the write was not replicated")
 
 
-def test_the_cluster_is_restored_under_another_id(archived, standby, repository):
-    """The old archive looks complete, because no cluster writes to it any more."""
+def test_a_standby_follows_a_restore_at_other_peer_urls(archived, standby, repository):
     standby.start().wait_ready()
     wait_archived(archived)
     for node in archived.nodes:
         node.kill()
     with Cluster(1, flags=["--backup-repository", repository], token="restored") as restored:
-        restore_member(restored.nodes[0], repository)
-        restored.start().nodes[0].wait_for("base backup complete")
-        restored_id = f"{status(restored.nodes[0])['header']['cluster_id']:016x}"
-        result = holdfastctl(standby.endpoint, "standby", "switch", "--from", restored.endpoints, check=False)
-        assert b"switchover not started" in result.stderr and accepts_writes(restored.endpoints)
-        standby.wait_for(f"start with --archive-cluster {restored_id}")
-        assert holdfastctl(standby.endpoint, "standby", "status", check=False).returncode == 1
-
-        standby.stop()
-        standby.flags += ["--archive-cluster", restored_id]
-        assert standby.start().wait_exit() == 4
-        shutil.rmtree(standby.data_dir)
-        standby.start().wait_ready()
-        wait_until(lambda: has_value(standby, "key001", "here"), "the write was not replicated")
+        restore_member(supersede(restored.nodes[0], pathlib.Path(repository[7:])), repository)
+        holdfastctl(restored.start().endpoints, "put", "key001", "restored")
+        wait_until(lambda: has_value(standby, "key001", "restored"), "the write was not replicated")
 
 
 def test_the_repository_is_lost_too(archived, standby):

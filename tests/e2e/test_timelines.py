@@ -8,6 +8,7 @@ from harness.backup import BUMP, records, restore_member, supersede, wait_archiv
 from harness.cluster import Cluster, Node, control, ctl, free_ports, holdfastctl, revision_of, wait_until
 from harness.standby import accepts_writes, standby_of
 
+EXIT_FOREIGN_DATA = 4
 FENCED = "this cluster is fenced"
 OBSERVES = "waiting to see whether another cluster is still writing"
 
@@ -49,6 +50,29 @@ def test_a_restore_waits_until_its_parent_is_no_longer_live(root):
         restore_member(node, f"file://{root}")
         node.start().wait_ready()
         assert OBSERVES in node.log and value(node) == "first" and len(records(root)) == 2
+
+
+def test_a_restore_at_other_peer_urls_fences_the_old_cluster(root):
+    url = f"file://{root}"
+    with (archived_cluster(root, "2s") as cluster,
+          Cluster(1, flags=["--backup-repository", url, "--backup-heartbeat-timeout", "2s"], token="new") as new):
+        [old], [node] = cluster.nodes, new.nodes
+        old.kill()
+        restore_member(node, url)
+        node.start().wait_ready()
+        assert OBSERVES in node.log and value(node) == "first" and len(list(root.glob("*/timelines"))) == 1
+        old.start().wait_for(FENCED)
+        assert accepts_writes(node.endpoint) and not accepts_writes(old.endpoint)
+
+
+def test_a_restored_member_needs_the_flags_of_its_restore(root):
+    with archived_cluster(root, "20s"), Cluster(2, token="new") as new:
+        node = new.nodes[0]
+        restore_member(node, f"file://{root}")
+        flags = node.flags
+        for wrong in [["--initial-cluster-token", "other"], ["--initial-cluster", f"{node.name}={node.peer_url}"]]:
+            node.flags = flags + wrong
+            assert node.start().wait_exit() == EXIT_FOREIGN_DATA
 
 
 @pytest.mark.parametrize("origin", ["restore", "forced restart"])

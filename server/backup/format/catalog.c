@@ -361,50 +361,18 @@ static void revision_raise(const struct catalog *c, uint64_t *revision)
         *revision = newest;
 }
 
-static uint64_t family_of(const struct timeline_list *list, const uint64_t *families,
-                          uint64_t cluster_id)
-{
-    for (size_t i = 0; i < list->count; i++)
-        if (list->items[i].cluster_id == cluster_id)
-            return families[i];
-    return cluster_id;
-}
-
-/* A restore may change the cluster ID. Assigns the same number in `families` to all timelines that
- * are related in this way. */
-static bool families_find(const struct catalog *c, const struct timeline_list *list,
-                          uint64_t *families)
-{
-    for (size_t i = 0; i < list->count; i++)
-        families[i] = list->items[i].cluster_id;
-    for (size_t i = 0; i < list->count; i++) {
-        struct timeline_record timeline;
-        struct timeline_id parent;
-        enum fetch_err err = fetch_timeline(c->repository, &list->items[i], &timeline, c->error);
-        if (err == FETCH_FAILED)
-            return false;
-        if (err != FETCH_OK || !timeline_id_parse(timeline.parent.text, &parent))
-            continue;
-        uint64_t from = families[i], to = family_of(list, families, parent.cluster_id);
-        for (size_t k = 0; k < list->count; k++)
-            families[k] = families[k] == from ? to : families[k];
-    }
-    return true;
-}
-
 bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_t step,
                        uint64_t *ret_bump)
 {
-    uint64_t families[CATALOG_TIMELINES_MAX];
     uint64_t newest = (uint64_t)base->revision;
     struct timeline_list *list = calloc(1, sizeof *list);
     if (list == NULL)
         return error_set(c->error, "out of memory");
-    bool ok = timelines_list(c, list) && families_find(c, list, families);
+    bool ok = timelines_list(c, list);
     revision_raise(c, &newest);
     for (size_t i = 0; i < list->count && ok; i++) {
         struct catalog other = { .repository = c->repository, .error = c->error };
-        if (families[i] != family_of(list, families, c->timeline.id.cluster_id) ||
+        if (list->items[i].cluster_id != c->timeline.id.cluster_id ||
             strcmp(list->items[i].name, c->timeline.id.name) == 0)
             continue;
         ok = timeline_read(&other, &list->items[i]) && catalog_log_list(&other);

@@ -110,9 +110,8 @@ struct catalog_end catalog_end(const struct catalog *c);
 size_t catalog_find(const struct catalog *c, uint64_t index);
 
 /* Computes the revision bump for a restore from `base`: a multiple of `step` that ends at least
- * half a step above every revision in any timeline of the cluster, including those under IDs that
- * restores assigned. Rounding to whole steps gives each new member the same result, even if the old
- * cluster is still writing. */
+ * half a step above every revision in any timeline of the cluster. Rounding to whole steps gives
+ * each new member the same result, even if the old cluster is still writing. */
 bool catalog_bump_find(const struct catalog *c, const struct base *base, uint64_t step,
                        uint64_t *ret_bump) MUST_USE;
 

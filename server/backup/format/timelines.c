@@ -5,10 +5,7 @@
 
 #include "server/backup/format/catalog.h"
 
-enum {
-    HEAD_TRIED_MAX = 64, /* files; an attacker who plants more could also delete the record */
-    CLUSTERS_MAX = 1024, /* searched for a restore, which only improves a message */
-};
+enum { HEAD_TRIED_MAX = 64 }; /* files; an attacker who plants more could also delete the record */
 
 /* ---- the head ---- */
 
@@ -175,45 +172,4 @@ bool timelines_end_find(struct repository *r, const struct timeline_record *time
     if (*ret_revision > TIMELINE_REVISION_MAX)
         return error_set(error, "timeline %s has an impossible revision", timeline->id.name);
     return err != FETCH_FAILED;
-}
-
-/* ---- other clusters ---- */
-
-struct clusters {
-    uint64_t ids[CLUSTERS_MAX];
-    size_t count;
-};
-
-static bool on_cluster_name(void *owner, const struct repository_entry *entry)
-{
-    struct clusters *clusters = owner;
-    clusters->count += path_parse_cluster(entry->name, &clusters->ids[clusters->count]);
-    return clusters->count < CLUSTERS_MAX;
-}
-
-static bool is_restored_from(struct repository *r, uint64_t cluster_id, uint64_t source_id,
-                             uint64_t after_ms)
-{
-    struct timeline_record timeline;
-    struct timeline_id parent;
-    struct error ignored;
-    if (!timelines_current(r, cluster_id, &timeline, &ignored))
-        return false;
-    while (timelines_parent(r, &timeline, &ignored) == FETCH_OK)
-        continue;
-    return timeline.began_ms > after_ms && timeline_id_parse(timeline.parent.text, &parent) &&
-           parent.cluster_id == source_id;
-}
-
-enum repository_err timelines_find_restored(struct repository *r, uint64_t cluster_id,
-                                            uint64_t after_ms, uint64_t *ret_id)
-{
-    struct clusters clusters = { .count = 0 };
-    enum repository_err err = repository_list_dirs(r, "", "", on_cluster_name, &clusters);
-    *ret_id = 0;
-    for (size_t i = 0; i < clusters.count && *ret_id == 0; i++)
-        if (clusters.ids[i] != cluster_id &&
-            is_restored_from(r, clusters.ids[i], cluster_id, after_ms))
-            *ret_id = clusters.ids[i];
-    return *ret_id != 0 ? REPOSITORY_OK : err;
 }

@@ -61,9 +61,4 @@ bool timelines_append(struct repository *r, const struct timeline_record *record
 bool timelines_end_find(struct repository *r, const struct timeline_record *timeline,
                         int64_t *ret_revision, bool *ret_is_empty, struct error *error) MUST_USE;
 
-/* Finds a cluster with another ID that was restored from this one after `after_ms`. *ret_id is 0 if
- * there is none. */
-enum repository_err timelines_find_restored(struct repository *r, uint64_t cluster_id,
-                                            uint64_t after_ms, uint64_t *ret_id) MUST_USE;
-
 #endif

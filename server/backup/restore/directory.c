@@ -38,7 +38,8 @@ static bool members_read(struct directory *d)
     if (err != MEMBERSHIP_OK)
         return error_set(d->error, "--initial-cluster: %s",
                          error_is_set(&error) ? error.message : membership_strerror(err));
-    d->cluster_id = membership_cluster_id(&d->members);
+    if (d->cluster_id == 0)
+        d->cluster_id = membership_cluster_id(&d->members);
     d->member_id = membership_by_name(&d->members, o->name)->id;
     return true;
 }
@@ -57,9 +58,10 @@ static void directory_init(struct directory *d, const struct directory_options *
 }
 
 bool directory_open(struct directory *d, const struct directory_options *options,
-                    struct error *error)
+                    uint64_t cluster_id, struct error *error)
 {
     directory_init(d, options, error);
+    d->cluster_id = cluster_id;
     return members_read(d);
 }
 

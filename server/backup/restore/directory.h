@@ -51,9 +51,9 @@ struct directory {
     const struct cipher_keys *keys; /* for the store; NULL: not encrypted */
 };
 
-/* Only parses the options, and writes nothing. */
+/* Only parses the options, and writes nothing. A cluster_id of 0 derives the ID from them. */
 bool directory_open(struct directory *d, const struct directory_options *options,
-                    struct error *error) MUST_USE;
+                    uint64_t cluster_id, struct error *error) MUST_USE;
 
 /* For a standby or fork (server/backup/standby/standby.h), which is not a member and needs no
  * option other than data_dir. */

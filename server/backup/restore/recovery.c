@@ -47,7 +47,7 @@ static bool store_make(const struct recovery_options *o, const struct directory 
         result->restored_revision = replay_state(replay)->revision;
         result->wall_ms = replayed.wall_ms;
         result->entries = replayed.entries;
-        ok = replay_create_cluster(replay, &d->members, d->cluster_id, o->bump_revisions);
+        ok = replay_create_cluster(replay, &d->members, o->bump_revisions);
         result->revision = replay_state(replay)->revision;
         *ret_applied = replay_state(replay)->applied;
     }
@@ -60,7 +60,8 @@ bool recovery_run(const struct recovery_options *options, struct recovery_result
 {
     struct directory d;
     struct raft_pos applied;
-    bool ok = directory_open(&d, &options->directory, error) && directory_begin(&d);
+    uint64_t cluster_id = options->catalog->timeline.id.cluster_id;
+    bool ok = directory_open(&d, &options->directory, cluster_id, error) && directory_begin(&d);
     struct recovery_result result = { .cluster_id = d.cluster_id, .member_id = d.member_id };
     ok = ok && store_make(options, &d, &result, &applied) && directory_finish(&d, applied);
     directory_done(&d);

@@ -1,6 +1,8 @@
 /* recovery.h: restores a new member's data directory (directory.h) from the archive.
  *
- * All members of the new cluster must be restored with the same recovery target and flags.
+ * All members of the new cluster must be restored with the same recovery target and flags. The
+ * cluster keeps its ID, whatever those flags are, so that one chain of timeline records
+ * (format/timelines.h) orders it and the old cluster.
  *
  * Thread:   one at a time; blocking. Runs the loop, which must have no other work.
  * Bounds:   those of replay.h and redo.h.

@@ -386,7 +386,7 @@ bool replay_export(struct replay *r, uint64_t id,
                   error_set(r->error, "cannot read the state: %s", snapshot_strerror(err)));
 }
 
-bool replay_create_cluster(struct replay *r, const struct membership *members, uint64_t cluster_id,
+bool replay_create_cluster(struct replay *r, const struct membership *members,
                            uint64_t bump_revisions)
 {
     batch_end(r);
@@ -400,7 +400,6 @@ bool replay_create_cluster(struct replay *r, const struct membership *members, u
     batch_end(r);
     if (r->is_flushing && !flush_await(r))
         return false;
-    store_set_cluster(r->store, cluster_id);
     return flush_begin(r, members) && flush_await(r);
 }
 

@@ -71,6 +71,6 @@ bool replay_export(struct replay *replay, uint64_t id,
 /* Converts the store to that of a new cluster (machine_reset), and flushes it. Nothing can be
  * applied afterwards. */
 bool replay_create_cluster(struct replay *replay, const struct membership *members,
-                           uint64_t cluster_id, uint64_t bump_revisions) MUST_USE;
+                           uint64_t bump_revisions) MUST_USE;
 
 #endif

@@ -187,7 +187,7 @@ static bool on_next_chunk(void *owner, struct slice *ret_chunk, bool *ret_last)
 static bool run(struct restore *r)
 {
     const struct restore_options *o = r->options;
-    if (!directory_open(&r->directory, &o->directory, r->error) || !file_read(r) ||
+    if (!directory_open(&r->directory, &o->directory, 0, r->error) || !file_read(r) ||
         !directory_begin(&r->directory))
         return false;
     const struct build_options build = { .loop = o->directory.loop,

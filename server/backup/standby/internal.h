@@ -99,10 +99,8 @@ struct standby {
     struct archive_cursor cursor; /* where that entry is in the archive */
     bool needs_rescan;            /* the timeline must be looked up again */
     uint64_t scanned_ms;
-    bool seeks_restored;  /* at the end of the archive, look for restored_id */
-    uint64_t restored_id; /* a cluster that was restored from this one; 0: none */
-    bool seeks_base;      /* the log has ended before a base backup or the minimum recovery point */
-    bool has_conflict;    /* by the last segment: the job only finds newest_base */
+    bool seeks_base;   /* the log has ended before a base backup or the minimum recovery point */
+    bool has_conflict; /* by the last segment: the job only finds newest_base */
     /* Set after ARCHIVE_CURSOR_GONE and ARCHIVE_CURSOR_DIVERGED; zero: none. */
     struct lineage_pos newest_base;
     enum cursor_err cursor_err;

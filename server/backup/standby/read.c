@@ -25,15 +25,6 @@ enum {
 
 /* ---- in the job ---- */
 
-/* A restore with different peer URLs creates a cluster with another ID. If the original cluster has
- * written nothing since, its archive would look current forever. */
-static void restored_find(struct standby *s)
-{
-    IGNORE(timelines_find_restored(s->job.repository, s->cluster_id, s->cursor.end.wall_max_ms,
-                                   &s->restored_id) != REPOSITORY_OK,
-           "the next scan retries");
-}
-
 /* Returns zero if no base backup can be read. */
 static struct lineage_pos newest_base_find(const struct standby *s)
 {
@@ -63,8 +54,6 @@ static bool segment_run(struct repository_job *job)
         return false;
     s->err = fetch_log(s->job.repository, &s->cursor.timeline, s->cursor.file,
                        &s->pending_segment.segment, &bytes, &size, &s->job.error);
-    if (s->err == FETCH_ABSENT && s->seeks_restored)
-        restored_find(s);
     if (s->err != FETCH_OK)
         return false;
     if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size), s->cursor.last_index)) {
@@ -235,16 +224,6 @@ static void on_end(struct standby *s, uint64_t now_ms)
                         "have been rolled back: clients are not served");
         return;
     }
-    if (s->seeks_restored && s->restored_id != 0) {
-        struct error error;
-        error_set(&error,
-                  "its cluster has stopped archiving, and was restored as cluster %016" PRIx64
-                  ". To follow that cluster, move the data directory aside and start with "
-                  "--archive-cluster %016" PRIx64,
-                  s->restored_id, s->restored_id);
-        standby_fail(s, error.message);
-        return;
-    }
     uint32_t polls = standby_is_fenced(s) ? FENCED_POLLS : RESCAN_POLLS;
     s->empty_polls++;
     s->promotion_empty_polls++;
@@ -357,9 +336,8 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     succeed_view_update(s, s->promotion.instead_of);
     s->needs_rescan |=
         has_jumped || at.index >= s->cursor.last_index || now_ms >= s->scanned_ms + RESCAN_MS;
-    s->seeks_restored =
-        s->needs_rescan && !standby_is_promoting(s) && !log_receiver_follows(&s->log_receiver);
-    s->seeks_base = s->seeks_restored && s->empty_polls >= RESCAN_POLLS &&
+    s->seeks_base = s->needs_rescan && !standby_is_promoting(s) &&
+                    !log_receiver_follows(&s->log_receiver) && s->empty_polls >= RESCAN_POLLS &&
                     !node_min_point_is_reached(s->config->node);
     if (!ends_before_base(s))
         s->gap_polls = 0;

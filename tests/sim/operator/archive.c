@@ -133,10 +133,10 @@ static bool cluster_create(struct source *s, struct replay *replay, const struct
     ASSERT(membership_parse_initial(&members, world_initial_cluster(s->world, h->site),
                                     h->host->flags.initial_cluster_token,
                                     &s->error) == MEMBERSHIP_OK);
-    ret_origin->cluster_id = membership_cluster_id(&members);
+    ret_origin->cluster_id = s->catalog.timeline.id.cluster_id;
     ret_origin->member_id = membership_by_name(&members, world_identity(h)->host->name)->id;
     bool ok = catalog_bump_find(&s->catalog, plan->base, SUCCESSION_REVISION_BUMP, &bump) &&
-              replay_create_cluster(replay, &members, ret_origin->cluster_id, bump);
+              replay_create_cluster(replay, &members, bump);
     ret_origin->pos = replay_state(replay)->applied;
     membership_done(&members);
     return ok;

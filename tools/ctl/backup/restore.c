@@ -79,7 +79,7 @@ static bool directory_dry_run(struct source *s, const struct directory_options *
                               struct ctl_error *ret_error)
 {
     struct directory d;
-    bool ok = directory_open(&d, options, &s->error);
+    bool ok = directory_open(&d, options, s->catalog.timeline.id.cluster_id, &s->error);
     if (ok)
         fprintf(s->ctl->out, "Would create %s, as member %" PRIx64 " of cluster %016" PRIx64 "\n",
                 options->data_dir, d.member_id, d.cluster_id);

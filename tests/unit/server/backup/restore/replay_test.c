@@ -119,7 +119,7 @@ static void expect_same_state(void)
     bool is_known;
     cr_assert(replay_check(replay, machine_state_hash(machine_state(member.machine))), "%s",
               error.message);
-    cr_assert(replay_create_cluster(replay, &member.membership, 7, 0), "%s", error.message);
+    cr_assert(replay_create_cluster(replay, &member.membership, 0), "%s", error.message);
     struct kv_view *view = replay_view(replay);
     all.revision = replay_state(replay)->revision;
     cr_assert_eq(kv_view_count(view, &all, &counting, &count, &is_known), KV_OK);
