@@ -1,5 +1,8 @@
 #include "server/daemon/blank_check.h"
 
+#include <stdio.h>
+#include <string.h>
+
 #include "base/log.h"
 #include "server/backup/format/marker.h"
 #include "server/backup/format/timelines.h"
@@ -16,6 +19,53 @@ static void warn(struct blank_check *c, const char *why)
     c->warn_ms = io_now_ms(c->job.options.io) + WARNING_INTERVAL_MS;
 }
 
+static bool is_initial_url(const struct membership *initial, const char *writer_url)
+{
+    for (uint32_t i = 0; i < initial->member_count; i++) {
+        const struct membership_urls *peer = &initial->members[i].peer;
+        for (uint32_t k = 0; k < peer->count; k++)
+            if (strncmp(peer->urls[k], writer_url, TIMELINE_WRITER_URL_BYTES - 1) == 0)
+                return true;
+    }
+    return false;
+}
+
+struct cluster_dir {
+    char name[REPOSITORY_NAME_BYTES_MAX]; /* "": none */
+    uint64_t id;
+};
+
+/* Takes the first cluster and stops. */
+static bool on_dir_name(void *owner, const struct repository_entry *entry)
+{
+    struct cluster_dir *dir = owner;
+    if (!path_parse_cluster(entry->name, &dir->id))
+        return true;
+    snprintf(dir->name, sizeof dir->name, "%s", entry->name);
+    return false;
+}
+
+/* Ignores unreadable records, because other clusters may sign theirs with other keys. */
+static bool other_clusters_search(struct blank_check *c)
+{
+    struct repository *r = c->job.repository;
+    struct cluster_dir dir = { .name = "" };
+    while (c->current.id == 0) {
+        struct cluster_dir next = { .name = "" };
+        struct timeline_head head;
+        if (repository_list_dirs(r, "", dir.name, on_dir_name, &next) != REPOSITORY_OK)
+            return error_set(&c->job.error, "%s", repository_error(r));
+        if (strcmp(next.name, dir.name) <= 0)
+            break;
+        dir = next;
+        if (!timelines_head(r, dir.id, &head, &c->job.error))
+            return false;
+        if (head.current.number > 0 && is_initial_url(c->initial, head.current.writer_url))
+            c->current = (struct peer_history){ head.current.history, head.current.number };
+    }
+    return true;
+}
+
 static bool look_run(struct repository_job *job)
 {
     struct blank_check *c = LIST_ENTRY(job, struct blank_check, job);
@@ -25,6 +75,8 @@ static bool look_run(struct repository_job *job)
     if (error_is_set(&head.unreadable)) /* it may be the record of any history */
         return error_set(&job->error, "%s", head.unreadable.message);
     c->current = (struct peer_history){ head.current.history, head.current.number };
+    if (!other_clusters_search(c))
+        return false;
     return c->current.id != 0 || marker_find(job->repository, &c->has_marker, &job->error);
 }
 
@@ -59,11 +111,12 @@ static void blank_check_turn_end(void *self)
     io_wake_at(job->options.io, wake_ms);
 }
 
-void blank_check_open(struct blank_check *c, struct node *node,
+void blank_check_open(struct blank_check *c, struct node *node, const struct membership *initial,
                       const struct repository_job_options *options)
 {
     *c = (struct blank_check){ .node = node,
                                .cluster_id = node_status(node).cluster_id,
+                               .initial = initial,
                                .warn_ms = io_now_ms(options->io) + FIRST_WARNING_MS };
     repository_job_init(&c->job, options);
 }

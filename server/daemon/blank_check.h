@@ -1,6 +1,9 @@
 /* blank_check.h: asks the first repository for the cluster's history, on behalf of a blank member
  * (server/cluster/blank.h). It retries until it has an answer.
  *
+ * A promoted or restored cluster keeps an ID that its members' flags do not imply. So the history
+ * of another cluster ID counts too, if its current timeline was started at an initial peer URL.
+ *
  * Owner:    the daemon (embedded), which registers it as a component.
  * Thread:   the event loop; the repository is read in a job. */
 #ifndef SERVER_DAEMON_BLANK_CHECK_H
@@ -14,13 +17,14 @@ struct blank_check {
     struct node *node;
     struct repository_job job;
     uint64_t cluster_id;
-    uint64_t warn_ms; /* when to report again that it is still waiting */
+    const struct membership *initial; /* borrowed and constant, so the job may read it */
+    uint64_t warn_ms;                 /* when to report again that it is still waiting */
     /* Owned by the job while it runs. */
     struct peer_history current;
     bool has_marker;
 };
 
-void blank_check_open(struct blank_check *c, struct node *node,
+void blank_check_open(struct blank_check *c, struct node *node, const struct membership *initial,
                       const struct repository_job_options *options);
 
 extern const struct component_ops blank_check_component;

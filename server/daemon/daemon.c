@@ -391,7 +391,7 @@ static bool open_archive(struct daemon *d)
     if (urls->count == 0)
         return true;
     blank_check_open(
-        &d->blank_check, d->node,
+        &d->blank_check, d->node, &d->initial,
         &(struct repository_job_options){
             .io = options.io, .url = urls->texts[0], .keys = options.keys, .open = options.open });
     add(d, COMPONENT_BLANK_CHECK, &blank_check_component, &d->blank_check);

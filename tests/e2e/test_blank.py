@@ -5,7 +5,7 @@ import os
 import re
 import shutil
 
-from harness.backup import Backup, restore_member, wait_archived
+from harness.backup import Backup, restore_member, supersede, wait_archived
 from harness.cluster import Cluster, free_ports, holdfastctl, wait_until
 from harness.standby import has_value, standbys_of
 
@@ -29,6 +29,26 @@ def test_a_refused_bootstrap_can_be_followed_by_a_restore(tmp_path):
         assert node.start().wait_exit() == EXIT_BLANK_DISK
         restore_member(node, backup.url)
         assert "not empty" in restore_member(node, backup.url, check=False)  # now it has data
+
+
+def test_a_history_under_an_inherited_cluster_id_is_found(tmp_path):
+    """After a restore or promotion, the flags imply another ID than the one in the repository."""
+    backup = Backup(tmp_path)
+    flags = ["--backup-repository", backup.url]
+    with Cluster(1, flags) as old, Cluster(1, flags, token="new") as new, Cluster(1, flags) as unrelated:
+        wait_archived(old.start())
+        wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
+        old.nodes[0].kill()
+        node, = new.nodes
+        flags = node.flags
+        restore_member(supersede(node, backup.root), backup.url)
+        holdfastctl(new.start().endpoints, "put", "key", "real")
+        wipe(node)
+        node.flags = flags
+        assert node.start().wait_exit() == EXIT_BLANK_DISK
+        node.flags.append(re.search(r"--start-over=[\w:/-]+", node.log).group())
+        holdfastctl(new.start().endpoints, "put", "key", "new")
+        unrelated.start()
 
 
 def test_a_refused_member_can_become_a_standby_or_join(repository):
