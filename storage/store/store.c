@@ -373,12 +373,6 @@ const struct store_state *store_published(const struct store *s)
     return &s->published;
 }
 
-void store_set_cluster(struct store *s, uint64_t cluster_id)
-{
-    ASSERT(!s->busy);
-    s->cluster_id = cluster_id;
-}
-
 struct store_handles store_handles(const struct store *s)
 {
     return (struct store_handles){

@@ -127,9 +127,6 @@ void store_flush_pressure(struct store *s, uint32_t permille);
 /* Returns the progress of the running flush, in permille. Event loop only. */
 uint32_t store_flush_progress(const struct store *s);
 
-/* Changes the store's cluster ID as of the next flush. Used by restores. */
-void store_set_cluster(struct store *s, uint64_t cluster_id);
-
 /* Returns whether a flush would remove more superseded versions: compaction has not reached
  * compact_revision, and no outgoing snapshot holds it back. Event loop only. */
 bool store_may_compact(const struct store *s, int64_t compact_revision);
