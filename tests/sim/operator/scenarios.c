@@ -2,7 +2,8 @@
 #include "tests/sim/operator/world.h"
 #include "tests/sim/scenario.h"
 
-enum { FIRST, SECOND, TWIN, DECISION_MS = 3 * ORACLE_HEARTBEAT_TIMEOUT_MS };
+enum { FIRST, SECOND, TWIN };
+enum { DECISION_MS = 3 * ORACLE_HEARTBEAT_TIMEOUT_MS, INTERRUPT_MS = 100 };
 
 static const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
 
@@ -61,6 +62,7 @@ static void test_stale_force(struct scenario_run *s)
     struct world *w = begin(s, false);
     world_fault_set(&w->hosts[FIRST], WORLD_CUT_OFF);
     world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    world_stop(&w->hosts[FIRST], false); /* so that the command cannot fence it */
     promote(w);
     world_stop(&w->hosts[SECOND], false);
     world_start(&w->hosts[FIRST], (struct world_flags){ .forces = true });
@@ -164,7 +166,8 @@ static void test_lease(struct scenario_run *s)
 {
     struct world *w = begin(s, true);
     world_fault_set(&w->hosts[FIRST], WORLD_CUT_OFF);
-    promote(w);
+    /* The promotion continues, but the command does not get to fence the old cluster. */
+    command_promote(&w->hosts[SECOND], (struct promote_flags){ .forces = true }, INTERRUPT_MS);
     end(w, SECOND);
 }
 
