@@ -31,10 +31,12 @@ static void stop_node(void *owner)
     if (node->removal->is_confirmed)
         node_fail(owner, EXIT_CODE_REMOVED, "this member was removed",
                   NODE_REMOVED_TEXT "; to join again, it needs a blank data directory");
-    else
+    else /* the report may come from a forced member, which lacks this one's latest writes */
         node_fail(owner, EXIT_CODE_REMOVED, "another member reports that this one was removed",
-                  NODE_REMOVED_TEXT "; if `holdfastctl member list` confirms it, delete the data "
-                                    "directory to join again");
+                  NODE_REMOVED_TEXT
+                  "; if `holdfastctl member list` confirms it, move the data directory aside to "
+                  "join again. Keep it: after --force-new-cluster on another member, it may hold "
+                  "the only copy of some writes");
 }
 
 static void stop_after(struct node *node, uint64_t wait_ms, bool is_confirmed)

@@ -22,13 +22,13 @@ enum {
 
 /* ---- link events ---- */
 
-/* With a repository, a forced member may yet turn out to have left a healthy majority behind. Until
- * it serves clients, it has no right to stop the members that it has removed. */
+/* With a repository, a forced member may yet turn out to have left a healthy majority behind. Even
+ * if it serves clients, only a timeline record that is still current gives it the right to stop the
+ * members that it has removed. */
 static bool is_succession_undecided(const struct node *node)
 {
     const struct succession *own = node_succession(node);
-    return node->suspension.fn && own->lineage.unrecorded > 0 &&
-           (own->fence.index != 0 || node->status.role != RAFT_LEADER || node_is_suspended(node));
+    return node->suspension.fn && (own->lineage.unrecorded > 0 || own->fence.index != 0);
 }
 
 static const char *check_hello(struct node *node, const struct peer_hello *hello,
@@ -37,7 +37,7 @@ static const char *check_hello(struct node *node, const struct peer_hello *hello
     if (membership_is_removed(&node->membership, hello->member_id)) {
         node->counters.removed_refused++;
         bool is_fenced = hello->epoch < epoch_of(node->status.term);
-        if (is_fenced && is_succession_undecided(node)) {
+        if (hello->epoch != epoch_of(node->status.term) && is_succession_undecided(node)) {
             *ret_why = PEER_REJECTION_TEMPORARY;
             return "it was restarted with --force-new-cluster, but has not superseded this cluster";
         }

@@ -89,6 +89,28 @@ static void test_force_beside(struct scenario_run *s)
     world_close(w);
 }
 
+/* Without the repository, the forced member serves clients, but it has superseded nothing. */
+static void test_force_unrecorded(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
+    scenario_isolate(s, 0);
+    world_fault_set(&w->hosts[0], WORLD_CUT_OFF);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    world_start(&w->hosts[0], (struct world_flags){ .forces = true });
+    uint32_t acked = w->hosts[0].acked;
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, w->hosts[0].acked > acked, "the forced member serves no clients");
+    scenario_unblock_all(s);
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, sim_host_is_up(w->hosts[1].host) && sim_host_is_up(w->hosts[2].host),
+                    "the forced member has stopped the majority");
+    world_stop(&w->hosts[0], false);
+    world_wipe(&w->hosts[0]);
+    world_heal(w);
+    recovery_finish(w);
+    world_close(w);
+}
+
 /* The unit file still has the flag of an earlier attempt to recover. */
 static void test_restore_forced(struct scenario_run *s)
 {
@@ -189,6 +211,8 @@ const struct scenario scenarios_of_operators[] = {
       test_stale_force, 0 },
     { "force-beside-majority", "a forced member does not stop a majority that is still archiving",
       test_force_beside, 5 },
+    { "force-unrecorded", "nor does one that serves clients without a timeline record",
+      test_force_unrecorded, 5 },
     { "restore-then-force", "a leftover --force-new-cluster does not undo a point-in-time recovery",
       test_restore_forced, 0 },
     { "unrecorded-twice", "a timeline forks where the first of its unrecorded epochs began",
