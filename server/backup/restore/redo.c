@@ -609,9 +609,10 @@ static bool time_begin(struct redo *p)
     struct timestamps_before before;
     if (!timestamps_scan_before(c, &worker_pool, state->applied.index, wall_ms, &before, p->error))
         return false;
-    p->ordered_revision = before.revision > c->bases[0].revision ? before.revision
-                          : before.newest_ms > wall_ms           ? c->bases[0].revision
-                                                                 : state->revision;
+    bool is_restorable = before.is_in_ancestor || before.revision > c->bases[0].revision;
+    p->ordered_revision = is_restorable                ? before.revision
+                          : before.newest_ms > wall_ms ? c->bases[0].revision
+                                                       : state->revision;
     p->newest_ms = before.newest_ms;
     if (state->applied.index == c->bases[0].pos.index && c->bases[0].wall_ms > wall_ms)
         p->newest_ms = c->bases[0].wall_ms;

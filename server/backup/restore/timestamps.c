@@ -5,7 +5,8 @@
 #include "base/assert.h"
 #include "proto/entry.h"
 
-enum { BUNDLE_WEIGHT = 1024 }; /* in segments; a bundle has no header, so all of it is read */
+enum { BUNDLE_WEIGHT = 1024 };  /* in segments; a bundle has no header, so all of it is read */
+enum { TIMELINE_WEIGHT = 256 }; /* for listing an ancestor */
 
 struct scan {
     const struct catalog *catalog;
@@ -14,6 +15,7 @@ struct scan {
     uint64_t entry_ms;
     uint64_t wall_ms;
     struct timestamps_before before;
+    bool is_ancestor; /* the catalog is an ancestor's, and `index` is the fork */
     bool has_late_file;
     uint64_t early_index; /* the last entry that is stamped at or before wall_ms */
     uint64_t back_index;  /* the first entry whose timestamp contradicts entry_ms */
@@ -48,43 +50,119 @@ static bool item_check(struct scan *s, const struct item *file)
     return file->err != FETCH_FAILED || error_set(s->error, "%s", file->why.message);
 }
 
+static struct entry_header entry_take(struct slice *rest)
+{
+    struct entry_header header;
+    struct slice payload;
+    size_t size;
+    enum entry_err err = entry_decode(*rest, &header, &payload, &size);
+    ASSERT(err == ENTRY_OK); /* fetch_log has checked it */
+    *rest = slice_of(rest->data + size, rest->size - size);
+    return header;
+}
+
 /* ---- before an entry ---- */
+
+static void before_track(struct scan *s, const struct segment *segment, uint64_t wall_ms)
+{
+    if (wall_ms > s->before.newest_ms)
+        s->before.newest_ms = wall_ms;
+    if (wall_ms > s->wall_ms && !s->has_late_file) {
+        s->has_late_file = true;
+        s->before.revision = segment->revision_before;
+    }
+}
+
+/* No replay reads the file in which an ancestor's log forks, so its entries are examined here. */
+static void before_read(void *owner, struct repository *r, size_t number, void *item)
+{
+    const struct scan *s = owner;
+    const struct catalog *c = s->catalog;
+    struct item *file = item;
+    header_read(owner, r, number, item);
+    if (file->err == FETCH_OK && s->is_ancestor && file->segment.last.index > s->index)
+        file->err = fetch_log(r, &c->timeline.id, c->segments[s->first + number].file,
+                              &file->segment, &file->entries, &file->size, &file->why);
+}
 
 static bool before_take(void *owner, size_t number, void *item)
 {
     (void)number;
     struct scan *s = owner;
     const struct item *file = item;
-    if (file->err != FETCH_OK || file->segment.last.index > s->index)
+    if (file->err != FETCH_OK)
         return item_check(s, file);
-    if (file->segment.wall_max_ms > s->before.newest_ms)
-        s->before.newest_ms = file->segment.wall_max_ms;
-    if (file->segment.wall_max_ms > s->wall_ms && !s->has_late_file) {
-        s->has_late_file = true;
-        s->before.revision = file->segment.revision_before;
+    if (file->segment.last.index <= s->index)
+        before_track(s, &file->segment, file->segment.wall_max_ms);
+    for (struct slice rest = slice_of(file->entries, file->size); rest.size > 0;) {
+        const struct entry_header header = entry_take(&rest);
+        if (header.pos.index <= s->index)
+            before_track(s, &file->segment, header.wall_ms);
     }
+    free(file->entries);
     return true;
+}
+
+/* Scans one timeline, and adds the files that it reads to *weight. */
+static bool before_scan(struct scan *s, const struct worker_pool *worker_pool, size_t *weight)
+{
+    const struct catalog *c = s->catalog;
+    size_t last = catalog_find(c, s->index);
+    size_t end = last < c->segment_count ? last + 1 : 0;
+    for (s->first = end; s->first > 0 && *weight < TIMESTAMPS_SCAN_SEGMENTS;)
+        *weight += weight_of(c, --s->first);
+    const struct worker_pool_task task = { .count = end - s->first,
+                                           .item_bytes = sizeof(struct item),
+                                           .run = before_read,
+                                           .take = before_take,
+                                           .owner = s };
+    s->has_late_file = false;
+    return worker_pool_run(worker_pool, &task, s->error);
+}
+
+static bool ancestor_scan(struct scan *s, const struct timeline_id *id,
+                          const struct worker_pool *worker_pool, size_t *weight)
+{
+    const struct catalog *own = s->catalog;
+    struct catalog c;
+    s->catalog = &c;
+    s->is_ancestor = true;
+    bool ok =
+        catalog_open_timeline(&c, own->repository, id, catalog_window_from(s->index), s->error) &&
+        before_scan(s, worker_pool, weight);
+    if (ok && s->has_late_file) {
+        if (c.base_count > 0 && s->before.revision < c.bases[0].revision)
+            s->before.revision = c.bases[0].revision;
+        s->before.is_in_ancestor = s->before.revision > 0;
+    }
+    catalog_done(&c);
+    s->catalog = own;
+    return ok;
 }
 
 bool timestamps_scan_before(const struct catalog *c, const struct worker_pool *worker_pool,
                             uint64_t index, uint64_t wall_ms, struct timestamps_before *ret_before,
                             struct error *error)
 {
-    size_t last = catalog_find(c, index);
-    size_t end = last < c->segment_count ? last + 1 : 0;
-    struct scan s = {
-        .catalog = c, .first = end, .index = index, .wall_ms = wall_ms, .error = error
-    };
-    for (size_t weight = 0; s.first > 0 && weight < TIMESTAMPS_SCAN_SEGMENTS;)
-        weight += weight_of(c, --s.first);
-    const struct worker_pool_task task = { .count = end - s.first,
-                                           .item_bytes = sizeof(struct item),
-                                           .run = header_read,
-                                           .take = before_take,
-                                           .owner = &s };
-    bool ok = worker_pool_run(worker_pool, &task, error);
+    struct scan s = { .catalog = c, .index = index, .wall_ms = wall_ms, .error = error };
+    struct timeline_record timeline;
+    struct timeline_id parent;
+    struct error why;
+    size_t weight = 0;
+    if (!before_scan(&s, worker_pool, &weight))
+        return false;
+    enum fetch_err err = fetch_timeline(c->repository, &c->timeline.id, &timeline, &why);
+    while (err == FETCH_OK && weight < TIMESTAMPS_SCAN_SEGMENTS &&
+           timeline_id_parse(timeline.parent.text, &parent)) {
+        if (timeline.parent_index < s.index)
+            s.index = timeline.parent_index;
+        err = fetch_timeline(c->repository, &parent, &timeline, &why);
+        if (err == FETCH_OK && !ancestor_scan(&s, &parent, worker_pool, &weight))
+            return false;
+        weight += TIMELINE_WEIGHT;
+    }
     *ret_before = s.before;
-    return ok;
+    return err != FETCH_FAILED || error_set(error, "%s", why.message);
 }
 
 /* ---- after an entry ---- */
@@ -113,12 +191,7 @@ static bool after_take(void *owner, size_t number, void *item)
     if (file->err != FETCH_OK)
         return item_check(s, file);
     for (struct slice rest = slice_of(file->entries, file->size); rest.size > 0;) {
-        struct entry_header header;
-        struct slice payload;
-        size_t size;
-        enum entry_err err = entry_decode(rest, &header, &payload, &size);
-        ASSERT(err == ENTRY_OK); /* fetch_log has checked it */
-        rest = slice_of(rest.data + size, rest.size - size);
+        const struct entry_header header = entry_take(&rest);
         if (header.pos.index <= s->index || !is_out_of_order(s, header.wall_ms))
             continue;
         s->has_jump = true;

@@ -32,11 +32,13 @@ static inline bool timestamps_go_back(uint64_t earlier_ms, uint64_t later_ms)
 }
 
 struct timestamps_before {
-    uint64_t newest_ms; /* the highest timestamp; 0: there is no log */
-    int64_t revision;   /* precedes all entries stamped after wall_ms; 0: unknown, or none is */
+    uint64_t newest_ms;  /* the highest timestamp; 0: there is no log */
+    int64_t revision;    /* precedes all entries stamped after wall_ms; 0: unknown, or none is */
+    bool is_in_ancestor; /* `revision` is that of an ancestor timeline */
 };
 
-/* Examines the log files that end at or before `index`. */
+/* Examines the log files that end at or before `index`, and the log that the timeline inherits from
+ * its ancestors, whose leaders had other clocks. */
 bool timestamps_scan_before(const struct catalog *c, const struct worker_pool *worker_pool,
                             uint64_t index, uint64_t wall_ms, struct timestamps_before *ret_before,
                             struct error *error) MUST_USE;

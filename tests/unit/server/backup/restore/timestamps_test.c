@@ -68,3 +68,21 @@ Test(timestamps, a_first_base_backup_from_a_fast_clock_does_not_hide_its_timelin
     cr_assert(timestamps_timeline_has(&catalog, 4 * MINUTE_MS));
     cr_assert_not(timestamps_timeline_has(&catalog, 3 * MINUTE_MS));
 }
+
+Test(timestamps, finds_later_timestamps_before_a_fork)
+{
+    struct timestamps_before before;
+    archive_make(1, (const uint64_t[]){ 62, 63, 64, 65, 0 });
+    catalog_done(&catalog);
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 35 });
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 35 });
+    archive_rig_base(&rig, 5 * MINUTE_MS);
+    archive_rig_log(&rig, 10, 6 * MINUTE_MS);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert(
+        timestamps_scan_before(&catalog, &rig.worker_pool, 35, 62 * MINUTE_MS, &before, &error),
+        "%s", error.message);
+    cr_assert_eq(before.newest_ms, 64 * MINUTE_MS, "entries after the fork do not count");
+    cr_assert_eq(before.revision, 20);
+    cr_assert(before.is_in_ancestor);
+}
