@@ -196,6 +196,8 @@ class Operator:
         auditor = self.world.auditor
         auditor.wipe()
         result = auditor.ctl("restore", *self.source, *target, *auditor.identity)
+        if advice := re.search(r"is fenced.* (--timeline) (\S+)", result.errors):
+            result = auditor.ctl("restore", *self.source, *advice.groups(), *auditor.identity)
         if not result:
             return None
         return self.oracle.check_restore(f"the restore at {self.world.now():.1f} s", self.auditor_state(),
@@ -241,7 +243,7 @@ class Operator:
         self.wipe(site, nodes)
         self.start(site, nodes, [] if site is not self.b and self.chance(0.6) else None)
         eventually(lambda: not site.running, 1)
-        advice = re.search(r"--start-over=\w+", "".join(node.log for node in nodes))
+        advice = re.search(r"--start-over=\w+:\d+", "".join(node.log for node in nodes))
         if advice and self.chance(0.4):
             self.stop(nodes)
             self.start(site, nodes, [advice[0]])

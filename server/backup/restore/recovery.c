@@ -16,6 +16,19 @@ static void on_log_progress(void *owner, uint64_t bytes)
         o->progress(o->owner, true, bytes, o->plan->log_bytes);
 }
 
+bool recovery_check_fence(const struct catalog *c, const struct recovery_target *target,
+                          const struct succession *replayed, struct error *error)
+{
+    if (replayed->fence.index == 0 || target->kind != RECOVERY_TARGET_LATEST || c->is_chosen)
+        return true;
+    return error_set(
+        error,
+        "the latest state in this repository is fenced: the cluster was superseded or was being "
+        "switched over, so later writes may exist elsewhere. Restore from its successor's "
+        "repository or, to accept the loss of those writes, add --timeline %s",
+        c->timeline.id.name);
+}
+
 /* Builds the store, and returns its position. */
 static bool store_make(const struct recovery_options *o, const struct directory *d,
                        struct recovery_result *result, struct raft_pos *ret_applied)
@@ -42,8 +55,11 @@ static bool store_make(const struct recovery_options *o, const struct directory 
     struct redo_result replayed;
     if (!fallback_open(&replay, &replay_options, &redo_options, d->error))
         return false;
-    bool ok = redo_run(replay, &redo_options, &replayed, d->error);
+    bool ok = redo_run(replay, &redo_options, &replayed, d->error) &&
+              recovery_check_fence(o->catalog, &o->plan->recovery_target, replay_succession(replay),
+                                   d->error);
     if (ok) {
+        result->is_fenced = replay_succession(replay)->fence.index != 0;
         result->restored_revision = replay_state(replay)->revision;
         result->wall_ms = replayed.wall_ms;
         result->entries = replayed.entries;

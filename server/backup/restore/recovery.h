@@ -13,6 +13,7 @@
 #include "base/error.h"
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/redo.h"
+#include "server/machine/succession.h"
 
 struct recovery_options {
     struct directory_options directory;
@@ -33,7 +34,13 @@ struct recovery_result {
     int64_t revision;          /* at which the new cluster starts */
     uint64_t wall_ms;          /* of the last applied entry; 0: none after the base backup */
     uint64_t entries;          /* log entries applied */
+    bool is_fenced;            /* the cluster was fenced at the recovery target */
 };
+
+/* Fails if a replay has ended in a fenced state although the operator asked for the latest one,
+ * without naming a timeline. A successor may have later writes that this repository lacks. */
+bool recovery_check_fence(const struct catalog *catalog, const struct recovery_target *target,
+                          const struct succession *replayed, struct error *error) MUST_USE;
 
 bool recovery_run(const struct recovery_options *options, struct recovery_result *ret_result,
                   struct error *error) MUST_USE;

@@ -70,6 +70,8 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
     if (!drill_probe(s->ctl, data_dir, ret_error))
         return false;
     took.responded_ms = clock_now_ms() - start_ms;
+    if (result.is_fenced)
+        source_fence_warn(s);
     result_print(s, &result, took);
     if (error_is_set(&s->catalog.fallback))
         return ctl_fail(

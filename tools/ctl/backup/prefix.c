@@ -6,6 +6,7 @@
 
 #include "base/arena.h"
 #include "base/assert.h"
+#include "server/backup/restore/recovery.h"
 #include "tools/client/methods.h"
 #include "tools/ctl/cli/text.h"
 
@@ -347,6 +348,17 @@ static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *r
     return ok;
 }
 
+static bool fence_check(struct source *s, const struct plan *plan, const struct replay *replay,
+                        struct ctl_error *ret_error)
+{
+    const struct succession *replayed = replay_succession(replay);
+    if (!recovery_check_fence(&s->catalog, &plan->recovery_target, replayed, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    if (replayed->fence.index != 0)
+        source_fence_warn(s);
+    return true;
+}
+
 bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error *ret_error)
 {
     const struct ctl_args *args = &s->ctl->args;
@@ -363,7 +375,7 @@ bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error 
     arena_init(&p->batch_arena, ARENA_BYTES_MAX);
     bool ok = client_connect(p, ret_error);
     if (ok && (ok = source_replay(s, plan, NULL, NULL, &replay, ret_error))) {
-        ok = restore(p, replay, ret_error);
+        ok = fence_check(s, plan, replay, ret_error) && restore(p, replay, ret_error);
         replay_close(replay);
     }
     client_close(p->client);

@@ -112,6 +112,8 @@ static bool directory_restore(struct source *s, const struct plan *plan,
     ctl_progress_end(&s->progress);
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    if (result.is_fenced)
+        source_fence_warn(s);
     result_print(s, data_dir, &result);
     succession_print(s, result.cluster_id);
     return true;

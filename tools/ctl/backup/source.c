@@ -168,6 +168,12 @@ static void on_warning(void *owner, const char *text)
     fprintf(owner, "Warning: %s\n", text);
 }
 
+void source_fence_warn(const struct source *s)
+{
+    on_warning(s->ctl->errors,
+               "the cluster was fenced at this point, so its successor may have later writes");
+}
+
 void source_plan_warn(const struct source *s, const struct plan *plan)
 {
     plan_warn(&s->catalog, plan, on_warning, s->ctl->errors);

@@ -70,6 +70,9 @@ bool source_cluster_check(const struct source *s, const Etcdserverpb__ResponseHe
 bool source_recovery_target(const char *text, struct recovery_target *ret_target,
                             struct ctl_error *ret_error) MUST_USE;
 
+/* Warns that the restored state is that of a fenced cluster. */
+void source_fence_warn(const struct source *s);
+
 /* Prints the warnings of plan_warn. */
 void source_plan_warn(const struct source *s, const struct plan *plan);
 

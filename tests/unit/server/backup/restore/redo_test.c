@@ -4,6 +4,7 @@
 #include <criterion/criterion.h>
 #include <stdio.h>
 
+#include "server/backup/restore/recovery.h"
 #include "tests/support/archive_rig.h"
 
 static struct archive_rig rig;
@@ -57,4 +58,21 @@ Test(redo, a_time_after_the_end_of_the_log_gets_a_warning)
 Test(redo, a_time_before_the_first_base_backup_is_refused)
 {
     cr_assert(strstr(message_for(500), "outside the archive: it spans "), "%s", message_for(500));
+}
+
+Test(redo, a_fenced_state_does_not_pass_for_the_latest_one)
+{
+    const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
+    const struct recovery_target named = { .kind = RECOVERY_TARGET_REVISION, .revision = 80 };
+    const struct succession fenced = { .fence.index = 80 };
+    struct catalog catalog;
+    struct error error;
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert(recovery_check_fence(&catalog, &latest, &(struct succession){ 0 }, &error));
+    cr_assert(recovery_check_fence(&catalog, &named, &fenced, &error));
+    cr_assert_not(recovery_check_fence(&catalog, &latest, &fenced, &error));
+    catalog_done(&catalog);
+    cr_assert(catalog_open(&catalog, rig.repository, "", "1", &error), "%s", error.message);
+    cr_assert(recovery_check_fence(&catalog, &latest, &fenced, &error));
+    catalog_done(&catalog);
 }
