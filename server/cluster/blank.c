@@ -16,8 +16,10 @@ struct node_blank {
 
 static bool must_refuse(const struct node *node)
 {
-    uint64_t archived = node->blank->archived.id;
-    return archived != 0 && archived != node->options.start_over;
+    const struct peer_history *archived = &node->blank->archived;
+    bool is_given_up =
+        start_over_covers(node->options.start_over, archived->id, archived->timeline);
+    return archived->id != 0 && !is_given_up;
 }
 
 static uint64_t listen_ms(const struct node *node)
@@ -39,9 +41,9 @@ static void refuse(struct node *node)
               "the data directory is blank, but the backup repository holds history %016" PRIx64
               " (timeline %" PRIu32 ") of this cluster. If other members still have their data, "
               "replace this one with `holdfastctl member replace NAME`. Otherwise run `holdfastctl "
-              "restore` for each member or, to give up that data, start each with "
-              "--start-over=%016" PRIx64,
-              archived->id, archived->timeline, archived->id);
+              "restore` for each member or, to give up that data, start each with %s",
+              archived->id, archived->timeline,
+              start_over_format(archived->id, archived->timeline).text);
     node_fail(node, EXIT_CODE_BLANK_DISK, "refusing to bootstrap an empty cluster", why.message);
 }
 

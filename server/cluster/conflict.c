@@ -48,8 +48,8 @@ static void stop_blank(struct node *node, const struct peer_hello *hello)
               hello->member_id);
     if (hello->history.id != 0 && !node->identity.joined &&
         !membership_by_id(node->options.initial, hello->member_id))
-        error_append(&why, ". To give up that cluster's data, start with --start-over=%016" PRIx64,
-                     hello->history.id);
+        error_append(&why, ". To give up that cluster's data, start with %s",
+                     start_over_format(hello->history.id, hello->history.timeline).text);
     node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot participate in the cluster",
               why.message);
 }
@@ -83,6 +83,7 @@ static const char *conflict_check_hello(struct node *node, const struct peer_hel
     const struct bootstrap_record *record = &node_bootstrap(node)->wanted;
     struct history_conflict_self self = {
         .origin = record->origin,
+        .start_over = node->options.start_over,
         .incarnation = slice_of(node->identity.incarnation, INCARNATION_BYTES),
         .is_formed = record->formed,
         .began_empty = epoch_of(node->status.term) == 0 && !node->new_cluster_due,
@@ -114,13 +115,14 @@ static void on_misaddressed(void *owner, const struct peer_hello *hello)
     struct node *node = owner;
     struct error why;
     if (!node_bootstrap(node)->is_held || hello->history.id == 0 ||
-        hello->history.id == node->options.start_over)
+        start_over_covers(node->options.start_over, hello->history.id, hello->history.timeline))
         return;
     error_set(&why,
               "the data directory is blank, but the cluster is running and expects member %" PRIx64
               " at this address; empty the directory and start with --join or, to give up that "
-              "cluster's data, with --start-over=%016" PRIx64,
-              hello->to_member_id, hello->history.id);
+              "cluster's data, with %s",
+              hello->to_member_id,
+              start_over_format(hello->history.id, hello->history.timeline).text);
     node_fail(node, EXIT_CODE_BLANK_DISK, "refusing to bootstrap an empty cluster", why.message);
 }
 

@@ -239,7 +239,7 @@ static enum exit_code forming_begin(struct node *node, struct error *error)
         .saved = slice_of(node->identity.bootstrap, node->identity.bootstrap_bytes),
         .origin = { .history = node->options.initial_history,
                     .began_ms = node->io->ops->wall_ms(node->io),
-                    .gives_up = node->options.start_over },
+                    .gives_up = node->options.start_over.history },
         .is_held = is_blank(node),
     };
     enum bootstrap_err err =

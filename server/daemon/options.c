@@ -259,11 +259,10 @@ static bool read_standby(struct options *o, struct error *error)
 
 static bool read_recovery(struct options *o, struct error *error)
 {
-    const char *history = o->start_over_text;
-    o->start_over = strtoull(history, NULL, 16);
-    if (history[0] != '\0' && (strlen(history) != 16 || strspn(history, "0123456789abcdef") != 16))
-        return error_set(error, "--start-over takes the ID of the history to give up, which has 16 "
-                                "hexadecimal digits; start without the flag to see it");
+    if (o->start_over_text[0] != '\0' && !start_over_parse(o->start_over_text, &o->start_over))
+        return error_set(error,
+                         "--start-over takes HISTORY:TIMELINE, the history to give up and its "
+                         "current timeline; start without the flag to see them");
     return o->backup_repositories.count > 0 || (!o->backup_lease && o->supersede_timeline == 0) ||
            error_set(error, "--backup-lease and --supersede-timeline require --backup-repository");
 }

@@ -15,6 +15,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "server/api/audit.h"
+#include "server/members/start_over.h"
 
 enum {
     OPTIONS_URLS_MAX = 16,
@@ -102,7 +103,7 @@ struct options {
     bool backup_lease;
     uint64_t supersede_timeline; /* 0: none */
     const char *start_over_text;
-    uint64_t start_over; /* a history ID; 0: none */
+    struct start_over start_over;
     uint64_t backup_shutdown_timeout_ms;
     bool pre_vote;
     struct options_tls client_tls;

@@ -220,7 +220,7 @@ static const struct flag *const flags[] = {
            "let a restored or forced cluster supersede the timeline with this number",
            .max = TIMELINE_NUMBER_MAX),
     OPTION(start_over_text, "start-over", FLAG_TEXT, "",
-           "bootstrap an empty cluster although it had a history, given by its ID"),
+           "bootstrap an empty cluster although it had a history, given as HISTORY:TIMELINE"),
 
     IGNORED("wal-dir", FLAG_TEXT, "", "the journal is always stored in --data-dir"),
     IGNORED("max-snapshots", FLAG_TEXT, "5", SELF_TUNING),

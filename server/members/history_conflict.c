@@ -1,5 +1,14 @@
 #include "server/members/history_conflict.h"
 
+/* Once the cluster has formed, the decision stands, whatever becomes of the other history. */
+static bool is_given_up(const struct history_conflict_self *self, struct peer_history theirs)
+{
+    if (theirs.id == 0 || theirs.id != self->origin.gives_up)
+        return false;
+    return self->is_formed || self->start_over.history != theirs.id ||
+           start_over_covers(self->start_over, theirs.id, theirs.timeline);
+}
+
 enum history_conflict history_conflict_of(const struct history_conflict_self *self,
                                           const struct peer_hello *peer)
 {
@@ -11,7 +20,7 @@ enum history_conflict history_conflict_of(const struct history_conflict_self *se
     /* A restored disk learns from the other initial members whether it may form (bootstrap.h). */
     if (!self->began_empty)
         return differs || self->is_formed ? HISTORY_CONFLICT_REFUSE : HISTORY_CONFLICT_NONE;
-    if (peer->history.id != 0 && peer->history.id == self->origin.gives_up)
+    if (is_given_up(self, peer->history))
         return HISTORY_CONFLICT_REFUSE;
     if (!self->is_formed)
         return HISTORY_CONFLICT_BLANK;

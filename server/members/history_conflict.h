@@ -20,9 +20,11 @@
 
 #include "rpc/peer/peer.h"
 #include "server/members/bootstrap.h"
+#include "server/members/start_over.h"
 
 struct history_conflict_self {
     struct bootstrap_origin origin;
+    struct start_over start_over; /* of this process */
     struct slice incarnation;
     bool is_formed;
     bool began_empty; /* it was not restored, promoted or forced */

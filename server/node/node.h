@@ -18,6 +18,7 @@
 #include "rpc/peer/peer.h"
 #include "rpc/wire/addr.h"
 #include "server/members/membership_change.h"
+#include "server/members/start_over.h"
 #include "server/node/exit_code.h"
 #include "server/node/flow/reads.h"
 #include "server/node/flow/requests.h"
@@ -41,7 +42,7 @@ struct node_options {
     uint64_t initial_member_id; /* this member's ID in it */
     uint64_t initial_history;   /* of the cluster that has added this member; 0: unknown */
     struct start_mode start;
-    uint64_t start_over; /* the history that a bootstrap may give up; 0: none */
+    struct start_over start_over;
     bool has_repository; /* a bootstrap waits for node_blank_on_repository (cluster/blank.h) */
     const char *const *peer_urls; /* advertised to other members until the log has them */
     size_t peer_url_count;

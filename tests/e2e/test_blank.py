@@ -79,7 +79,7 @@ def test_a_standby_keeps_its_data_when_the_cluster_starts_over(repository):
         wait_until(lambda: has_value(standby, "key", "real"))
         wipe(node)
         assert node.start().wait_exit() == EXIT_BLANK_DISK
-        node.flags.append(re.search(r"--start-over=[0-9a-f]+", node.log).group())
+        node.flags.append(re.search(r"--start-over=[0-9a-f]+:[0-9]+", node.log).group())
         node.start().wait_ready()
         holdfastctl(node.endpoint, "put", "key", "new")
         wait_until(lambda: b"different histories" in holdfastctl(standby.endpoint, "standby", "status",

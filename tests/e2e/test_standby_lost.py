@@ -139,7 +139,7 @@ def test_writes_that_only_a_forced_successor_archived_are_listed(repository):
         node.kill()
         shutil.rmtree(node.data_dir)
         history = next(pathlib.Path(repository[7:]).glob("*/00000001-*")).name.split("-")[1]
-        node.flags = [*flags, f"--start-over={history}"]
+        node.flags = [*flags, f"--start-over={history}:2"]
         node.start()
         wait_until(lambda: has_timelines(3), "the empty cluster has no base backup")
     assert set(lost(repository)[1]) == keys("inherited", 3)

@@ -70,7 +70,7 @@ static uint64_t start_and_archive(struct scenario_run *s)
     return history_of(s, FIRST);
 }
 
-static void start_all(struct scenario_run *s, uint64_t start_over)
+static void start_all(struct scenario_run *s, struct start_over start_over)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         scenario_host(s, i)->flags.start_over = start_over;
@@ -82,15 +82,20 @@ static void test_all_wiped(struct scenario_run *s)
 {
     uint32_t count = s->sim->options.node_count;
     uint64_t history = start_and_archive(s);
+    if (scenario_has_failed(s))
+        return;
+    uint32_t timeline = node_history(sim_host_node(scenario_host(s, scenario_leader(s)))).timeline;
     for (uint32_t i = 0; i < count; i++)
         wipe(s, i);
-    const uint64_t useless_flags[] = { 0, history ^ 2 };
-    for (size_t k = 0; k < 2; k++) {
+    const struct start_over useless_flags[] = { { 0, 0 },
+                                                { history ^ 2, timeline },
+                                                { history, timeline - 1 } };
+    for (size_t k = 0; k < 3; k++) {
         start_all(s, useless_flags[k]);
         for (uint32_t i = 0; i < count; i++)
             expect_offer(s, i, history);
     }
-    start_all(s, history);
+    start_all(s, (struct start_over){ history, timeline });
     scenario_put(s, scenario_leader(s), "key", "new");
     uint64_t next = history_of(s, scenario_leader(s));
     scenario_expect(s, next != 0 && next != history, "the new cluster has no history of its own");
@@ -103,7 +108,7 @@ static void test_repository_unreachable(struct scenario_run *s)
     uint32_t cut = scenario_other(s, SCENARIO_NO_NODE, SCENARIO_NO_NODE);
     struct sim_host *h = scenario_host(s, cut);
     h->is_cut_off = true;
-    start_all(s, 0);
+    start_all(s, (struct start_over){ 0 });
     expect_running(s, cut);
     scenario_expect(s, scenario_term(s) == 0,
                     "the cluster formed without a look at the repository");
@@ -119,7 +124,7 @@ static void test_killed_during_bootstrap(struct scenario_run *s)
     uint32_t late = scenario_other(s, SCENARIO_NO_NODE, SCENARIO_NO_NODE);
     struct sim_host *h = scenario_host(s, late);
     fake_repository_heal(s->sim->fake_repository);
-    start_all(s, 0);
+    start_all(s, (struct start_over){ 0 });
     for (int i = 0; i < 100 * LONG_MS && !scenario_has_failed(s); i++) {
         if (sim_host_node(h) && node_bootstrap(sim_host_node(h))->durable.count > 0)
             break;
@@ -261,7 +266,7 @@ static void test_replaced_wiped(struct scenario_run *s)
 static void test_yield(struct scenario_run *s)
 {
     uint64_t history = start_and_grow(s);
-    scenario_host(s, FIRST)->flags.start_over = prng_below(&s->rng, 2) ? history ^ 2 : 0;
+    scenario_host(s, FIRST)->flags.start_over.history = prng_below(&s->rng, 2) ? history ^ 2 : 0;
     begin_second_history(s);
     if (prng_below(&s->rng, 2))
         grow(s, 3);
@@ -277,12 +282,12 @@ static void test_start_over(struct scenario_run *s)
 {
     uint64_t history = start_and_grow(s);
     wipe(s, FIRST);
-    scenario_host(s, FIRST)->flags.start_over = history;
+    scenario_host(s, FIRST)->flags.start_over.history = history;
     start(s, FIRST);
     scenario_wait_serving(s, FIRST);
     expect_running(s, FIRST);
     sim_host_kill(scenario_host(s, FIRST));
-    scenario_host(s, FIRST)->flags.start_over = 0;
+    scenario_host(s, FIRST)->flags.start_over.history = 0;
     start(s, FIRST);
     expect_running(s, FIRST);
     scenario_expect(s, history_of(s, FIRST) != history, "the histories have mixed");

@@ -49,7 +49,8 @@ static bool is_authorised(const struct chain_view *v, const struct timeline_reco
         return true;
     return !is_recorded(v) &&
            (v->supersedes == current->number ||
-            (v->start_over == current->history && current->history != v->own.lineage.history));
+            (start_over_covers(v->start_over, current->history, current->number) &&
+             current->history != v->own.lineage.history));
 }
 
 /* A leader may crash between appending a record and replicating it, and a promoted standby appends

@@ -20,6 +20,7 @@
 
 #include "server/backup/format/timelines.h"
 #include "server/machine/succession.h"
+#include "server/members/start_over.h"
 
 /* A copy of the leader's state and flags. */
 struct chain_view {
@@ -30,7 +31,7 @@ struct chain_view {
     bool decides;                  /* this is the first repository */
     bool is_confirmed;             /* otherwise: this epoch is current in the first one */
     uint32_t supersedes;           /* --supersede-timeline; 0: none */
-    uint64_t start_over;           /* --start-over; 0: none */
+    struct start_over start_over;
 };
 
 enum chain_verdict {

@@ -145,8 +145,10 @@ static void start_over(struct action *a)
     struct world_host *target = likely_host(a, has_first_flags);
     struct world_flags flags = flags_choose(a, target);
     flags.follows = false;
-    if (!one_in(a, 3))
-        flags.start_over = archive_current(a->world).history;
+    if (!one_in(a, 3)) {
+        const struct timeline_record current = archive_current(a->world);
+        flags.start_over = (struct start_over){ current.history, current.number };
+    }
     WORLD_EACH_AT (h, a->world, target->site) {
         world_wipe(h);
         world_start(h, flags);

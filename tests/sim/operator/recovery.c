@@ -1,5 +1,6 @@
 /* The end of a run: an operator who makes no more mistakes tries the runbook's remedies, from the
  * least destructive to the most, and does what their messages say. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -113,7 +114,10 @@ static bool by_starting_over(struct world *w)
     }
     world_advance(w, REFUSAL_MS);
     const char *history = advice_find(w->hosts->host->exit_text.message, "--start-over");
-    const struct world_flags flags = { .start_over = history ? strtoull(history, NULL, 16) : 0 };
+    struct world_flags flags = { .follows = false };
+    if (history)
+        sscanf(history, "%" SCNx64 ":%" SCNu32, &flags.start_over.history,
+               &flags.start_over.timeline);
     WORLD_EACH_AT (h, w, 0)
         world_start(h, flags);
     return is_working(w);

@@ -75,8 +75,9 @@ static void flags_apply(struct world_host *h)
     snprintf(texts[n++], size, "--backup-lease=%s", w->shape.has_lease ? "true" : "false");
     snprintf(texts[n++], size, "--force-new-cluster=%s", h->flags.forces ? "true" : "false");
     snprintf(texts[n++], size, "--supersede-timeline=%" PRIu32, h->flags.supersedes);
-    if (h->flags.start_over != 0)
-        snprintf(texts[n++], size, "--start-over=%016" PRIx64, h->flags.start_over);
+    if (h->flags.start_over.history != 0)
+        snprintf(texts[n++], size, "%s",
+                 start_over_format(h->flags.start_over.history, h->flags.start_over.timeline).text);
     if (h->flags.follows && w->shape.streams)
         snprintf(texts[n++], size, "--standby-of=%s,%s",
                  world_site(w, (h->site + 1) % WORLD_SITES)->host->peer_urls[0],
@@ -205,15 +206,16 @@ void world_start(struct world_host *h, struct world_flags flags)
     if (h->world->sim->has_failed)
         return;
     flags.follows &= !flags.forces;
-    sim_trace_line(o->sim, "%s gets the flags:%s%s --supersede-timeline=%u --start-over=%" PRIx64,
-                   h->host->name, flags.follows ? " --standby-of" : "",
-                   flags.forces ? " --force-new-cluster" : "", flags.supersedes, flags.start_over);
+    sim_trace_line(o->sim, "%s gets the flags:%s%s --supersede-timeline=%u %s", h->host->name,
+                   flags.follows ? " --standby-of" : "", flags.forces ? " --force-new-cluster" : "",
+                   flags.supersedes,
+                   start_over_format(flags.start_over.history, flags.start_over.timeline).text);
     if (flags.forces)
         oracle_on_force(o, index);
     if (flags.supersedes != 0)
         oracle_permit(o, PERMIT_SUPERSEDE, index, flags.supersedes);
-    if (flags.start_over != 0)
-        oracle_permit(o, PERMIT_START_OVER, index, flags.start_over);
+    if (flags.start_over.history != 0)
+        oracle_permit(o, PERMIT_START_OVER, index, flags.start_over.history);
     rewind_permit(h);
     h->is_unseen &= !flags.forces;
     h->flags = flags;

@@ -31,7 +31,7 @@ struct world_flags {
     bool follows; /* --standby-of */
     bool forces;
     uint32_t supersedes;
-    uint64_t start_over;
+    struct start_over start_over;
 };
 
 enum world_fault {

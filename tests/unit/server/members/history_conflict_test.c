@@ -59,6 +59,18 @@ Test(history_conflict, start_over_counts_only_for_the_history_that_it_names)
     EXPECT(YIELD);
 }
 
+Test(history_conflict, a_leftover_start_over_does_not_give_up_a_restored_history)
+{
+    self.origin.gives_up = OLD;
+    self.start_over = (struct start_over){ OLD, 1 };
+    peer.history.timeline = 3;
+    EXPECT(REFUSE);
+    self.is_formed = false;
+    EXPECT(BLANK);
+    self.start_over.timeline = 3;
+    EXPECT(REFUSE);
+}
+
 Test(history_conflict, nothing_yields_without_a_split_brain)
 {
     peer.has_leader = false;

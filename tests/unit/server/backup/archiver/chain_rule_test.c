@@ -85,7 +85,8 @@ Test(chain_rule, a_new_history_must_name_the_one_that_it_replaces)
 {
     struct chain_view v = { .own.lineage = { HISTORY, 0, 0, 1 }, .decides = true };
     cr_assert_eq(judge(v, record(OTHER_HISTORY, 0, 1)), CHAIN_SUPERSEDED);
-    v.start_over = OTHER_HISTORY;
+    v.start_over = (struct start_over){ OTHER_HISTORY, 1 };
+    cr_assert_eq(judge(v, record(OTHER_HISTORY, RIVAL, 3)), CHAIN_SUPERSEDED, "it was restored");
     cr_assert_eq(judge(v, record(OTHER_HISTORY, 0, 1)), CHAIN_START);
     cr_assert_eq(judge(v, record(0xcc, 0, 2)), CHAIN_SUPERSEDED);
 }
