@@ -11,11 +11,12 @@
 #define SERVER_MACHINE_LINEAGE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "raft/types.h"
 
-enum { LINEAGE_BYTES = 24 };
+enum { LINEAGE_BYTES = 24, EPOCH_SET_MAX = 16, EPOCH_SET_BYTES = 8 * EPOCH_SET_MAX };
 
 struct lineage {
     uint64_t history; /* the history ID, which is random; 0: no entry has been applied yet */
@@ -27,6 +28,11 @@ struct lineage {
 struct lineage_pos {
     struct lineage id;
     struct raft_pos pos;
+};
+
+/* The epochs that were added last, each as a hash of its history ID and number. Zero is empty. */
+struct epoch_set {
+    uint64_t hashes[EPOCH_SET_MAX]; /* newest first; 0: unused */
 };
 
 /* Why an epoch began. The numbers are stored. */
@@ -61,5 +67,13 @@ bool lineage_pos_is_later(const struct lineage_pos *other, const struct lineage_
 
 void lineage_encode(const struct lineage *id, uint8_t bytes[LINEAGE_BYTES]);
 struct lineage lineage_decode(const uint8_t bytes[LINEAGE_BYTES]);
+
+bool epoch_set_has(const struct epoch_set *set, uint64_t history, uint64_t epoch);
+void epoch_set_add(struct epoch_set *set, uint64_t history, uint64_t epoch);
+void epoch_set_merge(struct epoch_set *set, const struct epoch_set *other);
+
+void epoch_set_encode(const struct epoch_set *set, uint8_t bytes[EPOCH_SET_BYTES]);
+/* Input of another size gives the empty set. */
+struct epoch_set epoch_set_decode(const uint8_t *bytes, size_t size);
 
 #endif

@@ -16,13 +16,15 @@ enum {
     AT_FIRST_REVISION = AT_DEPARTURE_INDEX + 8,
     AT_FENCE_INDEX = AT_FIRST_REVISION + 8,
     AT_SUPERSEDES = AT_FENCE_INDEX + 8,
-    AT_REASON = AT_SUPERSEDES + 4,
+    AT_SUCCESSOR = AT_SUPERSEDES + 4,
+    AT_CHAIN = AT_SUCCESSOR + 4,
+    AT_REASON = AT_CHAIN + EPOCH_SET_BYTES,
     AT_FLAGS = AT_REASON + 1,
     AT_FENCE_REASON = AT_FLAGS + 1,
     ROW_BYTES_MAX = AT_FENCE_REASON + FENCE_REASON_BYTES - 1,
     UNNUMBERED_ROW_BYTES = 33, /* from before timelines had numbers; it is replaced */
 };
-enum { FLAG_RESTORED = 1, FLAG_FROM_REPOSITORY = 2, FLAG_LIFT_REQUESTED = 4 };
+enum { FLAG_RESTORED = 1, FLAG_LIFT_REQUESTED = 2 };
 
 static const uint8_t row_key[1] = { 0 };
 
@@ -44,8 +46,9 @@ bool succession_load(struct succession *s, struct slice row)
                        get_le64(row.data + AT_DEPARTURE_INDEX) },
         .first_revision = (int64_t)get_le64(row.data + AT_FIRST_REVISION),
         .is_restored = row.data[AT_FLAGS] & FLAG_RESTORED,
+        .chain = epoch_set_decode(row.data + AT_CHAIN, EPOCH_SET_BYTES),
         .fence = { .index = get_le64(row.data + AT_FENCE_INDEX),
-                   .is_from_repository = row.data[AT_FLAGS] & FLAG_FROM_REPOSITORY,
+                   .successor = get_le32(row.data + AT_SUCCESSOR),
                    .is_lift_requested = row.data[AT_FLAGS] & FLAG_LIFT_REQUESTED,
                    .supersedes = get_le32(row.data + AT_SUPERSEDES) },
     };
@@ -79,9 +82,10 @@ static enum machine_err row_write(struct machine_write *w)
     put_le64(row + AT_FIRST_REVISION, (uint64_t)s->first_revision);
     put_le64(row + AT_FENCE_INDEX, s->fence.index);
     put_le32(row + AT_SUPERSEDES, s->fence.supersedes);
+    put_le32(row + AT_SUCCESSOR, s->fence.successor);
+    epoch_set_encode(&s->chain, row + AT_CHAIN);
     row[AT_REASON] = (uint8_t)s->reason;
     row[AT_FLAGS] = (uint8_t)((s->is_restored ? FLAG_RESTORED : 0) |
-                              (s->fence.is_from_repository ? FLAG_FROM_REPOSITORY : 0) |
                               (s->fence.is_lift_requested ? FLAG_LIFT_REQUESTED : 0));
     memcpy(row + AT_FENCE_REASON, s->fence.reason, reason_bytes);
     return machine_row_put(w, MACHINE_TABLE_REPL_SLOTS, slice_of(row_key, sizeof row_key),
@@ -165,7 +169,7 @@ static enum machine_err fence_raise(struct machine_write *w, uint64_t member)
 enum machine_err succession_fence_raise(struct machine_write *w, uint64_t member)
 {
     struct fence *fence = &w->m->succession.fence;
-    if (!fence->is_from_repository)
+    if (fence->successor == 0)
         snprintf(fence->reason, sizeof fence->reason,
                  "a switchover or promotion has stopped this cluster's writes. If it was "
                  "interrupted, run `holdfastctl unfence`");
@@ -187,7 +191,7 @@ enum machine_err machine_apply_fence(struct machine_write *w, const Holdfastpb__
     (void)reply;
     if (r->epoch != s->lineage.epoch || r->timeline != s->lineage.timeline)
         return MACHINE_OK;
-    s->fence.is_from_repository = true;
+    s->fence.successor = r->successor;
     snprintf(s->fence.reason, sizeof s->fence.reason, "%s", r->reason);
     return fence_raise(w, r->member_id);
 }
@@ -200,7 +204,7 @@ enum machine_err machine_apply_unfence(struct machine_write *w, const Holdfastpb
     (void)reply;
     if (fence->index == 0)
         return MACHINE_OK;
-    if (w->m->repl_slots.count == 0 && !fence->is_from_repository)
+    if (w->m->repl_slots.count == 0 && fence->successor == 0)
         return succession_fence_lift(w);
     fence->is_lift_requested = true;
     fence->supersedes = command->unfence->supersedes;
@@ -224,6 +228,7 @@ enum machine_err machine_apply_adopt_timeline(struct machine_write *w,
         return err;
     s->lineage.timeline = r->number;
     s->lineage.unrecorded = 0;
+    s->chain = epoch_set_decode(r->chain.data, r->chain.len);
     return s->fence.index <= r->applied_index ? succession_fence_lift(w) : row_write(w);
 }
 
@@ -240,6 +245,8 @@ struct slice succession_adopt_command(const struct timeline_adoption *adoption,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX])
 {
     Holdfastpb__AdoptTimeline adopt = HOLDFASTPB__ADOPT_TIMELINE__INIT;
+    uint8_t chain[EPOCH_SET_BYTES];
+    epoch_set_encode(&adoption->chain, chain);
     adopt.slot = (char *)(uintptr_t)adoption->slot; /* packing does not modify the strings */
     adopt.from_timeline = (char *)(uintptr_t)adoption->from_timeline;
     adopt.timeline = (char *)(uintptr_t)adoption->timeline;
@@ -248,18 +255,20 @@ struct slice succession_adopt_command(const struct timeline_adoption *adoption,
     adopt.began_ms = adoption->began_ms;
     adopt.number = adoption->number;
     adopt.applied_index = adoption->applied_index;
+    adopt.chain = (ProtobufCBinaryData){ sizeof chain, chain };
     const Holdfastpb__Command command = PB_COMMAND(ADOPT_TIMELINE, adopt_timeline, &adopt);
     return command_pack(&command, bytes);
 }
 
-struct slice succession_fence_command(const struct lineage *seen, uint64_t member,
-                                      const char *reason,
+struct slice succession_fence_command(const struct lineage *seen, uint32_t successor,
+                                      uint64_t member, const char *reason,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX])
 {
     Holdfastpb__Fence fence = HOLDFASTPB__FENCE__INIT;
     fence.member_id = member;
     fence.epoch = seen->epoch;
     fence.timeline = seen->timeline;
+    fence.successor = successor;
     fence.reason = (char *)(uintptr_t)reason; /* packing does not modify it */
     const Holdfastpb__Command command = PB_COMMAND(FENCE, fence, &fence);
     return command_pack(&command, bytes);

@@ -22,10 +22,10 @@ enum { FENCE_REASON_BYTES = 640, SUCCESSION_COMMAND_BYTES_MAX = 768 };
 #define SUCCESSION_REVISION_BUMP ((uint64_t)1000000000)
 
 struct fence {
-    uint64_t index;          /* of the entry that last raised it; 0: the cluster is not fenced */
-    bool is_from_repository; /* the leader raised it, rather than the operator */
-    bool is_lift_requested;  /* by the operator, since then */
-    uint32_t supersedes;     /* the timeline that the request gives up; 0: none */
+    uint64_t index;     /* of the entry that last raised it; 0: the cluster is not fenced */
+    uint32_t successor; /* the timeline that the leader raised it for; 0: the operator raised it */
+    bool is_lift_requested; /* by the operator, since then */
+    uint32_t supersedes;    /* the timeline that the request gives up; 0: none */
     char reason[FENCE_REASON_BYTES];
 };
 
@@ -38,6 +38,7 @@ struct succession {
     struct raft_pos departure;
     int64_t first_revision; /* of the epoch, after its revision bump */
     bool is_restored;       /* and no leader has begun the new epoch yet; `fork` is already set */
+    struct epoch_set chain; /* of the newest record (timeline.h) */
     struct fence fence;
 };
 
@@ -62,6 +63,7 @@ struct timeline_adoption {
     uint64_t began_ms;
     uint32_t number;        /* of the record in the first repository; 0: it is not in that chain */
     uint64_t applied_index; /* of its writer, when it made the record */
+    struct epoch_set chain;
 };
 
 /* Encodes the command that points a slot at the timeline, unless it names that one already. With a
@@ -73,8 +75,8 @@ struct slice succession_adopt_command(const struct timeline_adoption *adoption,
 /* Encodes the command that fences the cluster, and refuses a pending request to lift the fence.
  * `seen` is the lineage that was compared with the repository; the command has no effect once that
  * has changed. `reason` must fit in struct fence. */
-struct slice succession_fence_command(const struct lineage *seen, uint64_t member,
-                                      const char *reason,
+struct slice succession_fence_command(const struct lineage *seen, uint32_t successor,
+                                      uint64_t member, const char *reason,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
 
 #endif

@@ -20,8 +20,7 @@ static void status_reply(struct api_call *call)
     response.is_fenced = own->fence.index != 0;
     response.reason = (char *)(uintptr_t)own->fence.reason; /* packing does not modify it */
     response.is_lift_requested = own->fence.is_lift_requested;
-    response.is_from_repository =
-        own->fence.is_from_repository && own->fence.index > own->fork.index;
+    response.is_from_repository = own->fence.successor != 0 && own->fence.index > own->fork.index;
     response.fork_index = own->fork.index;
     response.timeline = own->lineage.unrecorded == 0 ? own->lineage.timeline : 0;
     response.leader = node_status(node).raft.leader;

@@ -138,3 +138,65 @@ def test_a_restored_cluster_waits_for_its_repository(root):
         assert holdfastctl(node.endpoint, "put", "--command-timeout=4s", "key", "early", check=False).returncode != 0
         away.rename(root)
         assert value(node.wait_ready()) == "first"
+
+
+def test_a_superseded_cluster_does_not_return_without_its_mount(root):
+    """An unmounted directory has no record of the promotion, like a repository that was rolled back."""
+    with archived_cluster(root, "20s") as cluster:
+        [old], new = cluster.nodes, standby_of(cluster, f"file://{root}", "standby")
+        try:
+            new.start().wait_ready()
+            control(new, "standby", "promote", "--force")
+            old.wait_for(FENCED)
+            wait_until(lambda: not accepts_writes(old.endpoint), "both clusters accept writes")
+        finally:
+            new.kill()
+        root.rename(root.with_name("away"))
+        root.mkdir()
+        old.wait_for("check that it is mounted")
+        assert holdfastctl(old.endpoint, "unfence", "--timeout=2s", check=False).returncode != 0
+        assert not accepts_writes(old.endpoint) and not records(root)
+
+        ctl("backup", "init", "--repository", f"file://{root}")
+        refusal = holdfastctl(old.endpoint, "unfence", check=False)
+        assert refusal.returncode != 0 and b"--supersede-timeline 2" in refusal.stderr
+        holdfastctl(old.endpoint, "unfence", "--supersede-timeline=2")
+        assert revision_of(old.endpoint) > BUMP + BUMP // 2
+
+
+def test_a_forced_restart_gives_up_archived_writes_only_on_request(root, tmp_path):
+    with archived_cluster(root, "2s") as cluster:
+        [node] = cluster.nodes
+        node.stop()
+        stale = shutil.copytree(node.data_dir, tmp_path / "stale", ignore=shutil.ignore_patterns("*.sock"))
+        holdfastctl(node.start().wait_ready().endpoint, "put", "key", "second")
+        wait_until(lambda: "second" in latest(root), "the write was not archived")
+        node.kill()
+        shutil.rmtree(node.data_dir)
+        shutil.move(stale, node.data_dir)
+        away = root.rename(root.with_name("away"))
+        node.flags.append("--force-new-cluster")
+        node.start().wait_for("serving clients without one")
+        away.rename(root)
+        node.wait_for("has entries that this cluster lacks")
+        assert holdfastctl(node.endpoint, "unfence", check=False).returncode != 0
+        assert "second" in latest(root) and len(records(root)) == 1
+
+
+def test_a_copy_from_the_second_repository_sees_the_live_cluster(root, tmp_path):
+    second = tmp_path / "second"
+    second.mkdir()
+    with Cluster(1, flags=["--backup-repository", f"file://{root}", "--backup-repository", f"file://{second}"]) as cluster:
+        [node] = cluster.start().nodes
+        wait_until(lambda: list(second.glob("*/*/heartbeats/0*")) and list(second.glob("*/*/base/*/manifest")),
+                   "no heartbeat or base backup")
+        twin = twin_of(node, tmp_path)
+        twin.flags.remove("--backup-repository")
+        twin.flags.remove(f"file://{root}")
+        ctl("restore", "--repository", f"file://{second}", "--data-dir", twin.data_dir, "--name", node.name,
+            "--initial-advertise-peer-urls", node.peer_url, *node.flags[:4])
+        try:
+            twin.start().wait_for("is still being written by a running cluster")
+            assert not accepts_writes(twin.endpoint) and accepts_writes(node.endpoint)
+        finally:
+            twin.kill()

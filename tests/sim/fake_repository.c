@@ -11,6 +11,7 @@
 #include "rpc/loop/loop.h"
 #include "server/backup/archiver/internal.h"
 #include "server/backup/format/demotion_record.h"
+#include "server/backup/format/marker.h"
 #include "server/backup/format/tail.h"
 #include "server/backup/repository/kind.h"
 #include "server/backup/restore/merge.h"
@@ -446,6 +447,11 @@ void fake_repository_lose(struct fake_repository *v, uint64_t kept)
             free(v->gone[i].bytes);
     }
     v->gone_count = 0;
+    /* Every version of a repository has the marker, without which it counts as not mounted. */
+    struct error error;
+    struct repository *r = fake_repository_reader_open(v);
+    ASSERT(marker_put(r, &error));
+    repository_close(r);
     v->repaired_us = v->sim->now_us + 1000 * (ARCHIVE_SCAN_MS + REPAIR_MS);
 }
 

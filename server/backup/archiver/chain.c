@@ -59,7 +59,7 @@ static const char *why_suspended(const struct archive *a)
     uint64_t now_ms = io_now_ms(a->options.io);
     if (node_succession(a->options.node)->fence.index != 0)
         return NULL; /* clients get the fence's error instead */
-    if (waits_for_record(a))
+    if (waits_for_record(a) || t->observed.record != 0)
         return why_unrecorded(a);
     if (a->options.has_lease && now_ms >= t->lease_ms)
         return "the lease in the backup repository cannot be renewed";
@@ -112,6 +112,7 @@ static void adoption_submit(struct archive *a, const struct timeline_record *rec
         .began_ms = record->began_ms,
         .number = decides(a) ? record->number : 0,
         .applied_index = record->applied_index,
+        .chain = record->chain,
     };
     LOG_INFOF(strcmp(timeline.text, adoption.from_timeline) != 0 ? "starting a new timeline"
                                                                  : "confirming the timeline",
@@ -127,7 +128,9 @@ static bool lease_is_over(struct archive *a, uint64_t now_ms)
     struct chain_term *t = &a->chain.now;
     const struct chain_check *c = &a->chain.check;
     const struct timeline_record *record = &c->head.current;
-    bool has_waited = record->reason == EPOCH_PROMOTION || c->view.has_timeline;
+    bool is_from_standby =
+        record->reason == EPOCH_PROMOTION && record->applied_index == record->parent_index;
+    bool has_waited = is_from_standby || c->view.has_timeline;
     uint64_t wait_ms = c->has_appended ? c->next.wait_ms : has_waited ? 0 : record->lease_ms;
     if (t->awaited != record->number && wait_ms > 0) {
         LOG_INFOF("waiting for the lease of the superseded cluster to expire",
@@ -163,13 +166,18 @@ static void fence_raise(struct archive *a, enum chain_verdict verdict)
     const struct chain_check *c = &a->chain.check;
     const struct fence *fence = &c->view.own.fence;
     struct error why;
-    if (fence->is_from_repository && !fence->is_lift_requested)
+    if (fence->successor != 0 && !fence->is_lift_requested)
         return;
-    chain_rule_explain(&c->view, &c->head, verdict, c->revision, &why);
+    bool is_repeated = verdict == CHAIN_REFUSED;
+    if (is_repeated)
+        error_set(&why, "%s", fence->reason);
+    else
+        chain_rule_explain(&c->view, &c->head, verdict, c->end.revision, &why);
     why.message[FENCE_REASON_BYTES - 1] = '\0';
     LOG_WARNF("this cluster is fenced", log_text("why", why.message));
-    submit(a, succession_fence_command(&c->view.own.lineage, c->next.record.writer_id, why.message,
-                                       a->chain.command));
+    submit(a, succession_fence_command(&c->view.own.lineage,
+                                       is_repeated ? fence->successor : c->head.current.number,
+                                       c->next.record.writer_id, why.message, a->chain.command));
 }
 
 /* A live timeline fences this cluster for good. If it merely waited, a forgotten test restore would
@@ -185,6 +193,7 @@ static void observe(struct archive *a, uint64_t now_ms)
                   log_number("timeline", s->record));
         t->observed = *s;
         t->observed_ms = now_ms;
+        t->is_waived = false;
     } else if (s->record != t->observed.record ||
                s->heartbeat.number != t->observed.heartbeat.number) {
         t->observed.record = 0;
@@ -223,7 +232,8 @@ static void verdict_execute(struct archive *a, uint64_t now_ms)
         epoch_begin(a);
         break;
     case CHAIN_SUPERSEDED:
-        fence_raise(a, CHAIN_SUPERSEDED);
+    case CHAIN_REFUSED:
+        fence_raise(a, c->verdict);
         break;
     case CHAIN_START:
     case CHAIN_CONFIRM: /* the record that was just appended has vanished */
@@ -308,6 +318,8 @@ static void on_checked(struct repository_job *job, bool ok)
     health_update(a, ok, now_ms);
     /* A longer backoff would make a cluster look lost after the repository has recovered. */
     job->not_before_ms = min_u64(job->not_before_ms, now_ms + heartbeat_interval_ms(a));
+    /* While the repository is down or slow, the observed cluster cannot write heartbeats either. */
+    t->observed_ms = ok ? t->observed_ms + (now_ms - c->began_ms) : now_ms;
     t->is_current = ok && c->verdict == CHAIN_CURRENT;
     if (c->beats && ok)
         t->heartbeat_ms = c->began_ms + heartbeat_interval_ms(a);
@@ -333,6 +345,7 @@ static void successor_describe(struct archive *a, struct successor *s, const str
                       v->timeline.text, fork);
     if (!v->has_timeline)
         successor_depart(s, &v->own);
+    s->gives_up = v->decides && !v->has_timeline ? v->own.fence.supersedes : 0;
     s->record.continues = v->has_timeline;
     s->record.lease_ms = a->options.has_lease ? a->options.heartbeat_timeout_ms : 0;
 }
@@ -357,8 +370,8 @@ static void check_begin(struct archive *a, uint64_t now_ms)
     *c = (struct chain_check){ .view = view_of(a), .term = t->term, .began_ms = now_ms };
     const struct succession *own = &c->view.own;
     successor_describe(a, &c->next, &c->view);
-    c->beats = decides(a) && own->lineage.unrecorded == 0 && c->view.has_timeline &&
-               own->fence.index == 0 && now_ms >= t->heartbeat_ms;
+    c->beats = own->lineage.unrecorded == 0 && c->view.has_timeline && own->fence.index == 0 &&
+               now_ms >= t->heartbeat_ms;
     c->saves_writes = own->fence.index != 0 && !own->fence.is_lift_requested &&
                       (c->view.has_timeline ? c->view.needs_timeline : has_unsaved_writes(a, own));
     if (now_ms >= t->observed_ms + timeout_ms)
@@ -376,7 +389,7 @@ static uint64_t check_due_ms(const struct archive *a)
         return 0;
     if (decides(a) && is_busy && c->check.began_ms + BUSY_CHECK_MS < due_ms)
         due_ms = c->check.began_ms + BUSY_CHECK_MS;
-    if (c->now.is_current && decides(a) && c->now.heartbeat_ms > c->check.began_ms &&
+    if (c->now.is_current && c->now.heartbeat_ms > c->check.began_ms &&
         c->now.heartbeat_ms < due_ms)
         due_ms = c->now.heartbeat_ms;
     return due_ms;
@@ -396,7 +409,8 @@ void chain_init(struct archive *a)
     archive_job_init(&a->chain.job, a);
     a->chain.opened_ms = io_now_ms(a->options.io);
     a->chain.heartbeat = (struct heartbeat){ .timeout_ms = a->options.heartbeat_timeout_ms,
-                                             .is_lease = a->options.has_lease };
+                                             .is_lease = decides(a) && a->options.has_lease,
+                                             .is_secondary = !decides(a) };
 }
 
 static void term_update(struct archive *a, uint64_t now_ms)

@@ -46,7 +46,7 @@ struct chain_check {
     struct timeline_head head;
     enum chain_verdict verdict;
     struct chain_sighting sighting; /* for CHAIN_START_IF_DEAD */
-    int64_t revision; /* likewise, and for CHAIN_SUPERSEDED: of the current timeline */
+    struct timeline_end end; /* likewise, and for CHAIN_SUPERSEDED: of the current timeline */
     bool has_appended;
 };
 

@@ -1,45 +1,64 @@
 /* The blocking half of a check (chain.h). */
 #include "server/backup/archiver/chain.h"
+#include "server/backup/format/marker.h"
+
+static bool evidence_find(struct chain_check *c, struct repository *r, bool *ret_is_real,
+                          struct error *error)
+{
+    struct heartbeat heartbeat = { .number = 0 };
+    if (c->head.number_max == 0)
+        return marker_find(r, ret_is_real, error);
+    bool ok = !chain_rule_is_tie(&c->view, &c->head) ||
+              heartbeat_find(r, &c->head.current.id, &heartbeat, error);
+    *ret_is_real = heartbeat.number > 0;
+    return ok;
+}
+
+/* A restore gives up the rest of its parent's log on purpose. A forced restart does so only because
+ * it could not replay the archive, so the operator has to decide. */
+static bool liveness_judge(struct chain_check *c, struct repository *r, struct error *error)
+{
+    const struct succession *own = &c->view.own;
+    struct chain_sighting *s = &c->sighting;
+    s->record = c->head.current.number;
+    if (!heartbeat_find(r, &c->head.current.id, &s->heartbeat, error) ||
+        !timelines_end_find(r, &c->head.current, &c->end, error))
+        return false;
+    if (s->record == c->dead.record && s->heartbeat.number == c->dead.heartbeat.number)
+        c->verdict = own->reason == EPOCH_FORCE && c->end.index > own->fork.index ? CHAIN_SUPERSEDED
+                                                                                  : CHAIN_START;
+    return true;
+}
 
 static bool verdict_find(struct chain_check *c, struct repository *r, struct error *error)
 {
-    const struct timeline_record *current = &c->head.current;
-    struct chain_sighting *s = &c->sighting;
-    bool is_empty;
-    *s = (struct chain_sighting){ .record = 0 };
+    const struct fence *fence = &c->view.own.fence;
+    bool is_real;
+    c->sighting = (struct chain_sighting){ .record = 0 };
     if (!timelines_head(r, c->next.record.id.cluster_id, &c->head, error) ||
-        (chain_rule_is_tie(&c->view, &c->head) &&
-         !heartbeat_find(r, &current->id, &s->heartbeat, error)))
+        !evidence_find(c, r, &is_real, error))
         return false;
-    c->verdict = chain_rule(&c->view, &c->head, s->heartbeat.number > 0);
-    if (c->verdict != CHAIN_START_IF_DEAD && c->verdict != CHAIN_SUPERSEDED)
-        return true;
-    /* This is only for the message, so its failure must not delay the fence. */
-    c->revision = current->first_revision;
-    if (c->view.own.fence.index == 0 || c->view.own.fence.is_lift_requested)
-        IGNORE(!timelines_end_find(r, current, &c->revision, &is_empty, error), "see above");
-    if (c->verdict == CHAIN_SUPERSEDED)
-        return true;
-    s->record = current->number;
-    if (!heartbeat_find(r, &current->id, &s->heartbeat, error))
-        return false;
-    if (s->record == c->dead.record && s->heartbeat.number == c->dead.heartbeat.number)
-        c->verdict = CHAIN_START;
+    c->verdict = chain_rule(&c->view, &c->head, is_real);
+    if (c->verdict == CHAIN_START_IF_DEAD)
+        return liveness_judge(c, r, error);
+    if (c->verdict == CHAIN_SUPERSEDED && (fence->successor == 0 || fence->is_lift_requested))
+        IGNORE(!timelines_end_find(r, &c->head.current, &c->end, error),
+               "this is only for the message, so it must not delay the fence");
     return true;
 }
 
 static bool record_make(struct chain_check *c, struct repository *r, struct error *error)
 {
     struct timeline_record *record = &c->next.record;
-    uint64_t applied_index = record->applied_index;
     if (!successor_complete(&c->next, r, &c->head, error))
         return false;
     if (c->verdict == CHAIN_START)
         return true;
-    uint32_t number = record->number;
-    *record = c->head.current;
-    record->number = number;
-    record->applied_index = applied_index;
+    struct timeline_record again = c->head.current;
+    again.number = record->number;
+    again.applied_index = record->applied_index;
+    again.chain = record->chain;
+    *record = again;
     return true;
 }
 

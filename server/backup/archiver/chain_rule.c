@@ -93,7 +93,9 @@ static enum chain_verdict foreign_rule(const struct chain_view *v, const struct 
                                        bool has_run)
 {
     const struct timeline_record *current = &head->current;
-    bool is_earlier = current->number < known_number(v) || (chain_rule_is_tie(v, head) && !has_run);
+    bool is_earlier = current->number < known_number(v)
+                          ? epoch_set_has(&v->own.chain, current->history, current->epoch)
+                          : chain_rule_is_tie(v, head) && !has_run;
     if (!v->decides && is_held(v))
         return CHAIN_FENCED;
     if (!v->decides)
@@ -104,20 +106,47 @@ static enum chain_verdict foreign_rule(const struct chain_view *v, const struct 
         return CHAIN_SUPERSEDED;
     if (is_held(v))
         return CHAIN_FENCED;
-    if (current->history != v->own.lineage.history)
+    if (current->history != v->own.lineage.history && current->number == known_number(v))
         return CHAIN_UNKNOWN;
     return is_recorded(v) || v->own.reason == EPOCH_PROMOTION ? CHAIN_START : CHAIN_START_IF_DEAD;
+}
+
+static enum chain_verdict empty_rule(const struct chain_view *v, bool has_marker)
+{
+    if (!has_marker && v->decides && known_number(v) > 0)
+        return CHAIN_UNKNOWN;
+    return is_held(v) ? CHAIN_FENCED : CHAIN_START;
+}
+
+/* Any record of this cluster would lift its fence, so `verdict` has to allow for the timeline that
+ * raised it, whether or not that is still current. */
+static enum chain_verdict lift_rule(const struct chain_view *v,
+                                    const struct timeline_record *current,
+                                    enum chain_verdict verdict)
+{
+    const struct fence *fence = &v->own.fence;
+    bool appends =
+        verdict == CHAIN_START || verdict == CHAIN_START_IF_DEAD || verdict == CHAIN_CONFIRM;
+    if (!appends || !v->decides || fence->successor == 0)
+        return verdict;
+    if (current->number > 0 &&
+        (is_own(v, current) ? current->number >= fence->successor : is_authorised(v, current)))
+        return verdict;
+    if (fence->supersedes != fence->successor)
+        return CHAIN_REFUSED;
+    return v->has_timeline ? CHAIN_NEW_EPOCH : verdict;
 }
 
 /* An unreadable record may be a promotion, so nothing is appended after it, unless it is this
  * cluster's own. It may also be planted, so it raises no fence. */
 enum chain_verdict chain_rule(const struct chain_view *v, const struct timeline_head *head,
-                              bool has_run)
+                              bool is_real)
 {
-    enum chain_verdict verdict = is_held(v) ? CHAIN_FENCED : CHAIN_START;
-    if (head->current.number > 0)
-        verdict = is_own(v, &head->current) ? own_rule(v, &head->current)
-                                            : foreign_rule(v, head, has_run);
+    const struct timeline_record *current = &head->current;
+    enum chain_verdict verdict = empty_rule(v, is_real || head->number_max > 0);
+    if (current->number > 0)
+        verdict = is_own(v, current) ? own_rule(v, current) : foreign_rule(v, head, is_real);
+    verdict = lift_rule(v, current, verdict);
     if (!error_is_set(&head->unreadable))
         return verdict;
     if (!is_recorded(v) && !v->has_timeline && v->supersedes == head->number_max)
@@ -134,6 +163,8 @@ static const char *conflict_text(const struct chain_view *v, const struct timeli
         return "is still being written by a running cluster";
     if (current->history != v->own.lineage.history)
         return "is current, and belongs to another history";
+    if (is_parent(v, current))
+        return "has entries that this cluster lacks";
     return is_recorded(v) ? "has superseded this cluster"
                           : "is current, and this cluster does not continue it";
 }
@@ -144,6 +175,12 @@ void chain_rule_explain(const struct chain_view *v, const struct timeline_head *
     const struct timeline_record *current = &head->current;
     if (verdict == CHAIN_UNKNOWN && error_is_set(&head->unreadable))
         error_set(text, "%s", head->unreadable.message);
+    else if (verdict == CHAIN_UNKNOWN && current->number == 0)
+        error_set(text,
+                  "the repository has neither this cluster's timeline %" PRIu32 " nor a marker: "
+                  "check that it is mounted, and check --backup-repository. If it is new, run "
+                  "`holdfastctl backup init`",
+                  known_number(v));
     else if (verdict == CHAIN_UNKNOWN)
         error_set(text,
                   "%s is current in this repository, and belongs to another cluster with the same "

@@ -10,7 +10,12 @@
  *   any other                          is fenced, unless the operator has named what to supersede
  *
  * A current record with a lower number than the cluster has seen means that the repository was
- * rolled back. That must not stop the cluster, which appends a record again.
+ * rolled back. That must not stop the cluster, which appends a record again, unless the current one
+ * is new to it: then another cluster has started since the rollback. A repository with neither
+ * records nor a marker is not rolled back but missing, like a directory that is not mounted.
+ *
+ * A cluster that another timeline has fenced remembers its number. Only that number lifts the
+ * fence, even if the record has been lost or its cluster has died since.
  *
  * Only the first repository decides. In the others, the cluster follows that decision.
  *
@@ -42,14 +47,15 @@ enum chain_verdict {
     CHAIN_CONFIRM,       /* append the current timeline again */
     CHAIN_NEW_EPOCH,     /* begin an epoch, which will supersede the current timeline */
     CHAIN_SUPERSEDED,    /* raise the fence */
+    CHAIN_REFUSED,       /* refuse the request to lift the fence, for the reason that raised it */
     CHAIN_FENCED,        /* leave the fence as it is */
     CHAIN_UNKNOWN,       /* the repository needs the operator's attention */
 };
 
-/* `has_run` says whether the current timeline has a heartbeat. It matters only if
- * chain_rule_is_tie. */
+/* `is_real` matters in two cases. If there is no record, it says whether the repository has a
+ * marker. If chain_rule_is_tie, it says whether the current timeline has a heartbeat. */
 enum chain_verdict chain_rule(const struct chain_view *view, const struct timeline_head *head,
-                              bool has_run);
+                              bool is_real);
 
 /* Whether another epoch's record has taken the place of this cluster's. */
 bool chain_rule_is_tie(const struct chain_view *view, const struct timeline_head *head);

@@ -29,7 +29,8 @@ void successor_prepare(struct successor *s, struct io *io, const struct node *no
                                    .first_revision = state->revision,
                                    .began_ms = io->ops->wall_ms(io),
                                    .applied_index = state->applied.index,
-                                   .writer_id = status.member_id };
+                                   .writer_id = status.member_id,
+                                   .chain = own->chain };
     snprintf(t->parent.text, sizeof t->parent.text, "%s", parent);
     if (has_fork && node_digest_at(node, fork.index, &digest))
         t->parent_hash = digest.state_hash;
@@ -89,12 +90,11 @@ static bool revision_raise(struct timeline_record *t, struct repository *r,
                            const struct timeline_record *current, struct error *error)
 {
     const int64_t bump = (int64_t)SUCCESSION_REVISION_BUMP;
-    int64_t used;
-    bool is_empty;
-    if (!timelines_end_find(r, current, &used, &is_empty, error))
+    struct timeline_end end;
+    if (!timelines_end_find(r, current, &end, error))
         return false;
-    if (t->first_revision < used + bump / 2)
-        t->first_revision += ((used + bump / 2 - t->first_revision) / bump + 1) * bump;
+    if (t->first_revision < end.revision + bump / 2)
+        t->first_revision += ((end.revision + bump / 2 - t->first_revision) / bump + 1) * bump;
     return true;
 }
 
@@ -123,7 +123,13 @@ bool successor_complete(struct successor *s, struct repository *r, const struct 
         return error_set(error, "%s has the highest possible number: remove it",
                          path_record(t->id.cluster_id, head->number_max).text);
     timeline_name(t, number, s->random);
+    bool is_rolled_back =
+        current->number < s->known && epoch_set_has(&t->chain, current->history, current->epoch);
+    epoch_set_merge(&t->chain, &current->chain);
+    epoch_set_add(&t->chain, t->history, t->epoch);
     s->wait_ms = 0;
+    if (current->number < s->gives_up) /* that record is lost; allow for its own bump */
+        t->first_revision += 2 * (int64_t)SUCCESSION_REVISION_BUMP;
     if (current->number == 0 || t->continues)
         return true;
     if (current->history != t->history)
@@ -136,7 +142,7 @@ bool successor_complete(struct successor *s, struct repository *r, const struct 
         return true;
     }
     uint64_t fork_term = s->fork.index > 0 ? s->fork.term : t->parent_term;
-    bool is_ancestor = current->epoch == epoch_of(fork_term) || current->number < s->known;
+    bool is_ancestor = current->epoch == epoch_of(fork_term) || is_rolled_back;
     return (is_ancestor || revision_raise(t, r, current, error)) &&
            lease_find(s, r, current, error);
 }

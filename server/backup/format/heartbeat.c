@@ -36,6 +36,7 @@ static bool heartbeat_unpack(struct repository *r, const struct timeline_id *tim
         const Holdfastpb__ArchiveHeartbeat *m = head->heartbeat;
         heartbeat->timeout_ms = m->timeout_ms;
         heartbeat->is_lease = m->is_lease;
+        heartbeat->is_secondary = m->is_secondary;
         if (m->cluster_id != timeline->cluster_id || strcmp(m->timeline, timeline->name) != 0 ||
             m->number != heartbeat->number)
             err = CONTAINER_E_DAMAGED;
@@ -79,6 +80,7 @@ static bool heartbeat_create(struct repository *r, const struct timeline_id *tim
     m.number = heartbeat->number;
     m.timeout_ms = heartbeat->timeout_ms;
     m.is_lease = heartbeat->is_lease;
+    m.is_secondary = heartbeat->is_secondary;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_HEARTBEAT;
     head.heartbeat = &m;
     if (!object_pack(repository_keys(r), &head, NULL, 0, &bytes, &size))

@@ -17,6 +17,7 @@ struct heartbeat {
     uint64_t number;     /* 0: none */
     uint32_t timeout_ms; /* the leader writes several in this time */
     bool is_lease;       /* the cluster stops serving within the timeout if it cannot write one */
+    bool is_secondary;   /* this is not its first repository, so a record here cannot fence it */
 };
 
 /* Reads the newest heartbeat. Fails if that is damaged, since it may announce a lease. */

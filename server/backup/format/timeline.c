@@ -33,6 +33,8 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
 {
     Holdfastpb__ArchiveObject head = HOLDFASTPB__ARCHIVE_OBJECT__INIT;
     Holdfastpb__ArchiveTimeline m = HOLDFASTPB__ARCHIVE_TIMELINE__INIT;
+    uint8_t chain[EPOCH_SET_BYTES];
+    epoch_set_encode(&timeline->chain, chain);
     m.cluster_id = timeline->id.cluster_id;
     m.name = (char *)(uintptr_t)timeline->id.name; /* packing only reads the strings */
     m.number = timeline->number;
@@ -49,6 +51,7 @@ bool timeline_pack(const struct backup_keys *keys, const struct timeline_record 
     m.lease_ms = timeline->lease_ms;
     m.applied_index = timeline->applied_index;
     m.writer_id = timeline->writer_id;
+    m.chain = (ProtobufCBinaryData){ sizeof chain, chain };
     m.writer = (char *)(uintptr_t)timeline->writer;
     m.writer_url = (char *)(uintptr_t)timeline->writer_url;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_TIMELINE;
@@ -92,7 +95,8 @@ enum container_err timeline_unpack(const struct backup_keys *keys, struct slice 
                                    .began_ms = m->began_ms,
                                    .lease_ms = m->lease_ms,
                                    .applied_index = m->applied_index,
-                                   .writer_id = m->writer_id };
+                                   .writer_id = m->writer_id,
+                                   .chain = epoch_set_decode(m->chain.data, m->chain.len) };
     err = private_hash_unpack(keys, m->private_parent_hash, &t->parent_hash);
     bool ok = m->reason < EPOCH_REASON_COUNT && m->first_revision >= 0 &&
               m->first_revision <= TIMELINE_REVISION_MAX && m->epoch <= TIMELINE_EPOCH_MAX &&

@@ -151,8 +151,16 @@ bool timelines_append(struct repository *r, const struct timeline_record *record
            error_set(error, "%s", repository_error(r));
 }
 
+static void end_extend(struct timeline_end *end, uint64_t index, int64_t revision)
+{
+    if (index > end->index)
+        end->index = index;
+    if (revision > end->revision)
+        end->revision = revision;
+}
+
 bool timelines_end_find(struct repository *r, const struct timeline_record *timeline,
-                        int64_t *ret_revision, bool *ret_is_empty, struct error *error)
+                        struct timeline_end *ret_end, struct error *error)
 {
     struct base base;
     struct catalog c = { .repository = r,
@@ -162,14 +170,14 @@ bool timelines_end_find(struct repository *r, const struct timeline_record *time
     enum fetch_err err = catalog_log_list(&c)
                              ? fetch_base_newest(r, &timeline->id, UINT64_MAX, &base, error)
                              : FETCH_FAILED;
-    *ret_is_empty = err != FETCH_OK && c.last.last.index == 0;
-    *ret_revision = timeline->first_revision;
-    if (c.last.revision > *ret_revision)
-        *ret_revision = c.last.revision;
-    if (err == FETCH_OK && base.revision > *ret_revision)
-        *ret_revision = base.revision;
+    *ret_end = (struct timeline_end){ .index = timeline->parent_index,
+                                      .revision = timeline->first_revision,
+                                      .is_empty = err != FETCH_OK && c.last.last.index == 0 };
+    end_extend(ret_end, c.last.last.index, c.last.revision);
+    if (err == FETCH_OK)
+        end_extend(ret_end, base.pos.index, base.revision);
     catalog_done(&c);
-    if (*ret_revision > TIMELINE_REVISION_MAX)
+    if (ret_end->revision > TIMELINE_REVISION_MAX)
         return error_set(error, "timeline %s has an impossible revision", timeline->id.name);
     return err != FETCH_FAILED;
 }

@@ -56,9 +56,14 @@ uint32_t timelines_next(const struct timeline_head *head, uint32_t known);
 bool timelines_append(struct repository *r, const struct timeline_record *record,
                       struct error *error) MUST_USE;
 
-/* Finds the newest revision that a timeline is known to have used. *ret_is_empty is set if it has
- * neither a log nor a base backup. */
+/* How far a timeline is known to go. */
+struct timeline_end {
+    uint64_t index;
+    int64_t revision;
+    bool is_empty; /* it has neither a log nor a base backup */
+};
+
 bool timelines_end_find(struct repository *r, const struct timeline_record *timeline,
-                        int64_t *ret_revision, bool *ret_is_empty, struct error *error) MUST_USE;
+                        struct timeline_end *ret_end, struct error *error) MUST_USE;
 
 #endif

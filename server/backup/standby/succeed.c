@@ -43,13 +43,12 @@ enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
     struct repository *r = s->job.repository;
     struct error *error = &s->job.error;
     struct timeline_record target;
-    int64_t revision;
-    bool is_unused = false;
+    struct timeline_end end;
     if (!timelines_current(r, s->cluster_id, &target, error))
         return ARCHIVE_CURSOR_FAILED;
     if (target.epoch != s->own.epoch && is_overridden(&s->view, &target) &&
-        (!timelines_end_find(r, &target, &revision, &is_unused, error) ||
-         (is_unused && timelines_parent(r, &target, error) == FETCH_FAILED)))
+        (!timelines_end_find(r, &target, &end, error) ||
+         (end.is_empty && timelines_parent(r, &target, error) == FETCH_FAILED)))
         return ARCHIVE_CURSOR_FAILED;
     return archive_cursor_find_to(r, &target, s->own, at, ret_cursor, error);
 }
@@ -182,10 +181,12 @@ static bool dry_run(struct repository_job *job)
     if (!head_read(s, &head) || !succeed_check(&s->view, &head.current, &job->error) ||
         !heartbeat_find(job->repository, &head.current.id, &heartbeat, &job->error))
         return false;
-    if (head.current.epoch == s->view.epoch && heartbeat.number == 0)
+    if (head.current.epoch == s->view.epoch && (heartbeat.number == 0 || heartbeat.is_secondary))
         return error_set(&job->error,
-                         "the cluster has written no heartbeat to this standby's repository, which "
-                         "must be the cluster's first --backup-repository");
+                         "the cluster has %s this standby's repository, which must be the "
+                         "cluster's first --backup-repository",
+                         heartbeat.is_secondary ? "another repository before"
+                                                : "written no heartbeat to");
     enum cursor_err err = succeed_cursor_find(s, s->dry_run.applied, &cursor);
     if (err == ARCHIVE_CURSOR_DIVERGED)
         return error_set(&job->error, "its log has diverged from the current timeline");

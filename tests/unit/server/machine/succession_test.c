@@ -68,7 +68,7 @@ static enum etcd_error moved_change(bool is_on)
 static void fence(struct lineage seen)
 {
     uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX];
-    apply(succession_fence_command(&seen, 1, "superseded", bytes));
+    apply(succession_fence_command(&seen, 7, 1, "superseded", bytes));
 }
 
 static void unfence(uint32_t supersedes)

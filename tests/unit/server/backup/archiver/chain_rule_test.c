@@ -18,10 +18,13 @@ static struct timeline_record record(uint64_t history, uint64_t epoch, uint32_t 
 static struct chain_view running(void)
 {
     const struct timeline_record own = record(HISTORY, OWN, 5);
-    return (struct chain_view){ .own.lineage = { HISTORY, OWN, 5, 0 },
-                                .timeline = timeline_id_text(&own.id),
-                                .has_timeline = true,
-                                .decides = true };
+    struct chain_view v = { .own.lineage = { HISTORY, OWN, 5, 0 },
+                            .timeline = timeline_id_text(&own.id),
+                            .has_timeline = true,
+                            .decides = true };
+    epoch_set_add(&v.own.chain, HISTORY, PARENT);
+    epoch_set_add(&v.own.chain, HISTORY, OWN);
+    return v;
 }
 
 /* A new epoch that has forked from timeline 5. */
@@ -91,17 +94,55 @@ Test(chain_rule, a_new_history_must_name_the_one_that_it_replaces)
     cr_assert_eq(judge(v, record(0xcc, 0, 2)), CHAIN_SUPERSEDED);
 }
 
-Test(chain_rule, a_rolled_back_repository_fences_no_cluster)
+Test(chain_rule, a_rollback_alone_fences_no_cluster)
 {
     struct chain_view v = running();
     const struct timeline_head tie = { .current = record(HISTORY, RIVAL, 5), .number_max = 5 };
     cr_assert_eq(judge(v, (struct timeline_record){ 0 }), CHAIN_START);
     cr_assert_eq(judge(v, record(HISTORY, PARENT, 4)), CHAIN_START);
-    cr_assert_eq(judge(v, record(OTHER_HISTORY, 0, 4)), CHAIN_UNKNOWN);
     cr_assert_eq(chain_rule(&v, &tie, false), CHAIN_START, "that record had lost the race");
     cr_assert_eq(chain_rule(&v, &tie, true), CHAIN_SUPERSEDED);
     v.own.lineage.timeline = 6;
     cr_assert_eq(judge(v, record(HISTORY, OWN, 5)), CHAIN_CONFIRM);
+}
+
+Test(chain_rule, a_cluster_that_started_after_a_rollback_is_not_superseded)
+{
+    cr_assert_eq(judge(running(), record(HISTORY, RIVAL, 4)), CHAIN_SUPERSEDED);
+    cr_assert_eq(judge(running(), record(OTHER_HISTORY, PARENT, 1)), CHAIN_SUPERSEDED);
+}
+
+Test(chain_rule, an_unmounted_repository_gets_no_record)
+{
+    const struct timeline_head empty = { .number_max = 0 };
+    struct chain_view v = running();
+    cr_assert_eq(chain_rule(&v, &empty, false), CHAIN_UNKNOWN);
+    v.own.fence = (struct fence){ .index = FORK, .is_lift_requested = true };
+    cr_assert_eq(chain_rule(&v, &empty, false), CHAIN_UNKNOWN);
+    v = forked(EPOCH_RESTORE);
+    cr_assert_eq(chain_rule(&v, &empty, false), CHAIN_UNKNOWN);
+    v.own.lineage.timeline = 0;
+    cr_assert_eq(chain_rule(&v, &empty, false), CHAIN_START, "it has never been archived");
+}
+
+Test(chain_rule, a_fence_outlives_the_record_and_the_cluster_that_caused_it)
+{
+    const struct timeline_record heads[] = { { .number = 0 },
+                                             record(HISTORY, PARENT, 4),
+                                             record(HISTORY, OWN, 5) };
+    struct chain_view v = running();
+    v.own.fence = (struct fence){ .index = FORK, .successor = 6, .is_lift_requested = true };
+    for (size_t i = 0; i < sizeof heads / sizeof *heads; i++) {
+        v.own.fence.supersedes = 0;
+        cr_assert_eq(judge(v, heads[i]), CHAIN_REFUSED);
+        v.own.fence.supersedes = 6;
+        cr_assert_eq(judge(v, heads[i]), CHAIN_NEW_EPOCH);
+    }
+    v = forked(EPOCH_FORCE);
+    v.own.fence = (struct fence){ .index = FORK, .successor = 5, .is_lift_requested = true };
+    cr_assert_eq(judge(v, record(HISTORY, PARENT, 5)), CHAIN_REFUSED);
+    v.own.fence.supersedes = 5;
+    cr_assert_eq(judge(v, record(HISTORY, PARENT, 5)), CHAIN_START);
 }
 
 Test(chain_rule, a_leader_adopts_the_record_of_its_own_cluster)

@@ -158,6 +158,19 @@ Test(timelines, a_successor_starts_above_the_revisions_of_the_timeline_that_it_g
     cr_assert_eq(succeed(0, bump + 25).record.first_revision, 2 * bump + 25);
 }
 
+Test(timelines, a_record_remembers_the_epochs_that_it_supersedes)
+{
+    struct successor s = succeed(0, 25);
+    s.record.epoch = 8;
+    epoch_set_add(&s.record.chain, ARCHIVE_RIG_HISTORY, 8);
+    cr_assert(timelines_append(rig.repository, &s.record, &error));
+    s = succeed(0, 25);
+    cr_assert(epoch_set_has(&s.record.chain, ARCHIVE_RIG_HISTORY, 8));
+    cr_assert(epoch_set_has(&s.record.chain, ARCHIVE_RIG_HISTORY, 9));
+    cr_assert_not(epoch_set_has(&s.record.chain, ARCHIVE_RIG_HISTORY, 7));
+    cr_assert_not(epoch_set_has(&s.record.chain, ARCHIVE_RIG_HISTORY + 1, 8));
+}
+
 Test(timelines, a_lease_outlasts_a_successor_that_never_ran)
 {
     struct heartbeat heartbeat = { .timeout_ms = 7, .is_lease = true };
