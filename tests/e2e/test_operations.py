@@ -111,14 +111,16 @@ def test_a_member_that_lost_its_disk_is_replaced(trio):
     wait_until(lambda: sorted(members(trio)) == ["n1", "n2", "n3"], "the members did not publish their names")
     assert "n1 is still running: stop it first" in ctl(trio, "member", "replace", "n1", check=False)
     lost.kill()
-    shutil.rmtree(lost.data_dir)
+    old_disk = shutil.move(lost.data_dir, lost.data_dir + ".old")
     assert lost.start().wait_exit() == EXIT_BLANK_DISK
     assert "replace the member with `holdfastctl member replace NAME`" in lost.log
     output = ctl(trio, "member", "replace", "n1")
     join = re.search(r"--join (\S+)", output)[1]
     assert join in (other.peer_url, trio.nodes[2].peer_url)
     lost.flags += ["--join", join]
-    assert lost.start().wait_exit() == EXIT_REMOVED, "the first attempt must have left a data directory"
+    shutil.rmtree(lost.data_dir)
+    shutil.move(old_disk, lost.data_dir)
+    assert lost.start().wait_exit() == EXIT_REMOVED, "the old disk must not return"
     shutil.rmtree(lost.data_dir)
     lost.start().wait_ready()
     assert get(lost, "k") == "v"

@@ -153,8 +153,8 @@ def test_a_superseded_cluster_does_not_return_without_its_mount(root):
             new.kill()
         root.rename(root.with_name("away"))
         root.mkdir()
-        old.wait_for("check that it is mounted")
-        assert holdfastctl(old.endpoint, "unfence", "--timeout=2s", check=False).returncode != 0
+        wait_until(lambda: b"is mounted" in holdfastctl(old.endpoint, "unfence", "--timeout=1s", check=False).stderr,
+                   "unfence does not say why it waits")
         assert not accepts_writes(old.endpoint) and not records(root)
 
         ctl("backup", "init", "--repository", f"file://{root}")
