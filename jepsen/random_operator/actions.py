@@ -9,7 +9,7 @@ import signal
 
 from harness.backup import issue_recovery_key
 from random_operator.faults import Faults
-from random_operator.oracle import HISTORY_REVISIONS, KEPT_REVISIONS, PROMOTED, SUPERSEDED
+from random_operator.oracle import HISTORY_REVISIONS, KEPT_REVISIONS, PROMOTED, SUPERSEDED, SWITCHED
 from random_operator.world import FENCED, HEARTBEAT_TIMEOUT_S, OVERRIDES, STANDBY, eventually
 from testbed import hold_for
 
@@ -140,6 +140,8 @@ class Operator:
         for node in nodes:
             node.wipe()
             self.world.say(f"{node.name}: disk wiped")
+        if len(nodes) == len(site.nodes):
+            self.oracle.pending.pop(site.name, None)  # a promotion that failed excuses no later cluster
         self.oracle.discards[site.name].append(self.world.now())
 
     def standby_flags(self, source):
@@ -364,6 +366,7 @@ class Operator:
     def switch(self):
         old, site = self.usually(self.primary()), self.standby_site()
         node, began_s = self.node_of(site), self.world.now()
+        self.oracle.notice(site.name, SWITCHED)
         result = self.ctl(site, "standby", "switch", "--endpoints", node.endpoint, "--from", old.endpoints)
         if result and (state := node.state()):
             ids = self.oracle.check_state(f"{node.name} after the switch", state)

@@ -19,6 +19,7 @@ PAUSE_S = 2  # a cluster that acknowledges nothing for longer is not serving
 
 # What the operator overrode or was told before a cluster's first write.
 PROMOTED = "promoted"  # `standby promote`
+SWITCHED = "switched"  # `standby switch`
 SUPERSEDED = "superseded"  # --supersede-timeline or --start-over
 UNRECORDED = "unrecorded"  # the leader logged that it serves without a timeline record
 KEPT_REVISIONS = "kept revisions"  # --keep-revisions
@@ -173,6 +174,14 @@ class Oracle:
         for exception, write in stale.items():
             self.excuse(exception, f"split brain: {write} was sent after {new.writes[0]}")
 
+    def check_deliberate(self, old, new):
+        """A plain restore or forced restart must not displace a cluster that is serving."""
+        if new.notices or UNRECORDED in old.notices or self.lost_its_record(old, new):
+            return
+        for write in [w for w in old.writes if new.began_s - PAUSE_S < w.sent_s < new.began_s][-1:]:
+            self.require(overlaps(self.outages[old.site], write.sent_s - GRACE_S, new.began_s),
+                         f"{new} superseded a live cluster unasked, right after {write}")
+
     def check_convergence(self, one, other):
         outages = self.outages[one.site] + self.outages[other.site] + [(r[1], r[1]) for r in self.rollbacks]
         for a, b in itertools.product(one.service(), other.service()):
@@ -189,6 +198,7 @@ class Oracle:
                 self.violations.append(f"{cluster} lost {write} without a new epoch")
         for old, new in itertools.combinations(self.clusters.values(), 2):
             self.check_succession(old, new)
+            self.check_deliberate(old, new)
             self.check_convergence(old, new)
 
     # ---- no revision is given to two changes ----

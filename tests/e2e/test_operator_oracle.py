@@ -31,7 +31,7 @@ class History:
 
     def fail_over(self, *notices, until_s=11, bump=BUMP):
         """Site b serves from 10 s, without the last two writes of site a."""
-        for notice in notices:
+        for notice in notices or [oracle.SWITCHED]:
             self.oracle.notice("b", notice)
         return self.serve("b", 7, range(10, until_s), self.old[-3], bump)
 
@@ -52,10 +52,17 @@ def ids(writes):
     return {w.id for w in writes}
 
 
-def test_a_clean_failover_needs_no_exception():
+def test_a_clean_switchover_needs_no_exception():
     history = History()
-    history.fail_over()
+    history.fail_over(oracle.SWITCHED)
     assert history.verdict() == "" and not history.oracle.exceptions
+
+
+@pytest.mark.parametrize("first_s, is_valid", [(10, False), (13, True)])
+def test_a_plain_restore_waits_for_the_old_cluster_to_stop(first_s, is_valid):
+    history = History()
+    history.serve("c", 7, [first_s], history.old[-1], BUMP)
+    assert (history.verdict() == "") == is_valid
 
 
 @pytest.mark.parametrize("has_lease, notices, outage, stale_s, is_valid", [
