@@ -437,6 +437,17 @@ static void test_backdated_base(struct context *t)
     expect_time(t, wall_ms, revision, revision + 3); /* the first two writes share a segment */
 }
 
+static void test_postdated_base(struct context *t)
+{
+    begin(t);
+    t->bases++;
+    clocks_shift(t, 100 * BASE_MS);
+    segment_add(t);
+    clocks_shift(t, -99 * BASE_MS);
+    t->bases++;
+    segment_add(t);
+}
+
 /* ---- table of drills ---- */
 
 static const struct drill drills[] = {
@@ -493,6 +504,7 @@ static const struct drill drills[] = {
     { "clock-ahead", test_clock_ahead, .stage = LOG },
     { "clock-behind", test_clock_behind, .stage = LOG },
     { "backdated-base", test_backdated_base, .stage = BASE },
+    { "postdated-base", test_postdated_base, .stage = BASE },
 };
 
 const char *drill_name(size_t number)

@@ -364,14 +364,16 @@ static void on_end(struct repository_job *job, bool ok)
 
 /* ---- turns ---- */
 
-/* The leader takes a base backup if the timeline has none, and then at every interval. */
+/* The leader takes a base backup if the timeline has none, and then at every interval. A clock that
+ * was far ahead when it took the last one must not postpone the next. */
 static bool is_due(const struct archive *a)
 {
     struct io *io = a->options.io;
     uint64_t wall_ms = io->ops->wall_ms(io);
     return a->ship.step == SHIP_RUN && a->ship.job.failures == 0 && node_leads(a->options.node) &&
            (a->wanted.base_index == 0 ||
-            wall_ms >= a->wanted.base_ms + a->options.base_interval_ms);
+            wall_ms >= a->wanted.base_ms + a->options.base_interval_ms ||
+            a->wanted.base_ms > wall_ms + a->options.base_interval_ms);
 }
 
 static void idle_turn(struct archive *a, uint64_t now_ms)
