@@ -25,8 +25,9 @@ static bool liveness_judge(struct chain_check *c, struct repository *r, struct e
         !timelines_end_find(r, &c->head.current, &c->end, error))
         return false;
     if (s->record == c->dead.record && s->heartbeat.number == c->dead.heartbeat.number)
-        c->verdict = own->reason == EPOCH_FORCE && c->end.index > own->fork.index ? CHAIN_SUPERSEDED
-                                                                                  : CHAIN_START;
+        c->verdict = own->reason == EPOCH_FORCE && c->end.index > own->departure.index
+                         ? CHAIN_SUPERSEDED
+                         : CHAIN_START;
     return true;
 }
 

@@ -142,11 +142,16 @@ static struct world *begin_unrecorded_twice(struct scenario_run *s)
     return w;
 }
 
+/* The first cluster has archived writes that the forced one lacks, so the operator has to name it.
+ */
 static void test_unrecorded_twice(struct scenario_run *s)
 {
     struct world *w = begin_unrecorded_twice(s);
     world_advance(w, DECISION_MS);
     world_heal(w);
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, archive_current(w).number == 1, "archived writes were given up unasked");
+    expect_success(w, command_unfence(&w->hosts[SECOND], 1, WORLD_PATIENCE_MS));
     end(w, SECOND);
 }
 
