@@ -13,7 +13,8 @@ enum {
     AT_FORK_INDEX = AT_FORK_TERM + 8,
     AT_DEPARTURE_TERM = AT_FORK_INDEX + 8,
     AT_DEPARTURE_INDEX = AT_DEPARTURE_TERM + 8,
-    AT_FIRST_REVISION = AT_DEPARTURE_INDEX + 8,
+    AT_RESTORED_REVISION = AT_DEPARTURE_INDEX + 8,
+    AT_FIRST_REVISION = AT_RESTORED_REVISION + 8,
     AT_FENCE_INDEX = AT_FIRST_REVISION + 8,
     AT_SUPERSEDES = AT_FENCE_INDEX + 8,
     AT_SUCCESSOR = AT_SUPERSEDES + 4,
@@ -44,6 +45,7 @@ bool succession_load(struct succession *s, struct slice row)
         .fork = { get_le64(row.data + AT_FORK_TERM), get_le64(row.data + AT_FORK_INDEX) },
         .departure = { get_le64(row.data + AT_DEPARTURE_TERM),
                        get_le64(row.data + AT_DEPARTURE_INDEX) },
+        .restored_revision = (int64_t)get_le64(row.data + AT_RESTORED_REVISION),
         .first_revision = (int64_t)get_le64(row.data + AT_FIRST_REVISION),
         .is_restored = row.data[AT_FLAGS] & FLAG_RESTORED,
         .chain = epoch_set_decode(row.data + AT_CHAIN, EPOCH_SET_BYTES),
@@ -79,6 +81,7 @@ static enum machine_err row_write(struct machine_write *w)
     put_le64(row + AT_FORK_INDEX, s->fork.index);
     put_le64(row + AT_DEPARTURE_TERM, s->departure.term);
     put_le64(row + AT_DEPARTURE_INDEX, s->departure.index);
+    put_le64(row + AT_RESTORED_REVISION, (uint64_t)s->restored_revision);
     put_le64(row + AT_FIRST_REVISION, (uint64_t)s->first_revision);
     put_le64(row + AT_FENCE_INDEX, s->fence.index);
     put_le32(row + AT_SUPERSEDES, s->fence.supersedes);
@@ -148,6 +151,7 @@ enum machine_err succession_on_restore(struct machine_write *w)
 {
     struct succession *s = &w->m->succession;
     s->is_restored = true;
+    s->restored_revision = w->m->state.revision;
     s->departure = s->fork = w->m->state.applied;
     s->fence = (struct fence){ 0 };
     enum machine_err err = replication_slots_end(w, s->fork.index);

@@ -36,7 +36,8 @@ struct succession {
     /* The last entry of the newest ancestor that had a timeline. It is before `fork` if the epochs
      * in between never got one. */
     struct raft_pos departure;
-    int64_t first_revision; /* of the epoch, after its revision bump */
+    int64_t restored_revision; /* of the last restore, before its revision bump */
+    int64_t first_revision;    /* of the epoch, after its revision bump */
     bool is_restored;       /* and no leader has begun the new epoch yet; `fork` is already set */
     struct epoch_set chain; /* of the newest record (timeline.h) */
     struct fence fence;

@@ -277,6 +277,7 @@ const struct machine_alarms *node_alarms(const struct node *node);
 const struct replication_slots *node_repl_slots(const struct node *node);
 const struct succession *node_succession(const struct node *node);
 const struct lineage *node_lineage(const struct node *node);
+bool node_was_restored_to_latest(const struct node *node);         /* storage/disk/identity.h */
 const struct membership *node_membership(const struct node *node); /* as applied */
 
 /* Stops the node after a failed read from `kv` (NULL for the current store). If a snapshot has

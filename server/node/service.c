@@ -84,6 +84,11 @@ const struct succession *node_succession(const struct node *node)
     return machine_succession(node->machine);
 }
 
+bool node_was_restored_to_latest(const struct node *node)
+{
+    return node->identity.was_restored_to_latest;
+}
+
 const struct lineage *node_lineage(const struct node *node)
 {
     return &node_succession(node)->lineage;

@@ -6,7 +6,7 @@ import pytest
 
 from harness.backup import BUMP, records, restore_member, supersede, wait_archived
 from harness.cluster import Cluster, Node, control, ctl, free_ports, holdfastctl, revision_of, wait_until
-from harness.standby import accepts_writes, standby_of
+from harness.standby import accepts_writes, has_value, standby_of
 
 EXIT_FOREIGN_DATA = 4
 FENCED = "this cluster is fenced"
@@ -200,3 +200,41 @@ def test_a_copy_from_the_second_repository_sees_the_live_cluster(root, tmp_path)
             assert not accepts_writes(twin.endpoint) and accepts_writes(node.endpoint)
         finally:
             twin.kill()
+
+
+def test_a_restore_to_latest_does_not_drop_what_was_archived_later(root, tmp_path):
+    with archived_cluster(root, "2s") as cluster:
+        [node] = cluster.nodes
+        twin = twin_of(node, tmp_path)
+        ctl("restore", "--repository", f"file://{root}", "--data-dir", twin.data_dir, "--name", node.name,
+            "--initial-advertise-peer-urls", node.peer_url, *node.flags[:4])
+        holdfastctl(node.endpoint, "put", "key", "second")
+        wait_until(lambda: "second" in latest(root), "the write was not archived")
+        node.kill()
+        try:
+            twin.start().wait_for("has entries that this cluster lacks")
+            assert not accepts_writes(twin.endpoint) and len(records(root)) == 1
+        finally:
+            twin.kill()
+
+
+def test_a_standby_is_not_promoted_in_a_repository_that_the_cluster_has_left(root, tmp_path):
+    moved = tmp_path / "moved"
+    moved.mkdir()
+    ctl("backup", "init", "--repository", f"file://{moved}")
+    with archived_cluster(root, "20s") as cluster:
+        [node], standby = cluster.nodes, standby_of(cluster, f"file://{root}", "standby")
+        standby.flags[1] = node.peer_url
+        try:
+            standby.start().wait_ready()
+            node.stop()
+            node.flags[node.flags.index(f"file://{root}")] = f"file://{moved}"
+            node.start().wait_for("starting a new timeline")
+            wait_archived(cluster)
+            holdfastctl(node.endpoint, "put", "key", "second")
+            wait_until(lambda: has_value(standby, "key", "second"), "the standby does not follow the member")
+            refusal = control(standby, "standby", "promote", "--force", check=False)
+            assert refusal.returncode != 0 and b"has moved to another one" in refusal.stderr
+            assert len(records(root)) == 1 and accepts_writes(node.endpoint)
+        finally:
+            standby.kill()

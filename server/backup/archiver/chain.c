@@ -44,13 +44,16 @@ static const char *why_unrecorded(const struct archive *a)
     return "waiting to store a timeline record in the backup repository";
 }
 
-/* A bootstrap or restore has no writes before its record, unless it ran without a repository. */
+/* A bootstrap or restore has no writes before its record, unless it ran without a repository. An
+ * epoch that has been serving pauses while it observes its parent, which may be serving too. */
 static bool waits_for_record(const struct archive *a)
 {
     const struct node *node = a->options.node;
     const struct succession *own = node_succession(node);
-    return own->lineage.unrecorded > 0 && !a->chain.now.is_waived &&
-           !succession_has_writes(own, node_machine_state(node)->revision);
+    return own->lineage.unrecorded > 0 &&
+           (a->chain.now.observed.record != 0 ||
+            (!a->chain.now.is_waived &&
+             !succession_has_writes(own, node_machine_state(node)->revision)));
 }
 
 static const char *why_suspended(const struct archive *a)
@@ -59,7 +62,7 @@ static const char *why_suspended(const struct archive *a)
     uint64_t now_ms = io_now_ms(a->options.io);
     if (node_succession(a->options.node)->fence.index != 0)
         return NULL; /* clients get the fence's error instead */
-    if (waits_for_record(a) || t->observed.record != 0)
+    if (waits_for_record(a))
         return why_unrecorded(a);
     if (a->options.has_lease && now_ms >= t->lease_ms)
         return "the lease in the backup repository cannot be renewed";
@@ -259,6 +262,7 @@ static struct chain_view view_of(const struct archive *a)
     struct chain_view v = { .own = *node_succession(a->options.node),
                             .has_timeline = slot && !slot->has_ended,
                             .needs_timeline = needs_timeline(a),
+                            .was_restored_to_latest = node_was_restored_to_latest(a->options.node),
                             .decides = decides(a),
                             .is_confirmed = first && first->chain.now.is_current &&
                                             !error_is_set(&first->chain.health.last_error),

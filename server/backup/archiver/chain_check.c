@@ -2,44 +2,37 @@
 #include "server/backup/archiver/chain.h"
 #include "server/backup/format/marker.h"
 
-static bool evidence_find(struct chain_check *c, struct repository *r, bool *ret_is_real,
-                          struct error *error)
+static bool evidence_find(const struct chain_check *c, struct repository *r,
+                          struct chain_evidence *ret_evidence, struct error *error)
 {
-    struct heartbeat heartbeat = { .number = 0 };
+    *ret_evidence = (struct chain_evidence){ .has_marker = false };
     if (c->head.number_max == 0)
-        return marker_find(r, ret_is_real, error);
-    bool ok = !chain_rule_is_tie(&c->view, &c->head) ||
-              heartbeat_find(r, &c->head.current.id, &heartbeat, error);
-    *ret_is_real = heartbeat.number > 0;
-    return ok;
+        return marker_find(r, &ret_evidence->has_marker, error);
+    return !chain_rule_needs_heartbeat(&c->view, &c->head) ||
+           heartbeat_find(r, &c->head.current.id, &ret_evidence->heartbeat, error);
 }
 
-/* A restore gives up the rest of its parent's log on purpose. A forced restart does so only because
- * it could not replay the archive, so the operator has to decide. */
 static bool liveness_judge(struct chain_check *c, struct repository *r, struct error *error)
 {
-    const struct succession *own = &c->view.own;
     struct chain_sighting *s = &c->sighting;
     s->record = c->head.current.number;
     if (!heartbeat_find(r, &c->head.current.id, &s->heartbeat, error) ||
         !timelines_end_find(r, &c->head.current, &c->end, error))
         return false;
     if (s->record == c->dead.record && s->heartbeat.number == c->dead.heartbeat.number)
-        c->verdict = own->reason == EPOCH_FORCE && c->end.index > own->departure.index
-                         ? CHAIN_SUPERSEDED
-                         : CHAIN_START;
+        c->verdict = chain_rule_if_dead(&c->view, &c->end);
     return true;
 }
 
 static bool verdict_find(struct chain_check *c, struct repository *r, struct error *error)
 {
     const struct fence *fence = &c->view.own.fence;
-    bool is_real;
+    struct chain_evidence evidence;
     c->sighting = (struct chain_sighting){ .record = 0 };
     if (!timelines_head(r, c->next.record.id.cluster_id, &c->head, error) ||
-        !evidence_find(c, r, &is_real, error))
+        !evidence_find(c, r, &evidence, error))
         return false;
-    c->verdict = chain_rule(&c->view, &c->head, is_real);
+    c->verdict = chain_rule(&c->view, &c->head, &evidence);
     if (c->verdict == CHAIN_START_IF_DEAD)
         return liveness_judge(c, r, error);
     if (c->verdict == CHAIN_SUPERSEDED && (fence->successor == 0 || fence->is_lift_requested))

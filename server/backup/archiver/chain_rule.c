@@ -81,34 +81,71 @@ static enum chain_verdict own_rule(const struct chain_view *v,
     return is_stale || v->own.fence.is_lift_requested ? CHAIN_CONFIRM : CHAIN_CURRENT;
 }
 
-bool chain_rule_is_tie(const struct chain_view *v, const struct timeline_head *head)
+/* Whether another epoch's record has taken the place of this cluster's. */
+static bool is_tie(const struct chain_view *v, const struct timeline_record *current)
 {
-    return v->decides && is_recorded(v) && head->current.number == known_number(v) &&
-           !is_own(v, &head->current);
+    return is_recorded(v) && current->number == known_number(v);
+}
+
+static bool is_in_chain(const struct chain_view *v, const struct timeline_record *record)
+{
+    return epoch_set_has(&v->own.chain, record->history, record->epoch);
+}
+
+bool chain_rule_needs_heartbeat(const struct chain_view *v, const struct timeline_head *head)
+{
+    const struct timeline_record *current = &head->current;
+    return current->number > 0 && !is_own(v, current) &&
+           (v->decides ? is_tie(v, current) : !is_in_chain(v, current));
+}
+
+/* A record here would fence a cluster for which this is the first repository. */
+static enum chain_verdict secondary_rule(const struct chain_view *v,
+                                         const struct timeline_record *current,
+                                         const struct heartbeat *heartbeat)
+{
+    if (is_held(v))
+        return CHAIN_FENCED;
+    if (!is_in_chain(v, current) && heartbeat->number > 0 && !heartbeat->is_secondary)
+        return CHAIN_UNKNOWN;
+    return v->is_confirmed || is_parent(v, current) ? CHAIN_START : CHAIN_UNKNOWN;
 }
 
 /* A record that lost the race for a number is still validly signed, so a tie counts as a rollback
- * unless the other cluster has really run. */
-static enum chain_verdict foreign_rule(const struct chain_view *v, const struct timeline_head *head,
-                                       bool has_run)
+ * unless the other cluster has really run. A restored cluster may be a clone that ran on a copy of
+ * the repository, to which the original looks like a rollback. */
+static enum chain_verdict foreign_rule(const struct chain_view *v,
+                                       const struct timeline_record *current,
+                                       const struct heartbeat *heartbeat)
 {
-    const struct timeline_record *current = &head->current;
-    bool is_earlier = current->number < known_number(v)
-                          ? epoch_set_has(&v->own.chain, current->history, current->epoch)
-                          : chain_rule_is_tie(v, head) && !has_run;
-    if (!v->decides && is_held(v))
-        return CHAIN_FENCED;
     if (!v->decides)
-        return v->is_confirmed || is_parent(v, current) ? CHAIN_START : CHAIN_UNKNOWN;
+        return secondary_rule(v, current, heartbeat);
+    bool is_earlier = current->number < known_number(v)
+                          ? is_in_chain(v, current)
+                          : is_tie(v, current) && heartbeat->number == 0;
     if (is_authorised(v, current))
         return v->has_timeline ? CHAIN_NEW_EPOCH : CHAIN_START;
     if (!is_earlier && !is_parent(v, current))
         return CHAIN_SUPERSEDED;
     if (is_held(v))
         return CHAIN_FENCED;
-    if (current->history != v->own.lineage.history && current->number == known_number(v))
+    if (current->history != v->own.lineage.history && is_tie(v, current))
         return CHAIN_UNKNOWN;
-    return is_recorded(v) || v->own.reason == EPOCH_PROMOTION ? CHAIN_START : CHAIN_START_IF_DEAD;
+    bool may_be_a_copy =
+        is_recorded(v) ? v->own.reason == EPOCH_RESTORE : v->own.reason != EPOCH_PROMOTION;
+    return may_be_a_copy ? CHAIN_START_IF_DEAD : CHAIN_START;
+}
+
+/* Only a recovery target says that the rest of the log is unwanted. After a forced restart, the log
+ * may be longer than the archive and still lack its entries, if it ends in an earlier term. */
+enum chain_verdict chain_rule_if_dead(const struct chain_view *v, const struct timeline_end *end)
+{
+    const struct succession *own = &v->own;
+    bool lacks_entries = own->reason == EPOCH_FORCE && (end->pos.index > own->departure.index ||
+                                                        end->pos.term > own->departure.term);
+    bool lacks_revisions = own->reason == EPOCH_RESTORE && v->was_restored_to_latest &&
+                           end->revision > own->restored_revision;
+    return !is_recorded(v) && (lacks_entries || lacks_revisions) ? CHAIN_SUPERSEDED : CHAIN_START;
 }
 
 static enum chain_verdict empty_rule(const struct chain_view *v, bool has_marker)
@@ -140,12 +177,13 @@ static enum chain_verdict lift_rule(const struct chain_view *v,
 /* An unreadable record may be a promotion, so nothing is appended after it, unless it is this
  * cluster's own. It may also be planted, so it raises no fence. */
 enum chain_verdict chain_rule(const struct chain_view *v, const struct timeline_head *head,
-                              bool is_real)
+                              const struct chain_evidence *evidence)
 {
     const struct timeline_record *current = &head->current;
-    enum chain_verdict verdict = empty_rule(v, is_real || head->number_max > 0);
+    enum chain_verdict verdict = empty_rule(v, evidence->has_marker || head->number_max > 0);
     if (current->number > 0)
-        verdict = is_own(v, current) ? own_rule(v, current) : foreign_rule(v, head, is_real);
+        verdict = is_own(v, current) ? own_rule(v, current)
+                                     : foreign_rule(v, current, &evidence->heartbeat);
     verdict = lift_rule(v, current, verdict);
     if (!error_is_set(&head->unreadable))
         return verdict;

@@ -17,12 +17,14 @@
  * A cluster that another timeline has fenced remembers its number. Only that number lifts the
  * fence, even if the record has been lost or its cluster has died since.
  *
- * Only the first repository decides. In the others, the cluster follows that decision.
+ * Only the first repository decides. In the others, the cluster follows that decision, unless the
+ * repository is the first one of a cluster that it does not know.
  *
  * Thread:   any; no state, and no I/O. */
 #ifndef SERVER_BACKUP_ARCHIVER_CHAIN_RULE_H
 #define SERVER_BACKUP_ARCHIVER_CHAIN_RULE_H
 
+#include "server/backup/format/heartbeat.h"
 #include "server/backup/format/timelines.h"
 #include "server/machine/succession.h"
 #include "server/members/start_over.h"
@@ -33,6 +35,7 @@ struct chain_view {
     struct timeline_text timeline; /* the slot's; "": there is no slot */
     bool has_timeline;             /* that timeline belongs to this epoch */
     bool needs_timeline;           /* it cannot be continued */
+    bool was_restored_to_latest;   /* the leader's data directory */
     bool decides;                  /* this is the first repository */
     bool is_confirmed;             /* otherwise: this epoch is current in the first one */
     uint32_t supersedes;           /* --supersede-timeline; 0: none */
@@ -52,13 +55,20 @@ enum chain_verdict {
     CHAIN_UNKNOWN,       /* the repository needs the operator's attention */
 };
 
-/* `is_real` matters in two cases. If there is no record, it says whether the repository has a
- * marker. If chain_rule_is_tie, it says whether the current timeline has a heartbeat. */
-enum chain_verdict chain_rule(const struct chain_view *view, const struct timeline_head *head,
-                              bool is_real);
+/* What a verdict may need besides the records. Each costs a request, so it is read only then. */
+struct chain_evidence {
+    bool has_marker;            /* needed if there is no record */
+    struct heartbeat heartbeat; /* of the current timeline; see chain_rule_needs_heartbeat */
+};
 
-/* Whether another epoch's record has taken the place of this cluster's. */
-bool chain_rule_is_tie(const struct chain_view *view, const struct timeline_head *head);
+enum chain_verdict chain_rule(const struct chain_view *view, const struct timeline_head *head,
+                              const struct chain_evidence *evidence);
+
+bool chain_rule_needs_heartbeat(const struct chain_view *view, const struct timeline_head *head);
+
+/* Replaces CHAIN_START_IF_DEAD, once the current timeline is known not to be live. */
+enum chain_verdict chain_rule_if_dead(const struct chain_view *view,
+                                      const struct timeline_end *end);
 
 /* Explains CHAIN_SUPERSEDED, CHAIN_UNKNOWN, or CHAIN_START_IF_DEAD for a timeline that is live, and
  * says what the operator can do. `revision` is the newest that the current timeline has used. */

@@ -5,6 +5,8 @@
 #include "server/backup/format/heartbeat.h"
 #include "server/members/epoch.h"
 
+enum { SKIPPED_MAX = 64 }; /* records of other histories; each costs a request */
+
 /* A standby can switch to a new timeline only if that has every entry since the fork, so its log
  * starts there if the node still has it. */
 void successor_prepare(struct successor *s, struct io *io, const struct node *node,
@@ -113,6 +115,41 @@ static bool lease_find(struct successor *s, struct repository *r,
     return true;
 }
 
+/* Steps back from *record to the newest one of `history`, past clusters that have started over. */
+static bool history_find(struct repository *r, uint64_t history, struct timeline_record *record,
+                         struct error *error)
+{
+    uint32_t top = record->number;
+    for (uint32_t back = 1; back < top && back <= SKIPPED_MAX && record->history != history;
+         back++) {
+        struct timeline_record earlier;
+        enum fetch_err err = fetch_record(r, record->id.cluster_id, top - back, &earlier, error);
+        if (err == FETCH_FAILED)
+            return false;
+        if (err == FETCH_OK)
+            *record = earlier;
+    }
+    return true;
+}
+
+/* Relates the record to `newest`, the last one of its history. */
+static bool ancestry_complete(struct successor *s, struct repository *r,
+                              const struct timeline_record *newest, bool is_rolled_back,
+                              struct error *error)
+{
+    struct timeline_record *t = &s->record;
+    if (!parent_find(s, r, newest, error))
+        return false;
+    if (newest->epoch == t->epoch) { /* it corrects the record of a promoted standby */
+        if (newest->first_revision > t->first_revision)
+            t->first_revision = newest->first_revision;
+        return true;
+    }
+    uint64_t fork_term = s->fork.index > 0 ? s->fork.term : t->parent_term;
+    return newest->epoch == epoch_of(fork_term) || is_rolled_back ||
+           revision_raise(t, r, newest, error);
+}
+
 bool successor_complete(struct successor *s, struct repository *r, const struct timeline_head *head,
                         struct error *error)
 {
@@ -125,6 +162,8 @@ bool successor_complete(struct successor *s, struct repository *r, const struct 
     timeline_name(t, number, s->random);
     bool is_rolled_back =
         current->number < s->known && epoch_set_has(&t->chain, current->history, current->epoch);
+    if (head->number_max == 0) /* no rollback of this repository can reveal those epochs */
+        t->chain = (struct epoch_set){ { 0 } };
     epoch_set_merge(&t->chain, &current->chain);
     epoch_set_add(&t->chain, t->history, t->epoch);
     s->wait_ms = 0;
@@ -132,17 +171,10 @@ bool successor_complete(struct successor *s, struct repository *r, const struct 
         t->first_revision += 2 * (int64_t)SUCCESSION_REVISION_BUMP;
     if (current->number == 0 || t->continues)
         return true;
-    if (current->history != t->history)
-        return lease_find(s, r, current, error);
-    if (!parent_find(s, r, current, error))
+    struct timeline_record newest = *current;
+    if (!history_find(r, t->history, &newest, error) ||
+        (newest.history == t->history && !ancestry_complete(s, r, &newest, is_rolled_back, error)))
         return false;
-    if (current->epoch == t->epoch) { /* it corrects the record of a promoted standby */
-        if (current->first_revision > t->first_revision)
-            t->first_revision = current->first_revision;
-        return true;
-    }
-    uint64_t fork_term = s->fork.index > 0 ? s->fork.term : t->parent_term;
-    bool is_ancestor = current->epoch == epoch_of(fork_term) || is_rolled_back;
-    return (is_ancestor || revision_raise(t, r, current, error)) &&
+    return (current->history == t->history && current->epoch == t->epoch) ||
            lease_find(s, r, current, error);
 }

@@ -40,8 +40,8 @@ struct timeline_record {
     uint64_t lease_ms;      /* of its cluster, or an earlier one, before its first heartbeat */
     uint64_t applied_index; /* of the writer, when it made the record */
     uint64_t writer_id;     /* a member or standby */
-    /* The epochs of this record and of those before it, superseded or not. Numbers cannot tell
-     * these from newcomers, because a repository that was rolled back reuses them. */
+    /* The epochs of this record and of those before it in this repository, superseded or not.
+     * Numbers cannot tell these from others, because a rollback or a clone reuses them. */
     struct epoch_set chain;
     char writer[TIMELINE_WRITER_BYTES];
     char writer_url[TIMELINE_WRITER_URL_BYTES];

@@ -151,10 +151,10 @@ bool timelines_append(struct repository *r, const struct timeline_record *record
            error_set(error, "%s", repository_error(r));
 }
 
-static void end_extend(struct timeline_end *end, uint64_t index, int64_t revision)
+static void end_extend(struct timeline_end *end, struct raft_pos pos, int64_t revision)
 {
-    if (index > end->index)
-        end->index = index;
+    if (pos.index > end->pos.index)
+        end->pos = pos;
     if (revision > end->revision)
         end->revision = revision;
 }
@@ -170,12 +170,12 @@ bool timelines_end_find(struct repository *r, const struct timeline_record *time
     enum fetch_err err = catalog_log_list(&c)
                              ? fetch_base_newest(r, &timeline->id, UINT64_MAX, &base, error)
                              : FETCH_FAILED;
-    *ret_end = (struct timeline_end){ .index = timeline->parent_index,
+    *ret_end = (struct timeline_end){ .pos = { timeline->parent_term, timeline->parent_index },
                                       .revision = timeline->first_revision,
                                       .is_empty = err != FETCH_OK && c.last.last.index == 0 };
-    end_extend(ret_end, c.last.last.index, c.last.revision);
+    end_extend(ret_end, c.last.last, c.last.revision);
     if (err == FETCH_OK)
-        end_extend(ret_end, base.pos.index, base.revision);
+        end_extend(ret_end, base.pos, base.revision);
     catalog_done(&c);
     if (ret_end->revision > TIMELINE_REVISION_MAX)
         return error_set(error, "timeline %s has an impossible revision", timeline->id.name);

@@ -58,7 +58,7 @@ bool timelines_append(struct repository *r, const struct timeline_record *record
 
 /* How far a timeline is known to go. */
 struct timeline_end {
-    uint64_t index;
+    struct raft_pos pos;
     int64_t revision;
     bool is_empty; /* it has neither a log nor a base backup */
 };

@@ -230,6 +230,7 @@ static bool identity_make(const struct directory *d)
         return error_set(d->error, "out of memory");
     identity->cluster_id = d->cluster_id;
     identity->member_id = d->member_id;
+    identity->was_restored_to_latest = d->is_latest;
     identity->keys_id = keyring_id(&d->made_keys);
     memcpy(identity->incarnation, d->incarnation, sizeof d->incarnation);
     if (d->is_replica) {

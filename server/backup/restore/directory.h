@@ -44,6 +44,7 @@ struct directory {
     uint64_t cluster_id;
     uint64_t member_id;
     bool is_replica;
+    bool is_latest;                      /* for struct identity; the caller sets it */
     char path[DIRECTORY_PATH_BYTES_MAX]; /* the temporary name; empty: not created */
     int dir_fd;
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];

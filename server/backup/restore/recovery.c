@@ -79,6 +79,7 @@ bool recovery_run(const struct recovery_options *options, struct recovery_result
     uint64_t cluster_id = options->catalog->timeline.id.cluster_id;
     bool ok = directory_open(&d, &options->directory, cluster_id, error) && directory_begin(&d);
     struct recovery_result result = { .cluster_id = d.cluster_id, .member_id = d.member_id };
+    d.is_latest = options->plan->recovery_target.kind == RECOVERY_TARGET_LATEST;
     ok = ok && store_make(options, &d, &result, &applied) && directory_finish(&d, applied);
     directory_done(&d);
     if (ok)

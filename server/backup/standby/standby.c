@@ -39,11 +39,19 @@ static void on_role_change_failure(struct role_change *change, const char *why)
     repository_job_defer(&s->job, ROLE_RETRY_MS, why);
 }
 
+/* Terms never decrease, even if the data is set aside. A standby that has followed a higher epoch
+ * would pull the new cluster into that one, which would then pass for the cluster that began it. */
+static bool has_passed(const struct standby *s, uint64_t first_term)
+{
+    return epoch_of(node_status(s->config->node).raft.term) > epoch_of(first_term);
+}
+
 /* A peer's promotion replaces this standby's own, unless that already has its first term. */
 static void peer_promotion_adopt(struct standby *s)
 {
     const struct node_promotion_request *request = node_promotion_request(s->config->node);
-    if (request->first_term == 0 || s->next_role.first_term != 0)
+    if (request->first_term == 0 || s->next_role.first_term != 0 ||
+        has_passed(s, request->first_term))
         return;
     LOG_INFOF("joining the cluster that another promoted standby is forming",
               log_number("index", request->point.pos.index));
@@ -173,6 +181,10 @@ static void initial_member_role_begin(struct standby *s)
     struct promotion_point own;
     if (!node_follow_commit_all(s->config->node) || !role_await_min_point(s->config))
         return;
+    if (s->promotion.state == PROMOTION_BY_PEER && has_passed(s, next->first_term)) {
+        standby_refuse(s, "another cluster has superseded the standby that was promoted");
+        return;
+    }
     promotion_point_make(s->config->node, &own);
     const char *why = s->promotion.state == PROMOTION_BY_PEER
                           ? promotion_compare(&next->point, &own, s->promotion.hash_at_point)

@@ -1,6 +1,7 @@
 /* A promoted standby appends a timeline record before its cluster exists. Standbys in different
  * regions share nothing but the repository, so this decides between them, and between a switchover
  * and its abort, before any of them accepts a write. */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/log.h"
@@ -88,6 +89,29 @@ static bool head_read(struct standby *s, struct timeline_head *ret_head)
                      "the current timeline does not belong to this standby's history");
 }
 
+/* The standby learns the number of its cluster's newest record from the log. A record in a
+ * repository that the cluster has left would not fence it. Other repositories than the first have
+ * their own numbers. Returns false if it cannot tell; sets `refusal` if the repository is behind.
+ */
+static bool repository_check(struct standby *s, const struct timeline_record *current,
+                             struct error *refusal)
+{
+    struct heartbeat heartbeat;
+    if (current->number >= s->own.timeline)
+        return true;
+    if (!heartbeat_find(s->job.repository, &current->id, &heartbeat, &s->job.error))
+        return false;
+    if (!heartbeat.is_secondary)
+        error_set(refusal,
+                  "the cluster has reached timeline %" PRIu32
+                  ", but this standby's repository ends "
+                  "at %" PRIu32 ", so the cluster has moved to another one, or it was rolled back. "
+                  "Check the standby's --backup-repository. If that is right, stop the old "
+                  "cluster, and run: standby promote --without-archive",
+                  s->own.timeline, current->number);
+    return true;
+}
+
 /* ---- the record ---- */
 
 /* An earlier attempt whose response was lost counts only if no entry has been applied since. */
@@ -109,6 +133,10 @@ static bool record_run(struct repository_job *job)
         return false;
     if (!is_stored(s, &head.current)) {
         if (!succeed_check(&s->view, &head.current, &s->verdict))
+            return true;
+        if (!repository_check(s, &head.current, &s->verdict))
+            return false;
+        if (error_is_set(&s->verdict))
             return true;
         uint64_t epoch = head.current.epoch > s->view.epoch ? head.current.epoch : s->view.epoch;
         record->epoch = epoch_of(epoch_far_after(epoch_first_term(epoch), s->successor.random));
@@ -181,6 +209,11 @@ static bool dry_run(struct repository_job *job)
     if (!head_read(s, &head) || !succeed_check(&s->view, &head.current, &job->error) ||
         !heartbeat_find(job->repository, &head.current.id, &heartbeat, &job->error))
         return false;
+    struct error refusal = { "" };
+    if (!repository_check(s, &head.current, &refusal))
+        return false;
+    if (error_is_set(&refusal))
+        return error_set(&job->error, "%s", refusal.message);
     if (head.current.epoch == s->view.epoch && (heartbeat.number == 0 || heartbeat.is_secondary))
         return error_set(&job->error,
                          "the cluster has %s this standby's repository, which must be the "

@@ -177,7 +177,8 @@ static bool archive_await(struct world *w)
     return false;
 }
 
-static void writes_account(struct world *w)
+/* Returns false if the primary cannot be read: an interrupted promotion may complete even now. */
+static bool writes_account(struct world *w)
 {
     struct oracle_state state;
     struct world_host *h = w->hosts;
@@ -185,14 +186,17 @@ static void writes_account(struct world *w)
     world_advance(w, DEMOTION_MS);
     while (h < w->hosts + w->host_count && !(serves_primary(h) && writers_read(h, &state)))
         h++;
-    if (!scenario_expect(w->run, h < w->hosts + w->host_count, "the primary cannot be read"))
-        return;
+    if (h == w->hosts + w->host_count) {
+        w->is_writing = true;
+        return false;
+    }
     struct tool_result r = command_lost(w);
     uint32_t count = oracle_check_lost(&w->oracle, state.last, r.output, r.code == 0);
     tally_add(&w->tally, "end: %s",
               count == 0    ? "no write was lost"
               : r.code == 0 ? "all lost writes were listed"
                             : "the list of lost writes is incomplete");
+    return true;
 }
 
 void recovery_finish(struct world *w)
@@ -201,8 +205,6 @@ void recovery_finish(struct world *w)
     uint32_t rounds = 0;
     do
         cluster_recover(w);
-    while (!w->sim->has_failed && !archive_await(w) &&
+    while (!w->sim->has_failed && !(archive_await(w) && writes_account(w)) &&
            scenario_expect(w->run, ++rounds < ROUNDS_MAX, "no cluster stays the primary"));
-    if (!w->sim->has_failed)
-        writes_account(w);
 }

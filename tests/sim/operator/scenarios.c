@@ -207,6 +207,25 @@ static void test_switch_undone(struct scenario_run *s)
     end(w, FIRST);
 }
 
+/* The standbys that a promotion has waited for return only after it has been superseded. */
+static void test_stale_invitation(struct scenario_run *s)
+{
+    enum { PROMOTED = 1, WINNER = 4 };
+    struct world *w = world_open(s, &(const struct world_shape){ .sizes = { 1, 3, 1 } });
+    const struct promote_flags instead = { .forces = true, .instead_of = "n2" };
+    world_stop(&w->hosts[FIRST], false);
+    for (uint32_t i = PROMOTED + 1; i < WINNER; i++)
+        world_stop(&w->hosts[i], false);
+    command_promote(&w->hosts[PROMOTED], (struct promote_flags){ .forces = true }, DECISION_MS);
+    world_stop(&w->hosts[PROMOTED], false);
+    expect_success(w, command_promote(&w->hosts[WINNER], instead, WORLD_PATIENCE_MS));
+    for (uint32_t i = WINNER - 1; i >= PROMOTED; i--) {
+        world_start(&w->hosts[i], w->hosts[i].flags);
+        world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    }
+    end(w, WINNER);
+}
+
 const struct scenario scenarios_of_operators[] = {
     { "restore-beside-primary", "a test restore does not supersede a live cluster",
       test_restore_beside, 0 },
@@ -232,5 +251,7 @@ const struct scenario scenarios_of_operators[] = {
       test_lease, 0 },
     { "switch-undone", "a cluster that supersedes its successor reuses no revision",
       test_switch_undone, 0 },
+    { "stale-invitation", "standbys do not join a promotion that they have seen superseded",
+      test_stale_invitation, 5 },
     { NULL, NULL, NULL, 0 },
 };

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "server/backup/format/heartbeat.h"
 #include "server/backup/format/restore_point.h"
 #include "server/backup/format/timelines.h"
 #include "server/backup/restore/recovery.h"
@@ -40,9 +41,17 @@ static void succession_print(struct source *s, uint64_t cluster_id)
 {
     struct timeline_head head;
     struct timeline_record restored;
+    struct heartbeat heartbeat;
     struct error error;
     if (!timelines_head(s->repository, cluster_id, &head, &error) || head.number_max == 0)
         return;
+    if (head.current.number > 0 &&
+        heartbeat_find(s->repository, &head.current.id, &heartbeat, &error) &&
+        heartbeat.is_secondary)
+        fputs("Warning: this is not the old cluster's first repository, so a record here cannot "
+              "fence "
+              "it. Make sure that its members never start again.\n",
+              s->ctl->errors);
     if (!error_is_set(&head.unreadable) &&
         fetch_timeline(s->repository, &s->catalog.timeline.id, &restored, &error) == FETCH_OK &&
         restored.history == head.current.history && restored.epoch == head.current.epoch)

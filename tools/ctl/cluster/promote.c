@@ -73,7 +73,9 @@ static void old_region_report(const struct ctl *ctl, const struct promotion *p, 
               "the old cluster.\n",
               ctl->errors);
     else if (!is_fenced && p->lease_ms > 0)
-        puts("The lease of the old cluster has expired, so it serves no clients.");
+        puts(
+            "The lease of the old cluster has expired, so it serves no clients, unless its members "
+            "are restarted without --backup-lease or with another repository.");
     else if (!is_fenced)
         fputs("Warning: the old region may still be taking writes. It is fenced only once it reads "
               "the repository: stop its members, and list what was lost with `standby lost`.\n",

@@ -38,17 +38,20 @@ static struct chain_view forked(enum epoch_reason reason)
                                 .decides = true };
 }
 
+static const struct chain_evidence none = { .has_marker = false };
+static const struct chain_evidence all = { .has_marker = true, .heartbeat.number = 1 };
+
 static enum chain_verdict judge(struct chain_view v, struct timeline_record current)
 {
     const struct timeline_head head = { .current = current, .number_max = current.number };
-    return chain_rule(&v, &head, true);
+    return chain_rule(&v, &head, &all);
 }
 
 static enum chain_verdict judge_below_junk(struct chain_view v, struct timeline_record current,
                                            uint32_t number)
 {
     const struct timeline_head head = { current, number, { "junk" } };
-    return chain_rule(&v, &head, true);
+    return chain_rule(&v, &head, &all);
 }
 
 Test(chain_rule, a_running_cluster_is_fenced_by_any_later_record)
@@ -100,8 +103,8 @@ Test(chain_rule, a_rollback_alone_fences_no_cluster)
     const struct timeline_head tie = { .current = record(HISTORY, RIVAL, 5), .number_max = 5 };
     cr_assert_eq(judge(v, (struct timeline_record){ 0 }), CHAIN_START);
     cr_assert_eq(judge(v, record(HISTORY, PARENT, 4)), CHAIN_START);
-    cr_assert_eq(chain_rule(&v, &tie, false), CHAIN_START, "that record had lost the race");
-    cr_assert_eq(chain_rule(&v, &tie, true), CHAIN_SUPERSEDED);
+    cr_assert_eq(chain_rule(&v, &tie, &none), CHAIN_START, "that record had lost the race");
+    cr_assert_eq(chain_rule(&v, &tie, &all), CHAIN_SUPERSEDED);
     v.own.lineage.timeline = 6;
     cr_assert_eq(judge(v, record(HISTORY, OWN, 5)), CHAIN_CONFIRM);
 }
@@ -112,17 +115,44 @@ Test(chain_rule, a_cluster_that_started_after_a_rollback_is_not_superseded)
     cr_assert_eq(judge(running(), record(OTHER_HISTORY, PARENT, 1)), CHAIN_SUPERSEDED);
 }
 
+Test(chain_rule, a_clone_does_not_take_a_live_original_for_a_rollback)
+{
+    struct chain_view v = running();
+    v.own.reason = EPOCH_RESTORE;
+    cr_assert_eq(judge(v, record(HISTORY, PARENT, 4)), CHAIN_START_IF_DEAD);
+}
+
+Test(chain_rule, only_a_recovery_target_gives_up_archived_writes)
+{
+    struct chain_view v = forked(EPOCH_FORCE);
+    struct timeline_end end = { .pos = v.own.fork, .revision = 50 };
+    v.own.departure = v.own.fork;
+    cr_assert_eq(chain_rule_if_dead(&v, &end), CHAIN_START);
+    end.pos.index++;
+    cr_assert_eq(chain_rule_if_dead(&v, &end), CHAIN_SUPERSEDED);
+    end.pos = (struct raft_pos){ v.own.fork.term + 1, FORK - 10 };
+    cr_assert_eq(chain_rule_if_dead(&v, &end), CHAIN_SUPERSEDED,
+                 "a deposed leader's log is longer");
+    v.own.reason = EPOCH_RESTORE;
+    v.own.restored_revision = 49;
+    cr_assert_eq(chain_rule_if_dead(&v, &end), CHAIN_START);
+    v.was_restored_to_latest = true;
+    cr_assert_eq(chain_rule_if_dead(&v, &end), CHAIN_SUPERSEDED);
+    v.own.restored_revision = 50;
+    cr_assert_eq(chain_rule_if_dead(&v, &end), CHAIN_START);
+}
+
 Test(chain_rule, an_unmounted_repository_gets_no_record)
 {
     const struct timeline_head empty = { .number_max = 0 };
     struct chain_view v = running();
-    cr_assert_eq(chain_rule(&v, &empty, false), CHAIN_UNKNOWN);
+    cr_assert_eq(chain_rule(&v, &empty, &none), CHAIN_UNKNOWN);
     v.own.fence = (struct fence){ .index = FORK, .is_lift_requested = true };
-    cr_assert_eq(chain_rule(&v, &empty, false), CHAIN_UNKNOWN);
+    cr_assert_eq(chain_rule(&v, &empty, &none), CHAIN_UNKNOWN);
     v = forked(EPOCH_RESTORE);
-    cr_assert_eq(chain_rule(&v, &empty, false), CHAIN_UNKNOWN);
+    cr_assert_eq(chain_rule(&v, &empty, &none), CHAIN_UNKNOWN);
     v.own.lineage.timeline = 0;
-    cr_assert_eq(chain_rule(&v, &empty, false), CHAIN_START, "it has never been archived");
+    cr_assert_eq(chain_rule(&v, &empty, &none), CHAIN_START, "it has never been archived");
 }
 
 Test(chain_rule, a_fence_outlives_the_record_and_the_cluster_that_caused_it)
@@ -188,9 +218,14 @@ Test(chain_rule, a_second_repository_follows_the_first)
 {
     struct chain_view v = running();
     v.decides = false;
-    cr_assert_eq(judge(v, record(HISTORY, RIVAL, 9)), CHAIN_UNKNOWN);
+    const struct timeline_head rival = { .current = record(HISTORY, RIVAL, 9), .number_max = 9 };
+    const struct chain_evidence secondary = { .heartbeat = { .number = 1, .is_secondary = true } };
+    cr_assert_eq(chain_rule(&v, &rival, &secondary), CHAIN_UNKNOWN);
     v.is_confirmed = true;
-    cr_assert_eq(judge(v, record(HISTORY, RIVAL, 9)), CHAIN_START);
+    cr_assert_eq(chain_rule(&v, &rival, &secondary), CHAIN_START);
+    cr_assert_eq(chain_rule(&v, &rival, &all), CHAIN_UNKNOWN,
+                 "it is the first one of that cluster");
+    cr_assert_eq(judge(v, record(HISTORY, PARENT, 4)), CHAIN_START);
     v.own.fence.index = FORK;
     cr_assert_eq(judge(v, record(HISTORY, RIVAL, 9)), CHAIN_FENCED);
 }

@@ -171,6 +171,24 @@ Test(timelines, a_record_remembers_the_epochs_that_it_supersedes)
     cr_assert_not(epoch_set_has(&s.record.chain, ARCHIVE_RIG_HISTORY + 1, 8));
 }
 
+Test(timelines, the_first_record_in_a_repository_has_no_epochs_before_it)
+{
+    const struct timeline_head empty = { .number_max = 0 };
+    struct successor s = { .record = { .history = ARCHIVE_RIG_HISTORY, .epoch = 9 }, .known = 2 };
+    epoch_set_add(&s.record.chain, ARCHIVE_RIG_HISTORY, 8);
+    cr_assert(successor_complete(&s, rig.repository, &empty, &error));
+    cr_assert_not(epoch_set_has(&s.record.chain, ARCHIVE_RIG_HISTORY, 8));
+}
+
+Test(timelines, a_start_over_does_not_hide_the_revisions_of_a_history)
+{
+    struct timeline_record other = { .id.cluster_id = ARCHIVE_RIG_CLUSTER,
+                                     .history = ARCHIVE_RIG_HISTORY + 1 };
+    timeline_name(&other, head_read().number_max + 1, 0);
+    cr_assert(timelines_append(rig.repository, &other, &error));
+    cr_assert_eq(succeed(0, 25).record.first_revision, (int64_t)SUCCESSION_REVISION_BUMP + 25);
+}
+
 Test(timelines, a_lease_outlasts_a_successor_that_never_ran)
 {
     struct heartbeat heartbeat = { .timeout_ms = 7, .is_lease = true };
