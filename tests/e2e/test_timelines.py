@@ -238,3 +238,25 @@ def test_a_standby_is_not_promoted_in_a_repository_that_the_cluster_has_left(roo
             assert len(records(root)) == 1 and accepts_writes(node.endpoint)
         finally:
             standby.kill()
+
+
+def test_a_clone_that_is_given_the_repository_of_its_original_does_no_harm(root, tmp_path):
+    own = tmp_path / "own"
+    own.mkdir()
+    ctl("backup", "init", "--repository", f"file://{own}")
+    with archived_cluster(root, "20s") as cluster:
+        [node] = cluster.nodes
+        clone = twin_of(node, tmp_path)
+        ctl("restore", "--repository", f"file://{root}", "--data-dir", clone.data_dir, "--name", node.name,
+            "--initial-advertise-peer-urls", node.peer_url, *node.flags[:4])
+        repository = clone.flags.index(f"file://{root}")
+        clone.flags[repository] = f"file://{own}"
+        try:
+            holdfastctl(clone.start().wait_ready().endpoint, "put", "key", "cloned")
+            clone.stop()
+            clone.flags[repository] = f"file://{root}"
+            clone.start().wait_for(FENCED)
+            assert accepts_writes(node.endpoint) and len(records(root)) == 1
+            assert "cloned" not in latest(root)
+        finally:
+            clone.kill()

@@ -329,7 +329,9 @@ static void on_checked(struct repository_job *job, bool ok)
         t->heartbeat_ms = c->began_ms + heartbeat_interval_ms(a);
     if (c->beats && t->is_current)
         t->lease_ms = c->began_ms + a->options.heartbeat_timeout_ms - heartbeat_interval_ms(a);
-    t->check_ms = ok ? c->began_ms + heartbeat_interval_ms(a) : now_ms;
+    bool owes_heartbeat = t->is_current && !t->was_current;
+    t->was_current |= t->is_current;
+    t->check_ms = ok && !owes_heartbeat ? c->began_ms + heartbeat_interval_ms(a) : now_ms;
     if (ok && !view_is_stale(a))
         verdict_execute(a, now_ms);
     t->has_result |= !ok || c->verdict != CHAIN_SUPERSEDED;
@@ -374,8 +376,8 @@ static void check_begin(struct archive *a, uint64_t now_ms)
     *c = (struct chain_check){ .view = view_of(a), .term = t->term, .began_ms = now_ms };
     const struct succession *own = &c->view.own;
     successor_describe(a, &c->next, &c->view);
-    c->beats = own->lineage.unrecorded == 0 && c->view.has_timeline && own->fence.index == 0 &&
-               now_ms >= t->heartbeat_ms;
+    c->beats = t->was_current && own->lineage.unrecorded == 0 && c->view.has_timeline &&
+               own->fence.index == 0 && now_ms >= t->heartbeat_ms;
     c->saves_writes = own->fence.index != 0 && !own->fence.is_lift_requested &&
                       (c->view.has_timeline ? c->view.needs_timeline : has_unsaved_writes(a, own));
     if (now_ms >= t->observed_ms + timeout_ms)

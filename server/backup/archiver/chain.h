@@ -57,6 +57,8 @@ struct chain_term {
     bool has_result;       /* a check has succeeded or failed */
     bool is_waived;        /* the epoch serves clients without a record */
     bool is_current;       /* according to the last check */
+    bool was_current;      /* according to any check; until then, this may be another cluster's
+                              repository */
     uint64_t check_ms;     /* time of the next check */
     uint64_t heartbeat_ms; /* time of the next heartbeat */
     uint64_t lease_ms;     /* end of the lease */
