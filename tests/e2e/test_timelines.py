@@ -183,7 +183,7 @@ def test_a_forced_restart_gives_up_archived_writes_only_on_request(root, tmp_pat
         assert "second" in latest(root) and len(records(root)) == 1
 
 
-def test_a_copy_from_the_second_repository_sees_the_live_cluster(root, tmp_path):
+def test_the_second_repository_is_no_way_around_the_fence(root, tmp_path):
     second = tmp_path / "second"
     second.mkdir()
     with Cluster(1, flags=["--backup-repository", f"file://{root}", "--backup-repository", f"file://{second}"]) as cluster:
@@ -195,11 +195,17 @@ def test_a_copy_from_the_second_repository_sees_the_live_cluster(root, tmp_path)
         twin.flags.remove(f"file://{root}")
         ctl("restore", "--repository", f"file://{second}", "--data-dir", twin.data_dir, "--name", node.name,
             "--initial-advertise-peer-urls", node.peer_url, *node.flags[:4])
+        standby = standby_of(cluster, f"file://{second}", "standby")
         try:
             twin.start().wait_for("is still being written by a running cluster")
             assert not accepts_writes(twin.endpoint) and accepts_writes(node.endpoint)
+            standby.start().wait_ready()
+            node.kill()
+            refusal = control(standby, "standby", "promote", check=False)
+            assert refusal.returncode != 0 and b"cannot fence the cluster" in refusal.stderr
         finally:
             twin.kill()
+            standby.kill()
 
 
 def test_a_restore_to_latest_does_not_drop_what_was_archived_later(root, tmp_path):
@@ -236,6 +242,9 @@ def test_a_standby_is_not_promoted_in_a_repository_that_the_cluster_has_left(roo
             refusal = control(standby, "standby", "promote", "--force", check=False)
             assert refusal.returncode != 0 and b"has moved to another one" in refusal.stderr
             assert len(records(root)) == 1 and accepts_writes(node.endpoint)
+            node.kill()
+            assert b"may still be taking writes" in control(standby, "standby", "promote", "--without-archive").stderr
+            assert value(standby) == "second"
         finally:
             standby.kill()
 

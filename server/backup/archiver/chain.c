@@ -11,8 +11,8 @@ enum {
     HEARTBEATS_PER_TIMEOUT = 4,
     BUSY_CHECK_MS = 2000, /* every write is lost once the cluster is superseded */
     OBSERVE_MS = 1000,
-    /* Clients wait this long for an unresponsive repository when a member starts, and when a
-     * cluster has been promoted or forced. */
+    /* Clients wait this long for an unresponsive repository after an outage, during which a standby
+     * may have been promoted, and when a cluster has been promoted or forced. */
     PATIENCE_MS = 3000,
 };
 
@@ -66,7 +66,7 @@ static const char *why_suspended(const struct archive *a)
         return why_unrecorded(a);
     if (a->options.has_lease && now_ms >= t->lease_ms)
         return "the lease in the backup repository cannot be renewed";
-    if (!t->has_result && now_ms < a->chain.opened_ms + PATIENCE_MS)
+    if (!t->has_result && now_ms < a->chain.outage_ms + PATIENCE_MS)
         return "checking the backup repository for a promotion";
     return NULL;
 }
@@ -413,7 +413,7 @@ void chain_init(struct archive *a)
     if (decides(a))
         node_suspend_when(a->options.node, suspension, a);
     archive_job_init(&a->chain.job, a);
-    a->chain.opened_ms = io_now_ms(a->options.io);
+    a->chain.outage_ms = io_now_ms(a->options.io);
     a->chain.heartbeat = (struct heartbeat){ .timeout_ms = a->options.heartbeat_timeout_ms,
                                              .is_lease = decides(a) && a->options.has_lease,
                                              .is_secondary = !decides(a) };
@@ -423,6 +423,10 @@ static void term_update(struct archive *a, uint64_t now_ms)
 {
     struct chain *c = &a->chain;
     uint64_t term = archive_leader_term(a);
+    if (node_status(a->options.node).raft.leader != 0)
+        c->led_ms = now_ms;
+    else if (c->led_ms == 0 || now_ms > c->led_ms + BUSY_CHECK_MS)
+        c->outage_ms = now_ms;
     if (term == c->now.term)
         return;
     c->now = (struct chain_term){ .term = term, .reached_ms = now_ms };
@@ -436,8 +440,8 @@ void chain_turn(struct archive *a, uint64_t now_ms)
     if (c->now.term == 0)
         return;
     waiver_update(a, now_ms);
-    if (!c->now.has_result && now_ms < c->opened_ms + PATIENCE_MS)
-        wake_at(a, c->opened_ms + PATIENCE_MS);
+    if (!c->now.has_result && now_ms < c->outage_ms + PATIENCE_MS)
+        wake_at(a, c->outage_ms + PATIENCE_MS);
     if (!decides(a) && why_suspended(a->options.first)) {
         c->health.due_ms = 0;
         return;

@@ -77,7 +77,8 @@ struct chain {
     struct chain_check check;
     struct heartbeat heartbeat; /* the last one written; the job owns it while it runs */
     struct fence_check health;
-    uint64_t opened_ms;
+    uint64_t led_ms;    /* when this member last knew of a leader */
+    uint64_t outage_ms; /* when it started, or last had been without a leader for long */
     struct request request;
     uint8_t command[SUCCESSION_COMMAND_BYTES_MAX];
     bool is_submitting;

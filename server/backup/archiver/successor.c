@@ -160,9 +160,9 @@ bool successor_complete(struct successor *s, struct repository *r, const struct 
         return error_set(error, "%s has the highest possible number: remove it",
                          path_record(t->id.cluster_id, head->number_max).text);
     timeline_name(t, number, s->random);
-    bool is_rolled_back =
-        current->number < s->known && epoch_set_has(&t->chain, current->history, current->epoch);
-    if (head->number_max == 0) /* no rollback of this repository can reveal those epochs */
+    bool is_known = epoch_set_has(&t->chain, current->history, current->epoch);
+    bool is_rolled_back = is_known && current->number < s->known;
+    if (!is_known) /* the writer's epochs may be those of another repository, as for a clone */
         t->chain = (struct epoch_set){ { 0 } };
     epoch_set_merge(&t->chain, &current->chain);
     epoch_set_add(&t->chain, t->history, t->epoch);

@@ -63,6 +63,7 @@ struct promotion_view {
     uint64_t requested_index; /* the applied index when it was requested */
     uint64_t fence_index;     /* of the entry that fenced the cluster for a switchover; 0: none */
     char instead_of[TIMELINE_WRITER_BYTES];
+    bool without_archive;
 };
 
 struct standby {

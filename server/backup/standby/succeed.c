@@ -23,7 +23,8 @@ void succeed_view_update(struct standby *s, const char *instead_of)
                                        .standby_id = node_status(node).member_id,
                                        .epoch = node_lineage(node)->epoch,
                                        .requested_index = s->promotion.applied_index,
-                                       .fence_index = fence_index };
+                                       .fence_index = fence_index,
+                                       .without_archive = s->promotion.archive_timeout_ms == 0 };
     snprintf(s->view.instead_of, sizeof s->view.instead_of, "%s", instead_of);
 }
 
@@ -89,26 +90,30 @@ static bool head_read(struct standby *s, struct timeline_head *ret_head)
                      "the current timeline does not belong to this standby's history");
 }
 
-/* The standby learns the number of its cluster's newest record from the log. A record in a
- * repository that the cluster has left would not fence it. Other repositories than the first have
- * their own numbers. Returns false if it cannot tell; sets `refusal` if the repository is behind.
- */
+/* A record fences the cluster only in its first repository. The standby learns the number of the
+ * newest record there from the log. Returns false if it cannot tell; otherwise sets `unfit` if this
+ * is another repository. */
 static bool repository_check(struct standby *s, const struct timeline_record *current,
-                             struct error *refusal)
+                             struct error *unfit)
 {
+    static const char remedy[] =
+        "Check the standby's --backup-repository. If there is no better one, make sure that the "
+        "old "
+        "members never start again, and run: standby promote --without-archive";
     struct heartbeat heartbeat;
-    if (current->number >= s->own.timeline)
-        return true;
     if (!heartbeat_find(s->job.repository, &current->id, &heartbeat, &s->job.error))
         return false;
-    if (!heartbeat.is_secondary)
-        error_set(refusal,
+    if (heartbeat.is_secondary)
+        error_set(unfit,
+                  "this standby's repository is not the cluster's first --backup-repository, so it "
+                  "cannot fence the cluster. %s",
+                  remedy);
+    else if (current->number < s->own.timeline)
+        error_set(unfit,
                   "the cluster has reached timeline %" PRIu32
-                  ", but this standby's repository ends "
-                  "at %" PRIu32 ", so the cluster has moved to another one, or it was rolled back. "
-                  "Check the standby's --backup-repository. If that is right, stop the old "
-                  "cluster, and run: standby promote --without-archive",
-                  s->own.timeline, current->number);
+                  ", but this standby's repository ends at %" PRIu32
+                  ", so the cluster has moved to another one, or it was rolled back. %s",
+                  s->own.timeline, current->number, remedy);
     return true;
 }
 
@@ -136,8 +141,8 @@ static bool record_run(struct repository_job *job)
             return true;
         if (!repository_check(s, &head.current, &s->verdict))
             return false;
-        if (error_is_set(&s->verdict))
-            return true;
+        if (error_is_set(&s->verdict)) /* after a failure, the promotion may do without a record */
+            return !s->view.without_archive || error_set(&job->error, "%s", s->verdict.message);
         uint64_t epoch = head.current.epoch > s->view.epoch ? head.current.epoch : s->view.epoch;
         record->epoch = epoch_of(epoch_far_after(epoch_first_term(epoch), s->successor.random));
         s->record_epoch = record->epoch;
@@ -209,17 +214,15 @@ static bool dry_run(struct repository_job *job)
     if (!head_read(s, &head) || !succeed_check(&s->view, &head.current, &job->error) ||
         !heartbeat_find(job->repository, &head.current.id, &heartbeat, &job->error))
         return false;
-    struct error refusal = { "" };
-    if (!repository_check(s, &head.current, &refusal))
+    struct error unfit = { "" };
+    if (!repository_check(s, &head.current, &unfit))
         return false;
-    if (error_is_set(&refusal))
-        return error_set(&job->error, "%s", refusal.message);
-    if (head.current.epoch == s->view.epoch && (heartbeat.number == 0 || heartbeat.is_secondary))
+    if (error_is_set(&unfit))
+        return error_set(&job->error, "%s", unfit.message);
+    if (head.current.epoch == s->view.epoch && heartbeat.number == 0)
         return error_set(&job->error,
-                         "the cluster has %s this standby's repository, which must be the "
-                         "cluster's first --backup-repository",
-                         heartbeat.is_secondary ? "another repository before"
-                                                : "written no heartbeat to");
+                         "the cluster has written no heartbeat to this standby's repository, which "
+                         "must be the cluster's first --backup-repository");
     enum cursor_err err = succeed_cursor_find(s, s->dry_run.applied, &cursor);
     if (err == ARCHIVE_CURSOR_DIVERGED)
         return error_set(&job->error, "its log has diverged from the current timeline");

@@ -226,6 +226,22 @@ static void test_stale_invitation(struct scenario_run *s)
     end(w, WINNER);
 }
 
+/* The first member has been running for a while when it gets a quorum. */
+static void test_slow_return(struct scenario_run *s)
+{
+    enum { PROMOTED = 3 };
+    struct world *w = world_open(s, &(const struct world_shape){ .sizes = { 3, 1, 1 } });
+    WORLD_EACH_AT (h, w, 0)
+        world_stop(h, false);
+    expect_success(w, command_promote(&w->hosts[PROMOTED], (struct promote_flags){ .forces = true },
+                                      WORLD_PATIENCE_MS));
+    WORLD_EACH_AT (h, w, 0) {
+        world_start(h, h->flags);
+        world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    }
+    end(w, PROMOTED);
+}
+
 const struct scenario scenarios_of_operators[] = {
     { "restore-beside-primary", "a test restore does not supersede a live cluster",
       test_restore_beside, 0 },
@@ -253,5 +269,7 @@ const struct scenario scenarios_of_operators[] = {
       test_switch_undone, 0 },
     { "stale-invitation", "standbys do not join a promotion that they have seen superseded",
       test_stale_invitation, 5 },
+    { "slow-return", "a superseded cluster that regains its quorum looks before it serves",
+      test_slow_return, 5 },
     { NULL, NULL, NULL, 0 },
 };

@@ -171,13 +171,18 @@ Test(timelines, a_record_remembers_the_epochs_that_it_supersedes)
     cr_assert_not(epoch_set_has(&s.record.chain, ARCHIVE_RIG_HISTORY + 1, 8));
 }
 
-Test(timelines, the_first_record_in_a_repository_has_no_epochs_before_it)
+Test(timelines, a_record_lists_no_epochs_of_another_repository)
 {
-    const struct timeline_head empty = { .number_max = 0 };
-    struct successor s = { .record = { .history = ARCHIVE_RIG_HISTORY, .epoch = 9 }, .known = 2 };
-    epoch_set_add(&s.record.chain, ARCHIVE_RIG_HISTORY, 8);
-    cr_assert(successor_complete(&s, rig.repository, &empty, &error));
-    cr_assert_not(epoch_set_has(&s.record.chain, ARCHIVE_RIG_HISTORY, 8));
+    const struct timeline_head heads[] = { { .number_max = 0 }, head_read() };
+    for (size_t i = 0; i < sizeof heads / sizeof *heads; i++) {
+        struct successor s = { .record = { .id.cluster_id = ARCHIVE_RIG_CLUSTER,
+                                           .history = ARCHIVE_RIG_HISTORY,
+                                           .epoch = 9 },
+                               .known = 2 };
+        epoch_set_add(&s.record.chain, ARCHIVE_RIG_HISTORY, 8);
+        cr_assert(successor_complete(&s, rig.repository, &heads[i], &error));
+        cr_assert_not(epoch_set_has(&s.record.chain, ARCHIVE_RIG_HISTORY, 8));
+    }
 }
 
 Test(timelines, a_start_over_does_not_hide_the_revisions_of_a_history)
