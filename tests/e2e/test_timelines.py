@@ -109,6 +109,7 @@ def test_forking_from_a_superseded_timeline_takes_its_successors_number(root):
             new.start().wait_ready()
             old.kill()
             control(new, "standby", "promote")
+            new.wait_for("base backup complete")  # `history` shows only the changes after it
             holdfastctl(new.endpoint, "put", "key", "promoted")
             promoted = revision_of(new.endpoint)
             wait_until(lambda: "promoted" in latest(root), "the write was not archived")
