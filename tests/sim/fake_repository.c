@@ -448,10 +448,8 @@ void fake_repository_lose(struct fake_repository *v, uint64_t kept)
     }
     v->gone_count = 0;
     /* Every version of a repository has the marker, without which it counts as not mounted. */
-    struct error error;
-    struct repository *r = fake_repository_reader_open(v);
-    ASSERT(marker_put(r, &error));
-    repository_close(r);
+    if (!object_find(v, MARKER_NAME))
+        object_insert(v, &(struct object){ .name = MARKER_NAME, .bytes = calloc(1, 1), .size = 1 });
     v->repaired_us = v->sim->now_us + 1000 * (ARCHIVE_SCAN_MS + REPAIR_MS);
 }
 
