@@ -173,9 +173,11 @@ static void on_step_done(void *owner, struct sim_call *call)
     struct auth_workload *w = owner;
     uint64_t pause_ms = RETRY_MS;
     bool has_response = call->outcome == SIM_RESPONDED;
+    /* How the cluster rejects a step that has already taken effect. */
+    bool is_repeat = call->status == GRPC_FAILED_PRECONDITION ||
+                     (w->step == ENABLE && call->status == GRPC_UNAUTHENTICATED);
     w->is_busy = false;
-    if (has_response &&
-        (call->status == GRPC_OK || (call->status == GRPC_FAILED_PRECONDITION && w->may_be_done)))
+    if (has_response && (call->status == GRPC_OK || (is_repeat && w->may_be_done)))
         pause_ms = step_end(w, call->response);
     else if (has_response &&
              (call->status == GRPC_UNAUTHENTICATED || call->status == GRPC_INVALID_ARGUMENT))
