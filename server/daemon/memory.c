@@ -54,7 +54,15 @@ static void trim_done(struct io_job *job)
 {
     struct memory *m = LIST_ENTRY(job, struct memory, job);
     m->is_running = false;
-    m->unused_after = unused_bytes();
+    memory_trimmed(m, unused_bytes());
+}
+
+/* Memory that was freed while the trim ran would otherwise count as impossible to return. */
+void memory_trimmed(struct memory *m, int64_t unused)
+{
+    m->is_doubtful = !m->is_doubtful && unused - m->unused_after > UNUSED_BYTES_MAX;
+    if (!m->is_doubtful)
+        m->unused_after = unused;
 }
 
 bool memory_trim_due(struct memory *m, bool is_idle, int64_t (*unused)(void))

@@ -20,6 +20,7 @@ struct memory {
     uint64_t loop_cpu_us; /* CPU time of the loop's thread at the last check */
     int64_t unused_after; /* unused_bytes after the last trim */
     uint32_t busy_checks; /* since memory was last measured */
+    bool is_doubtful;     /* the last trim left much more than the one before */
     bool was_excessive;   /* the last measurement exceeded the threshold */
 };
 
@@ -31,5 +32,9 @@ void memory_end(struct memory *m);
 
 /* Decides at each check, every 5 s, whether to trim. `unused` measures unused memory in bytes. */
 bool memory_trim_due(struct memory *m, bool is_idle, int64_t (*unused)(void));
+
+/* Takes note of what a trim has left. A large increase counts only once a second trim confirms it.
+ */
+void memory_trimmed(struct memory *m, int64_t unused);
 
 #endif

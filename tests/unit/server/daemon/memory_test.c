@@ -39,3 +39,12 @@ Test(memory, is_kept_if_the_load_reuses_it)
     for (int i = 0; i < 6; i++)
         cr_assert_eq(trims_under_load(&m, 20, i % 2 ? little : much), 0);
 }
+
+Test(memory, is_trimmed_again_if_a_trim_leaves_much)
+{
+    struct memory m = { 0 };
+    memory_trimmed(&m, much());
+    cr_assert(memory_trim_due(&m, true, much));
+    memory_trimmed(&m, much());
+    cr_assert_not(memory_trim_due(&m, true, much), "that memory cannot be returned");
+}
