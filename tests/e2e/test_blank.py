@@ -61,7 +61,8 @@ def test_a_refused_member_can_become_a_standby_or_join(repository):
         holdfastctl(first.endpoint, "member", "replace", joiner.name, joiner.peer_url)
         joiner.flags = ["--join", first.peer_url]
         joiner.start().wait_ready()
-        wait_until(lambda: b"true" not in holdfastctl(first.endpoint, "member", "list").stdout, "still a learner")
+        wait_until(lambda: holdfastctl(first.endpoint, "member", "list").stdout.count(b"\n") == 3,
+                   "the replaced member was not removed")
 
         wipe(standby)
         assert standby.start().wait_exit() == EXIT_BLANK_DISK
