@@ -230,6 +230,14 @@ groups:
           summary: "standby {{ $labels.instance }} has not caught up for {{ $value }} seconds"
           runbook: docs/runbook.md#holdfaststandbybehind
 
+      - alert: HoldfastStandbyArchiveSilent
+        expr: holdfast_standby_archive_silent_seconds > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "the cluster has not written to the repository of standby {{ $labels.instance }} for {{ $value }} seconds"
+          runbook: docs/runbook.md#holdfaststandbyarchivesilent
+
       - alert: HoldfastAuditFails
         expr: holdfast_audit_failing{job="holdfast"} == 1
         for: 1m

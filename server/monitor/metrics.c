@@ -64,6 +64,7 @@ struct values {
     uint64_t archive_behind_us;
     uint64_t is_standby;
     uint64_t standby_behind_us;
+    uint64_t standby_silent_us;
     uint64_t standby_follows_member;
     struct log_sender_counters log_sender;
     uint64_t archive_base_age_us;
@@ -92,6 +93,7 @@ static void read_standby(struct values *v, const struct standby *standby)
     struct standby_status status = standby_status(standby);
     v->is_standby = true;
     v->standby_behind_us = status.behind_ms * 1000;
+    v->standby_silent_us = status.silent_ms * 1000;
     v->standby_follows_member = status.member[0] != '\0';
 }
 
@@ -425,6 +427,8 @@ static const struct metric metrics[] = {
     { "holdfast_standby", GAUGE, AT(is_standby), "Whether this node is a standby (1 or 0)." },
     { "holdfast_standby_behind_seconds", AGE, AT(standby_behind_us),
       "Time since this standby last caught up with its source, or started; 0 on members." },
+    { "holdfast_standby_archive_silent_seconds", AGE, AT(standby_silent_us),
+      "Time since this standby saw a write to its repository; 0 while heartbeats arrive." },
     { "holdfast_standby_follows_member", GAUGE, AT(standby_follows_member),
       "Whether this standby streams the log from a member, ahead of the archive (1 or 0)." },
     { "holdfast_standby_sent_bytes_total", COUNTER, AT(log_sender.sent_bytes),

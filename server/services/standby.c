@@ -55,6 +55,7 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.is_promoted = status.is_promoted;
         response.has_caught_up = status.quiet_ms != UINT64_MAX;
         response.lag_ms = response.has_caught_up ? status.quiet_ms : 0;
+        response.archive_silent_ms = status.silent_ms;
         response.wall_ms = status.wall_ms;
         response.lacks_key = status.lacks_key;
         response.lease_wait_ms = status.lease_wait_ms;

@@ -1,8 +1,12 @@
 """What `standby switch` and `standby promote` check, and what they tell the operator about the old region."""
 
+import json
+import pathlib
+
 from harness.backup import wait_archived
-from harness.cluster import Cluster, holdfastctl
-from harness.standby import accepts_writes, gate, standby_of, standbys_of
+from harness.cluster import Cluster, holdfastctl, wait_until
+from harness.metrics import metric
+from harness.standby import accepts_writes, gate, has_value, standby_of, standbys_of, state
 
 
 def test_a_switch_needs_a_majority_of_the_group(archived, repository):
@@ -35,6 +39,38 @@ def test_a_promotion_shows_its_wait_for_the_lease(repository):
         result = holdfastctl(group.endpoints, "standby", "promote")
         assert b"for the lease of the old cluster to expire" in result.stdout and b"has expired" in result.stdout
         assert b"may still be taking writes" not in result.stderr
+
+
+def test_a_silent_repository_is_reported(repository):
+    """The standby cannot tell a cluster that is down from one that has moved to another repository."""
+    with Cluster(1, flags=["--backup-repository", repository, "--backup-heartbeat-timeout=1s"]) as old:
+        wait_archived(old.start())
+        wait_until(lambda: list(pathlib.Path(repository[7:]).glob("*/*/heartbeats/[0-9]*")), "no heartbeat")
+        standby = standby_of(old, repository, "standby")
+        cut = gate(standby, repository, "*/heartbeats*")
+        try:
+            standby.start().wait_ready()
+            cut.touch()
+            standby.wait_for("cannot read the cluster's heartbeat")
+            holdfastctl(old.endpoints, "put", "key", "value")
+            wait_until(lambda: has_value(standby, "key", "value"), "an unreadable heartbeat stops replication")
+            cut.unlink()
+
+            old.nodes[0].kill()
+            standby.wait_for("has stopped writing to this standby's repository")
+            old.start()
+            wait_until(lambda: "caught up with the archive" in state(standby), "the silence does not end")
+
+            old.nodes[0].kill()
+            wait_until(lambda: metric(standby, "holdfast_standby_archive_silent_seconds") >= 2, "no silence")
+            text = state(standby)
+            assert "has not written to this repository for" in text and "caught up with" not in text
+            status = json.loads(holdfastctl(standby.endpoint, "standby", "status", "-w", "json").stdout)
+            assert status["endpoint"] == standby.endpoint and status["status"]["archive_silent_ms"] >= 2000
+            assert b"has seen no write to its repository" in holdfastctl(standby.endpoint, "standby", "promote").stderr
+            assert accepts_writes(standby.endpoint)
+        finally:
+            standby.kill()
 
 
 def test_a_promotion_leaves_a_hung_repository_behind(archived, standby, repository):

@@ -12,6 +12,7 @@
 #include "server/backup/standby/group_check.h"
 #include "server/backup/standby/log_receiver.h"
 #include "server/backup/standby/promotion.h"
+#include "server/backup/standby/silence.h"
 #include "server/backup/standby/standby.h"
 
 #define HASH_MISMATCH_TEXT                                                                      \
@@ -78,6 +79,7 @@ struct standby {
     struct role_change change;
     struct log_receiver log_receiver;
     struct probe probe;
+    struct silence silence;
     struct repository_job job;
     uint64_t opened_ms;
     uint64_t at_end_ms; /* when the archive was last read to its end; 0: not yet */

@@ -54,6 +54,8 @@ static bool segment_run(struct repository_job *job)
         return false;
     s->err = fetch_log(s->job.repository, &s->cursor.timeline, s->cursor.file,
                        &s->pending_segment.segment, &bytes, &size, &s->job.error);
+    if (s->err == FETCH_ABSENT) /* so that no segment waits for it */
+        silence_read(&s->silence, s->job.repository, &s->cursor.target.id);
     if (s->err != FETCH_OK)
         return false;
     if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size), s->cursor.last_index)) {
@@ -301,6 +303,7 @@ static void segment_done(struct repository_job *job, bool ok)
         s->responded_ms = now_ms;
     if (has_progressed(s))
         s->progress_ms = now_ms;
+    silence_read_done(&s->silence, job->began_ms, now_ms);
     if (s->needs_rescan && s->cursor_err != ARCHIVE_CURSOR_FAILED && match_commit(s)) {
         pending_segment_drop(&s->pending_segment); /* the next read starts after the match */
     } else if (s->cursor_err == ARCHIVE_CURSOR_GONE && has_advanced(s)) {
@@ -321,6 +324,7 @@ static void segment_done(struct repository_job *job, bool ok)
         s->cursor.end = s->pending_segment.segment;      /* until a later one is found */
         s->cursor.file = (struct path_log){ .first_index = s->cursor.end.last.index + 1 };
         s->empty_polls = 0;
+        silence_on_write(&s->silence, now_ms);
         error_clear(&s->job.last_error);
     }
 }
@@ -342,6 +346,7 @@ void standby_read_begin(struct standby *s, uint64_t now_ms)
     if (!ends_before_base(s))
         s->gap_polls = 0;
     s->seeks_base |= s->gap_polls >= TRAILING_MS / ROLE_POLL_MS;
+    silence_read_prepare(&s->silence, !standby_is_promoting(s), now_ms);
     s->err = FETCH_FAILED; /* unless the job gets far enough to say otherwise */
     s->cursor_err = ARCHIVE_CURSOR_FAILED;
     repository_job_begin(&s->job, segment_run, segment_done);

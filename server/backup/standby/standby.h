@@ -18,12 +18,13 @@
 struct standby;
 
 struct standby_status {
-    uint64_t index;            /* of the newest applied entry */
-    uint64_t wall_ms;          /* when that was proposed; 0: nothing was read since startup */
-    uint64_t quiet_ms;         /* since it last caught up with a source; UINT64_MAX: never */
-    uint64_t behind_ms;        /* the same, or since startup if it has never caught up */
-    bool is_promoted;          /* it is reading the rest of the archive before it forms a cluster */
-    const char *member;        /* the peer URL of the member that it follows; "": none */
+    uint64_t index;     /* of the newest applied entry */
+    uint64_t wall_ms;   /* when that was proposed; 0: nothing was read since startup */
+    uint64_t quiet_ms;  /* since it last caught up with a source; UINT64_MAX: never */
+    uint64_t behind_ms; /* the same, or since startup if it has never caught up */
+    uint64_t silent_ms; /* how long the repository has been silent (silence.h); 0: it is not */
+    bool is_promoted;   /* it is reading the rest of the archive before it forms a cluster */
+    const char *member; /* the peer URL of the member that it follows; "": none */
     const char *members_error; /* why it follows no member; "": it does, or is not trying */
     const char *last_error;    /* why it cannot follow the archive; "": it can */
     bool lacks_key;            /* that error is about --backup-keys, not the repository */

@@ -24,6 +24,7 @@ struct standby_status standby_status(const struct standby *s)
         .wall_ms = s->wall_ms > s->log_receiver.wall_ms ? s->wall_ms : s->log_receiver.wall_ms,
         .quiet_ms = caught_up_ms == 0 ? UINT64_MAX : now_ms - caught_up_ms,
         .behind_ms = now_ms - (caught_up_ms == 0 ? s->opened_ms : caught_up_ms),
+        .silent_ms = silence_duration_ms(&s->silence, now_ms),
         .member = log_receiver_follows(&s->log_receiver) && s->log_receiver.failures == 0
                       ? s->log_receiver.url
                       : "",

@@ -91,3 +91,17 @@ tests:
             exp_annotations:
               summary: standby s1 has not caught up for 300 seconds
               runbook: docs/runbook.md#holdfaststandbybehind
+
+  - name: the repository of one standby stays silent, and that of another recovers
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_standby_archive_silent_seconds{job="standby",instance="s1"}', values: '0+60x10'}
+      - {series: 'holdfast_standby_archive_silent_seconds{job="standby",instance="s2"}', values: '0 0 0 30 0 30 0'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: HoldfastStandbyArchiveSilent
+        exp_alerts:
+          - exp_labels: {severity: warning, job: standby, instance: s1}
+            exp_annotations:
+              summary: the cluster has not written to the repository of standby s1 for 300 seconds
+              runbook: docs/runbook.md#holdfaststandbyarchivesilent

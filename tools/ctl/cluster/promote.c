@@ -25,6 +25,14 @@ static bool request_send(const struct ctl *ctl, struct promotion *p)
         return false;
     if (r->archive_error[0] != '\0')
         printf("The standby cannot replicate: %s\n", r->archive_error);
+    if (r->archive_silent_ms > 0)
+        fprintf(ctl->errors,
+                "Warning: the standby has seen no write to its repository for %" PRIu64
+                " s. That is expected if the old cluster has been down for as long. If it kept "
+                "running, for example after a move to another repository, the writes that it "
+                "acknowledged in that time are not included unless the standby received them from "
+                "a member, and this repository cannot fence it.\n",
+                r->archive_silent_ms / 1000);
     if (r->is_below_min_point && request.without_archive)
         fputs("Warning: this standby is behind its minimum recovery point, so the new cluster may "
               "accept revoked credentials. Review its users and roles before clients connect.\n",

@@ -5,6 +5,8 @@
 #include <time.h>
 
 #include "tools/ctl/cli/probe.h"
+#include "tools/ctl/cli/show.h"
+#include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 
 const struct flag standby_instead_of_flag =
@@ -113,8 +115,15 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
         puts("still catching up");
     else if (r->lag_ms > STANDBY_LAG_MS_MAX)
         printf("last caught up %" PRIu64 " s ago\n", r->lag_ms / 1000);
-    else
-        printf("caught up with %s\n", r->member[0] != '\0' ? "this member" : "the archive");
+    else if (r->member[0] != '\0')
+        puts("caught up with this member");
+    else if (r->archive_silent_ms == 0)
+        puts("caught up with the archive");
+    if (r->archive_silent_ms > 0 && r->archive_error[0] == '\0')
+        printf("the cluster has not written to this repository for %" PRIu64
+               " s: check that it is running, is not fenced, and can still write to this "
+               "--backup-repository\n",
+               r->archive_silent_ms / 1000);
     if (r->lacks_auth)
         puts(standby_no_auth_message);
     if (r->refusal[0] != '\0')
@@ -123,6 +132,15 @@ static void print_state(const Holdfastpb__StandbyResponse *r)
 
 /* ---- status ---- */
 
+static void json_print(const struct ctl *ctl, const struct ctl_probe *probe)
+{
+    fputs("{\"endpoint\":", stdout);
+    text_print_json(stdout, slice_of_text(probe->name));
+    fputs(",\"status\":", stdout);
+    ctl_json_message(ctl, probe->response);
+    puts("}");
+}
+
 /* Prints one standby's status. The standbys of a group replicate independently. */
 static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
                                  bool is_one_of_many)
@@ -130,9 +148,11 @@ static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
     const Holdfastpb__StandbyResponse *r = (const Holdfastpb__StandbyResponse *)probe->response;
     if (r == NULL)
         return ctl_report(ctl, &probe->error);
-    if (is_one_of_many)
+    if (is_one_of_many && ctl->format != CTL_JSON)
         printf("%s: ", probe->name);
-    if (r->is_standby)
+    if (ctl->format == CTL_JSON)
+        json_print(ctl, probe);
+    else if (r->is_standby)
         print_state(r);
     else
         puts(member_message(r));
