@@ -93,6 +93,21 @@ static bool timeline_run(struct repository_job *job)
     return u->has_timeline;
 }
 
+/* Returns the last entry of the log that is in the epoch of `from`. */
+static struct raft_pos epoch_end_find(const struct node *node, struct raft_pos from)
+{
+    uint64_t epoch = epoch_of(from.term), beyond = node_status(node).last_index + 1;
+    while (from.index + 1 < beyond) {
+        uint64_t index = from.index + (beyond - from.index) / 2;
+        uint64_t term = node_log_term(node, index);
+        if (epoch_of(term) == epoch)
+            from = (struct raft_pos){ term, index };
+        else
+            beyond = index;
+    }
+    return from;
+}
+
 /* The epoch is that of the log. After a restart, the state may still be in the previous one. */
 static void timeline_find(struct final_upload *u)
 {
@@ -104,7 +119,8 @@ static void timeline_find(struct final_upload *u)
         replication_slot_find(node_repl_slots(node), ARCHIVE_SLOT);
     const struct raft_pos applied = node_machine_state(node)->applied;
     uint64_t epoch = epoch_of(node_log_term(node, status.last_index));
-    const struct raft_pos fork = epoch == succession->lineage.epoch ? succession->fork : applied;
+    const struct raft_pos fork =
+        epoch == succession->lineage.epoch ? succession->fork : epoch_end_find(node, applied);
     /* The slot's timeline ends earlier if the epochs since then have none. */
     const struct raft_pos shared = slot && slot->has_ended ? succession->departure : fork;
     u->applied_index = applied.index;
