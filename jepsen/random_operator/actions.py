@@ -5,7 +5,9 @@ import datetime
 import os
 import pathlib
 import re
+import shutil
 import signal
+import subprocess
 
 from harness.backup import issue_recovery_key
 from random_operator.faults import Faults
@@ -250,6 +252,33 @@ class Operator:
             self.stop(nodes)
             self.start(site, nodes, [advice[0]])
             self.watch(site, "--start-over")
+
+    @action(2)
+    def start_from_old_copies(self):
+        """Only the archive can reveal that they are old, so it has to be reachable, and to have a later write."""
+        def restart(change):
+            nodes = site.running
+            self.stop(site.nodes)
+            for path in paths:
+                change(path)
+            self.start(site, nodes)
+
+        def put_back(path):
+            shutil.rmtree(path)
+            os.rename(f"{path}.copy", path)
+        site = self.primary()
+        paths = [path for node in site.nodes if os.path.exists(path := self.world.path(node.name))]
+        self.faults.heal()
+        restart(lambda path: subprocess.run(["cp", "-a", path, f"{path}.copy"], check=True))
+        copied_s = self.world.now()
+        write = eventually(lambda: site.has_acked_since(copied_s) and site.acked, IMPATIENCE_S)
+        if write and write.id in (eventually(lambda: {write.id} & (self.audit() or set()), 3) or ()):
+            self.oracle.discards[site.name].append(self.world.now())
+            restart(put_back)
+            self.watch(site, "old copies")
+            hold_for(1)
+        for path in paths:
+            shutil.rmtree(f"{path}.copy", ignore_errors=True)
 
     @action(6)
     def demote(self):

@@ -12,7 +12,7 @@ const char *epoch_reason_name(enum epoch_reason reason)
     static const char *const names[EPOCH_REASON_COUNT] = {
         [EPOCH_BOOTSTRAP] = "bootstrap",  [EPOCH_RESTORE] = "restore",
         [EPOCH_FORCE] = "forced restart", [EPOCH_PROMOTION] = "promotion",
-        [EPOCH_UNFENCE] = "lifted fence",
+        [EPOCH_UNFENCE] = "lifted fence", [EPOCH_DIVERGENCE] = "divergence",
     };
     return names[reason];
 }

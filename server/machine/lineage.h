@@ -41,7 +41,8 @@ enum epoch_reason {
     EPOCH_RESTORE,
     EPOCH_FORCE,
     EPOCH_PROMOTION,
-    EPOCH_UNFENCE, /* a fenced cluster, with the same members, has superseded its successor */
+    EPOCH_UNFENCE,    /* a fenced cluster, with the same members, has superseded its successor */
+    EPOCH_DIVERGENCE, /* the cluster has found that another copy of it continued its timeline */
     EPOCH_REASON_COUNT
 };
 

@@ -16,7 +16,8 @@ enum {
     AT_RESTORED_REVISION = AT_DEPARTURE_INDEX + 8,
     AT_FIRST_REVISION = AT_RESTORED_REVISION + 8,
     AT_FENCE_INDEX = AT_FIRST_REVISION + 8,
-    AT_SUPERSEDES = AT_FENCE_INDEX + 8,
+    AT_FENCE_RANDOM = AT_FENCE_INDEX + 8,
+    AT_SUPERSEDES = AT_FENCE_RANDOM + 8,
     AT_SUCCESSOR = AT_SUPERSEDES + 4,
     AT_CHAIN = AT_SUCCESSOR + 4,
     AT_REASON = AT_CHAIN + EPOCH_SET_BYTES,
@@ -25,7 +26,7 @@ enum {
     ROW_BYTES_MAX = AT_FENCE_REASON + FENCE_REASON_BYTES - 1,
     UNNUMBERED_ROW_BYTES = 33, /* from before timelines had numbers; it is replaced */
 };
-enum { FLAG_RESTORED = 1, FLAG_LIFT_REQUESTED = 2 };
+enum { FLAG_RESTORED = 1, FLAG_LIFT_REQUESTED = 2, FLAG_DIVERGED = 4 };
 
 static const uint8_t row_key[1] = { 0 };
 
@@ -48,8 +49,10 @@ bool succession_load(struct succession *s, struct slice row)
         .restored_revision = (int64_t)get_le64(row.data + AT_RESTORED_REVISION),
         .first_revision = (int64_t)get_le64(row.data + AT_FIRST_REVISION),
         .is_restored = row.data[AT_FLAGS] & FLAG_RESTORED,
+        .has_diverged = row.data[AT_FLAGS] & FLAG_DIVERGED,
         .chain = epoch_set_decode(row.data + AT_CHAIN, EPOCH_SET_BYTES),
         .fence = { .index = get_le64(row.data + AT_FENCE_INDEX),
+                   .random = get_le64(row.data + AT_FENCE_RANDOM),
                    .successor = get_le32(row.data + AT_SUCCESSOR),
                    .is_lift_requested = row.data[AT_FLAGS] & FLAG_LIFT_REQUESTED,
                    .supersedes = get_le32(row.data + AT_SUPERSEDES) },
@@ -84,12 +87,14 @@ static enum machine_err row_write(struct machine_write *w)
     put_le64(row + AT_RESTORED_REVISION, (uint64_t)s->restored_revision);
     put_le64(row + AT_FIRST_REVISION, (uint64_t)s->first_revision);
     put_le64(row + AT_FENCE_INDEX, s->fence.index);
+    put_le64(row + AT_FENCE_RANDOM, s->fence.random);
     put_le32(row + AT_SUPERSEDES, s->fence.supersedes);
     put_le32(row + AT_SUCCESSOR, s->fence.successor);
     epoch_set_encode(&s->chain, row + AT_CHAIN);
     row[AT_REASON] = (uint8_t)s->reason;
-    row[AT_FLAGS] = (uint8_t)((s->is_restored ? FLAG_RESTORED : 0) |
-                              (s->fence.is_lift_requested ? FLAG_LIFT_REQUESTED : 0));
+    row[AT_FLAGS] =
+        (uint8_t)((s->is_restored ? FLAG_RESTORED : 0) | (s->has_diverged ? FLAG_DIVERGED : 0) |
+                  (s->fence.is_lift_requested ? FLAG_LIFT_REQUESTED : 0));
     memcpy(row + AT_FENCE_REASON, s->fence.reason, reason_bytes);
     return machine_row_put(w, MACHINE_TABLE_REPL_SLOTS, slice_of(row_key, sizeof row_key),
                            slice_of(row, AT_FENCE_REASON + reason_bytes));
@@ -104,6 +109,8 @@ static enum epoch_reason reason_of(const struct succession *s, uint64_t epoch)
         return epoch == 0 ? EPOCH_BOOTSTRAP : EPOCH_RESTORE;
     if (s->is_restored)
         return EPOCH_RESTORE;
+    if (s->has_diverged)
+        return EPOCH_DIVERGENCE;
     return s->fence.supersedes != 0 ? EPOCH_UNFENCE : EPOCH_FORCE;
 }
 
@@ -127,13 +134,13 @@ enum machine_err succession_on_term(struct machine_write *w, uint64_t random)
         s->fork = (struct raft_pos){ 0 };
     else if (!s->is_restored)
         s->fork = w->m->state.applied;
-    if (!has_history || !lacks_timeline(&w->m->repl_slots))
+    if (!has_history || !(s->has_diverged || lacks_timeline(&w->m->repl_slots)))
         s->departure = s->fork;
     s->lineage.history = has_history ? s->lineage.history : random;
     s->lineage.epoch = epoch;
     s->lineage.unrecorded++;
     s->first_revision = w->m->state.revision;
-    s->is_restored = false;
+    s->is_restored = s->has_diverged = false;
     enum machine_err err = replication_slots_end(w, 0);
     return err == MACHINE_OK ? row_write(w) : err;
 }
@@ -151,6 +158,7 @@ enum machine_err succession_on_restore(struct machine_write *w)
 {
     struct succession *s = &w->m->succession;
     s->is_restored = true;
+    s->has_diverged = false;
     s->restored_revision = w->m->state.revision;
     s->departure = s->fork = w->m->state.applied;
     s->fence = (struct fence){ 0 };
@@ -187,17 +195,30 @@ enum machine_err succession_fence_lift(struct machine_write *w)
     return err == MACHINE_OK ? row_write(w) : err;
 }
 
+static enum machine_err divergence_record(struct machine_write *w, const Holdfastpb__Divergence *d)
+{
+    struct succession *s = &w->m->succession;
+    if (s->has_diverged) /* another repository has shown it first */
+        return MACHINE_OK;
+    s->has_diverged = true;
+    s->departure = (struct raft_pos){ d->shared_term, d->shared_index };
+    return replication_slots_end(w, 0);
+}
+
 enum machine_err machine_apply_fence(struct machine_write *w, const Holdfastpb__Command *command,
                                      struct command_reply *reply)
 {
     const Holdfastpb__Fence *r = command->fence;
     struct succession *s = &w->m->succession;
     (void)reply;
-    if (r->epoch != s->lineage.epoch || r->timeline != s->lineage.timeline)
+    if (r->epoch != s->lineage.epoch || r->timeline != s->lineage.timeline ||
+        (r->divergence && r->divergence->term != w->entry.pos.term))
         return MACHINE_OK;
     s->fence.successor = r->successor;
+    s->fence.random = r->random;
     snprintf(s->fence.reason, sizeof s->fence.reason, "%s", r->reason);
-    return fence_raise(w, r->member_id);
+    enum machine_err err = r->divergence ? divergence_record(w, r->divergence) : MACHINE_OK;
+    return err == MACHINE_OK ? fence_raise(w, r->member_id) : err;
 }
 
 /* A cluster that has never been archived has no standbys, so nothing competes with it. */
@@ -264,16 +285,21 @@ struct slice succession_adopt_command(const struct timeline_adoption *adoption,
     return command_pack(&command, bytes);
 }
 
-struct slice succession_fence_command(const struct lineage *seen, uint32_t successor,
-                                      uint64_t member, const char *reason,
+struct slice succession_fence_command(const struct fence_order *order,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX])
 {
     Holdfastpb__Fence fence = HOLDFASTPB__FENCE__INIT;
-    fence.member_id = member;
-    fence.epoch = seen->epoch;
-    fence.timeline = seen->timeline;
-    fence.successor = successor;
-    fence.reason = (char *)(uintptr_t)reason; /* packing does not modify it */
+    Holdfastpb__Divergence divergence = HOLDFASTPB__DIVERGENCE__INIT;
+    divergence.term = order->diverged_term;
+    divergence.shared_term = order->shared.term;
+    divergence.shared_index = order->shared.index;
+    fence.member_id = order->member;
+    fence.epoch = order->seen.epoch;
+    fence.timeline = order->seen.timeline;
+    fence.successor = order->successor;
+    fence.random = order->random;
+    fence.reason = (char *)(uintptr_t)order->reason; /* packing does not modify it */
+    fence.divergence = order->diverged_term != 0 ? &divergence : NULL;
     const Holdfastpb__Command command = PB_COMMAND(FENCE, fence, &fence);
     return command_pack(&command, bytes);
 }

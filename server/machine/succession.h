@@ -8,6 +8,11 @@
  * (alarm.h), which cannot be disarmed: a standby may be storing its timeline record at this very
  * moment, so only a record of this cluster that was made after the fence proves that none will.
  *
+ * Raft assumes that there is one copy of each member. A majority that starts from old copies of its
+ * data directories breaks that assumption, and writes a second log in the same epoch. A leader that
+ * finds the other log in the archive fences its cluster and leaves the epoch, as if the cluster had
+ * been forced at the last entry that both logs share.
+ *
  * Thread:   the event loop. */
 #ifndef SERVER_MACHINE_SUCCESSION_H
 #define SERVER_MACHINE_SUCCESSION_H
@@ -23,6 +28,7 @@ enum { FENCE_REASON_BYTES = 640, SUCCESSION_COMMAND_BYTES_MAX = 768 };
 
 struct fence {
     uint64_t index;     /* of the entry that last raised it; 0: the cluster is not fenced */
+    uint64_t random;    /* from the leader, so that two copies choose different next epochs */
     uint32_t successor; /* the timeline that the leader raised it for; 0: the operator raised it */
     bool is_lift_requested; /* by the operator, since then */
     uint32_t supersedes;    /* the timeline that the request gives up; 0: none */
@@ -34,11 +40,12 @@ struct succession {
     enum epoch_reason reason;
     struct raft_pos fork; /* the last entry before the epoch; zero: it began the history */
     /* The last entry of the newest ancestor that had a timeline. It is before `fork` if the epochs
-     * in between never got one. */
+     * in between never got one, or the log had diverged from that timeline. */
     struct raft_pos departure;
     int64_t restored_revision; /* of the last restore, before its revision bump */
     int64_t first_revision;    /* of the epoch, after its revision bump */
     bool is_restored;       /* and no leader has begun the new epoch yet; `fork` is already set */
+    bool has_diverged;      /* likewise; `departure` is already set */
     struct epoch_set chain; /* of the newest record (timeline.h) */
     struct fence fence;
 };
@@ -73,11 +80,21 @@ struct timeline_adoption {
 struct slice succession_adopt_command(const struct timeline_adoption *adoption,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
 
-/* Encodes the command that fences the cluster, and refuses a pending request to lift the fence.
- * `seen` is the lineage that was compared with the repository; the command has no effect once that
- * has changed. `reason` must fit in struct fence. */
-struct slice succession_fence_command(const struct lineage *seen, uint32_t successor,
-                                      uint64_t member, const char *reason,
+struct fence_order {
+    struct lineage seen; /* what was compared with the repository */
+    uint32_t successor;
+    uint64_t member;
+    const char *reason; /* borrowed; it must fit in struct fence */
+    /* For a divergence, the term of the leader that found it; otherwise 0. A deposed leader also
+     * finds entries that it lacks, but it can commit nothing more in its term. */
+    uint64_t diverged_term;
+    struct raft_pos shared; /* the last entry that is known to be in both logs */
+    uint64_t random;
+};
+
+/* Encodes the command that fences the cluster, and refuses a pending request to lift the fence. It
+ * has no effect once the lineage differs from order->seen. */
+struct slice succession_fence_command(const struct fence_order *order,
                                       uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX]);
 
 #endif

@@ -333,6 +333,30 @@ static void file_grow(struct fake_file *file, size_t size)
         file->size = size;
 }
 
+static struct fake_file *file_copy(struct fake_disk *to, struct fake_file *file)
+{
+    struct fake_file *copy = file_new(to, file->is_dir);
+    for (size_t i = 0; file->is_dir && i < names_now(file)->count; i++) {
+        const struct fake_name *entry = &names_now(file)->names[i];
+        name_set(copy, entry->name, file_copy(to, entry->file));
+    }
+    if (file->size == 0)
+        return copy;
+    file_grow(copy, file->size);
+    memcpy(copy->now, file->now, file->size);
+    memcpy(copy->durable, file->now, file->size);
+    copy->durable_size = file->size;
+    to->used_bytes += file->size;
+    return copy;
+}
+
+struct fake_disk *fake_disk_copy(const struct fake_disk *d)
+{
+    struct fake_disk *copy = fake_disk_new();
+    copy->root = file_copy(copy, d->root);
+    return copy;
+}
+
 static void sector_persist(struct fake_file *file, size_t sector)
 {
     size_t at = sector * FAKE_SECTOR_BYTES;

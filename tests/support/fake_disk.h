@@ -24,6 +24,8 @@ enum fake_crash {
 struct fake_disk;
 
 struct fake_disk *fake_disk_new(void);
+/* Returns a new disk on which everything that readers see on `d` is durable. */
+struct fake_disk *fake_disk_copy(const struct fake_disk *d);
 void fake_disk_free(struct fake_disk *d);
 
 /* Descriptors are never reused; a crash makes all of them stale (-EIO). AT_FDCWD as dir_fd is the

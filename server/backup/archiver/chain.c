@@ -1,5 +1,7 @@
 #include "server/backup/archiver/chain.h"
 
+#include <inttypes.h>
+
 #include "base/checksum.h"
 #include "base/log.h"
 #include "base/number.h"
@@ -60,14 +62,19 @@ static const char *why_suspended(const struct archive *a)
 {
     const struct chain_term *t = &a->chain.now;
     uint64_t now_ms = io_now_ms(a->options.io);
+    bool is_patient = now_ms < a->chain.outage_ms + PATIENCE_MS;
     if (node_succession(a->options.node)->fence.index != 0)
         return NULL; /* clients get the fence's error instead */
+    if (t->has_diverged)
+        return "the archive has entries that this cluster lacks";
     if (waits_for_record(a))
         return why_unrecorded(a);
     if (a->options.has_lease && now_ms >= t->lease_ms)
         return "the lease in the backup repository cannot be renewed";
-    if (!t->has_result && now_ms < a->chain.outage_ms + PATIENCE_MS)
+    if (!t->has_result && is_patient)
         return "checking the backup repository for a promotion";
+    if (ship_awaits_scan(a) && (a->options.has_lease || (is_patient && a->ship.job.failures == 0)))
+        return "comparing the log with the archive";
     return NULL;
 }
 
@@ -163,6 +170,15 @@ static void adopt(struct archive *a, uint64_t now_ms)
     t->check_ms = now_ms;
 }
 
+static void fence_submit(struct archive *a, struct fence_order order, struct error why)
+{
+    why.message[FENCE_REASON_BYTES - 1] = '\0';
+    order.reason = why.message;
+    order.random = a->options.io->ops->random(a->options.io);
+    order.member = node_status(a->options.node).member_id;
+    submit(a, succession_fence_command(&order, a->chain.command));
+}
+
 /* A fence that the leader has raised needs no further entry, unless it refuses a request. */
 static void fence_raise(struct archive *a, enum chain_verdict verdict)
 {
@@ -171,16 +187,42 @@ static void fence_raise(struct archive *a, enum chain_verdict verdict)
     struct error why;
     if (fence->successor != 0 && !fence->is_lift_requested)
         return;
-    bool is_repeated = verdict == CHAIN_REFUSED;
-    if (is_repeated)
+    struct fence_order order = { .seen = c->view.own.lineage, .successor = c->head.current.number };
+    if (verdict == CHAIN_REFUSED) {
+        order.successor = fence->successor;
         error_set(&why, "%s", fence->reason);
-    else
+    } else if (c->lost_number > 0) {
+        order.successor = c->lost_number;
+        chain_rule_explain_lost(c->lost_number, &why);
+    } else {
         chain_rule_explain(&c->view, &c->head, verdict, c->end.revision, &why);
-    why.message[FENCE_REASON_BYTES - 1] = '\0';
+    }
     LOG_WARNF("this cluster is fenced", log_text("why", why.message));
-    submit(a, succession_fence_command(&c->view.own.lineage,
-                                       is_repeated ? fence->successor : c->head.current.number,
-                                       c->next.record.writer_id, why.message, a->chain.command));
+    fence_submit(a, order, why);
+}
+
+/* A cluster that was superseded already keeps the reason for that. */
+static void divergence_submit(struct archive *a)
+{
+    const struct succession *own = node_succession(a->options.node);
+    struct fence_order order = { .seen = own->lineage,
+                                 .successor = own->fence.successor,
+                                 .diverged_term = a->chain.now.term,
+                                 .shared = a->chain.now.shared };
+    struct error why;
+    error_set(&why, "%s", own->fence.reason);
+    if (order.successor == 0) {
+        order.successor =
+            (uint32_t)max_u64(own->lineage.timeline, decides(a) ? a->chain.now.number : 1);
+        error_set(&why,
+                  "the %s repository has entries of this cluster that its members lack: they were "
+                  "started from old copies of their data directories, or another copy of the "
+                  "cluster has been running. Stop them, and use that copy, or else restore from "
+                  "that repository. To use this cluster instead, and give up the writes that only "
+                  "the archive has, run `holdfastctl unfence --supersede-timeline %" PRIu32 "`",
+                  decides(a) ? "backup" : "secondary", order.successor);
+    }
+    fence_submit(a, order, why);
 }
 
 /* A live timeline fences this cluster for good. If it merely waited, a forgotten test restore would
@@ -207,17 +249,15 @@ static void observe(struct archive *a, uint64_t now_ms)
 /* Every leader of this epoch chooses the same term, so that the cluster begins only one epoch. */
 static void epoch_begin(struct archive *a)
 {
-    const struct succession *own = &a->chain.check.view.own;
-    LOG_WARNF("beginning a new epoch, in order to supersede the current timeline",
-              log_number("timeline", a->chain.check.head.current.number));
-    node_raise_term(
-        a->options.node,
-        epoch_after(a->chain.now.term, checksum_u64(own->lineage.history, own->fence.index)));
+    const struct succession *own = node_succession(a->options.node);
+    uint64_t random = checksum_u64(own->lineage.history ^ own->fence.random, own->fence.index);
+    node_raise_term(a->options.node, epoch_after(a->chain.now.term, random));
 }
 
 static void verdict_execute(struct archive *a, uint64_t now_ms)
 {
     const struct chain_check *c = &a->chain.check;
+    a->chain.now.number = c->head.current.number;
     if (c->verdict != CHAIN_START_IF_DEAD)
         a->chain.now.observed.record = 0;
     if (c->has_appended && c->next.record.number == 0) {
@@ -232,7 +272,13 @@ static void verdict_execute(struct archive *a, uint64_t now_ms)
         observe(a, now_ms);
         break;
     case CHAIN_NEW_EPOCH:
+        LOG_WARNF("beginning a new epoch, in order to supersede the current timeline",
+                  log_number("timeline", c->head.current.number));
         epoch_begin(a);
+        break;
+    case CHAIN_DIVERGED:
+        chain_diverge(a,
+                      c->view.has_timeline ? archive_slot(a)->index : c->view.own.departure.index);
         break;
     case CHAIN_SUPERSEDED:
     case CHAIN_REFUSED:
@@ -260,6 +306,7 @@ static struct chain_view view_of(const struct archive *a)
     const struct replication_slot *slot = archive_slot(a);
     const struct archive *first = a->options.first;
     struct chain_view v = { .own = *node_succession(a->options.node),
+                            .last_index = node_status(a->options.node).last_index,
                             .has_timeline = slot && !slot->has_ended,
                             .needs_timeline = needs_timeline(a),
                             .was_restored_to_latest = node_was_restored_to_latest(a->options.node),
@@ -325,6 +372,8 @@ static void on_checked(struct repository_job *job, bool ok)
     /* While the repository is down or slow, the observed cluster cannot write heartbeats either. */
     t->observed_ms = ok ? t->observed_ms + (now_ms - c->began_ms) : now_ms;
     t->is_current = ok && c->verdict == CHAIN_CURRENT;
+    if (c->seeks_lost && t->is_current)
+        t->seek_ms = now_ms + ARCHIVE_SCAN_MS;
     if (c->beats && ok)
         t->heartbeat_ms = c->began_ms + heartbeat_interval_ms(a);
     if (c->beats && t->is_current)
@@ -341,7 +390,9 @@ static void successor_describe(struct archive *a, struct successor *s, const str
 {
     const struct node *node = a->options.node;
     const struct replication_slot *slot = archive_slot(a);
-    struct raft_pos fork = slot ? v->own.fork : (struct raft_pos){ 0 };
+    struct raft_pos fork = v->own.reason == EPOCH_DIVERGENCE ? v->own.departure : v->own.fork;
+    if (!slot)
+        fork = (struct raft_pos){ 0 };
     if (v->has_timeline) {
         fork.index = v->needs_timeline ? a->chain.now.fork_index : slot->index;
         fork.term = node_log_term(node, fork.index);
@@ -380,6 +431,7 @@ static void check_begin(struct archive *a, uint64_t now_ms)
                own->fence.index == 0 && now_ms >= t->heartbeat_ms;
     c->saves_writes = own->fence.index != 0 && !own->fence.is_lift_requested &&
                       (c->view.has_timeline ? c->view.needs_timeline : has_unsaved_writes(a, own));
+    c->seeks_lost = decides(a) && (!t->is_current || now_ms >= t->seek_ms);
     if (now_ms >= t->observed_ms + timeout_ms)
         c->dead = t->observed;
     fence_check_expect(&a->chain.health, now_ms);
@@ -433,14 +485,27 @@ static void term_update(struct archive *a, uint64_t now_ms)
     c->health = (struct fence_check){ .due_ms = term != 0 ? now_ms : 0 };
 }
 
+/* Returns true while the cluster has yet to leave the epoch in which it has diverged. */
+static bool divergence_turn(struct archive *a)
+{
+    const struct succession *own = node_succession(a->options.node);
+    if (own->has_diverged && decides(a)) {
+        LOG_WARNF("this cluster is fenced", log_text("why", own->fence.reason));
+        epoch_begin(a);
+    } else if (!own->has_diverged && a->chain.now.has_diverged && !a->chain.is_submitting) {
+        divergence_submit(a);
+    }
+    return own->has_diverged || a->chain.now.has_diverged;
+}
+
 void chain_turn(struct archive *a, uint64_t now_ms)
 {
     struct chain *c = &a->chain;
     term_update(a, now_ms);
-    if (c->now.term == 0)
+    if (c->now.term == 0 || divergence_turn(a))
         return;
     waiver_update(a, now_ms);
-    if (!c->now.has_result && now_ms < c->outage_ms + PATIENCE_MS)
+    if (now_ms < c->outage_ms + PATIENCE_MS)
         wake_at(a, c->outage_ms + PATIENCE_MS);
     if (!decides(a) && why_suspended(a->options.first)) {
         c->health.due_ms = 0;
@@ -461,6 +526,15 @@ void chain_fork(struct archive *a, uint64_t index)
 {
     a->chain.now.fork_of = timeline_id_text(&a->ship.timeline);
     a->chain.now.fork_index = index;
+    a->wake_ms = 0;
+}
+
+void chain_diverge(struct archive *a, uint64_t index)
+{
+    struct chain_term *t = &a->chain.now;
+    if (!t->has_diverged)
+        t->shared = (struct raft_pos){ node_log_term(a->options.node, index), index };
+    t->has_diverged = true;
     a->wake_ms = 0;
 }
 

@@ -38,12 +38,14 @@ struct chain_check {
     struct successor next;      /* to append if the verdict says so */
     bool beats;                 /* it writes a heartbeat first */
     bool saves_writes;          /* while fenced, it needs a timeline outside the chain */
+    bool seeks_lost;            /* it looks for a later timeline without a record */
     struct chain_sighting dead; /* this has not changed for its timeout */
     uint64_t term;
     uint64_t began_ms;
     /* Results. */
     struct error heartbeat_error;
     struct timeline_head head;
+    uint32_t lost_number; /* see struct chain_evidence */
     enum chain_verdict verdict;
     struct chain_sighting sighting; /* for CHAIN_START_IF_DEAD */
     struct timeline_end end; /* likewise, and for CHAIN_SUPERSEDED: of the current timeline */
@@ -61,6 +63,7 @@ struct chain_term {
                               repository */
     uint64_t check_ms;     /* time of the next check */
     uint64_t heartbeat_ms; /* time of the next heartbeat */
+    uint64_t seek_ms;      /* time of the next check that sets seeks_lost */
     uint64_t lease_ms;     /* end of the lease */
     struct chain_sighting observed;
     uint64_t observed_ms; /* when that was first seen */
@@ -69,6 +72,9 @@ struct chain_term {
     uint64_t bump_index;          /* of the last revision bump that it proposed */
     struct timeline_text fork_of; /* see chain_fork */
     uint64_t fork_index;
+    bool has_diverged;      /* see chain_diverge */
+    struct raft_pos shared; /* if so */
+    uint32_t number;        /* of the current record, at the last check */
 };
 
 struct chain {
@@ -91,6 +97,10 @@ void chain_close(struct archive *a);
 
 /* Requests a new timeline that shares the slot's up to `index`. The slot shows when it exists. */
 void chain_fork(struct archive *a, uint64_t index);
+
+/* Fences the cluster, because the archive continues its log differently after `index`, unless this
+ * member turns out to be a deposed leader. */
+void chain_diverge(struct archive *a, uint64_t index);
 
 /* Runs a check, in its job (chain_check.c). */
 bool chain_check_run(struct chain_check *check, struct heartbeat *heartbeat, struct repository *r,

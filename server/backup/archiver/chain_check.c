@@ -1,11 +1,28 @@
 /* The blocking half of a check (chain.h). */
+#include "base/number.h"
 #include "server/backup/archiver/chain.h"
 #include "server/backup/format/marker.h"
+
+/* A timeline may begin between the two listings, so a record counts as lost only after a third. */
+static bool head_find(struct chain_check *c, struct repository *r, struct error *error)
+{
+    uint64_t cluster_id = c->next.record.id.cluster_id;
+    c->lost_number = 0;
+    if (!timelines_head(r, cluster_id, &c->head, error))
+        return false;
+    uint32_t highest = (uint32_t)max_u64(c->head.number_max, c->view.own.lineage.timeline);
+    if ((c->seeks_lost && !timelines_later_find(r, cluster_id, highest, &c->lost_number, error)) ||
+        (c->lost_number > 0 && !timelines_head(r, cluster_id, &c->head, error)))
+        return false;
+    if (c->lost_number <= c->head.number_max)
+        c->lost_number = 0;
+    return true;
+}
 
 static bool evidence_find(const struct chain_check *c, struct repository *r,
                           struct chain_evidence *ret_evidence, struct error *error)
 {
-    *ret_evidence = (struct chain_evidence){ .has_marker = false };
+    *ret_evidence = (struct chain_evidence){ .lost_number = c->lost_number };
     if (c->head.number_max == 0)
         return marker_find(r, &ret_evidence->has_marker, error);
     return !chain_rule_needs_heartbeat(&c->view, &c->head) ||
@@ -29,13 +46,13 @@ static bool verdict_find(struct chain_check *c, struct repository *r, struct err
     const struct fence *fence = &c->view.own.fence;
     struct chain_evidence evidence;
     c->sighting = (struct chain_sighting){ .record = 0 };
-    if (!timelines_head(r, c->next.record.id.cluster_id, &c->head, error) ||
-        !evidence_find(c, r, &evidence, error))
+    if (!head_find(c, r, error) || !evidence_find(c, r, &evidence, error))
         return false;
     c->verdict = chain_rule(&c->view, &c->head, &evidence);
     if (c->verdict == CHAIN_START_IF_DEAD)
         return liveness_judge(c, r, error);
-    if (c->verdict == CHAIN_SUPERSEDED && (fence->successor == 0 || fence->is_lift_requested))
+    if (c->verdict == CHAIN_SUPERSEDED && c->lost_number == 0 &&
+        (fence->successor == 0 || fence->is_lift_requested))
         IGNORE(!timelines_end_find(r, &c->head.current, &c->end, error),
                "this is only for the message, so it must not delay the fence");
     return true;
@@ -44,6 +61,8 @@ static bool verdict_find(struct chain_check *c, struct repository *r, struct err
 static bool record_make(struct chain_check *c, struct repository *r, struct error *error)
 {
     struct timeline_record *record = &c->next.record;
+    if (c->lost_number > 0)
+        c->next.gives_up = c->lost_number;
     if (!successor_complete(&c->next, r, &c->head, error))
         return false;
     if (c->verdict == CHAIN_START)

@@ -72,6 +72,8 @@ static enum chain_verdict own_rule(const struct chain_view *v,
 {
     bool is_stale = v->decides && current->number < known_number(v);
     bool is_new = !v->decides || current->number > known_number(v);
+    if (current->applied_index > v->last_index)
+        return CHAIN_DIVERGED;
     if (is_new && is_adoptable(v, current))
         return CHAIN_ADOPT;
     if (is_held(v))
@@ -174,12 +176,21 @@ static enum chain_verdict lift_rule(const struct chain_view *v,
     return v->has_timeline ? CHAIN_NEW_EPOCH : verdict;
 }
 
+static enum chain_verdict lost_rule(const struct chain_view *v, uint32_t number)
+{
+    if (v->own.fence.supersedes != number && (is_recorded(v) || v->supersedes != number))
+        return CHAIN_SUPERSEDED;
+    return v->has_timeline ? CHAIN_NEW_EPOCH : CHAIN_START;
+}
+
 /* An unreadable record may be a promotion, so nothing is appended after it, unless it is this
  * cluster's own. It may also be planted, so it raises no fence. */
 enum chain_verdict chain_rule(const struct chain_view *v, const struct timeline_head *head,
                               const struct chain_evidence *evidence)
 {
     const struct timeline_record *current = &head->current;
+    if (evidence->lost_number > 0)
+        return lost_rule(v, evidence->lost_number);
     enum chain_verdict verdict = empty_rule(v, evidence->has_marker || head->number_max > 0);
     if (current->number > 0)
         verdict = is_own(v, current) ? own_rule(v, current)
@@ -190,8 +201,9 @@ enum chain_verdict chain_rule(const struct chain_view *v, const struct timeline_
     if (!is_recorded(v) && !v->has_timeline && v->supersedes == head->number_max)
         return CHAIN_START;
     bool is_uncertain = head->number_max > known_number(v) || !v->has_timeline;
-    return is_uncertain && verdict != CHAIN_SUPERSEDED && verdict != CHAIN_FENCED ? CHAIN_UNKNOWN
-                                                                                  : verdict;
+    bool fences =
+        verdict == CHAIN_SUPERSEDED || verdict == CHAIN_DIVERGED || verdict == CHAIN_FENCED;
+    return is_uncertain && !fences ? CHAIN_UNKNOWN : verdict;
 }
 
 static const char *conflict_text(const struct chain_view *v, const struct timeline_record *current,
@@ -201,10 +213,20 @@ static const char *conflict_text(const struct chain_view *v, const struct timeli
         return "is still being written by a running cluster";
     if (current->history != v->own.lineage.history)
         return "is current, and belongs to another history";
-    if (is_parent(v, current))
+    if (is_parent(v, current) || v->own.reason == EPOCH_DIVERGENCE)
         return "has entries that this cluster lacks";
     return is_recorded(v) ? "has superseded this cluster"
                           : "is current, and this cluster does not continue it";
+}
+
+void chain_rule_explain_lost(uint32_t number, struct error *text)
+{
+    error_set(text,
+              "the repository has files of timeline %" PRIu32
+              ", which superseded this cluster, but "
+              "has lost its record. To use this cluster instead, and give up the writes that only "
+              "that timeline has, run `holdfastctl unfence --supersede-timeline %" PRIu32 "`",
+              number, number);
 }
 
 void chain_rule_explain(const struct chain_view *v, const struct timeline_head *head,

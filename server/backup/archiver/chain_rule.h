@@ -13,6 +13,11 @@
  * rolled back. That must not stop the cluster, which appends a record again, unless the current one
  * is new to it: then another cluster has started since the rollback. A repository with neither
  * records nor a marker is not rolled back but missing, like a directory that is not mounted.
+ * A later timeline whose record is lost, but whose files are not, supersedes the cluster as the
+ * record would have.
+ *
+ * A record of the cluster's own epoch that was made after the end of its log is the work of another
+ * copy of the cluster (server/machine/succession.h). Log shipping looks for such segments (ship.c).
  *
  * A cluster that another timeline has fenced remembers its number. Only that number lifts the
  * fence, even if the record has been lost or its cluster has died since.
@@ -32,6 +37,7 @@
 /* A copy of the leader's state and flags. */
 struct chain_view {
     struct succession own;
+    uint64_t last_index;           /* of the log */
     struct timeline_text timeline; /* the slot's; "": there is no slot */
     bool has_timeline;             /* that timeline belongs to this epoch */
     bool needs_timeline;           /* it cannot be continued */
@@ -50,6 +56,7 @@ enum chain_verdict {
     CHAIN_CONFIRM,       /* append the current timeline again */
     CHAIN_NEW_EPOCH,     /* begin an epoch, which will supersede the current timeline */
     CHAIN_SUPERSEDED,    /* raise the fence */
+    CHAIN_DIVERGED,      /* likewise, and leave the epoch to the copy that wrote the record */
     CHAIN_REFUSED,       /* refuse the request to lift the fence, for the reason that raised it */
     CHAIN_FENCED,        /* leave the fence as it is */
     CHAIN_UNKNOWN,       /* the repository needs the operator's attention */
@@ -59,6 +66,7 @@ enum chain_verdict {
 struct chain_evidence {
     bool has_marker;            /* needed if there is no record */
     struct heartbeat heartbeat; /* of the current timeline; see chain_rule_needs_heartbeat */
+    uint32_t lost_number;       /* of a later timeline without a record; 0: none, or not sought */
 };
 
 enum chain_verdict chain_rule(const struct chain_view *view, const struct timeline_head *head,
@@ -69,6 +77,9 @@ bool chain_rule_needs_heartbeat(const struct chain_view *view, const struct time
 /* Replaces CHAIN_START_IF_DEAD, once the current timeline is known not to be live. */
 enum chain_verdict chain_rule_if_dead(const struct chain_view *view,
                                       const struct timeline_end *end);
+
+/* Explains CHAIN_SUPERSEDED for a timeline whose record is lost. */
+void chain_rule_explain_lost(uint32_t number, struct error *text);
 
 /* Explains CHAIN_SUPERSEDED, CHAIN_UNKNOWN, or CHAIN_START_IF_DEAD for a timeline that is live, and
  * says what the operator can do. `revision` is the newest that the current timeline has used. */

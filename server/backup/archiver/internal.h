@@ -69,6 +69,7 @@ enum ship_step {
 /* scan.c */
 struct scan_target {
     struct replication_slot slot; /* the position that the repository should have reached */
+    uint64_t last_index;          /* of the log, to find scan_result.ahead; 0: it is not needed */
     struct segment since;         /* the newest segment at the last scan; last.index 0: none */
     uint64_t new_segments;        /* segments uploaded after `since`, by any writer */
     uint64_t scan_count;          /* scans that this leader has completed */
@@ -78,9 +79,10 @@ struct scan_result {
     bool has_timeline; /* it exists and can be continued; otherwise see `why` */
     struct error why;
     struct segment last;  /* the newest segment up to the slot, or the timeline's start */
+    struct segment ahead; /* a later one, near the end of the log or beyond; last.index 0: none */
     bool is_complete;     /* no segment has been lost since the last scan */
     bool has_base;        /* a base backup at least as recent as the slot's */
-    struct base base;     /* the newest base backup, if has_base */
+    struct base base;     /* the newest base backup; pos.index 0: none */
     uint64_t verified_ms; /* time of the last verification, or the timeline's start */
     bool is_alarm_read;   /* the anomaly alarms could be read */
     struct anomaly_alarm alarm;
@@ -108,7 +110,8 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
 struct ship {
     struct repository_job job;
     enum ship_step step;
-    uint64_t term; /* in which this member is the leader */
+    uint64_t term;         /* in which this member is the leader */
+    uint64_t scanned_term; /* of the last scan that succeeded */
     struct log_reader *log;
     struct log_reader_batch batch; /* lent to the job */
     struct timeline_id timeline;
@@ -122,15 +125,12 @@ struct ship {
     struct segment segment;   /* being uploaded */
     bool is_slot_only;        /* `segment` has only slot updates */
     struct segment slot_only; /* the last such segment after the slot; last.index 0: none */
-    struct segment theirs;    /* the segment found under the name of ours */
+    struct segment theirs;    /* the segment found under the name of ours; last.index 0: damaged */
     bool has_conflict;        /* the name was occupied */
     uint64_t begin_index;     /* the log restarts after this entry; 0: it is contiguous */
     uint64_t slot_index;      /* the slot's index at the last scan */
     bool is_after_gap;        /* not uploaded, because the previous segment is missing */
     uint64_t own_checksum;    /* of our entries up to the log's next index */
-    struct read leader_read;  /* confirms leadership with a quorum */
-    bool is_confirming;       /* leader_read is pending */
-    bool is_confirmed_leader; /* confirmed after `theirs` was read */
     uint64_t stored_bytes;    /* of the segment */
     uint64_t waits_since_ms;  /* 0: nothing is waiting */
 };
@@ -181,6 +181,8 @@ struct segment segment_after(const struct segment *previous, const struct timeli
 
 void ship_init(struct archive *a);
 void ship_turn(struct archive *a, uint64_t now_ms);
+/* Whether this leader has yet to check that the archive has nothing that its log lacks. */
+bool ship_awaits_scan(const struct archive *a);
 void ship_stop(struct archive *a);
 void ship_close(struct archive *a);
 

@@ -1,4 +1,5 @@
-/* Scans the repository for the objects of a timeline, to detect any that it has lost. */
+/* Scans the repository for the objects of a timeline, to detect any that it has lost, and any that
+ * the log lacks. */
 
 #include "server/backup/archiver/internal.h"
 #include "server/backup/format/verification.h"
@@ -9,6 +10,9 @@ struct last_segment {
     uint64_t first_index; /* 0: none */
     bool has_since;
     uint64_t new_segments; /* number of segments after `since` */
+    /* Of the segments after the slot: the last one that starts within the log or right after it,
+     * and the next one. 0: none. */
+    uint64_t ahead[2];
 };
 
 static bool on_segment_name(void *owner, const struct repository_entry *entry)
@@ -18,8 +22,11 @@ static bool on_segment_name(void *owner, const struct repository_entry *entry)
     uint64_t first_index;
     if (!path_parse_segment(entry->name, &first_index))
         return true;
-    if (first_index > last->expected->slot.index)
-        return false;
+    if (first_index > last->expected->slot.index) {
+        bool is_beyond = first_index - 1 > last->expected->last_index;
+        last->ahead[is_beyond] = first_index;
+        return !is_beyond;
+    }
     last->first_index = first_index;
     last->has_since |= first_index == since->first_index;
     last->new_segments += first_index > since->last.index;
@@ -44,12 +51,32 @@ static bool segment_find(struct repository_job *job, const struct timeline_id *t
     return err == REPOSITORY_OK || repository_job_fail(job);
 }
 
+/* The second name may have been planted. The first is missing if the log was merged or pruned. */
+static bool ahead_find(struct repository_job *job, const struct timeline_id *timeline,
+                       const struct last_segment *last, struct segment *ret_ahead)
+{
+    for (size_t i = 2; i-- > 0 && last->expected->last_index > 0;) {
+        struct segment head;
+        enum fetch_err err = last->ahead[i] == 0
+                                 ? FETCH_ABSENT
+                                 : fetch_segment_header(job->repository, timeline, last->ahead[i],
+                                                        &head, &job->error);
+        if (err == FETCH_OK)
+            *ret_ahead = head;
+        if (err == FETCH_OK || err == FETCH_FAILED)
+            return err == FETCH_OK;
+    }
+    return true;
+}
+
 /* Checks whether the newest valid base backup is at least as recent as `index`. */
 static bool base_find(struct repository_job *job, const struct timeline_id *timeline,
                       uint64_t index, struct scan_result *found)
 {
     enum fetch_err err =
         fetch_base_newest(job->repository, timeline, UINT64_MAX, &found->base, &job->error);
+    if (err != FETCH_OK)
+        found->base = (struct base){ 0 };
     found->has_base = err == FETCH_OK && found->base.pos.index >= index;
     return err != FETCH_FAILED;
 }
@@ -121,6 +148,7 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
     if (err == FETCH_OK) {
         if (!verification_age_find(job, &timeline, &ret_found->verified_ms) ||
             !segment_find(job, id, expected, &last) ||
+            !ahead_find(job, id, &last, &ret_found->ahead) ||
             !base_find(job, id, expected->slot.base_index, ret_found))
             return false;
         struct error error; /* an unreadable restore point must not stop archiving */

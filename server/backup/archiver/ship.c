@@ -2,10 +2,14 @@
  * may overlap briefly, and the previous leader may have crashed between uploading a segment and
  * advancing the slot. A segment is therefore named after its first index, and uploaded only if that
  * name is free:
- *   1. SHIP_SCAN     Read the segment that ends at the slot's index.
+ *   1. SHIP_SCAN     Read the segment that ends at the slot's index, and compare the end of the
+ *                    archive with the log.
  *   2. SHIP_RUN      Upload the next segment, provided that the previous one still exists.
  *   3. SHIP_COMPARE  Another writer has stored a segment at this index. If it matches our log,
- *                    continue after it. Otherwise start a new timeline (SHIP_FORK). */
+ *                    continue after it. If it is damaged, start a new timeline (SHIP_FORK).
+ *
+ * Only committed entries are archived, so a leader's log has them all. If it does not, either this
+ * leader has been deposed, or another copy of the cluster has written them (chain_diverge). */
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -16,15 +20,6 @@ static void log_close(struct ship *s)
     log_reader_close(s->log);
     s->log = NULL;
     s->waits_since_ms = 0;
-}
-
-static void leadership_forget(struct archive *a)
-{
-    struct ship *s = &a->ship;
-    if (s->is_confirming)
-        node_cancel_read(a->options.node, &s->leader_read);
-    s->is_confirming = false;
-    s->is_confirmed_leader = false;
 }
 
 /* Starts shipping at next_index. Returns false if out of memory. */
@@ -52,12 +47,15 @@ static void fork_after(struct archive *a, uint64_t index)
     chain_fork(a, index);
 }
 
-static void on_divergence(struct archive *a)
+static void on_divergence(struct archive *a, uint64_t shared_index)
 {
     struct ship *s = &a->ship;
-    LOG_WARNF("the archived log has diverged from this cluster's; starting a new timeline",
-              log_text("timeline", s->timeline.name), log_number("index", s->theirs.first_index));
-    fork_after(a, s->theirs.first_index - 1);
+    LOG_WARNF("the archive has entries that this leader lacks",
+              log_text("timeline", s->timeline.name), log_number("after_index", shared_index));
+    log_close(s);
+    s->step = SHIP_FORK;
+    if (s->term == a->chain.now.term)
+        chain_diverge(a, shared_index);
 }
 
 /* The log was trimmed before it was archived, because the repository was unreachable for too
@@ -129,6 +127,18 @@ static void base_adopt(struct archive *a)
     a->wanted.base_ms = found->base.wall_ms;
 }
 
+/* Two copies of a cluster go through the same terms, so the revision is compared too. It is 0 if it
+ * is unknown. */
+static bool log_lacks(const struct node *node, struct raft_pos pos, int64_t revision)
+{
+    struct node_digest digest;
+    uint64_t term = node_log_term(node, pos.index);
+    return pos.index > node_status(node).last_index ||
+           (term != 0 && pos.term != 0 && term != pos.term) ||
+           (revision != 0 && node_digest_at(node, pos.index, &digest) &&
+            digest.revision != revision);
+}
+
 static void on_scanned(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
@@ -136,6 +146,12 @@ static void on_scanned(struct repository_job *job, bool ok)
     const struct replication_slot *slot = archive_slot(a);
     if (!ok || s->step != SHIP_SCAN || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
         return;
+    if (log_lacks(a->options.node, s->found.ahead.last, s->found.ahead.revision) ||
+        log_lacks(a->options.node, s->found.base.pos, s->found.base.revision)) {
+        on_divergence(a, slot->index);
+        return;
+    }
+    s->scanned_term = s->term;
     observed_update(&s->observed, &s->expected, &s->found);
     if (!s->found.has_timeline) {
         LOG_WARNF("the timeline cannot be continued; starting a new one",
@@ -169,6 +185,7 @@ static void scan_turn(struct archive *a, uint64_t now_ms)
     s->adopted.text[0] = '\0';
     a->wanted = *slot;
     s->expected.slot = *slot;
+    s->expected.last_index = node_status(a->options.node).last_index;
     repository_job_begin(&s->job, scan_run, on_scanned);
 }
 
@@ -212,9 +229,8 @@ static bool put_run(struct repository_job *job)
             ? FETCH_DAMAGED
             : fetch_segment_header(job->repository, &s->timeline, s->segment.first_index,
                                    &s->theirs, &job->error);
-    if (read == FETCH_DAMAGED) /* force a new timeline: no log has this last index */
-        s->theirs =
-            (struct segment){ .first_index = s->segment.first_index, .last.index = UINT64_MAX };
+    if (read == FETCH_DAMAGED)
+        s->theirs = (struct segment){ .first_index = s->segment.first_index };
     return read == FETCH_OK || read == FETCH_DAMAGED;
 }
 
@@ -254,7 +270,6 @@ static void on_put(struct repository_job *job, bool ok)
             advance_past(a, &s->segment);
     } else if (ok) {
         a->counters.conflicts++;
-        leadership_forget(a);
         s->own_checksum = s->theirs.prev_checksum;
         s->step = SHIP_COMPARE;
     }
@@ -366,46 +381,40 @@ static void run_turn(struct archive *a, uint64_t now_ms)
 
 /* ---- SHIP_COMPARE ---- */
 
-static void on_leader_read(struct read *read, enum etcd_error error)
-{
-    struct ship *s = LIST_ENTRY(read, struct ship, leader_read);
-    s->is_confirming = false;
-    s->is_confirmed_leader = error == ETCD_OK;
-}
-
-/* A leader that was partitioned or paused may not know yet that it has been replaced:
- *   1. the new leader ships entries that the old one has never seen
- *   2. the old leader mistakes them for a divergent history, and starts a new timeline
- *   3. a restore chooses that timeline, which ends there.
- * A quorum must therefore confirm leadership first. Returns false until it has; the request is
- * repeated until it succeeds or this member learns of the new leader. */
-static bool is_confirmed_leader(struct archive *a)
+static void on_obstacle(struct archive *a)
 {
     struct ship *s = &a->ship;
-    if (!s->is_confirmed_leader && !s->is_confirming) {
-        s->is_confirming = true;
-        s->leader_read.done = on_leader_read;
-        s->leader_read.ignores_suspension = true;
-        node_read(a->options.node, &s->leader_read);
-    }
-    return s->is_confirmed_leader;
+    LOG_WARNF("the next segment's name is occupied by a file that cannot be continued; starting a "
+              "new timeline",
+              log_text("timeline", s->timeline.name), log_number("index", s->theirs.first_index));
+    fork_after(a, s->theirs.first_index - 1);
 }
 
-/* Leaders ship only committed entries, so our log has them unless the histories differ. */
-static bool may_be_ours(const struct archive *a)
+/* A segment with the right entries may still not connect to the previous one, if that has been
+ * written again after a loss. */
+static void on_compared(struct archive *a)
 {
-    const struct ship *s = &a->ship;
-    return (s->theirs.prev_checksum == s->previous.checksum || s->theirs.prev_checksum == 0) &&
-           s->theirs.last.index <= node_status(a->options.node).last_index;
+    struct ship *s = &a->ship;
+    if (s->own_checksum != s->theirs.checksum) {
+        on_divergence(a, s->theirs.first_index - 1);
+    } else if (s->theirs.prev_checksum != s->previous.checksum && s->theirs.prev_checksum != 0) {
+        on_obstacle(a);
+    } else {
+        advance_past(a, &s->theirs);
+        s->step = SHIP_RUN;
+    }
 }
 
 static void compare_turn(struct archive *a)
 {
     struct ship *s = &a->ship;
     struct log_reader_batch batch;
-    if (!may_be_ours(a)) {
-        if (is_confirmed_leader(a))
-            on_divergence(a);
+    if (s->theirs.last.index == 0) {
+        on_obstacle(a);
+        return;
+    }
+    if (s->theirs.last.index > node_status(a->options.node).last_index) {
+        on_divergence(a, s->theirs.first_index - 1);
         return;
     }
     enum log_reader_outcome outcome = log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &batch);
@@ -418,14 +427,10 @@ static void compare_turn(struct archive *a)
     size_t count = batch.count < left ? batch.count : left;
     s->own_checksum = segment_checksum(s->own_checksum, batch.entries, count);
     log_reader_return(s->log, next + count);
-    if (count < left) {
+    if (count < left)
         a->wake_ms = 0; /* continue in the next turn */
-    } else if (s->own_checksum == s->theirs.checksum) {
-        advance_past(a, &s->theirs);
-        s->step = SHIP_RUN;
-    } else {
-        on_divergence(a);
-    }
+    else
+        on_compared(a);
 }
 
 /* ---- turns ---- */
@@ -450,7 +455,6 @@ static bool leads(struct archive *a)
     if (s->job.is_running)
         return false; /* the job still uses log entries */
     log_close(s);
-    leadership_forget(a);
     s->term = term;
     s->observed = (struct observed_state){ 0 };
     s->expected = (struct scan_target){ .new_segments = 0 };
@@ -483,11 +487,16 @@ void ship_turn(struct archive *a, uint64_t now_ms)
     }
 }
 
+bool ship_awaits_scan(const struct archive *a)
+{
+    const struct replication_slot *slot = archive_slot(a);
+    return slot && !slot->has_ended && a->ship.scanned_term != a->chain.now.term;
+}
+
 void ship_stop(struct archive *a)
 {
     struct ship *s = &a->ship;
     repository_job_stop(&s->job);
-    leadership_forget(a);
     s->step = SHIP_IDLE;
     if (!s->job.is_running)
         log_close(s);

@@ -146,8 +146,8 @@ static bool ancestry_complete(struct successor *s, struct repository *r,
         return true;
     }
     uint64_t fork_term = s->fork.index > 0 ? s->fork.term : t->parent_term;
-    return newest->epoch == epoch_of(fork_term) || is_rolled_back ||
-           revision_raise(t, r, newest, error);
+    bool continues_newest = newest->epoch == epoch_of(fork_term) && t->reason != EPOCH_DIVERGENCE;
+    return continues_newest || is_rolled_back || revision_raise(t, r, newest, error);
 }
 
 bool successor_complete(struct successor *s, struct repository *r, const struct timeline_head *head,
@@ -155,7 +155,7 @@ bool successor_complete(struct successor *s, struct repository *r, const struct 
 {
     const struct timeline_record *current = &head->current;
     struct timeline_record *t = &s->record;
-    uint32_t number = timelines_next(head, s->known);
+    uint32_t number = timelines_next(head, s->known > s->gives_up ? s->known : s->gives_up);
     if (number == 0)
         return error_set(error, "%s has the highest possible number: remove it",
                          path_record(t->id.cluster_id, head->number_max).text);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/number.h"
+#include "proto/entry.h"
 #include "server/backup/format/catalog.h"
 #include "server/backup/format/timelines.h"
 #include "server/members/epoch.h"
@@ -158,6 +159,77 @@ struct timeline_fork timeline_set_fork(const struct timeline_set *set,
         child = parent;
     }
     return (struct timeline_fork){ .pos = begin };
+}
+
+/* ---- the end of a shared log ---- */
+
+/* Reads a timeline's log, one file at a time. */
+struct log_scan {
+    struct catalog catalog;
+    uint8_t *entries; /* of the current file */
+    struct slice rest;
+};
+
+/* Indexes must increase. Returns an empty slice if the entry cannot be read. */
+static struct slice log_scan_find(struct log_scan *s, uint64_t index, struct raft_pos *ret_pos)
+{
+    struct catalog *c = &s->catalog;
+    struct entry_header header;
+    struct slice payload;
+    size_t size = 0;
+    if (s->rest.size == 0) {
+        struct path_log file;
+        struct segment head;
+        free(s->entries);
+        s->entries = NULL;
+        if (catalog_log_locate(c, index, &file, &head) == FETCH_OK &&
+            fetch_log(c->repository, &c->timeline.id, file, &head, &s->entries, &size, c->error) ==
+                FETCH_OK)
+            s->rest = slice_of(s->entries, size);
+    }
+    while (entry_decode(s->rest, &header, &payload, &size) == ENTRY_OK) {
+        const struct slice entry = slice_of(s->rest.data, size);
+        s->rest = slice_of(s->rest.data + size, s->rest.size - size);
+        *ret_pos = header.pos;
+        if (header.pos.index == index)
+            return entry;
+    }
+    return slice_of(NULL, 0);
+}
+
+/* Members cannot decrypt the archive, so the record of a divergence names only the last entry that
+ * they knew to be archived. Entries that cannot be compared count as different. */
+static void divergence_locate(struct timeline_record *child, const struct timeline_id *parent,
+                              struct repository *r)
+{
+    struct error ignored;
+    struct log_scan a = { .entries = NULL }, b = { .entries = NULL };
+    const struct catalog_window window = catalog_window_from(child->parent_index + 1);
+    bool is_shared = catalog_open_timeline(&a.catalog, r, parent, window, &ignored) &&
+                     catalog_open_timeline(&b.catalog, r, &child->id, window, &ignored);
+    while (is_shared) {
+        struct raft_pos pos;
+        const struct slice entry = log_scan_find(&a, child->parent_index + 1, &pos);
+        is_shared =
+            entry.size > 0 && slice_equal(entry, log_scan_find(&b, child->parent_index + 1, &pos));
+        if (is_shared) {
+            child->parent_index = pos.index;
+            child->parent_term = pos.term;
+        }
+    }
+    free(a.entries);
+    free(b.entries);
+    catalog_done(&a.catalog);
+    catalog_done(&b.catalog);
+}
+
+void timeline_set_locate_divergences(struct timeline_set *set, struct repository *r)
+{
+    for (struct timeline_record *t = set->items; t < set->items + set->count; t++) {
+        const struct timeline_record *parent = parent_find(set, t);
+        if (parent && t->reason == EPOCH_DIVERGENCE && !t->continues)
+            divergence_locate(t, &parent->id, r);
+    }
 }
 
 /* ---- what is archived ---- */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "server/backup/format/catalog.h"
+#include "server/backup/format/heartbeat.h"
 
 enum { HEAD_TRIED_MAX = 64 }; /* files; an attacker who plants more could also delete the record */
 
@@ -180,4 +181,32 @@ bool timelines_end_find(struct repository *r, const struct timeline_record *time
     if (ret_end->revision > TIMELINE_REVISION_MAX)
         return error_set(error, "timeline %s has an impossible revision", timeline->id.name);
     return err != FETCH_FAILED;
+}
+
+static bool on_later_dir(void *owner, const struct repository_entry *entry)
+{
+    struct timeline_id id;
+    if (path_parse_timeline(entry->name, &id))
+        *(struct timeline_id *)owner = id;
+    return true;
+}
+
+/* Anyone can plant a directory, so one that cannot be read counts as empty. */
+bool timelines_later_find(struct repository *r, uint64_t cluster_id, uint32_t number,
+                          uint32_t *ret_number, struct error *error)
+{
+    struct timeline_record later = { .number = 0 };
+    struct timeline_end end;
+    struct heartbeat heartbeat;
+    struct error ignored;
+    *ret_number = 0;
+    if (repository_list_dirs(r, path_cluster(cluster_id).text,
+                             path_after_timelines(cluster_id, number).text, on_later_dir,
+                             &later.id) != REPOSITORY_OK)
+        return error_set(error, "%s", repository_error(r));
+    if (timeline_number(&later.id) > number &&
+        ((timelines_end_find(r, &later, &end, &ignored) && !end.is_empty) ||
+         (heartbeat_find(r, &later.id, &heartbeat, &ignored) && heartbeat.number > 0)))
+        *ret_number = timeline_number(&later.id);
+    return true;
 }

@@ -66,4 +66,10 @@ struct timeline_end {
 bool timelines_end_find(struct repository *r, const struct timeline_record *timeline,
                         struct timeline_end *ret_end, struct error *error) MUST_USE;
 
+/* Finds the highest-numbered directory above `number` in which a cluster has stored a valid log,
+ * base backup or heartbeat. A cluster does that only after its record has become current, so above
+ * the head, this shows that the record has been lost. *ret_number is 0 if there is none. */
+bool timelines_later_find(struct repository *r, uint64_t cluster_id, uint32_t number,
+                          uint32_t *ret_number, struct error *error) MUST_USE;
+
 #endif

@@ -59,11 +59,13 @@ struct tool_result command_promote(struct world_host *h, struct promote_flags fl
     if (flags.instead_of)
         oracle_permit(o, PERMIT_SUPERSEDE, h->host->index, archive_current(h->world).number);
     o->keeps_revisions |= flags.keeps_revisions;
+    h->is_being_promoted = true;
     struct tool_result r = run_at(h,
                                   flags.instead_of        ? "standby promote --instead-of"
                                   : flags.without_archive ? "standby promote --without-archive"
                                                           : "standby promote",
                                   command, patience_ms);
+    h->is_being_promoted = false;
     if (r.code != 0)
         return r;
     const char *claim = strstr(r.output, "received everything up to ");

@@ -299,8 +299,8 @@ static bool may_vanish(const struct oracle *o, const struct oracle_write *w, boo
 {
     if (w->acked_us < o->rolled_back_us)
         return true;
-    bool is_wiped = w->cluster->wiped_us > w->acked_us;
-    bool is_forced = w->cluster->forced_us > w->acked_us;
+    bool is_wiped = w->cluster->wiped_us > w->sent_us; /* the response may have been under way */
+    bool is_forced = w->cluster->forced_us > w->sent_us;
     if (!is_complete)
         return o->is_pruned || (!w->is_archived && (is_wiped || is_forced));
     return (!w->is_recorded || o->has_lost_records) && is_wiped;

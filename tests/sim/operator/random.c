@@ -140,6 +140,28 @@ static void wipe(struct action *a)
     }
 }
 
+/* Only the archive can reveal that disks are old, so they are put back only while it is reachable
+ * and has a later write. */
+static void roll_disks_back(struct action *a)
+{
+    struct world *w = a->world;
+    const struct oracle *o = &w->oracle;
+    struct disk_copy copies[SIM_NODES_MAX];
+    const struct world_host *target = likely_host(a, is_primary);
+    world_heal(w);
+    world_disks_copy(w, target->site, copies);
+    uint32_t copied = o->write_count;
+    world_advance(w, 2 * ORACLE_ARCHIVED_US / 1000 + below(a, OUTAGE_MS));
+    if (is_primary(target) && o->archived > copied) {
+        tally_add(&w->tally, "rollback: of the primary's disks");
+        world_disks_install(w, target->site, copies);
+        world_advance(w, OUTAGE_MS);
+        return;
+    }
+    for (uint32_t i = 0; i < w->shape.sizes[target->site] && !w->sim->has_failed; i++)
+        disk_copy_drop(&copies[i]);
+}
+
 static void start_over(struct action *a)
 {
     struct world_host *target = likely_host(a, has_first_flags);
@@ -310,6 +332,7 @@ static const struct {
     { "restart with the same flags", restart, 8 },
     { "restart with --standby-of", follow, 9 },
     { "wipe", wipe, 4 },
+    { "roll back the disks", roll_disks_back, 3 },
     { "bootstrap again", start_over, 3 },
     { "force", force, 8 },
     { "restore", restore, 9 },

@@ -120,7 +120,7 @@ static bool by_starting_over(struct world *w)
                &flags.start_over.timeline);
     WORLD_EACH_AT (h, w, 0)
         world_start(h, flags);
-    return is_working(w);
+    return is_working(w) || by_unfencing(w);
 }
 
 static void cluster_recover(struct world *w)

@@ -1,4 +1,5 @@
 /* Scripted mistakes of an operator. The oracle does the checking, as it does for the random one. */
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 #include "tests/sim/scenario.h"
 
@@ -242,6 +243,108 @@ static void test_slow_return(struct scenario_run *s)
     end(w, PROMOTED);
 }
 
+/* The copy has writes that were not archived yet when it was taken. */
+static void disks_roll_back(struct world *w, uint32_t from, uint32_t to, enum world_fault fault)
+{
+    struct disk_copy copies[SIM_NODES_MAX];
+    world_disks_copy(w, from, copies);
+    world_advance(w, DECISION_MS);
+    world_fault_set(world_site(w, to), fault);
+    world_disks_install(w, to, copies);
+    WORLD_EACH_AT (h, w, to) {
+        h->has_data = true;
+        world_start(h, (struct world_flags){ .follows = false });
+    }
+    world_advance(w, DECISION_MS);
+    WORLD_EACH_AT (h, w, to)
+        scenario_expect(w->run, h->acked == 0, "%s serves an old copy", h->host->name);
+}
+
+static void test_old_disks_superseding(struct scenario_run *s)
+{
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
+    disks_roll_back(w, FIRST, FIRST, WORLD_HEALTHY);
+    scenario_expect(s, oracle_includes(&w->oracle, archive_drill(w), w->oracle.archived),
+                    "the old copies have replaced the archive");
+    scenario_expect(s, command_unfence(w->hosts, 0, WORLD_PATIENCE_MS).code == 1,
+                    "archived writes were given up unasked");
+    expect_success(w, command_unfence(w->hosts, 1, WORLD_PATIENCE_MS));
+    recovery_finish(w);
+    world_close(w);
+}
+
+static void test_old_disk_named(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    struct disk_copy copies[SIM_NODES_MAX];
+    world_disks_copy(w, FIRST, copies);
+    world_advance(w, DECISION_MS);
+    world_disks_install(w, FIRST, copies);
+    world_start(&w->hosts[FIRST], (struct world_flags){ .supersedes = 1 });
+    end(w, FIRST);
+}
+
+static void test_old_disk_restored(struct scenario_run *s)
+{
+    struct world *w = begin(s, true);
+    disks_roll_back(w, FIRST, FIRST, WORLD_SLOW);
+    twin_restore(w);
+    world_start(&w->hosts[TWIN], (struct world_flags){ .follows = false });
+    end(w, TWIN);
+}
+
+static void test_copy_beside(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    disks_roll_back(w, FIRST, TWIN, WORLD_HEALTHY);
+    struct tool_result r = command_lost(w);
+    scenario_expect(s, r.code == 0 && !strstr(r.output, " put "), "`standby lost` says: %s",
+                    r.output);
+    end(w, FIRST);
+}
+
+/* Tools take the later timeline for the current one, so the old cluster must too. */
+static void test_record_lost(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    struct fake_repository *v = w->sim->fake_repository;
+    world_stop(&w->hosts[FIRST], false);
+    promote(w);
+    world_stop(&w->hosts[SECOND], false);
+    if (!scenario_has_failed(s))
+        fake_repository_remove(v, fake_repository_name(v, "timelines/00000002", 0).text);
+    world_start(&w->hosts[FIRST], w->hosts[FIRST].flags);
+    world_advance(w, DECISION_MS);
+    expect_success(w, command_unfence(&w->hosts[FIRST], 2, WORLD_PATIENCE_MS));
+    scenario_expect(s, archive_current(w).number == 3, "the lost number was used again");
+    world_close(w);
+}
+
+/* The old cluster keeps archiving while the standby tries to store its record. */
+static void test_record_late(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    world_fault_set(&w->hosts[SECOND], WORLD_LATE_PUTS);
+    command_promote(&w->hosts[SECOND], (struct promote_flags){ .forces = true }, DECISION_MS);
+    world_fault_set(&w->hosts[SECOND], WORLD_HEALTHY);
+    end(w, SECOND);
+}
+
+/* A fenced member does not flush, so it restarts with a state from before the entries that it had
+ * replayed from the archive. */
+static void test_forced_demoted(struct scenario_run *s)
+{
+    enum { PROMOTED = 3 };
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
+    world_stop(&w->hosts[0], false);
+    world_advance(w, DECISION_MS);
+    expect_success(w, command_promote(&w->hosts[PROMOTED], (struct promote_flags){ .forces = true },
+                                      WORLD_PATIENCE_MS));
+    scenario_isolate(s, 0);
+    world_start(&w->hosts[0], (struct world_flags){ .forces = true });
+    end(w, PROMOTED);
+}
+
 const struct scenario scenarios_of_operators[] = {
     { "restore-beside-primary", "a test restore does not supersede a live cluster",
       test_restore_beside, 0 },
@@ -271,5 +374,19 @@ const struct scenario scenarios_of_operators[] = {
       test_stale_invitation, 5 },
     { "slow-return", "a superseded cluster that regains its quorum looks before it serves",
       test_slow_return, 5 },
+    { "old-disks", "a cluster on old copies of its disks is fenced until it names what it gives up",
+      test_old_disks_superseding, 5 },
+    { "old-disk-named", "one that is started with that flag reuses no revision",
+      test_old_disk_named, 0 },
+    { "old-disk-restored", "a restore replaces it, and has the later writes",
+      test_old_disk_restored, 0 },
+    { "copy-beside-primary", "a copy of a running cluster neither serves nor supersedes it",
+      test_copy_beside, 0 },
+    { "record-lost", "a timeline supersedes its parent even if the repository loses its record",
+      test_record_lost, 0 },
+    { "record-late", "a standby keeps following the archive until it has stored its record",
+      test_record_late, 0 },
+    { "forced-demoted", "`standby lost` omits what a forced member replayed from the archive",
+      test_forced_demoted, 5 },
     { NULL, NULL, NULL, 0 },
 };

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/number.h"
 #include "server/backup/format/marker.h"
 #include "tests/sim/fake_repository.h"
 
@@ -101,7 +102,10 @@ static void data_discard(struct world_host *h)
 {
     sim_host_wipe(h->host);
     oracle_on_wipe(&h->world->oracle, h->host->index);
+    if (h->is_being_promoted)
+        oracle_permit(&h->world->oracle, PERMIT_PROMOTION, h->host->index, 0);
     h->has_data = false;
+    h->wiped_us = h->world->sim->now_us;
     h->is_unseen = h->fault == WORLD_CUT_OFF;
 }
 
@@ -230,6 +234,39 @@ void world_wipe(struct world_host *h)
         data_discard(h);
 }
 
+/* Returns a bit mask of the hosts that were enabled. */
+static uint32_t site_stop(struct world *w, uint32_t site)
+{
+    uint32_t enabled = 0;
+    WORLD_EACH_AT (h, w, site) {
+        enabled |= (uint32_t)h->is_enabled << h->host->index;
+        world_stop(h, false);
+    }
+    return enabled;
+}
+
+void world_disks_copy(struct world *w, uint32_t site, struct disk_copy ret_copies[SIM_NODES_MAX])
+{
+    uint32_t enabled = site_stop(w, site);
+    WORLD_EACH_AT (h, w, site) {
+        if (!w->sim->has_failed)
+            *ret_copies++ = disk_copy_take(h->host);
+        h->is_enabled = enabled & 1u << h->host->index;
+    }
+}
+
+void world_disks_install(struct world *w, uint32_t site, struct disk_copy copies[SIM_NODES_MAX])
+{
+    uint32_t enabled = site_stop(w, site);
+    WORLD_EACH_AT (h, w, site) {
+        if (w->sim->has_failed)
+            return;
+        disk_copy_install(copies++, h->host);
+        oracle_on_wipe(&w->oracle, h->host->index);
+        h->is_enabled = enabled & 1u << h->host->index;
+    }
+}
+
 void world_force_again(struct world_host *h)
 {
     world_stop(h, false);
@@ -251,10 +288,9 @@ void world_fault_set(struct world_host *h, enum world_fault fault)
     if (fault == h->fault || host->sim->has_failed)
         return;
     sim_trace_line(host->sim, "fault of %s: %s", host->name, names[fault]);
-    bool has_delays = h->fault == WORLD_SLOW; /* calls that have begun still take their time */
-    h->healthy_us = fault != WORLD_HEALTHY
-                        ? UINT64_MAX
-                        : host->sim->now_us + (has_delays ? FAKE_REPOSITORY_DELAY_US_MAX : 0);
+    if (h->fault == WORLD_SLOW)
+        h->delayed_us = host->sim->now_us + FAKE_REPOSITORY_DELAY_US_MAX;
+    h->healthy_us = fault != WORLD_HEALTHY ? UINT64_MAX : max_u64(host->sim->now_us, h->delayed_us);
     h->fault = fault;
     h->is_unseen = false;
     host->is_cut_off = fault == WORLD_CUT_OFF;

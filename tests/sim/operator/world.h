@@ -11,6 +11,7 @@
 #define TESTS_SIM_OPERATOR_WORLD_H
 
 #include "server/backup/restore/recovery_target.h"
+#include "tests/sim/disk_copy.h"
 #include "tests/sim/operator/oracle.h"
 #include "tests/sim/operator/tool.h"
 #include "tests/sim/tally.h"
@@ -54,7 +55,11 @@ struct world_host {
     uint64_t copy_us; /* earliest time of its next attempt to copy the archive */
     enum world_fault fault;
     uint64_t healthy_us; /* since when it has had no fault; UINT64_MAX: it has one */
-    bool is_unseen;      /* it has been cut off ever since it was wiped, and was not forced */
+    bool
+        is_being_promoted; /* a command is running, which continues if the host discards its data */
+    bool is_unseen;        /* it has been cut off ever since it was wiped, and was not forced */
+    uint64_t delayed_us;   /* until then, calls that began while it was slow may be under way */
+    uint64_t wiped_us;
     /* Its client. */
     uint32_t write;    /* in flight; 0: none */
     uint64_t write_us; /* when the next one is due */
@@ -98,6 +103,10 @@ bool world_await_primary(struct world *w, uint64_t for_us, uint64_t within_ms);
 void world_stop(struct world_host *h, bool is_graceful);
 void world_start(struct world_host *h, struct world_flags flags); /* restarts a running one */
 void world_wipe(struct world_host *h);                            /* stops it first */
+/* Restarts the site's running hosts, and copies the disks of all in between. */
+void world_disks_copy(struct world *w, uint32_t site, struct disk_copy ret_copies[SIM_NODES_MAX]);
+/* Stops a site of that size, and gives it the copies. Starts the hosts that were running. */
+void world_disks_install(struct world *w, uint32_t site, struct disk_copy copies[SIM_NODES_MAX]);
 /* Stops the host and deletes the file "forced", so that the flag applies again. */
 void world_force_again(struct world_host *h);
 void world_fault_set(struct world_host *h, enum world_fault fault);

@@ -34,7 +34,7 @@ static void ack_report(struct world_host *h, uint32_t id,
                               .needs_record = true };
     WORLD_EACH_AT (peer, h->world, h->site) {
         ack.healthy_us = peer->healthy_us > ack.healthy_us ? peer->healthy_us : ack.healthy_us;
-        ack.needs_record &= peer->is_unseen;
+        ack.needs_record &= peer->is_unseen && h->world->oracle.writes[id].sent_us > peer->wiped_us;
     }
     h->acked = h->world->heads[h->site] = id;
     oracle_on_ack(&h->world->oracle, &ack);

@@ -228,7 +228,8 @@ static void gap_print(struct lost *l, const struct machine_state *before, struct
         log_continues_parent(timeline) &&
         (revision != 0
              ? (timeline->first_revision - revision) % (int64_t)SUCCESSION_REVISION_BUMP != 0
-             : timeline->begin_index > timeline->parent_index && timeline->parent_index > 0);
+             : (timeline->begin_index > timeline->parent_index && timeline->parent_index > 0) ||
+                   timeline->first_revision != replay_succession(replay)->first_revision);
     if (begins_epoch && !inherits && !has_early_writes && timeline->first_revision > revision)
         revision = timeline->first_revision;
     if (revision == 0) {
@@ -312,10 +313,11 @@ static struct replay *timeline_print(struct lost *l, const struct timeline_recor
         replay_close(replay);
         replay = base_open(s, next);
         ok = is_open = replay != NULL;
-        if (replay) {
+        /* A fenced cluster does not archive its last slot updates. */
+        if (replay && next->pos.index - next->slot_entries > before.applied.index)
             gap_print(l, &before, replay);
+        if (replay)
             listed_advance(e, replay);
-        }
     }
     if (!ok)
         unknown(l, "%s", s->error.message);
@@ -465,6 +467,7 @@ static bool lost_list(struct lost *l, struct ctl_error *ret_error)
         return ctl_fail(
             ret_error, CTL_EXIT_ERROR,
             "the current timeline is unknown: the repository has no valid timeline record");
+    timeline_set_locate_divergences(&l->set, s->repository);
     for (size_t i = 0; i < set->count; i++) {
         bool is_wanted =
             is_chosen ? strcmp(chosen.name, set->items[i].id.name) == 0 : is_first_of_epoch(set, i);

@@ -68,7 +68,16 @@ static enum etcd_error moved_change(bool is_on)
 static void fence(struct lineage seen)
 {
     uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX];
-    apply(succession_fence_command(&seen, 7, 1, "superseded", bytes));
+    const struct fence_order order = { seen, 7, 1, .reason = "superseded" };
+    apply(succession_fence_command(&order, bytes));
+}
+
+static void diverge(uint64_t term, uint64_t shared_index)
+{
+    uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX];
+    const struct fence_order order = { state()->lineage, 1,    1,
+                                       "diverged",       term, .shared = { 1, shared_index } };
+    apply(succession_fence_command(&order, bytes));
 }
 
 static void unfence(uint32_t supersedes)
@@ -170,6 +179,27 @@ Test(succession, an_outdated_verdict_raises_no_fence)
     unfence(3);
     elect(EPOCH_TERMS, 0);
     cr_assert(state()->reason == EPOCH_UNFENCE && state()->fence.supersedes == 3);
+}
+
+Test(succession, a_deposed_leader_cannot_report_a_divergence)
+{
+    adopt("", "a", 0, 1, 0);
+    elect(2, 0);
+    diverge(1, 1);
+    cr_assert(state()->fence.index == 0 && !state()->has_diverged);
+}
+
+Test(succession, after_a_divergence_the_next_epoch_departs_where_the_logs_did)
+{
+    adopt("", "a", 0, 1, 0);
+    diverge(1, 1);
+    diverge(1, 2);
+    cr_assert(state()->has_diverged && replication_slots(rig.machine)->items[0].has_ended);
+    uint64_t fork = applied_index();
+    elect(EPOCH_TERMS, 0);
+    const struct succession *s = state();
+    cr_assert(s->reason == EPOCH_DIVERGENCE && !s->has_diverged && s->fence.index != 0);
+    cr_assert(s->departure.index == 1 && s->fork.index == fork);
 }
 
 Test(succession, without_an_archive_only_the_operators_own_fence_is_lifted_at_once)

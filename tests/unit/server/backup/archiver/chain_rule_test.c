@@ -19,6 +19,7 @@ static struct chain_view running(void)
 {
     const struct timeline_record own = record(HISTORY, OWN, 5);
     struct chain_view v = { .own.lineage = { HISTORY, OWN, 5, 0 },
+                            .last_index = 2 * FORK,
                             .timeline = timeline_id_text(&own.id),
                             .has_timeline = true,
                             .decides = true };
@@ -34,6 +35,7 @@ static struct chain_view forked(enum epoch_reason reason)
     return (struct chain_view){ .own = { .lineage = { HISTORY, OWN, 5, 1 },
                                          .reason = reason,
                                          .fork = { epoch_first_term(PARENT), FORK } },
+                                .last_index = 2 * FORK,
                                 .timeline = timeline_id_text(&parent.id),
                                 .decides = true };
 }
@@ -65,6 +67,32 @@ Test(chain_rule, a_running_cluster_is_fenced_by_any_later_record)
     v.supersedes = 6;
     cr_assert_eq(judge(v, record(HISTORY, RIVAL, 6)), CHAIN_SUPERSEDED, "a stale flag is harmless");
     cr_assert_eq(judge(v, record(HISTORY, OWN, 5)), CHAIN_START);
+}
+
+Test(chain_rule, a_record_from_beyond_the_log_is_that_of_another_copy)
+{
+    struct timeline_record later = record(HISTORY, OWN, 6);
+    later.applied_index = running().last_index;
+    cr_assert_eq(judge(running(), later), CHAIN_START);
+    later.applied_index++;
+    cr_assert_eq(judge(running(), later), CHAIN_DIVERGED);
+    cr_assert_eq(judge_below_junk(running(), later, 7), CHAIN_DIVERGED);
+    cr_assert_eq(judge(forked(EPOCH_RESTORE), later), CHAIN_DIVERGED);
+}
+
+Test(chain_rule, a_later_timeline_without_a_record_has_to_be_named)
+{
+    const struct timeline_head head = { .current = record(HISTORY, OWN, 5), .number_max = 5 };
+    const struct chain_evidence lost = { .lost_number = 6 };
+    struct chain_view v = running();
+    v.supersedes = 6;
+    cr_assert_eq(chain_rule(&v, &head, &lost), CHAIN_SUPERSEDED, "a stale flag is harmless");
+    v.own.fence.supersedes = 6;
+    cr_assert_eq(chain_rule(&v, &head, &lost), CHAIN_NEW_EPOCH);
+    v = forked(EPOCH_PROMOTION);
+    cr_assert_eq(chain_rule(&v, &head, &lost), CHAIN_SUPERSEDED);
+    v.supersedes = 6;
+    cr_assert_eq(chain_rule(&v, &head, &lost), CHAIN_START);
 }
 
 Test(chain_rule, only_a_promotion_supersedes_a_live_parent)
