@@ -23,7 +23,9 @@ static void tree_copy(int from_dir, const char *from_name, int to_dir, const cha
     ASSERT(from >= 0 && fstat(from, &st) == 0);
     if (!S_ISDIR(st.st_mode)) {
         int to = openat(to_dir, to_name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        ASSERT(to >= 0 && sendfile(to, from, NULL, (size_t)st.st_size) == st.st_size);
+        ASSERT(to >= 0);
+        for (off_t offset = 0; offset < st.st_size;)
+            ASSERT(sendfile(to, from, &offset, (size_t)(st.st_size - offset)) > 0);
         close(to);
         close(from);
         return;
