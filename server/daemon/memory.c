@@ -19,20 +19,18 @@ enum {
     BLOCK_BYTES_LARGE = 4 << 20,
 };
 
-/* Estimates resident memory that is not allocated. The estimate includes memory that the allocator
- * does not manage, but that is nearly constant. */
-static int64_t unused_bytes(void)
+static struct memory_usage usage_measure(void)
 {
     long long resident = 0;
     long long file_backed = 0;
     FILE *file = fopen("/proc/self/statm", "re");
     if (!file)
-        return 0;
+        return (struct memory_usage){ 0 };
     IGNORE(fscanf(file, "%*u %lld %lld", &resident, &file_backed) != 2, "then nothing is trimmed");
     IGNORE(fclose(file) != 0, "it was only read");
     struct mallinfo2 info = mallinfo2();
-    return (resident - file_backed) * sysconf(_SC_PAGESIZE) -
-           (int64_t)(info.uordblks + info.hblkhd);
+    return (struct memory_usage){ .resident = (resident - file_backed) * sysconf(_SC_PAGESIZE),
+                                  .allocated = (int64_t)(info.uordblks + info.hblkhd) };
 }
 
 static uint64_t loop_cpu_us(void)
@@ -54,23 +52,19 @@ static void trim_done(struct io_job *job)
 {
     struct memory *m = LIST_ENTRY(job, struct memory, job);
     m->is_running = false;
-    memory_trimmed(m, unused_bytes());
+    m->trimmed.resident = usage_measure().resident;
 }
 
-/* Memory that was freed while the trim ran would otherwise count as impossible to return. */
-void memory_trimmed(struct memory *m, int64_t unused)
-{
-    m->is_doubtful = !m->is_doubtful && unused - m->unused_after > UNUSED_BYTES_MAX;
-    if (!m->is_doubtful)
-        m->unused_after = unused;
-}
-
-bool memory_trim_due(struct memory *m, bool is_idle, int64_t (*unused)(void))
+/* New allocations may not be resident, and then hide as much free memory. A trim costs an idle loop
+ * little, so only a busy one assumes that they are. */
+bool memory_trim_due(struct memory *m, bool is_idle, struct memory_usage (*measure)(void))
 {
     if (!is_idle && ++m->busy_checks < BUSY_CHECKS)
         return false;
     m->busy_checks = 0;
-    int64_t kept = unused() - m->unused_after;
+    const struct memory_usage now = measure();
+    int64_t freed = m->trimmed.allocated - now.allocated;
+    int64_t kept = now.resident - m->trimmed.resident + (is_idle && freed < 0 ? 0 : freed);
     bool is_excessive = kept > (is_idle ? UNUSED_BYTES_MAX : BUSY_UNUSED_BYTES_MAX);
     bool is_due = is_excessive && (is_idle || m->was_excessive);
     m->was_excessive = is_excessive && !is_due;
@@ -82,7 +76,8 @@ static void on_timer(void *owner)
     struct memory *m = owner;
     uint64_t now_us = loop_cpu_us();
     bool is_idle = now_us - m->loop_cpu_us < IDLE_US;
-    if (!m->is_running && memory_trim_due(m, is_idle, unused_bytes)) {
+    if (!m->is_running && memory_trim_due(m, is_idle, usage_measure)) {
+        m->trimmed.allocated = usage_measure().allocated;
         m->is_running = true;
         io_offload(m->io, &m->job);
     }

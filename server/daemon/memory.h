@@ -2,7 +2,7 @@
  *
  * The allocator retains free pages that lie between live blocks. Trimming them takes milliseconds
  * and blocks all allocation, so it is done while the event loop is idle, and only if unused memory
- * has grown since the last trim. If the loop is never idle, it is done when two consecutive
+ * may have grown since the last trim. If the loop is never idle, it is done when two consecutive
  * measurements, 20 s apart, find much unused memory.
  *
  * Owner:  the caller, which must call memory_end before closing the loop.
@@ -12,15 +12,22 @@
 
 #include "base/io.h"
 
+/* In bytes. Allocated blocks that were never touched are not resident. */
+struct memory_usage {
+    int64_t resident; /* without mapped files */
+    int64_t allocated;
+};
+
 struct memory {
     struct io *io;
     struct timer timer;
     struct io_job job;
     bool is_running;      /* the job */
     uint64_t loop_cpu_us; /* CPU time of the loop's thread at the last check */
-    int64_t unused_after; /* unused_bytes after the last trim */
+    /* What was allocated before the last trim, and resident after it. Memory that was freed while
+     * the trim ran thus counts toward the next one. */
+    struct memory_usage trimmed;
     uint32_t busy_checks; /* since memory was last measured */
-    bool is_doubtful;     /* the last trim left much more than the one before */
     bool was_excessive;   /* the last measurement exceeded the threshold */
 };
 
@@ -30,11 +37,7 @@ void memory_init(void);
 void memory_begin(struct memory *m, struct io *io);
 void memory_end(struct memory *m);
 
-/* Decides at each check, every 5 s, whether to trim. `unused` measures unused memory in bytes. */
-bool memory_trim_due(struct memory *m, bool is_idle, int64_t (*unused)(void));
-
-/* Takes note of what a trim has left. A large increase counts only once a second trim confirms it.
- */
-void memory_trimmed(struct memory *m, int64_t unused);
+/* Decides at each check, every 5 s, whether to trim. */
+bool memory_trim_due(struct memory *m, bool is_idle, struct memory_usage (*measure)(void));
 
 #endif

@@ -2,21 +2,28 @@
 
 #include <criterion/criterion.h>
 
-static int64_t much(void)
+enum { MUCH = 50 << 20 };
+
+static struct memory_usage much(void)
 {
-    return 50 << 20;
+    return (struct memory_usage){ .resident = MUCH };
 }
 
-static int64_t little(void)
+static struct memory_usage little(void)
 {
-    return 1 << 20;
+    return (struct memory_usage){ .resident = 1 << 20 };
 }
 
-static int trims_under_load(struct memory *m, int seconds, int64_t (*unused)(void))
+static struct memory_usage much_allocated(void)
+{
+    return (struct memory_usage){ .resident = MUCH, .allocated = MUCH };
+}
+
+static int trims_under_load(struct memory *m, int seconds, struct memory_usage (*measure)(void))
 {
     int trims = 0;
     for (int i = 0; i < seconds / 5; i++)
-        trims += memory_trim_due(m, false, unused);
+        trims += memory_trim_due(m, false, measure);
     return trims;
 }
 
@@ -31,6 +38,7 @@ Test(memory, is_released_once_a_minute_under_load)
 {
     struct memory m = { 0 };
     cr_assert_eq(trims_under_load(&m, 60, much), 1);
+    cr_assert_eq(trims_under_load(&m, 60, much_allocated), 0);
 }
 
 Test(memory, is_kept_if_the_load_reuses_it)
@@ -40,11 +48,11 @@ Test(memory, is_kept_if_the_load_reuses_it)
         cr_assert_eq(trims_under_load(&m, 20, i % 2 ? little : much), 0);
 }
 
-Test(memory, is_trimmed_again_if_a_trim_leaves_much)
+Test(memory, is_released_although_untouched_blocks_hide_it)
 {
     struct memory m = { 0 };
-    memory_trimmed(&m, much());
-    cr_assert(memory_trim_due(&m, true, much));
-    memory_trimmed(&m, much());
-    cr_assert_not(memory_trim_due(&m, true, much), "that memory cannot be returned");
+    cr_assert(memory_trim_due(&m, true, much_allocated));
+    m.trimmed = much_allocated();
+    cr_assert_not(memory_trim_due(&m, true, much_allocated), "that memory is in use");
+    cr_assert(memory_trim_due(&m, true, much), "it has been freed");
 }
