@@ -58,10 +58,11 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-/* The whole stack counts against `ulimit -d`, and the default of 8 MiB would total 400 MiB. */
+/* The whole stack counts against `ulimit -d`, and the default of 8 MiB would total over 600 MiB.
+ * The largest frames have 64 KiB. */
 static int thread_start(struct loop_pool *pool)
 {
-    enum { STACK_BYTES = 1 << 20 };
+    enum { STACK_BYTES = 512 << 10 };
     pthread_attr_t attributes;
     int err = pthread_attr_init(&attributes);
     if (err != 0)

@@ -7,7 +7,7 @@ from harness.cluster import BUILD, WAIT_S, Cluster, Node, leader_of, revision_of
 from harness.metrics import MB, anon_bytes
 from harness.rpc import Client, Put
 
-DATA_BYTES = 190 * MB
+DATA_BYTES = 170 * MB
 
 
 def bench(node, workload, **flags):
