@@ -235,6 +235,13 @@ def test_a_full_target_is_refused_before_writes_stop():
         etcdctl(old_node.endpoint, "put", "still", "writable")
 
 
+def test_a_source_is_cut_over_to_only_one_target(old):
+    with Cluster(1) as first, Cluster(1) as second:
+        holdfastctl(first.start().endpoints, "migrate", "--from", old.endpoint, "--take-over")
+        result = holdfastctl(second.start().endpoints, "migrate", "--from", old.endpoint, "--take-over", check=False)
+        assert result.returncode == 1 and b"may have been cut over to another cluster" in result.stderr
+
+
 def test_an_aborted_cutover_leaves_the_source_writable(old):
     with Cluster(1) as cluster:
         target = cluster.start().nodes[0].endpoint

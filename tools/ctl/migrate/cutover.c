@@ -213,16 +213,47 @@ bool migrate_cutover_step(struct migration *m, struct ctl_error *ret_error)
     return m->revision < c->last_revision || m->compare.passes == 0 || finish(m, ret_error);
 }
 
+/* The caller frees the response. Returns NULL on failure. */
+static Etcdserverpb__AlarmResponse *source_alarms_get(struct migration *m,
+                                                      struct client_error *ret_why)
+{
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    return migrate_call(m, m->source, &client_maintenance_alarm, &request.base, &response, ret_why)
+               ? (Etcdserverpb__AlarmResponse *)response
+               : NULL;
+}
+
 static bool source_has_no_alarms(struct migration *m)
 {
     struct client_error why;
-    ProtobufCMessage *response = NULL;
-    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    if (!migrate_call(m, m->source, &client_maintenance_alarm, &request.base, &response, &why))
-        return false;
-    bool has_none = ((const Etcdserverpb__AlarmResponse *)response)->n_alarms == 0;
-    protobuf_c_message_free_unpacked(response, NULL);
+    Etcdserverpb__AlarmResponse *r = source_alarms_get(m, &why);
+    bool has_none = r != NULL && r->n_alarms == 0;
+    etcdserverpb__alarm_response__free_unpacked(r, NULL);
     return has_none;
+}
+
+bool migrate_cutover_check(struct migration *m, int64_t previous_id, struct ctl_error *ret_error)
+{
+    static const char stopped[] =
+        "the source's writes are already stopped, so it may have been cut over to another cluster";
+    struct client_error why;
+    bool is_stopped = false, is_resumed = false;
+    Etcdserverpb__AlarmResponse *r = source_alarms_get(m, &why);
+    if (r == NULL)
+        return migrate_call_failed(&why, ret_error);
+    for (size_t i = 0; i < r->n_alarms; i++) {
+        is_stopped |= r->alarms[i]->alarm != ETCDSERVERPB__ALARM_TYPE__NOSPACE;
+        is_resumed |= previous_id != 0 && r->alarms[i]->memberid == (uint64_t)previous_id;
+    }
+    etcdserverpb__alarm_response__free_unpacked(r, NULL);
+    if (is_stopped && m->target_is_etcd) /* which does not remember an interrupted run */
+        fprintf(m->ctl->errors, "Warning: %s\n", stopped);
+    return !is_stopped || is_resumed || m->target_is_etcd ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "%s. If so, migrate from that one. Otherwise run `holdfastctl alarm disarm` on "
+                    "the source, and run migrate again",
+                    stopped);
 }
 
 void migrate_cutover_abort(struct migration *m)

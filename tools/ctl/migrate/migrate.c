@@ -233,8 +233,10 @@ static bool target_open(struct migration *m, struct ctl_error *ret_error)
     if (!migrate_state_get(m, m->target, &state, ret_error))
         return false;
     m->target_is_etcd = state == NULL;
-    bool ok = target_admits(m, state, ret_error) && revisions_read(m, ret_error) &&
-              migrate_target_check(m, false, ret_error);
+    bool ok =
+        target_admits(m, state, ret_error) && revisions_read(m, ret_error) &&
+        migrate_target_check(m, false, ret_error) &&
+        (!wants_cutover(m) || migrate_cutover_check(m, state ? state->migration_id : 0, ret_error));
     if (state == NULL)
         return ok;
     ok = ok && migrate_target_claim(m, state, ret_error) && revisions_read(m, ret_error);

@@ -138,6 +138,11 @@ bool migrate_compaction_copy(struct migration *m, struct ctl_error *ret_error) M
 
 extern const struct flag migrate_max_pause_flag, migrate_reopen_flag;
 
+/* Fails if the source may have been cut over to another cluster. `previous_id` is the target's last
+ * run, or 0, which may have been interrupted during its cutover. */
+bool migrate_cutover_check(struct migration *m, int64_t previous_id, struct ctl_error *ret_error)
+    MUST_USE;
+
 /* Advances m->cutover.phase as far as replication and the comparison allow. */
 bool migrate_cutover_step(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 /* Call after a failure. Re-enables writes on the source if that is safe, and prints its state. */
