@@ -136,6 +136,8 @@ static void read_store(struct data_dir_info *s, struct io *io, const struct ciph
     }
     const struct store_state state = peek.state;
     s->last = s->log.applied = state.applied;
+    s->log.start_count = state.term_start_count;
+    memcpy(s->log.starts, state.term_starts, sizeof s->log.starts);
     s->log.history = succession_row_history(peek.row);
     s->commit = state.applied.index;
     s->revision = state.revision;

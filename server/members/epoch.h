@@ -10,11 +10,15 @@
  * A restored, promoted or forced cluster therefore starts a new epoch: it jumps to a term that the
  * old members will not reach. The jump is random, so that two clusters that fork from the same
  * point get different epochs, except with a probability of one in a million. Within a history
- * (server/machine/lineage.h), a term and an index thus identify an entry. */
+ * (server/machine/lineage.h), a term and an index thus identify an entry.
+ *
+ * Old copies of a cluster's data directories stay in its epoch, and would reuse its terms too. A
+ * cluster that has restarted, and cannot check the archive for that, therefore skips some terms
+ * before it serves clients (server/backup/archiver/chain.c). */
 #ifndef SERVER_MEMBERS_EPOCH_H
 #define SERVER_MEMBERS_EPOCH_H
 
-#include <stdint.h>
+#include "raft/types.h"
 
 /* More elections than a cluster holds in years. */
 #define EPOCH_TERMS ((uint64_t)1000000)
@@ -42,6 +46,16 @@ static inline uint64_t epoch_after(uint64_t term, uint64_t random)
 static inline uint64_t epoch_far_after(uint64_t term, uint64_t random)
 {
     return epoch_after(term + epoch_first_term(EPOCH_STRIDE), random);
+}
+
+/* Whether a log has diverged from an archive of the same epoch that ends at `end`. `term` is that
+ * of the log's entry at that index, or of its last one if it ends earlier; 0: unknown. An entry
+ * with a lower term may merely have been replaced, unless `is_committed` says that the log is
+ * committed up to that index. */
+static inline bool epoch_log_contradicts(struct raft_pos end, uint64_t term, bool is_committed)
+{
+    return term != 0 && end.term != 0 && epoch_of(term) == epoch_of(end.term) &&
+           (term > end.term || (term < end.term && is_committed));
 }
 
 #endif

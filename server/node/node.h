@@ -229,6 +229,13 @@ bool node_log_read(struct node *node, struct node_log_read *read);
 /* Returns 0 if the entry is no longer in the log. */
 uint64_t node_log_term(const struct node *node, uint64_t index);
 
+/* Stores the starts of the last terms that have been applied, and returns their number. */
+uint32_t node_log_term_starts(const struct node *node, struct raft_term_start *ret_starts,
+                              uint32_t count_max);
+
+/* Whether the log has diverged from an archive that ends at `end` (server/members/epoch.h). */
+bool node_log_contradicts(const struct node *node, struct raft_pos end);
+
 /* Returns the configuration in force at the end of the log, which may be uncommitted. */
 struct raft_config_at node_log_config(const struct node *node);
 

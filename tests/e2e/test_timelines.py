@@ -5,9 +5,8 @@ import shutil
 import pytest
 
 from harness.backup import BUMP, records, restore_member, supersede, wait_archived
-from harness.cluster import (HOLDFASTCTL, Cluster, Node, control, ctl, free_ports, holdfastctl, revision_of, run,
-                             wait_until)
-from harness.standby import accepts_writes, has_value, standby_of, unreachable
+from harness.cluster import Cluster, Node, control, ctl, free_ports, holdfastctl, revision_of, wait_until
+from harness.standby import accepts_writes, has_value, standby_of
 
 EXIT_FOREIGN_DATA = 4
 FENCED = "this cluster is fenced"
@@ -51,29 +50,6 @@ def test_a_restore_waits_until_its_parent_is_no_longer_live(root):
         restore_member(node, f"file://{root}")
         node.start().wait_ready()
         assert OBSERVES in node.log and value(node) == "first" and len(records(root)) == 2
-
-
-def test_of_two_copies_of_a_member_one_is_fenced_and_its_writes_are_listed(root, tmp_path):
-    """Both write while the repository is away, so neither can tell until it archives."""
-    with archived_cluster(root, "20s") as cluster:
-        [node] = cluster.nodes
-        holdfastctl(node.endpoint, "put", "shared", "value")
-        node.kill()
-        twin = twin_of(node, tmp_path)
-        run(["cp", "-a", node.data_dir, twin.data_dir])
-        cluster.nodes.append(twin)
-        keys = {node: "original", twin: "twin"}
-        with unreachable(root):
-            for copy in cluster.start().nodes:
-                holdfastctl(copy.endpoint, "put", keys[copy], "value")
-        wait_until(lambda: any(FENCED in copy.log for copy in keys), "both copies serve")
-        loser, winner = sorted(keys, key=lambda copy: FENCED not in copy.log)
-        assert accepts_writes(winner.endpoint) and not accepts_writes(loser.endpoint) and len(records(root)) == 1
-
-        def lost():
-            return run([HOLDFASTCTL, "standby", "lost", "--repository", f"file://{root}"], check=False)
-        wait_until(lambda: (result := lost()).returncode == 0 and result.stdout, "no complete list")
-        assert [line.split()[-1] for line in lost().stdout.decode().splitlines() if " put " in line] == [keys[loser]]
 
 
 def test_a_restore_at_other_peer_urls_fences_the_old_cluster(root):

@@ -19,6 +19,17 @@ uint64_t archive_leader_term(const struct archive *a)
     return node_leads(a->options.node) && !status.new_cluster_due ? status.raft.term : 0;
 }
 
+/* Until one of them skips some (epoch.h), two copies of a cluster go through the same terms, so the
+ * revision is compared too. */
+bool archive_log_lacks(const struct archive *a, struct raft_pos pos, int64_t revision)
+{
+    const struct node *node = a->options.node;
+    struct node_digest digest;
+    return pos.index > node_status(node).last_index || node_log_contradicts(node, pos) ||
+           (revision != 0 && node_digest_at(node, pos.index, &digest) &&
+            digest.revision != revision);
+}
+
 /* ---- the slot ---- */
 
 static void on_slot_moved(struct request *request)

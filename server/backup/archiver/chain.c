@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "base/assert.h"
 #include "base/checksum.h"
 #include "base/log.h"
 #include "base/number.h"
@@ -16,6 +17,7 @@ enum {
     /* Clients wait this long for an unresponsive repository after an outage, during which a standby
      * may have been promoted, and when a cluster has been promoted or forced. */
     PATIENCE_MS = 3000,
+    SKIPPED_TERMS_MIN = 128, /* more elections than a cluster holds between two of its backups */
 };
 
 static bool decides(const struct archive *a)
@@ -58,11 +60,27 @@ static bool waits_for_record(const struct archive *a)
              !succession_has_writes(own, node_machine_state(node)->revision)));
 }
 
+/* Whether the cluster has restarted, and has neither archived anything nor skipped terms since
+ * (epoch.h). Half of the epoch's terms are left for elections. */
+static bool may_reuse_terms(const struct archive *a)
+{
+    const struct chain *c = &a->chain;
+    return ship_awaits_scan(a) && c->now.follows_outage &&
+           archive_slot(a)->index <= c->opened.index &&
+           c->now.term < c->opened.term + SKIPPED_TERMS_MIN &&
+           c->now.term % EPOCH_TERMS < EPOCH_TERMS / 2;
+}
+
+static bool expects_scan(const struct archive *a, uint64_t now_ms)
+{
+    return a->options.has_lease ||
+           (now_ms < a->chain.outage_ms + PATIENCE_MS && a->ship.job.failures == 0);
+}
+
 static const char *why_suspended(const struct archive *a)
 {
     const struct chain_term *t = &a->chain.now;
     uint64_t now_ms = io_now_ms(a->options.io);
-    bool is_patient = now_ms < a->chain.outage_ms + PATIENCE_MS;
     if (node_succession(a->options.node)->fence.index != 0)
         return NULL; /* clients get the fence's error instead */
     if (t->has_diverged)
@@ -71,9 +89,9 @@ static const char *why_suspended(const struct archive *a)
         return why_unrecorded(a);
     if (a->options.has_lease && now_ms >= t->lease_ms)
         return "the lease in the backup repository cannot be renewed";
-    if (!t->has_result && is_patient)
+    if (!t->has_result && now_ms < a->chain.outage_ms + PATIENCE_MS)
         return "checking the backup repository for a promotion";
-    if (ship_awaits_scan(a) && (a->options.has_lease || (is_patient && a->ship.job.failures == 0)))
+    if (ship_awaits_scan(a) && (expects_scan(a, now_ms) || may_reuse_terms(a)))
         return "comparing the log with the archive";
     return NULL;
 }
@@ -105,6 +123,7 @@ static void on_submitted(struct request *request)
 static void submit(struct archive *a, struct slice command)
 {
     struct chain *c = &a->chain;
+    ASSERT(!c->is_submitting);
     c->request = (struct request){ .command = command, .done = on_submitted };
     c->is_submitting = true;
     node_submit(a->options.node, &c->request);
@@ -127,7 +146,8 @@ static void adoption_submit(struct archive *a, const struct timeline_record *rec
     LOG_INFOF(strcmp(timeline.text, adoption.from_timeline) != 0 ? "starting a new timeline"
                                                                  : "confirming the timeline",
               log_text("timeline", record->id.name), log_text("parent", record->parent.text));
-    a->ship.adopted = timeline;
+    if (a->chain.check.has_appended)
+        a->ship.adopted = timeline;
     submit(a, succession_adopt_command(&adoption, a->chain.command));
 }
 
@@ -254,6 +274,22 @@ static void epoch_begin(struct archive *a)
     node_raise_term(a->options.node, epoch_after(a->chain.now.term, random));
 }
 
+static void on_foreign_entries(struct archive *a)
+{
+    const struct chain_view *v = &a->chain.check.view;
+    chain_diverge(a, v->has_timeline ? archive_slot(a)->index : v->own.departure.index);
+}
+
+static void compare(struct archive *a, uint64_t now_ms)
+{
+    const struct chain_check *c = &a->chain.check;
+    if (archive_log_lacks(a, c->end.pos, c->end.pos_revision))
+        on_foreign_entries(a);
+    else
+        a->chain.now.compared = c->head.current.number;
+    a->chain.now.check_ms = now_ms;
+}
+
 static void verdict_execute(struct archive *a, uint64_t now_ms)
 {
     const struct chain_check *c = &a->chain.check;
@@ -277,8 +313,10 @@ static void verdict_execute(struct archive *a, uint64_t now_ms)
         epoch_begin(a);
         break;
     case CHAIN_DIVERGED:
-        chain_diverge(a,
-                      c->view.has_timeline ? archive_slot(a)->index : c->view.own.departure.index);
+        on_foreign_entries(a);
+        break;
+    case CHAIN_COMPARE:
+        compare(a, now_ms);
         break;
     case CHAIN_SUPERSEDED:
     case CHAIN_REFUSED:
@@ -306,6 +344,7 @@ static struct chain_view view_of(const struct archive *a)
     const struct replication_slot *slot = archive_slot(a);
     const struct archive *first = a->options.first;
     struct chain_view v = { .own = *node_succession(a->options.node),
+                            .compared = a->chain.now.compared,
                             .last_index = node_status(a->options.node).last_index,
                             .has_timeline = slot && !slot->has_ended,
                             .needs_timeline = needs_timeline(a),
@@ -381,7 +420,11 @@ static void on_checked(struct repository_job *job, bool ok)
     bool owes_heartbeat = t->is_current && !t->was_current;
     t->was_current |= t->is_current;
     t->check_ms = ok && !owes_heartbeat ? c->began_ms + heartbeat_interval_ms(a) : now_ms;
-    if (ok && !view_is_stale(a))
+    if (!ok || c->verdict == CHAIN_CURRENT || c->verdict == CHAIN_UNKNOWN)
+        t->compared = 0; /* it may be long until that is needed again */
+    else if (c->has_appended)
+        t->compared = c->view.compared;
+    if (ok && !view_is_stale(a) && !t->has_diverged)
         verdict_execute(a, now_ms);
     t->has_result |= !ok || c->verdict != CHAIN_SUPERSEDED;
 }
@@ -466,6 +509,8 @@ void chain_init(struct archive *a)
         node_suspend_when(a->options.node, suspension, a);
     archive_job_init(&a->chain.job, a);
     a->chain.outage_ms = io_now_ms(a->options.io);
+    a->chain.opened.index = node_status(a->options.node).last_index;
+    a->chain.opened.term = node_log_term(a->options.node, a->chain.opened.index);
     a->chain.heartbeat = (struct heartbeat){ .timeout_ms = a->options.heartbeat_timeout_ms,
                                              .is_lease = decides(a) && a->options.has_lease,
                                              .is_secondary = !decides(a) };
@@ -481,7 +526,9 @@ static void term_update(struct archive *a, uint64_t now_ms)
         c->outage_ms = now_ms;
     if (term == c->now.term)
         return;
-    c->now = (struct chain_term){ .term = term, .reached_ms = now_ms };
+    c->now = (struct chain_term){ .term = term,
+                                  .reached_ms = now_ms,
+                                  .follows_outage = now_ms < c->outage_ms + 2 * PATIENCE_MS };
     c->health = (struct fence_check){ .due_ms = term != 0 ? now_ms : 0 };
 }
 
@@ -498,11 +545,25 @@ static bool divergence_turn(struct archive *a)
     return own->has_diverged || a->chain.now.has_diverged;
 }
 
+/* Returns true if this member has stepped down. */
+static bool terms_skip(struct archive *a, uint64_t now_ms)
+{
+    struct io *io = a->options.io;
+    if (!decides(a) || !may_reuse_terms(a) || expects_scan(a, now_ms) ||
+        node_succession(a->options.node)->fence.index != 0)
+        return false;
+    LOG_WARNF("cannot compare the log with the archive: serving clients after another election. If "
+              "the members were started from old copies of their data, they will be fenced later");
+    node_raise_term(a->options.node, a->chain.now.term + SKIPPED_TERMS_MIN +
+                                         io->ops->random(io) % SKIPPED_TERMS_MIN);
+    return true;
+}
+
 void chain_turn(struct archive *a, uint64_t now_ms)
 {
     struct chain *c = &a->chain;
     term_update(a, now_ms);
-    if (c->now.term == 0 || divergence_turn(a))
+    if (c->now.term == 0 || divergence_turn(a) || terms_skip(a, now_ms))
         return;
     waiver_update(a, now_ms);
     if (now_ms < c->outage_ms + PATIENCE_MS)

@@ -48,7 +48,7 @@ struct chain_check {
     uint32_t lost_number; /* see struct chain_evidence */
     enum chain_verdict verdict;
     struct chain_sighting sighting; /* for CHAIN_START_IF_DEAD */
-    struct timeline_end end; /* likewise, and for CHAIN_SUPERSEDED: of the current timeline */
+    struct timeline_end end; /* also for CHAIN_SUPERSEDED and _COMPARE: of the current timeline */
     bool has_appended;
 };
 
@@ -57,6 +57,7 @@ struct chain_term {
     uint64_t term;         /* 0: it does not lead */
     uint64_t reached_ms;   /* when a check last had a verdict, or else when the term began */
     bool has_result;       /* a check has succeeded or failed */
+    bool follows_outage;   /* the term began soon after outage_ms */
     bool is_waived;        /* the epoch serves clients without a record */
     bool is_current;       /* according to the last check */
     bool was_current;      /* according to any check; until then, this may be another cluster's
@@ -74,6 +75,7 @@ struct chain_term {
     uint64_t fork_index;
     bool has_diverged;      /* see chain_diverge */
     struct raft_pos shared; /* if so */
+    uint32_t compared;      /* see struct chain_view */
     uint32_t number;        /* of the current record, at the last check */
 };
 
@@ -83,8 +85,9 @@ struct chain {
     struct chain_check check;
     struct heartbeat heartbeat; /* the last one written; the job owns it while it runs */
     struct fence_check health;
-    uint64_t led_ms;    /* when this member last knew of a leader */
-    uint64_t outage_ms; /* when it started, or last had been without a leader for long */
+    struct raft_pos opened; /* the end of the log when this member started */
+    uint64_t led_ms;        /* when this member last knew of a leader */
+    uint64_t outage_ms;     /* when it started, or last had been without a leader for long */
     struct request request;
     uint8_t command[SUCCESSION_COMMAND_BYTES_MAX];
     bool is_submitting;

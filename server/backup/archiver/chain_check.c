@@ -49,6 +49,8 @@ static bool verdict_find(struct chain_check *c, struct repository *r, struct err
     if (!head_find(c, r, error) || !evidence_find(c, r, &evidence, error))
         return false;
     c->verdict = chain_rule(&c->view, &c->head, &evidence);
+    if (c->verdict == CHAIN_COMPARE)
+        return timelines_end_find(r, &c->head.current, &c->end, error);
     if (c->verdict == CHAIN_START_IF_DEAD)
         return liveness_judge(c, r, error);
     if (c->verdict == CHAIN_SUPERSEDED && c->lost_number == 0 &&
@@ -92,8 +94,10 @@ bool chain_check_run(struct chain_check *c, struct heartbeat *heartbeat, struct 
     }
     if (c->verdict != CHAIN_START && c->verdict != CHAIN_CONFIRM)
         return true;
-    if (!record_make(c, r, error) || !timelines_append(r, &c->next.record, error) ||
-        !verdict_find(c, r, error))
+    if (!record_make(c, r, error) || !timelines_append(r, &c->next.record, error))
+        return false;
+    c->view.compared = c->next.record.number; /* whoever has won that number has only just begun */
+    if (!verdict_find(c, r, error))
         return false;
     c->has_appended = c->head.current.number == c->next.record.number &&
                       strcmp(c->head.current.id.name, c->next.record.id.name) == 0;

@@ -74,12 +74,13 @@ static enum chain_verdict own_rule(const struct chain_view *v,
     bool is_new = !v->decides || current->number > known_number(v);
     if (current->applied_index > v->last_index)
         return CHAIN_DIVERGED;
+    bool is_compared = v->compared == current->number;
     if (is_new && is_adoptable(v, current))
-        return CHAIN_ADOPT;
+        return is_compared ? CHAIN_ADOPT : CHAIN_COMPARE;
     if (is_held(v))
         return CHAIN_FENCED;
     if (!v->has_timeline || v->needs_timeline || !is_slot_timeline(v, current))
-        return CHAIN_START;
+        return is_compared ? CHAIN_START : CHAIN_COMPARE;
     return is_stale || v->own.fence.is_lift_requested ? CHAIN_CONFIRM : CHAIN_CURRENT;
 }
 

@@ -17,7 +17,8 @@
  * record would have.
  *
  * A record of the cluster's own epoch that was made after the end of its log is the work of another
- * copy of the cluster (server/machine/succession.h). Log shipping looks for such segments (ship.c).
+ * copy of the cluster (server/machine/succession.h). So is such an entry in its timeline, which is
+ * therefore read before the cluster adopts or replaces it. Log shipping reads the slot's (ship.c).
  *
  * A cluster that another timeline has fenced remembers its number. Only that number lifts the
  * fence, even if the record has been lost or its cluster has died since.
@@ -37,6 +38,7 @@
 /* A copy of the leader's state and flags. */
 struct chain_view {
     struct succession own;
+    uint32_t compared;             /* the record for which CHAIN_COMPARE has succeeded; 0: none */
     uint64_t last_index;           /* of the log */
     struct timeline_text timeline; /* the slot's; "": there is no slot */
     bool has_timeline;             /* that timeline belongs to this epoch */
@@ -54,6 +56,7 @@ enum chain_verdict {
     CHAIN_START,         /* append a new timeline */
     CHAIN_START_IF_DEAD, /* likewise, unless the current one is live */
     CHAIN_CONFIRM,       /* append the current timeline again */
+    CHAIN_COMPARE,       /* check that the log has the end of the current timeline */
     CHAIN_NEW_EPOCH,     /* begin an epoch, which will supersede the current timeline */
     CHAIN_SUPERSEDED,    /* raise the fence */
     CHAIN_DIVERGED,      /* likewise, and leave the epoch to the copy that wrote the record */

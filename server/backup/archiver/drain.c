@@ -13,6 +13,8 @@ enum {
 
 /* ---- a follower's jobs ---- */
 
+static const char diverged[] = "the archived log has diverged from this cluster's";
+
 /* Advances `last` over the segments that other members have stored after it. */
 static bool segments_skip(struct repository_job *job)
 {
@@ -25,7 +27,7 @@ static bool segments_skip(struct repository_job *job)
         if (err != FETCH_OK)
             return err == FETCH_ABSENT;
         if (next.prev_checksum != 0 && next.prev_checksum != d->last.checksum)
-            return error_set(&job->error, "the archived log has diverged from this cluster's");
+            return error_set(&job->error, "%s", diverged);
         d->last = next;
     }
     return true;
@@ -107,6 +109,10 @@ static void append_turn(struct archive *a, const struct replication_slot *slot, 
         strcmp(slot->timeline, d->slot.timeline) != 0) {
         d->slot = *slot;
         repository_job_begin(&d->job, find_run, on_job_done);
+        return;
+    }
+    if (node_log_contradicts(a->options.node, d->last.last)) {
+        error_set(&d->job.last_error, "%s", diverged);
         return;
     }
     switch (log_reader_borrow(d->log, ARCHIVE_SEGMENT_BYTES_MAX, &d->batch)) {

@@ -111,7 +111,7 @@ struct ship {
     struct repository_job job;
     enum ship_step step;
     uint64_t term;         /* in which this member is the leader */
-    uint64_t scanned_term; /* of the last scan that succeeded */
+    uint64_t scanned_term; /* of the last scan that found the timeline */
     struct log_reader *log;
     struct log_reader_batch batch; /* lent to the job */
     struct timeline_id timeline;
@@ -128,6 +128,7 @@ struct ship {
     struct segment theirs;    /* the segment found under the name of ours; last.index 0: damaged */
     bool has_conflict;        /* the name was occupied */
     uint64_t begin_index;     /* the log restarts after this entry; 0: it is contiguous */
+    uint64_t ahead_index;     /* scan_result.ahead began here at the last scan; 0: there was none */
     uint64_t slot_index;      /* the slot's index at the last scan */
     bool is_after_gap;        /* not uploaded, because the previous segment is missing */
     uint64_t own_checksum;    /* of our entries up to the log's next index */
@@ -173,6 +174,10 @@ uint64_t archive_leader_term(const struct archive *a);
 
 /* Whether the slot has yet to reach `wanted`. */
 bool archive_slot_lags(const struct archive *a);
+
+/* Whether the leader's log lacks this archived entry. `revision` is the one after it; 0: unknown.
+ */
+bool archive_log_lacks(const struct archive *a, struct raft_pos pos, int64_t revision);
 
 /* Returns the header, still to be completed by segment_pack, of the segment that follows
  * `previous`. */

@@ -83,7 +83,7 @@ static void begin_turn(struct archive *a)
     }
     s->previous = (struct segment){ .last = u->base.pos, .revision = u->base.revision };
     s->begin_index = u->base.pos.index;
-    s->slot_index = 0;
+    s->slot_index = s->ahead_index = 0;
     if (!ship_from(a, s->begin_index + 1))
         return; /* retried in the next turn */
     a->wanted.index = s->begin_index;
@@ -127,18 +127,6 @@ static void base_adopt(struct archive *a)
     a->wanted.base_ms = found->base.wall_ms;
 }
 
-/* Two copies of a cluster go through the same terms, so the revision is compared too. It is 0 if it
- * is unknown. */
-static bool log_lacks(const struct node *node, struct raft_pos pos, int64_t revision)
-{
-    struct node_digest digest;
-    uint64_t term = node_log_term(node, pos.index);
-    return pos.index > node_status(node).last_index ||
-           (term != 0 && pos.term != 0 && term != pos.term) ||
-           (revision != 0 && node_digest_at(node, pos.index, &digest) &&
-            digest.revision != revision);
-}
-
 static void on_scanned(struct repository_job *job, bool ok)
 {
     struct archive *a = archive_of(job);
@@ -146,12 +134,11 @@ static void on_scanned(struct repository_job *job, bool ok)
     const struct replication_slot *slot = archive_slot(a);
     if (!ok || s->step != SHIP_SCAN || !slot || strcmp(slot->timeline, a->wanted.timeline) != 0)
         return;
-    if (log_lacks(a->options.node, s->found.ahead.last, s->found.ahead.revision) ||
-        log_lacks(a->options.node, s->found.base.pos, s->found.base.revision)) {
+    if (archive_log_lacks(a, s->found.ahead.last, s->found.ahead.revision) ||
+        archive_log_lacks(a, s->found.base.pos, s->found.base.revision)) {
         on_divergence(a, slot->index);
         return;
     }
-    s->scanned_term = s->term;
     observed_update(&s->observed, &s->expected, &s->found);
     if (!s->found.has_timeline) {
         LOG_WARNF("the timeline cannot be continued; starting a new one",
@@ -159,9 +146,11 @@ static void on_scanned(struct repository_job *job, bool ok)
         fork_after(a, slot->index);
         return;
     }
+    s->scanned_term = s->term;
     s->previous = s->found.last;
     s->begin_index = 0;
     s->slot_index = slot->index;
+    s->ahead_index = s->found.ahead.first_index;
     a->verified_ms = s->found.verified_ms;
     base_adopt(a);
     losses_report(a);

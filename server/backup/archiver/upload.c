@@ -365,12 +365,15 @@ static void on_end(struct repository_job *job, bool ok)
 /* ---- turns ---- */
 
 /* The leader takes a base backup if the timeline has none, and then at every interval. A clock that
- * was far ahead when it took the last one must not postpone the next. */
+ * was far ahead when it took the last one must not postpone the next. Segments of other writers are
+ * compared first, since a base backup of another copy of the cluster would replace their changes.
+ */
 static bool is_due(const struct archive *a)
 {
     struct io *io = a->options.io;
     uint64_t wall_ms = io->ops->wall_ms(io);
     return a->ship.step == SHIP_RUN && a->ship.job.failures == 0 && node_leads(a->options.node) &&
+           a->ship.previous.last.index >= a->ship.ahead_index &&
            (a->wanted.base_index == 0 ||
             wall_ms >= a->wanted.base_ms + a->options.base_interval_ms ||
             a->wanted.base_ms > wall_ms + a->options.base_interval_ms);

@@ -120,8 +120,8 @@ void timeline_set_done(struct timeline_set *set)
 
 /* ---- forks ---- */
 
-static const struct timeline_record *parent_find(const struct timeline_set *set,
-                                                 const struct timeline_record *timeline)
+const struct timeline_record *timeline_set_parent(const struct timeline_set *set,
+                                                  const struct timeline_record *timeline)
 {
     struct timeline_id id;
     return timeline_id_parse(timeline->parent.text, &id) ? item_find(set, &id) : NULL;
@@ -149,7 +149,7 @@ struct timeline_fork timeline_set_fork(const struct timeline_set *set,
     const struct raft_pos begin = epoch_begin(set, timeline);
     const struct timeline_record *child = item_find(set, &set->current.id), *earliest = NULL;
     for (size_t steps = 0; child && steps < set->count; steps++) {
-        const struct timeline_record *parent = parent_find(set, child);
+        const struct timeline_record *parent = timeline_set_parent(set, child);
         if (parent && !timeline_has_same_epoch(parent, child) &&
             (!earliest || child->parent_index < earliest->parent_index))
             earliest = child;
@@ -226,7 +226,7 @@ static void divergence_locate(struct timeline_record *child, const struct timeli
 void timeline_set_locate_divergences(struct timeline_set *set, struct repository *r)
 {
     for (struct timeline_record *t = set->items; t < set->items + set->count; t++) {
-        const struct timeline_record *parent = parent_find(set, t);
+        const struct timeline_record *parent = timeline_set_parent(set, t);
         if (parent && t->reason == EPOCH_DIVERGENCE && !t->continues)
             divergence_locate(t, &parent->id, r);
     }

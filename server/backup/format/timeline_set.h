@@ -27,6 +27,10 @@ bool timeline_set_read(struct timeline_set *set, struct repository *r, uint64_t 
                        struct error *error) MUST_USE;
 void timeline_set_done(struct timeline_set *set);
 
+/* Returns NULL if the set does not have it. */
+const struct timeline_record *timeline_set_parent(const struct timeline_set *set,
+                                                  const struct timeline_record *timeline);
+
 /* Moves the fork of each timeline that began with a divergence to the last entry that it really
  * shares with its parent. Reads both logs, so it needs the keys that decrypt them. */
 void timeline_set_locate_divergences(struct timeline_set *set, struct repository *r);

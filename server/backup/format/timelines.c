@@ -154,8 +154,10 @@ bool timelines_append(struct repository *r, const struct timeline_record *record
 
 static void end_extend(struct timeline_end *end, struct raft_pos pos, int64_t revision)
 {
-    if (pos.index > end->pos.index)
+    if (pos.index > end->pos.index) {
         end->pos = pos;
+        end->pos_revision = revision;
+    }
     if (revision > end->revision)
         end->revision = revision;
 }

@@ -59,8 +59,9 @@ bool timelines_append(struct repository *r, const struct timeline_record *record
 /* How far a timeline is known to go. */
 struct timeline_end {
     struct raft_pos pos;
-    int64_t revision;
-    bool is_empty; /* it has neither a log nor a base backup */
+    int64_t pos_revision; /* after that entry; 0: unknown */
+    int64_t revision;     /* the highest that it is known to have used */
+    bool is_empty;        /* it has neither a log nor a base backup */
 };
 
 bool timelines_end_find(struct repository *r, const struct timeline_record *timeline,

@@ -108,6 +108,19 @@ static struct raft_pos epoch_end_find(const struct node *node, struct raft_pos f
     return from;
 }
 
+/* Only a leader can save such a log, in an epoch of its own (server/machine/succession.h). */
+static void on_timeline(struct repository_job *job, bool ok)
+{
+    struct final_upload *u = job->options.owner;
+    if (ok && node_log_contradicts(u->config->node, u->end.last)) {
+        u->has_timeline = false;
+        retry_later(u, "its log has diverged from the archive's, so this may be an old copy of the "
+                       "data directory. Start a majority of the old members together. If they have "
+                       "become standbys already, stop this member and move its directory away");
+    }
+    on_job_done(job, ok);
+}
+
 /* The epoch is that of the log. After a restart, the state may still be in the previous one. */
 static void timeline_find(struct final_upload *u)
 {
@@ -139,7 +152,7 @@ static void timeline_find(struct final_upload *u)
     snprintf(u->timeline.parent.text, sizeof u->timeline.parent.text, "%s",
              slot ? slot->timeline : "");
     timeline_name(&u->timeline, 0, (uint32_t)io->ops->random(io));
-    repository_job_begin(&u->job, timeline_run, on_job_done);
+    repository_job_begin(&u->job, timeline_run, on_timeline);
 }
 
 /* ---- the state ---- */

@@ -257,6 +257,12 @@ static void on_end_before_base(struct standby *s, uint64_t now_ms)
 
 static void on_absent(struct standby *s, uint64_t now_ms)
 {
+    if (node_log_contradicts(s->config->node, s->cursor.end.last)) {
+        standby_fail(s,
+                     "its log has diverged from the archive's, so it has followed an old copy of "
+                     "the cluster. Stop this standby, and move its data directory away");
+        return;
+    }
     switch (archive_cursor_check_end(&s->cursor, s->at.index, &s->job.error)) {
     case ARCHIVE_CURSOR_END_REACHED:
         if (ends_before_base(s))

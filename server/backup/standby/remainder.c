@@ -25,11 +25,23 @@ static struct raft_pos local_last(const struct local_log *log)
                : (struct raft_pos){ log->terms[log->count - 1], log->applied.index + log->count };
 }
 
+/* Returns 0 if it is unknown. */
+static uint64_t local_term(const struct local_log *log, uint64_t index)
+{
+    if (index >= local_last(log).index)
+        return local_last(log).term;
+    if (index > log->applied.index)
+        return log->terms[index - log->applied.index - 1];
+    for (uint32_t i = log->start_count; i-- > 0;)
+        if (log->starts[i].first_index <= index)
+            return log->starts[i].term;
+    return 0;
+}
+
 static bool local_has(const struct local_log *log, struct raft_pos pos)
 {
     return pos.index <= log->applied.index ||
-           (pos.index <= local_last(log).index &&
-            log->terms[pos.index - log->applied.index - 1] == pos.term);
+           (pos.index <= local_last(log).index && local_term(log, pos.index) == pos.term);
 }
 
 /* The epoch is that of the last entry, applied or not. If an interrupted forced restart has already
@@ -202,6 +214,10 @@ enum remainder_err remainder_find(struct remainder *m, struct repository *r, str
 {
     if (!end_find(m, r, error))
         return REMAINDER_FAILED;
+    if (epoch_log_contradicts(m->end, local_term(m->log, m->end.index),
+                              m->end.index <= m->log->applied.index))
+        return FAIL(error, REMAINDER_UNUSABLE,
+                    "the two logs have diverged; this may be an old copy of the data directory");
     m->at = m->end;
     return local_has(m->log, m->end) || start_find(m, r, error) ? REMAINDER_OK : REMAINDER_FAILED;
 }

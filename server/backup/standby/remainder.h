@@ -13,6 +13,7 @@
 
 #include "server/backup/standby/archive_cursor.h"
 #include "server/backup/standby/pending_segment.h"
+#include "storage/store/store.h"
 
 struct local_log {
     uint64_t cluster_id;
@@ -20,6 +21,8 @@ struct local_log {
     struct raft_pos applied; /* known to be committed */
     uint64_t *terms;         /* of the entries after it, which may not be; the caller's */
     size_t count;
+    struct raft_term_start starts[STORE_TERM_STARTS_MAX]; /* of the entries up to `applied` */
+    uint32_t start_count;
 };
 
 /* Appends the next entry's term, for which `terms` must have capacity. If the log has no history ID
@@ -53,7 +56,7 @@ enum remainder_err remainder_check(struct remainder *m, struct repository *r, st
 
 /* After remainder_check: sets `end`, and sets `at` to an entry up to which the local log matches
  * the archive. That is `end` if the local log lacks nothing, which needs no decryption key. Returns
- * REMAINDER_OK or _FAILED. */
+ * REMAINDER_OK, _FAILED, or _UNUSABLE if the local log has diverged from the archive. */
 enum remainder_err remainder_find(struct remainder *m, struct repository *r, struct error *error)
     MUST_USE;
 

@@ -133,7 +133,7 @@ static void step_done(struct repository_job *job, bool ok)
                   log_number("last-index", s->remainder.end.index));
         source_end(f);
     } else {
-        if (s->err == REMAINDER_UNUSABLE && s->step == STEP_CHECK)
+        if (s->err == REMAINDER_UNUSABLE && s->step != STEP_READ)
             f->end_index = UINT64_MAX;
         source_give_up(f, job->error.message);
     }
@@ -149,6 +149,7 @@ static bool source_begin(struct source *s, const struct node *node)
                                  .history = node_lineage(node)->history,
                                  .applied = state->applied,
                                  .terms = calloc(count + 1, sizeof *s->log.terms) };
+    s->log.start_count = node_log_term_starts(node, s->log.starts, STORE_TERM_STARTS_MAX);
     for (size_t i = 0; s->log.terms && i < count; i++)
         local_log_add(&s->log, node_log_any_entry(node, state->applied.index + 1 + i));
     return s->log.terms != NULL;

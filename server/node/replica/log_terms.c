@@ -1,4 +1,6 @@
 /* The entries and terms of the log, whether or not they are applied. */
+#include "base/number.h"
+#include "server/members/epoch.h"
 #include "server/node/node.h"
 #include "server/node/replica/state.h"
 
@@ -10,6 +12,19 @@ const struct raft_entry *node_log_any_entry(const struct node *node, uint64_t in
 uint64_t node_log_term(const struct node *node, uint64_t index)
 {
     return raft_term_at(node->raft, index);
+}
+
+uint32_t node_log_term_starts(const struct node *node, struct raft_term_start *ret_starts,
+                              uint32_t count_max)
+{
+    return raft_term_starts(node->raft, node_machine_state(node)->applied.index, ret_starts,
+                            count_max);
+}
+
+bool node_log_contradicts(const struct node *node, struct raft_pos end)
+{
+    uint64_t term = node_log_term(node, min_u64(end.index, raft_last_pos(node->raft).index));
+    return epoch_log_contradicts(end, term, end.index <= node_machine_state(node)->applied.index);
 }
 
 struct raft_config_at node_log_config(const struct node *node)

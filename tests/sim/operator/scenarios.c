@@ -224,6 +224,8 @@ static void test_stale_invitation(struct scenario_run *s)
         world_start(&w->hosts[i], w->hosts[i].flags);
         world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
     }
+    for (uint32_t i = PROMOTED + 1; i < WINNER; i++)
+        scenario_expect(s, world_is_standby(&w->hosts[i]), "%s has joined", w->hosts[i].host->name);
     end(w, WINNER);
 }
 
@@ -330,19 +332,20 @@ static void test_record_late(struct scenario_run *s)
     end(w, SECOND);
 }
 
-/* A fenced member does not flush, so it restarts with a state from before the entries that it had
- * replayed from the archive. */
+/* A fenced member does not flush, so it restarts with a state from long before its epoch. */
 static void test_forced_demoted(struct scenario_run *s)
 {
     enum { PROMOTED = 3 };
     struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
-    world_stop(&w->hosts[0], false);
+    scenario_isolate(s, 1);
+    world_start(&w->hosts[1], (struct world_flags){ .forces = true });
     world_advance(w, DECISION_MS);
     expect_success(w, command_promote(&w->hosts[PROMOTED], (struct promote_flags){ .forces = true },
                                       WORLD_PATIENCE_MS));
-    scenario_isolate(s, 0);
-    world_start(&w->hosts[0], (struct world_flags){ .forces = true });
-    end(w, PROMOTED);
+    world_start(&w->hosts[1], (struct world_flags){ .follows = true });
+    world_advance(w, DECISION_MS);
+    scenario_expect(s, !strstr(command_lost(w).output, "w/00001"), "the first write is listed");
+    world_close(w);
 }
 
 const struct scenario scenarios_of_operators[] = {
@@ -386,7 +389,7 @@ const struct scenario scenarios_of_operators[] = {
       test_record_lost, 0 },
     { "record-late", "a standby keeps following the archive until it has stored its record",
       test_record_late, 0 },
-    { "forced-demoted", "`standby lost` omits what a forced member replayed from the archive",
+    { "forced-demoted", "`standby lost` omits what a forced member has from its old cluster",
       test_forced_demoted, 5 },
     { NULL, NULL, NULL, 0 },
 };

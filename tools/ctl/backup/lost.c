@@ -13,6 +13,7 @@
 #include "server/backup/format/demotion_record.h"
 #include "server/backup/format/tail.h"
 #include "server/backup/format/timeline_set.h"
+#include "server/members/epoch.h"
 #include "storage/kv/changes.h"
 #include "tools/ctl/backup/change.h"
 #include "tools/ctl/backup/source.h"
@@ -34,6 +35,7 @@ struct epoch {
     struct raft_pos listed;   /* the changes up to this entry are printed, or not lost */
     uint32_t number;          /* of its latest timeline record */
     bool is_fenced;           /* at `listed`, for good */
+    uint64_t inherited_index; /* entries of the parent's epoch are not lost up to this one */
     uint64_t committed_index; /* later entries come from a tail */
     struct demotion_records records;
     const struct timeline_record *tail_timeline; /* has the most up-to-date tail; NULL: none */
@@ -89,7 +91,9 @@ static bool on_change(void *owner, const struct kv_record *record, const struct 
     enum entry_fate fate = entry->pos.index > e->committed_index
                                ? demotion_records_fate(&e->records, entry->pos)
                                : ENTRY_FATE_COMMITTED;
-    if (!is_after(entry->pos, e->listed) || fate == ENTRY_FATE_ABORTED)
+    bool is_inherited =
+        epoch_of(entry->pos.term) < e->timeline->epoch && entry->pos.index <= e->inherited_index;
+    if (!is_after(entry->pos, e->listed) || is_inherited || fate == ENTRY_FATE_ABORTED)
         return true;
     if (fate == ENTRY_FATE_IN_DOUBT && !demotion_records_have_quorum(&e->records) &&
         !ctl_flag_bool(&l->ctl->args, &uncommitted_flag)) {
@@ -384,11 +388,11 @@ static void quorum_report(struct lost *l)
             buffer_add_format(&missing, "%s %" PRIx64, missing.size == 0 ? "; missing:" : "",
                               member->id);
     }
-    unknown(
-        l,
-        "its cluster may have acknowledged more writes, which only its members have. Keep their "
-        "data, and restart a majority of them with --standby-of (demoted so far: %zu%s)",
-        e->records.count, ids);
+    unknown(l,
+            "its cluster may have acknowledged more writes, which only its members have. If they "
+            "still have their data, keep it, and restart a majority of them with --standby-of "
+            "(demoted so far: %zu%s)",
+            e->records.count, ids);
     if (e->withheld > 0)
         unknown(l, "%zu more changes may never have been committed; --uncommitted lists them",
                 e->withheld);
@@ -411,6 +415,19 @@ static void completeness_check(struct lost *l)
                 newest->member_id, newest->last.index, e->listed.index);
 }
 
+/* A promoted standby's record names too early a fork if another one of its group was further ahead.
+ * The entries in between are lost only if they are lost to the parent. */
+static uint64_t inherited_index(const struct timeline_set *set,
+                                const struct timeline_record *timeline)
+{
+    const struct timeline_record *parent = timeline_set_parent(set, timeline);
+    if (!parent || timeline->reason != EPOCH_PROMOTION || timeline->continues)
+        return 0;
+    return timeline_has_same_epoch(parent, &set->current)
+               ? UINT64_MAX
+               : timeline_set_fork(set, parent).pos.index;
+}
+
 static void epoch_print(struct lost *l, const struct timeline_record *timeline)
 {
     const struct timeline_set *set = &l->set;
@@ -421,6 +438,7 @@ static void epoch_print(struct lost *l, const struct timeline_record *timeline)
     l->epoch = (struct epoch){
         .cause = fork.successor ? epoch_reason_name(fork.successor->reason) : "abandoned",
         .listed = fork.pos,
+        .inherited_index = inherited_index(set, timeline),
         .committed_index = UINT64_MAX,
     };
     size_t timeline_count = 0;

@@ -46,6 +46,7 @@ static const struct chain_evidence all = { .has_marker = true, .heartbeat.number
 static enum chain_verdict judge(struct chain_view v, struct timeline_record current)
 {
     const struct timeline_head head = { .current = current, .number_max = current.number };
+    v.compared = current.number;
     return chain_rule(&v, &head, &all);
 }
 
@@ -53,6 +54,7 @@ static enum chain_verdict judge_below_junk(struct chain_view v, struct timeline_
                                            uint32_t number)
 {
     const struct timeline_head head = { current, number, { "junk" } };
+    v.compared = current.number;
     return chain_rule(&v, &head, &all);
 }
 
@@ -78,6 +80,18 @@ Test(chain_rule, a_record_from_beyond_the_log_is_that_of_another_copy)
     cr_assert_eq(judge(running(), later), CHAIN_DIVERGED);
     cr_assert_eq(judge_below_junk(running(), later, 7), CHAIN_DIVERGED);
     cr_assert_eq(judge(forked(EPOCH_RESTORE), later), CHAIN_DIVERGED);
+}
+
+Test(chain_rule, a_timeline_of_the_same_epoch_is_read_before_it_is_adopted_or_replaced)
+{
+    const struct timeline_head head = { .current = record(HISTORY, OWN, 5), .number_max = 5 };
+    struct chain_view v = running();
+    cr_assert_eq(chain_rule(&v, &head, &none), CHAIN_CURRENT);
+    v.needs_timeline = true;
+    cr_assert_eq(chain_rule(&v, &head, &none), CHAIN_COMPARE);
+    v = forked(EPOCH_RESTORE);
+    v.own.lineage.timeline = 4;
+    cr_assert_eq(chain_rule(&v, &head, &none), CHAIN_COMPARE);
 }
 
 Test(chain_rule, a_later_timeline_without_a_record_has_to_be_named)
