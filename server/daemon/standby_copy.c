@@ -41,9 +41,9 @@ static bool paths_make(struct paths *p, const char *data_dir, struct error *erro
         return error_set(error, "the path of --data-dir is too long");
     memcpy(p->data, data_dir, size);
     p->data[size] = '\0';
-    snprintf(p->copy, PATH_MAX, "%s.copy", p->data);
-    snprintf(p->unfinished, PATH_MAX, "%s.copy.restoring", p->data);
-    snprintf(p->replacement, PATH_MAX, "%s.replacement", p->data);
+    snprintf(p->copy, PATH_MAX, "%s.holdfast-copy", p->data);
+    snprintf(p->unfinished, PATH_MAX, "%s.holdfast-copy.restoring", p->data);
+    snprintf(p->replacement, PATH_MAX, "%s.holdfast-replacement", p->data);
     return true;
 }
 

@@ -1,8 +1,9 @@
 /* standby_copy.h: replaces a standby's data with a new copy of the same cluster.
  *
  * The old data stays in place until the new copy is complete and verified:
- *   1. The copy is built as DATA_DIR.copy. Until step 2, a crash or failure only discards it.
- *   2. Renaming it to DATA_DIR.replacement commits the replacement, and the process restarts.
+ *   1. The copy is built as DATA_DIR.holdfast-copy, a name that no operator would give a backup.
+ *      Until step 2, a crash or failure only discards it.
+ *   2. Renaming it to DATA_DIR.holdfast-replacement commits it, and the process restarts.
  *   3. Startup renames DATA_DIR to DATA_DIR.diverged-TIME, and the replacement to DATA_DIR.
  * Every start completes step 3 first, so a standby never finds itself without a data directory,
  * which would make it copy whichever cluster the repository offers.

@@ -135,12 +135,22 @@ def test_an_interrupted_swap_is_completed(site, is_set_aside):
     wait_until(lambda: site.read() == "old", "the write was not replicated")
     site.standby.stop()
     data = pathlib.Path(site.standby.data_dir)
-    shutil.copytree(data, f"{data}.replacement", ignore=shutil.ignore_patterns("*.sock"))
-    pathlib.Path(f"{data}.replacement", "witness").touch()
+    shutil.copytree(data, f"{data}.holdfast-replacement", ignore=shutil.ignore_patterns("*.sock"))
+    pathlib.Path(f"{data}.holdfast-replacement", "witness").touch()
     if is_set_aside:
         data.rename(f"{data}.diverged-1700000000")
     site.standby.start().wait_ready()
     assert (data / "witness").exists() and len(site.copies()) == 1
+
+
+def test_an_operators_directories_are_left_alone(site):
+    site.standby.start().wait_ready().stop()
+    files = [pathlib.Path(f"{site.standby.data_dir}.{suffix}", "file") for suffix in ("copy", "replacement")]
+    for file in files:
+        file.parent.mkdir()
+        file.touch()
+    site.standby.start().wait_ready()
+    assert all(file.exists() for file in files)
 
 
 def test_a_standby_does_not_restart_without_its_keys(site):
