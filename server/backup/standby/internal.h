@@ -100,6 +100,7 @@ struct standby {
     struct lineage own;           /* of node_lineage_required */
     struct raft_pos at;           /* the job reads the entry after this one */
     struct archive_cursor cursor; /* where that entry is in the archive */
+    bool cannot_record;           /* the promotion's last attempt to store its record has failed */
     bool needs_rescan;            /* the timeline must be looked up again */
     uint64_t scanned_ms;
     bool seeks_base;   /* the log has ended before a base backup or the minimum recovery point */

@@ -201,6 +201,14 @@ static bool trails_member(const struct standby *s, uint64_t now_ms)
     return s->probe.raised.at_ms != 0 && now_ms < s->probe.raised.at_ms + TRAILING_MS;
 }
 
+/* A promotion reads the archive between its attempts to store a record, and keeps reporting why
+ * those fail. */
+static void read_error_clear(struct standby *s)
+{
+    if (!s->cannot_record || !standby_is_promoting(s))
+        error_clear(&s->job.last_error);
+}
+
 /* The standby has everything that a complete listing showed. If a later timeline forks off beyond
  * that, the standby has not caught up, but it may be promoted, since the archive has nothing more
  * that it could use. */
@@ -233,7 +241,7 @@ static void on_end(struct standby *s, uint64_t now_ms)
     s->job.not_before_ms = now_ms + ROLE_POLL_MS;
     if (is_complete)
         s->at_end_ms = now_ms;
-    error_clear(&s->job.last_error);
+    read_error_clear(s);
 }
 
 static bool ends_before_base(const struct standby *s)
@@ -331,7 +339,7 @@ static void segment_done(struct repository_job *job, bool ok)
         s->cursor.file = (struct path_log){ .first_index = s->cursor.end.last.index + 1 };
         s->empty_polls = 0;
         silence_on_write(&s->silence, now_ms);
-        error_clear(&s->job.last_error);
+        read_error_clear(s);
     }
 }
 

@@ -379,6 +379,7 @@ void standby_promote(struct standby *s, const struct standby_promotion *request)
     if (!standby_is_promoting(s)) {
         s->empty_polls = s->promotion_empty_polls = 0; /* confirm the end of the archive again */
         s->backfill_ms = 0;
+        s->cannot_record = false;
         s->needs_rescan = true;
         s->promotion.applied_index = node_machine_state(s->config->node)->applied.index;
     }

@@ -163,6 +163,7 @@ static void record_done(struct repository_job *job, bool ok)
     struct standby *s = job->options.owner;
     if (!standby_is_promoting(s) || s->next_role.first_term != 0)
         return; /* the promotion has ended, or continued without this job */
+    s->cannot_record = !ok;
     if (!ok) {
         s->empty_polls = 0; /* the old cluster may archive more before the next attempt */
         standby_fail(s, job->error.message);
