@@ -109,8 +109,8 @@ static void read_journal(struct data_dir_info *s, struct io *io, int fd,
     }
     if (recovery.entry_count > 0)
         s->last = recovery.entries[recovery.entry_count - 1].pos;
-    if (recovery.hard.commit > s->commit)
-        s->commit = recovery.hard.commit;
+    if (recovery.hard.commit > s->log.commit)
+        s->log.commit = recovery.hard.commit;
     track_log(s, &recovery);
     track_entries(s, &recovery);
     journal_recovery_done(&recovery);
@@ -139,7 +139,7 @@ static void read_store(struct data_dir_info *s, struct io *io, const struct ciph
     s->log.start_count = state.term_start_count;
     memcpy(s->log.starts, state.term_starts, sizeof s->log.starts);
     s->log.history = succession_row_history(peek.row);
-    s->commit = state.applied.index;
+    s->log.commit = state.applied.index;
     s->revision = state.revision;
     if (state.membership.size > 0 &&
         membership_decode(&s->members, state.membership) != MEMBERSHIP_OK)

@@ -20,7 +20,6 @@ struct data_dir_info {
     uint64_t cluster_id;
     uint64_t member_id;
     struct raft_pos last; /* of the log */
-    uint64_t commit;      /* known to be committed; a lower bound */
     int64_t revision;     /* in the store; the log may contain newer ones */
     uint64_t last_ms;     /* Unix time of the last entry; 0: the journal has none */
     struct slice keys[DATA_DIR_INFO_KEYS_MAX]; /* most recently written, newest first */

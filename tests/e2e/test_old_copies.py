@@ -46,9 +46,15 @@ def copies_put_back(nodes):
         shutil.move(f"{node.data_dir}.copy", node.data_dir)
 
 
-def roll_back(cluster, *roots, standbys=()):
-    """Leaves the nodes stopped, and without the key "archived"."""
+def roll_back(cluster, *roots, standbys=(), outages=0):
+    """Leaves the nodes stopped, and without the key "archived". After two outages, the archive has higher terms
+    than the copies can reach in one."""
     copies_take([*cluster.nodes, *standbys])
+    for _ in range(outages):
+        with unreachable(roots[0]):
+            put_many(cluster.start(), "archived", WRITES)
+            for node in cluster.nodes:
+                node.kill()
     put_many(cluster.start(), "archived")
     wait_restorable(cluster, *roots)
     copies_put_back([*cluster.nodes, *standbys])
@@ -118,12 +124,13 @@ def test_a_copy_from_before_archiving_uploads_no_base_backup(root):
         expect_archive_intact(cluster, root)
 
 
-def test_a_copy_that_has_served_cannot_be_forced(root):
+@pytest.mark.parametrize("outages, writes", [(0, 3 * WRITES), (2, 3)])
+def test_a_copy_that_has_served_cannot_be_forced(root, outages, writes):
     with Cluster(2, archiving(root)) as cluster:
         wait_restorable(cluster.start(), root)
-        roll_back(cluster, root)
+        roll_back(cluster, root, outages=outages)
         with unreachable(root):
-            overtake(cluster.start())
+            put_many(cluster.start(), "copy", writes)
             for node in cluster.nodes:
                 node.kill()
         assert DIVERGED in ctl("recover", "plan", node.data_dir, "--repository", f"file://{root}", check=False)
@@ -145,13 +152,14 @@ def test_a_standby_that_has_followed_a_copy_does_not_continue_the_archive(single
         expect_archive_intact(single, root)
 
 
-def test_copies_that_are_demoted_one_by_one_save_their_writes(root):
+@pytest.mark.parametrize("outages", [0, 2])
+def test_copies_that_are_demoted_one_by_one_save_their_writes(root, outages):
     url = f"file://{root}"
     with Cluster(2, archiving(root)) as cluster, standbys_of(url, url) as group:
         wait_restorable(cluster.start(), root)
-        roll_back(cluster, root)
+        roll_back(cluster, root, outages=outages)
         with unreachable(root):
-            put_many(cluster.start(), "copy", 1)
+            put_many(cluster.start(), "copy", 3)
             for node in cluster.nodes:
                 node.kill()
         holdfastctl(group.start().endpoints, "standby", "promote")

@@ -60,13 +60,19 @@ static bool waits_for_record(const struct archive *a)
              !succession_has_writes(own, node_machine_state(node)->revision)));
 }
 
-/* Whether the cluster has restarted, and has neither archived anything nor skipped terms since
- * (epoch.h). Half of the epoch's terms are left for elections. */
+/* Whether no leader is known to have compared the log with the archive since this member started.
+ */
+static bool is_uncompared(const struct archive *a)
+{
+    return ship_awaits_scan(a) && archive_slot(a)->index <= a->chain.opened.index;
+}
+
+/* Whether the cluster has restarted, and has not skipped terms since (epoch.h). Half of the epoch's
+ * terms are left for elections. */
 static bool may_reuse_terms(const struct archive *a)
 {
     const struct chain *c = &a->chain;
-    return ship_awaits_scan(a) && c->now.follows_outage &&
-           archive_slot(a)->index <= c->opened.index &&
+    return is_uncompared(a) && c->now.follows_outage &&
            c->now.term < c->opened.term + SKIPPED_TERMS_MIN &&
            c->now.term % EPOCH_TERMS < EPOCH_TERMS / 2;
 }
@@ -91,8 +97,9 @@ static const char *why_suspended(const struct archive *a)
         return "the lease in the backup repository cannot be renewed";
     if (!t->has_result && now_ms < a->chain.outage_ms + PATIENCE_MS)
         return "checking the backup repository for a promotion";
-    if (ship_awaits_scan(a) && (expects_scan(a, now_ms) || may_reuse_terms(a)))
-        return "comparing the log with the archive";
+    if (is_uncompared(a) && (expects_scan(a, now_ms) || may_reuse_terms(a)))
+        return a->ship.job.failures > 0 ? "the archive cannot be read; the leader's log says why"
+                                        : "comparing the log with the archive";
     return NULL;
 }
 
@@ -253,16 +260,19 @@ static void observe(struct archive *a, uint64_t now_ms)
     const struct chain_sighting *s = &a->chain.check.sighting;
     t->check_ms = now_ms + OBSERVE_MS;
     if (t->observed.record == 0) {
-        LOG_INFOF("waiting to see whether another cluster is still writing the current timeline; "
-                  "--supersede-timeline skips this",
-                  log_number("timeline", s->record));
+        if (decides(a)) /* otherwise health_update reports it */
+            LOG_INFOF(
+                "waiting to see whether another cluster is still writing the current timeline; "
+                "--supersede-timeline skips this",
+                log_number("timeline", s->record));
         t->observed = *s;
         t->observed_ms = now_ms;
         t->is_waived = false;
     } else if (s->record != t->observed.record ||
                s->heartbeat.number != t->observed.heartbeat.number) {
         t->observed.record = 0;
-        fence_raise(a, CHAIN_START_IF_DEAD);
+        if (decides(a))
+            fence_raise(a, CHAIN_START_IF_DEAD);
     }
 }
 
@@ -385,7 +395,8 @@ static void health_update(struct archive *a, bool ok, uint64_t now_ms)
 {
     struct chain *c = &a->chain;
     struct error why = ok ? c->check.heartbeat_error : c->job.error;
-    if (ok && c->check.verdict == CHAIN_UNKNOWN)
+    if (ok && (c->check.verdict == CHAIN_UNKNOWN ||
+               (c->check.verdict == CHAIN_START_IF_DEAD && !decides(a))))
         chain_rule_explain(&c->check.view, &c->check.head, CHAIN_UNKNOWN, 0, &why);
     else if (ok)
         c->now.reached_ms = now_ms;

@@ -109,9 +109,12 @@ static enum chain_verdict secondary_rule(const struct chain_view *v,
 {
     if (is_held(v))
         return CHAIN_FENCED;
-    if (!is_in_chain(v, current) && heartbeat->number > 0 && !heartbeat->is_secondary)
+    if (is_in_chain(v, current) && v->is_confirmed)
+        return CHAIN_START;
+    if (!is_parent(v, current) ||
+        (!is_in_chain(v, current) && heartbeat->number > 0 && !heartbeat->is_secondary))
         return CHAIN_UNKNOWN;
-    return v->is_confirmed || is_parent(v, current) ? CHAIN_START : CHAIN_UNKNOWN;
+    return v->own.reason == EPOCH_PROMOTION && !is_recorded(v) ? CHAIN_START : CHAIN_START_IF_DEAD;
 }
 
 /* A record that lost the race for a number is still validly signed, so a tie counts as a rollback
@@ -144,11 +147,15 @@ static enum chain_verdict foreign_rule(const struct chain_view *v,
 enum chain_verdict chain_rule_if_dead(const struct chain_view *v, const struct timeline_end *end)
 {
     const struct succession *own = &v->own;
-    bool lacks_entries = own->reason == EPOCH_FORCE && (end->pos.index > own->departure.index ||
-                                                        end->pos.term > own->departure.term);
-    bool lacks_revisions = own->reason == EPOCH_RESTORE && v->was_restored_to_latest &&
-                           end->revision > own->restored_revision;
-    return !is_recorded(v) && (lacks_entries || lacks_revisions) ? CHAIN_SUPERSEDED : CHAIN_START;
+    bool lacks_entries =
+        end->pos.index > own->departure.index || end->pos.term > own->departure.term;
+    bool lacks_revisions = end->revision > own->restored_revision;
+    if (!v->decides)
+        return (own->reason == EPOCH_RESTORE ? lacks_revisions : lacks_entries) ? CHAIN_UNKNOWN
+                                                                                : CHAIN_START;
+    bool is_behind = own->reason == EPOCH_RESTORE ? v->was_restored_to_latest && lacks_revisions
+                                                  : own->reason == EPOCH_FORCE && lacks_entries;
+    return !is_recorded(v) && is_behind ? CHAIN_SUPERSEDED : CHAIN_START;
 }
 
 static enum chain_verdict empty_rule(const struct chain_view *v, bool has_marker)
@@ -245,8 +252,9 @@ void chain_rule_explain(const struct chain_view *v, const struct timeline_head *
     else if (verdict == CHAIN_UNKNOWN)
         error_set(text,
                   "%s is current in this repository, and belongs to another cluster with the same "
-                  "ID: check --backup-repository",
-                  timeline_summarize(current).text);
+                  "ID: check --backup-repository. If that cluster is gone for good, and its writes "
+                  "are not needed, move the directory %016" PRIx64 " out of this repository",
+                  timeline_summarize(current).text, current->id.cluster_id);
     else
         error_set(text,
                   "%s %s. To use this cluster instead, and give up the writes that only that "

@@ -23,8 +23,9 @@
  * A cluster that another timeline has fenced remembers its number. Only that number lifts the
  * fence, even if the record has been lost or its cluster has died since.
  *
- * Only the first repository decides. In the others, the cluster follows that decision, unless the
- * repository is the first one of a cluster that it does not know.
+ * Only the first repository decides. In the others, the cluster supersedes the epochs that it has
+ * superseded in the first. Any other may be that of a clone or of its original, so the cluster
+ * supersedes only its parent, and only if it has been promoted or that timeline has ended with it.
  *
  * Thread:   any; no state, and no I/O. */
 #ifndef SERVER_BACKUP_ARCHIVER_CHAIN_RULE_H

@@ -128,14 +128,13 @@ static bool inherited_gap_find(struct repository_job *job, const struct timeline
     return true;
 }
 
-static bool verification_age_find(struct repository_job *job,
-                                  const struct timeline_record *timeline, uint64_t *ret_ms)
+/* Other machines write verification records, so an unreadable one must not stop archiving. */
+static uint64_t verification_time_find(struct repository *r, const struct timeline_record *timeline)
 {
-    if (verification_find(job->repository, &timeline->id, ret_ms) != REPOSITORY_OK)
-        return repository_job_fail(job);
-    if (*ret_ms == 0)
-        *ret_ms = timeline->began_ms;
-    return true;
+    uint64_t ms = 0;
+    return verification_find(r, &timeline->id, &ms) == REPOSITORY_OK && ms != 0
+               ? ms
+               : timeline->began_ms;
 }
 
 bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
@@ -146,8 +145,8 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
     *ret_found = (struct scan_result){ .has_timeline = false };
     enum fetch_err err = fetch_timeline(job->repository, id, &timeline, &ret_found->why);
     if (err == FETCH_OK) {
-        if (!verification_age_find(job, &timeline, &ret_found->verified_ms) ||
-            !segment_find(job, id, expected, &last) ||
+        ret_found->verified_ms = verification_time_find(job->repository, &timeline);
+        if (!segment_find(job, id, expected, &last) ||
             !ahead_find(job, id, &last, &ret_found->ahead) ||
             !base_find(job, id, expected->slot.base_index, ret_found))
             return false;

@@ -168,6 +168,7 @@ struct log_scan {
     struct catalog catalog;
     uint8_t *entries; /* of the current file */
     struct slice rest;
+    enum fetch_err err; /* of the last file */
 };
 
 /* Indexes must increase. Returns an empty slice if the entry cannot be read. */
@@ -182,9 +183,11 @@ static struct slice log_scan_find(struct log_scan *s, uint64_t index, struct raf
         struct segment head;
         free(s->entries);
         s->entries = NULL;
-        if (catalog_log_locate(c, index, &file, &head) == FETCH_OK &&
-            fetch_log(c->repository, &c->timeline.id, file, &head, &s->entries, &size, c->error) ==
-                FETCH_OK)
+        s->err = catalog_log_locate(c, index, &file, &head);
+        if (s->err == FETCH_OK)
+            s->err = fetch_log(c->repository, &c->timeline.id, file, &head, &s->entries, &size,
+                               c->error);
+        if (s->err == FETCH_OK)
             s->rest = slice_of(s->entries, size);
     }
     while (entry_decode(s->rest, &header, &payload, &size) == ENTRY_OK) {
@@ -195,6 +198,19 @@ static struct slice log_scan_find(struct log_scan *s, uint64_t index, struct raf
             return entry;
     }
     return slice_of(NULL, 0);
+}
+
+bool timeline_term_find(struct repository *r, const struct timeline_id *id, uint64_t index,
+                        uint64_t *ret_term, struct error *error)
+{
+    struct log_scan s = { .err = FETCH_FAILED };
+    struct raft_pos pos;
+    bool is_found = catalog_open_timeline(&s.catalog, r, id, catalog_window_from(index), error) &&
+                    log_scan_find(&s, index, &pos).size > 0;
+    *ret_term = is_found ? pos.term : 0;
+    free(s.entries);
+    catalog_done(&s.catalog);
+    return s.err != FETCH_FAILED;
 }
 
 /* Members cannot decrypt the archive, so the record of a divergence names only the last entry that

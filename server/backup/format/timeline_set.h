@@ -31,6 +31,11 @@ void timeline_set_done(struct timeline_set *set);
 const struct timeline_record *timeline_set_parent(const struct timeline_set *set,
                                                   const struct timeline_record *timeline);
 
+/* Sets *ret_term to that of an entry in a timeline's own log, or to 0 if that is missing or
+ * damaged. Needs the keys that decrypt it. */
+bool timeline_term_find(struct repository *r, const struct timeline_id *id, uint64_t index,
+                        uint64_t *ret_term, struct error *error) MUST_USE;
+
 /* Moves the fork of each timeline that began with a divergence to the last entry that it really
  * shares with its parent. Reads both logs, so it needs the keys that decrypt them. */
 void timeline_set_locate_divergences(struct timeline_set *set, struct repository *r);

@@ -90,6 +90,11 @@ static bool timeline_run(struct repository_job *job)
     if (u->has_timeline)
         end_set(u, &c);
     catalog_done(&c);
+    u->archived_term = 0;
+    if (u->has_timeline && u->commit.index < u->end.last.index &&
+        u->commit.term != u->end.last.term)
+        u->has_timeline = timeline_term_find(job->repository, &u->timeline.id, u->commit.index,
+                                             &u->archived_term, &job->error);
     return u->has_timeline;
 }
 
@@ -112,7 +117,8 @@ static struct raft_pos epoch_end_find(const struct node *node, struct raft_pos f
 static void on_timeline(struct repository_job *job, bool ok)
 {
     struct final_upload *u = job->options.owner;
-    if (ok && node_log_contradicts(u->config->node, u->end.last)) {
+    bool differs = u->archived_term != 0 && u->archived_term != u->commit.term;
+    if (ok && (differs || node_log_contradicts(u->config->node, u->end.last))) {
         u->has_timeline = false;
         retry_later(u, "its log has diverged from the archive's, so this may be an old copy of the "
                        "data directory. Start a majority of the old members together. If they have "
@@ -137,6 +143,7 @@ static void timeline_find(struct final_upload *u)
     /* The slot's timeline ends earlier if the epochs since then have none. */
     const struct raft_pos shared = slot && slot->has_ended ? succession->departure : fork;
     u->applied_index = applied.index;
+    u->commit = (struct raft_pos){ node_log_term(node, status.commit_index), status.commit_index };
     u->timeline = (struct timeline_record){ .id.cluster_id = status.cluster_id,
                                             .history = succession->lineage.history,
                                             .epoch = epoch,

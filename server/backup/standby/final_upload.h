@@ -30,6 +30,8 @@ struct final_upload {
     /* Owned by the job while it runs. */
     struct timeline_record timeline; /* until has_timeline: the one to start if there is none */
     uint64_t applied_index;          /* when the search for the timeline began */
+    struct raft_pos commit;          /* likewise */
+    uint64_t archived_term;          /* of the timeline's entry at that index; 0: unknown */
     bool has_timeline;
     bool needs_base;
     struct segment end;      /* of the timeline's log, and then of this member's tail */

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/number.h"
 #include "proto/entry.h"
 #include "server/backup/format/timelines.h"
 #include "server/members/epoch.h"
@@ -30,6 +31,8 @@ static uint64_t local_term(const struct local_log *log, uint64_t index)
 {
     if (index >= local_last(log).index)
         return local_last(log).term;
+    if (index == log->applied.index)
+        return log->applied.term;
     if (index > log->applied.index)
         return log->terms[index - log->applied.index - 1];
     for (uint32_t i = log->start_count; i-- > 0;)
@@ -190,24 +193,43 @@ static bool end_find(struct remainder *m, struct repository *r, struct error *er
     return false;
 }
 
-/* If the archive has the last local entry, it matches all earlier ones too (Raft §5.3), and a gap
- * among those does not matter. Otherwise the replay starts with the applied state. */
-static bool start_find(struct remainder *m, struct repository *r, struct error *error)
+/* Sets *ret_term to that of an archived entry, or to 0 if it cannot be read. */
+static bool term_find(struct remainder *m, struct repository *r, uint64_t index, uint64_t *ret_term,
+                      struct error *error)
 {
-    const struct raft_pos last = local_last(m->log);
     struct pending_segment p = { 0 };
-    enum remainder_err err = REMAINDER_END;
+    m->at = (struct raft_pos){ local_term(m->log, index), index - 1 };
     m->is_located = false;
-    if (m->log->count > 0 && last.index < m->end.index) {
-        m->at = (struct raft_pos){ last.term, last.index - 1 };
-        err = remainder_read(m, r, &p, error);
-    }
-    bool matches =
-        err == REMAINDER_OK && p.entries[last.index - p.segment.first_index].pos.term == last.term;
+    enum remainder_err err = index > 0 ? remainder_read(m, r, &p, error) : REMAINDER_END;
+    *ret_term = err == REMAINDER_OK ? p.entries[index - p.segment.first_index].pos.term : 0;
     pending_segment_drop(&p);
-    m->at = matches ? last : m->log->applied;
     m->is_located = false;
     return err != REMAINDER_FAILED;
+}
+
+static enum remainder_err diverged(struct error *error)
+{
+    return FAIL(error, REMAINDER_UNUSABLE,
+                "the two logs have diverged; this may be an old copy of the data directory");
+}
+
+/* If the archive has the last local entry, it matches all earlier ones too (Raft §5.3), and a gap
+ * among those does not matter. Otherwise the replay starts with the applied state, and replaces
+ * only entries that were never committed. */
+static enum remainder_err start_find(struct remainder *m, struct repository *r, struct error *error)
+{
+    const struct raft_pos last = local_last(m->log);
+    uint64_t commit = min_u64(m->log->commit, last.index), term = 0;
+    if (last.index < m->end.index && !term_find(m, r, last.index, &term, error))
+        return REMAINDER_FAILED;
+    if (term != 0 && term == last.term) {
+        m->at = last;
+        return REMAINDER_OK;
+    }
+    if (!term_find(m, r, commit, &term, error))
+        return REMAINDER_FAILED;
+    m->at = m->log->applied;
+    return term == 0 || term == local_term(m->log, commit) ? REMAINDER_OK : diverged(error);
 }
 
 enum remainder_err remainder_find(struct remainder *m, struct repository *r, struct error *error)
@@ -215,9 +237,8 @@ enum remainder_err remainder_find(struct remainder *m, struct repository *r, str
     if (!end_find(m, r, error))
         return REMAINDER_FAILED;
     if (epoch_log_contradicts(m->end, local_term(m->log, m->end.index),
-                              m->end.index <= m->log->applied.index))
-        return FAIL(error, REMAINDER_UNUSABLE,
-                    "the two logs have diverged; this may be an old copy of the data directory");
+                              m->end.index <= m->log->commit))
+        return diverged(error);
     m->at = m->end;
-    return local_has(m->log, m->end) || start_find(m, r, error) ? REMAINDER_OK : REMAINDER_FAILED;
+    return local_has(m->log, m->end) ? REMAINDER_OK : start_find(m, r, error);
 }

@@ -17,9 +17,10 @@
 
 struct local_log {
     uint64_t cluster_id;
-    uint64_t history;        /* its history ID; 0: it has none yet */
-    struct raft_pos applied; /* known to be committed */
-    uint64_t *terms;         /* of the entries after it, which may not be; the caller's */
+    uint64_t history; /* its history ID; 0: it has none yet */
+    struct raft_pos applied;
+    uint64_t commit; /* known to be committed up to here, which is at least `applied` */
+    uint64_t *terms; /* of the entries after `applied`; the caller's */
     size_t count;
     struct raft_term_start starts[STORE_TERM_STARTS_MAX]; /* of the entries up to `applied` */
     uint32_t start_count;

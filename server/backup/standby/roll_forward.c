@@ -148,6 +148,7 @@ static bool source_begin(struct source *s, const struct node *node)
     s->log = (struct local_log){ .cluster_id = status.cluster_id,
                                  .history = node_lineage(node)->history,
                                  .applied = state->applied,
+                                 .commit = status.commit_index,
                                  .terms = calloc(count + 1, sizeof *s->log.terms) };
     s->log.start_count = node_log_term_starts(node, s->log.starts, STORE_TERM_STARTS_MAX);
     for (size_t i = 0; s->log.terms && i < count; i++)

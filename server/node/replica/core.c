@@ -61,11 +61,12 @@ static struct raft_options raft_options_of(const struct node *node)
 }
 
 /* Entries after the flushed state may come from a cluster that this node has left, so they are not
- * committed until a leader or the archive confirms them. The old members' votes do not count in a
- * new cluster, so none of their terms may be reused (epoch.h). */
+ * committed until a leader or the archive confirms them. A forced member keeps its commit index,
+ * so that the archive replaces nothing before it. The old members' votes do not count in a new
+ * cluster, so none of their terms may be reused (epoch.h). */
 static void adjust_hard_state(const struct node *node, struct raft_hard_state *hard)
 {
-    if (node->new_cluster_due || node_is_read_only(node))
+    if ((node->new_cluster_due && !node->options.start.rolls_forward) || node_is_read_only(node))
         hard->commit = 0;
     if (!node->new_cluster_due || node->options.start.rolls_forward)
         return;

@@ -24,7 +24,7 @@ uint32_t node_log_term_starts(const struct node *node, struct raft_term_start *r
 bool node_log_contradicts(const struct node *node, struct raft_pos end)
 {
     uint64_t term = node_log_term(node, min_u64(end.index, raft_last_pos(node->raft).index));
-    return epoch_log_contradicts(end, term, end.index <= node_machine_state(node)->applied.index);
+    return epoch_log_contradicts(end, term, end.index <= raft_commit_index(node->raft));
 }
 
 struct raft_config_at node_log_config(const struct node *node)

@@ -1,4 +1,6 @@
 /* Scripted mistakes of an operator. The oracle does the checking, as it does for the random one. */
+#include <stdio.h>
+
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
 #include "tests/sim/scenario.h"
@@ -332,19 +334,28 @@ static void test_record_late(struct scenario_run *s)
     end(w, SECOND);
 }
 
-/* A fenced member does not flush, so it restarts with a state from long before its epoch. */
-static void test_forced_demoted(struct scenario_run *s)
+/* The member has not flushed since long before its epoch, which never had a timeline. */
+static void test_demoted_alone(struct scenario_run *s)
 {
-    enum { PROMOTED = 3 };
-    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 3, 1, 1 } });
-    scenario_isolate(s, 1);
-    world_start(&w->hosts[1], (struct world_flags){ .forces = true });
-    world_advance(w, DECISION_MS);
-    expect_success(w, command_promote(&w->hosts[PROMOTED], (struct promote_flags){ .forces = true },
+    enum { PROMOTED = 1, WINNER = 4 };
+    char kept[16];
+    struct world *w = world_open(s, &(struct world_shape){ .sizes = { 1, 3, 1 } });
+    const struct promote_flags flags = { .forces = true, .without_archive = true };
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    snprintf(kept, sizeof kept, ORACLE_KEY_FORMAT, w->hosts[FIRST].acked);
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS);
+    world_stop(&w->hosts[FIRST], false);
+    WORLD_EACH_AT (h, w, 1)
+        world_fault_set(h, WORLD_CUT_OFF);
+    expect_success(w, command_promote(&w->hosts[PROMOTED], flags, WORLD_PATIENCE_MS));
+    WORLD_EACH_AT (h, w, 1)
+        world_stop(h, false);
+    world_heal(w);
+    expect_success(w, command_promote(&w->hosts[WINNER], (struct promote_flags){ .forces = true },
                                       WORLD_PATIENCE_MS));
-    world_start(&w->hosts[1], (struct world_flags){ .follows = true });
+    world_start(&w->hosts[PROMOTED], w->hosts[PROMOTED].flags);
     world_advance(w, DECISION_MS);
-    scenario_expect(s, !strstr(command_lost(w).output, "w/00001"), "the first write is listed");
+    scenario_expect(s, !strstr(command_lost(w).output, kept), "%s is listed", kept);
     world_close(w);
 }
 
@@ -389,7 +400,7 @@ const struct scenario scenarios_of_operators[] = {
       test_record_lost, 0 },
     { "record-late", "a standby keeps following the archive until it has stored its record",
       test_record_late, 0 },
-    { "forced-demoted", "`standby lost` omits what a forced member has from its old cluster",
-      test_forced_demoted, 5 },
+    { "demoted-alone", "`standby lost` omits what a demoted member has from an earlier epoch",
+      test_demoted_alone, 5 },
     { NULL, NULL, NULL, 0 },
 };

@@ -42,7 +42,7 @@ static void print_data_dir(const struct data_dir_info *s)
            self ? self->name : "", s->cluster_id);
     printf("    last log index %" PRIu64 ", term %" PRIu64 "; committed up to at least %" PRIu64
            "\n",
-           s->last.index, s->last.term, s->commit);
+           s->last.index, s->last.term, s->log.commit);
 }
 
 static void print_time(const char *what, uint64_t unix_ms)

@@ -263,11 +263,28 @@ Test(chain_rule, a_second_repository_follows_the_first)
     const struct timeline_head rival = { .current = record(HISTORY, RIVAL, 9), .number_max = 9 };
     const struct chain_evidence secondary = { .heartbeat = { .number = 1, .is_secondary = true } };
     cr_assert_eq(chain_rule(&v, &rival, &secondary), CHAIN_UNKNOWN);
+    cr_assert_eq(judge(v, record(HISTORY, PARENT, 4)), CHAIN_UNKNOWN);
     v.is_confirmed = true;
-    cr_assert_eq(chain_rule(&v, &rival, &secondary), CHAIN_START);
-    cr_assert_eq(chain_rule(&v, &rival, &all), CHAIN_UNKNOWN,
-                 "it is the first one of that cluster");
+    cr_assert_eq(chain_rule(&v, &rival, &secondary), CHAIN_UNKNOWN, "the first does not know it");
     cr_assert_eq(judge(v, record(HISTORY, PARENT, 4)), CHAIN_START);
     v.own.fence.index = FORK;
     cr_assert_eq(judge(v, record(HISTORY, RIVAL, 9)), CHAIN_FENCED);
+}
+
+Test(chain_rule, a_clone_leaves_the_second_repository_to_its_original)
+{
+    const struct timeline_head parent = { .current = record(HISTORY, PARENT, 5), .number_max = 5 };
+    const struct chain_evidence secondary = { .heartbeat = { .number = 1, .is_secondary = true } };
+    struct chain_view v = forked(EPOCH_PROMOTION);
+    v.decides = false;
+    cr_assert_eq(chain_rule(&v, &parent, &secondary), CHAIN_START, "the first may be lost");
+    cr_assert_eq(chain_rule(&v, &parent, &all), CHAIN_UNKNOWN,
+                 "it is the first one of that cluster");
+    v.own.reason = EPOCH_RESTORE;
+    v.own.restored_revision = 10;
+    v.own.lineage.unrecorded = 0;
+    v.is_confirmed = true;
+    cr_assert_eq(chain_rule(&v, &parent, &secondary), CHAIN_START_IF_DEAD);
+    cr_assert_eq(chain_rule_if_dead(&v, &(struct timeline_end){ .revision = 10 }), CHAIN_START);
+    cr_assert_eq(chain_rule_if_dead(&v, &(struct timeline_end){ .revision = 11 }), CHAIN_UNKNOWN);
 }

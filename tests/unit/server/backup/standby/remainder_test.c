@@ -27,6 +27,8 @@ static void teardown(void)
 
 TestSuite(remainder, .init = setup, .fini = teardown);
 
+static uint64_t commit = 5;
+
 struct outcome {
     enum remainder_err err;
     uint64_t from_index; /* after which the replay starts */
@@ -40,6 +42,7 @@ static struct outcome replay(struct raft_pos last)
     struct local_log log = { .cluster_id = rig.timeline.cluster_id,
                              .history = history,
                              .applied = { 1, 5 },
+                             .commit = commit,
                              .terms = terms };
     for (uint64_t index = 6; index <= last.index; index++)
         terms[log.count++] = index <= 20 ? 1 : last.term;
@@ -87,6 +90,15 @@ Test(remainder, replaces_a_conflicting_tail_of_any_length)
 {
     EXPECT(2, 25, REMAINDER_END, 5, 40);
     EXPECT(2, 50, REMAINDER_END, 5, 40);
+}
+
+Test(remainder, never_replaces_committed_entries)
+{
+    commit = 22;
+    cr_assert_eq(replay((struct raft_pos){ 2, 25 }).err, REMAINDER_UNUSABLE);
+    cr_assert_eq(replay((struct raft_pos){ 2, 50 }).err, REMAINDER_UNUSABLE);
+    cr_assert_eq(replay((struct raft_pos){ 4, 25 }).err, REMAINDER_UNUSABLE);
+    EXPECT(3, 25, REMAINDER_END, 25, 40);
 }
 
 Test(remainder, a_gap_matters_only_after_the_local_log)
