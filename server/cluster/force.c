@@ -38,6 +38,9 @@
 
 enum { PROBE_TIMEOUT_MS = 1000 };
 
+/* The contents of the file. A promotion does not use up --force-new-cluster. */
+enum { BY_FLAG = '1', BY_PROMOTION = 'p' };
+
 static const char file_name[] = "forced";
 static const char temp_name[] = "forced.new";
 
@@ -78,7 +81,7 @@ static enum exit_code mark_unverified_data(struct node *node, struct error *erro
  * opened. */
 static enum exit_code force_begin(struct node *node, struct error *error)
 {
-    uint8_t byte;
+    uint8_t byte = BY_FLAG;
     if (node_is_read_only(node)) /* it may be promoted again */
         IGNORE(node->io->ops->file_remove(node->io, node->dir_fd, file_name) != 0,
                "the file usually does not exist");
@@ -88,7 +91,8 @@ static enum exit_code force_begin(struct node *node, struct error *error)
     if (got < 0 && got != -ENOENT)
         return node_error_set(error, EXIT_CODE_IO, "cannot use the data directory",
                               node->options.data_dir, strerror((int)-got));
-    node->new_cluster_due = got == -ENOENT;
+    node->new_cluster_due =
+        got == -ENOENT || (byte == BY_PROMOTION && node->options.start.kind != START_PROMOTED);
     if (!node->new_cluster_due && node->options.start.kind != START_PROMOTED)
         LOG_WARNF("ignoring --force-new-cluster: it was already applied to this data directory. "
                   "Remove the flag, or delete the file \"forced\" to apply it again");
@@ -293,10 +297,11 @@ static void save_run(struct io_job *job)
 {
     struct node_force *f = LIST_ENTRY(job, struct node_force, job);
     const struct role role = { .kind = ROLE_MEMBER };
+    const uint8_t byte = node_promoted_group(f->node) ? BY_PROMOTION : BY_FLAG;
     f->err = role_save_at(f->node->io, f->node->dir_fd, &role);
     if (f->err == 0)
         f->err = whole_file_replace(f->node->io, f->node->dir_fd, file_name, temp_name,
-                                    slice_of_text("1"));
+                                    slice_of(&byte, sizeof byte));
 }
 
 static void save_done(struct io_job *job)

@@ -1,5 +1,6 @@
 """What `standby switch` and `standby promote` check, and what they tell the operator about the old region."""
 
+import os
 import json
 import pathlib
 
@@ -103,3 +104,15 @@ def test_a_promotion_fails_if_the_new_cluster_is_fenced(archived, standby, repos
         assert result.returncode == 1 and b"the new cluster is fenced: timeline 2" in result.stderr
     finally:
         other.kill()
+
+
+def test_a_promoted_member_can_be_forced(repository):
+    with Cluster(1, ["--backup-repository", repository]) as old, standbys_of(repository, repository) as group:
+        old.start()
+        [node] = group.start().nodes
+        old.nodes[0].kill()
+        holdfastctl(node.endpoint, "standby", "promote")
+        wait_until(lambda: os.path.exists(os.path.join(node.data_dir, "forced")), "the promotion did not end")
+        node.kill()
+        node.flags = [*node.flags[:4], "--backup-repository", repository, "--force-new-cluster"]
+        node.start().wait_for("this member is now the only member")
