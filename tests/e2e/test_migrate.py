@@ -242,6 +242,14 @@ def test_a_source_is_cut_over_to_only_one_target(old):
         assert result.returncode == 1 and b"may have been cut over to another cluster" in result.stderr
 
 
+def test_the_endpoints_must_be_one_cluster(old):
+    with Cluster(1) as first, Cluster(1) as second:
+        endpoints = f"{first.start().endpoints},{second.start().endpoints}"
+        result = holdfastctl(endpoints, "migrate", "--from", old.endpoint, "--take-over", check=False)
+        assert result.returncode == 1 and b"not in the same cluster" in result.stderr
+        etcdctl(old.endpoint, "put", "still", "writable")
+
+
 def test_an_aborted_cutover_leaves_the_source_writable(old):
     with Cluster(1) as cluster:
         target = cluster.start().nodes[0].endpoint

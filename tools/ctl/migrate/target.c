@@ -101,6 +101,8 @@ static bool alarms_check(struct migration *m, struct ctl_error *ret_error)
 struct usage {
     uint64_t used_bytes;
     uint64_t quota_bytes; /* 0: none, or etcd before 3.6, which does not report it */
+    uint64_t cluster_id;
+    int64_t migration_id; /* 0 for etcd */
 };
 
 static bool usage_get(const struct migration *m, struct client *member, struct usage *ret_usage,
@@ -113,13 +115,15 @@ static bool usage_get(const struct migration *m, struct client *member, struct u
         if (!client_call(member, &client_maintenance_status, &status.base, &response, ret_why))
             return false;
         const Etcdserverpb__StatusResponse *r = (const Etcdserverpb__StatusResponse *)response;
-        *ret_usage = (struct usage){ (uint64_t)r->dbsize,
-                                     r->dbsizequota > 0 ? (uint64_t)r->dbsizequota : 0 };
+        *ret_usage =
+            (struct usage){ (uint64_t)r->dbsize, r->dbsizequota > 0 ? (uint64_t)r->dbsizequota : 0,
+                            r->header ? r->header->cluster_id : 0, 0 };
     } else {
         if (!client_call(member, &migrate_replay_method, &state.base, &response, ret_why))
             return false;
         const Holdfastpb__ReplayResponse *r = (const Holdfastpb__ReplayResponse *)response;
-        *ret_usage = (struct usage){ r->used_bytes, r->quota_bytes };
+        *ret_usage = (struct usage){ r->used_bytes, r->quota_bytes,
+                                     r->header ? r->header->cluster_id : 0, r->migration_id };
     }
     protobuf_c_message_free_unpacked(response, NULL);
     return true;
@@ -137,9 +141,21 @@ static bool usage_check(const struct client *member, struct usage usage,
                     client_endpoint(member), usage.used_bytes, USED_PERCENT_MAX, usage.quota_bytes);
 }
 
+/* Members that were restored without --initial-cluster form a cluster each, possibly with one ID.
+ */
+static bool cluster_check(const struct client *member, const struct usage *usage,
+                          const struct usage *first, struct ctl_error *ret_error)
+{
+    return (usage->cluster_id == first->cluster_id && usage->migration_id == first->migration_id) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "%s is not in the same cluster as the other --endpoints; check the "
+                    "--initial-cluster of its restore",
+                    client_endpoint(member));
+}
+
 /* A member that is down does not prevent a cutover: the others take the writes. */
 static bool endpoint_check(struct migration *m, const struct slice *endpoint,
-                           struct ctl_error *ret_error)
+                           const struct usage *first, struct ctl_error *ret_error)
 {
     struct client *member = NULL;
     struct client_error why;
@@ -148,7 +164,8 @@ static bool endpoint_check(struct migration *m, const struct slice *endpoint,
     bool ok = true;
     if (ctl_client_open(m->ctl, endpoint, 1, &member, &ignored) &&
         usage_get(m, member, &usage, &why))
-        ok = usage_check(member, usage, ret_error);
+        ok = cluster_check(member, &usage, first, ret_error) &&
+             usage_check(member, usage, ret_error);
     else
         fprintf(m->ctl->errors, "cannot check the quota of %.*s: it does not respond\n",
                 (int)endpoint->size, (const char *)endpoint->data);
@@ -170,7 +187,7 @@ bool migrate_target_check(struct migration *m, bool all_endpoints, struct ctl_er
     bool ok = usage_check(m->target, usage, ret_error);
     for (size_t i = 0; i < args->endpoint_count && all_endpoints && ok; i++) {
         if (!slice_equal(args->endpoints[i], slice_of_text(client_endpoint(m->target))))
-            ok = endpoint_check(m, &args->endpoints[i], ret_error);
+            ok = endpoint_check(m, &args->endpoints[i], &usage, ret_error);
     }
     return ok;
 }
