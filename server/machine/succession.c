@@ -114,12 +114,10 @@ static enum epoch_reason reason_of(const struct succession *s, uint64_t epoch)
     return s->fence.supersedes != 0 ? EPOCH_UNFENCE : EPOCH_FORCE;
 }
 
+/* The departure is from the first repository's timeline, whose slot sorts first. */
 static bool lacks_timeline(const struct replication_slots *slots)
 {
-    for (uint32_t i = 0; i < slots->count; i++)
-        if (!slots->items[i].has_ended)
-            return false;
-    return slots->count > 0;
+    return slots->count > 0 && slots->items[0].has_ended;
 }
 
 enum machine_err succession_on_term(struct machine_write *w, uint64_t random)
@@ -160,7 +158,9 @@ enum machine_err succession_on_restore(struct machine_write *w)
     s->is_restored = true;
     s->has_diverged = false;
     s->restored_revision = w->m->state.revision;
-    s->departure = s->fork = w->m->state.applied;
+    s->fork = w->m->state.applied;
+    if (!lacks_timeline(&w->m->repl_slots))
+        s->departure = s->fork;
     s->fence = (struct fence){ 0 };
     enum machine_err err = replication_slots_end(w, s->fork.index);
     return err == MACHINE_OK ? row_write(w) : err;

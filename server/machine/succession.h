@@ -39,8 +39,9 @@ struct succession {
     struct lineage lineage;
     enum epoch_reason reason;
     struct raft_pos fork; /* the last entry before the epoch; zero: it began the history */
-    /* The last entry of the newest ancestor that had a timeline. It is before `fork` if the epochs
-     * in between never got one, or the log had diverged from that timeline. */
+    /* The last entry of the newest ancestor that had a timeline in the first repository. It is
+     * before `fork` if the epochs in between never got one, or the log had diverged from that
+     * timeline. */
     struct raft_pos departure;
     int64_t restored_revision; /* of the last restore, before its revision bump */
     int64_t first_revision;    /* of the epoch, after its revision bump */

@@ -6,7 +6,7 @@ import pytest
 
 from harness.backup import BUMP, records, restore_member, supersede, wait_archived
 from harness.cluster import Cluster, Node, control, ctl, free_ports, holdfastctl, revision_of, wait_until
-from harness.standby import accepts_writes, has_value, standby_of
+from harness.standby import accepts_writes, has_value, standby_of, unreachable
 
 EXIT_FOREIGN_DATA = 4
 FENCED = "this cluster is fenced"
@@ -270,3 +270,20 @@ def test_a_clone_that_is_given_the_repository_of_its_original_does_no_harm(root,
             assert "cloned" not in latest(root)
         finally:
             clone.kill()
+
+
+def test_a_cluster_without_its_first_repository_is_live_in_the_second(root, tmp_path):
+    second = tmp_path / "second"
+    second.mkdir()
+    urls = [f"file://{root}", f"file://{second}"]
+    with Cluster(1, [word for url in urls for word in ("--backup-repository", url)]) as cluster:
+        [node] = cluster.start().nodes
+        wait_until(lambda: list(second.glob("*/*/heartbeats/0*")), "no heartbeat")
+        standby = standby_of(cluster, urls[0], "standby")
+        cluster.nodes.append(standby)
+        standby.flags += ["--backup-repository", urls[1]]
+        standby.start().wait_ready()
+        node.kill()
+        with unreachable(root):
+            holdfastctl(standby.endpoint, "standby", "promote", "--without-archive")
+            wait_until(lambda: list(second.glob("*/00000002-*/heartbeats/0*")), "the promoted cluster looks lost")

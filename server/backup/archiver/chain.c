@@ -397,7 +397,7 @@ static void health_update(struct archive *a, bool ok, uint64_t now_ms)
     struct error why = ok ? c->check.heartbeat_error : c->job.error;
     if (ok && (c->check.verdict == CHAIN_UNKNOWN ||
                (c->check.verdict == CHAIN_START_IF_DEAD && !decides(a))))
-        chain_rule_explain(&c->check.view, &c->check.head, CHAIN_UNKNOWN, 0, &why);
+        chain_rule_explain(&c->check.view, &c->check.head, c->check.verdict, 0, &why);
     else if (ok)
         c->now.reached_ms = now_ms;
     if (!ok || error_is_set(&why))
@@ -481,8 +481,8 @@ static void check_begin(struct archive *a, uint64_t now_ms)
     *c = (struct chain_check){ .view = view_of(a), .term = t->term, .began_ms = now_ms };
     const struct succession *own = &c->view.own;
     successor_describe(a, &c->next, &c->view);
-    c->beats = t->was_current && own->lineage.unrecorded == 0 && c->view.has_timeline &&
-               own->fence.index == 0 && now_ms >= t->heartbeat_ms;
+    c->beats = t->was_current && (own->lineage.unrecorded == 0 || !decides(a)) &&
+               c->view.has_timeline && own->fence.index == 0 && now_ms >= t->heartbeat_ms;
     c->saves_writes = own->fence.index != 0 && !own->fence.is_lift_requested &&
                       (c->view.has_timeline ? c->view.needs_timeline : has_unsaved_writes(a, own));
     c->seeks_lost = decides(a) && (!t->is_current || now_ms >= t->seek_ms);

@@ -111,6 +111,8 @@ static enum chain_verdict secondary_rule(const struct chain_view *v,
         return CHAIN_FENCED;
     if (is_in_chain(v, current) && v->is_confirmed)
         return CHAIN_START;
+    if (v->supersedes == current->number && v->is_confirmed)
+        return CHAIN_START_IF_DEAD;
     if (!is_parent(v, current) ||
         (!is_in_chain(v, current) && heartbeat->number > 0 && !heartbeat->is_secondary))
         return CHAIN_UNKNOWN;
@@ -144,12 +146,16 @@ static enum chain_verdict foreign_rule(const struct chain_view *v,
 
 /* Only a recovery target says that the rest of the log is unwanted. After a forced restart, the log
  * may be longer than the archive and still lack its entries, if it ends in an earlier term. */
-enum chain_verdict chain_rule_if_dead(const struct chain_view *v, const struct timeline_end *end)
+enum chain_verdict chain_rule_if_dead(const struct chain_view *v, uint32_t number,
+                                      const struct timeline_end *end)
 {
     const struct succession *own = &v->own;
-    bool lacks_entries =
-        end->pos.index > own->departure.index || end->pos.term > own->departure.term;
+    const struct raft_pos kept =
+        epoch_of(end->pos.term) == epoch_of(own->fork.term) ? own->fork : own->departure;
+    bool lacks_entries = end->pos.index > kept.index || end->pos.term > kept.term;
     bool lacks_revisions = end->revision > own->restored_revision;
+    if (!v->decides && v->supersedes == number)
+        return CHAIN_START;
     if (!v->decides)
         return (own->reason == EPOCH_RESTORE ? lacks_revisions : lacks_entries) ? CHAIN_UNKNOWN
                                                                                 : CHAIN_START;
@@ -250,11 +256,15 @@ void chain_rule_explain(const struct chain_view *v, const struct timeline_head *
                   "`holdfastctl backup init`",
                   known_number(v));
     else if (verdict == CHAIN_UNKNOWN)
-        error_set(text,
-                  "%s is current in this repository, and belongs to another cluster with the same "
-                  "ID: check --backup-repository. If that cluster is gone for good, and its writes "
-                  "are not needed, move the directory %016" PRIx64 " out of this repository",
-                  timeline_summarize(current).text, current->id.cluster_id);
+        error_set(
+            text,
+            "%s is current in this repository, and belongs to another cluster with the same "
+            "ID, or has later writes than this one: check --backup-repository. If that cluster is "
+            "gone for good, restart the members with --supersede-timeline %" PRIu32,
+            timeline_summarize(current).text, current->number);
+    else if (!v->decides)
+        error_set(text, "%s is current in this repository, and may still be live",
+                  timeline_summarize(current).text);
     else
         error_set(text,
                   "%s %s. To use this cluster instead, and give up the writes that only that "

@@ -26,6 +26,7 @@
  * Only the first repository decides. In the others, the cluster supersedes the epochs that it has
  * superseded in the first. Any other may be that of a clone or of its original, so the cluster
  * supersedes only its parent, and only if it has been promoted or that timeline has ended with it.
+ * The operator can name any that is not live.
  *
  * Thread:   any; no state, and no I/O. */
 #ifndef SERVER_BACKUP_ARCHIVER_CHAIN_RULE_H
@@ -78,8 +79,9 @@ enum chain_verdict chain_rule(const struct chain_view *view, const struct timeli
 
 bool chain_rule_needs_heartbeat(const struct chain_view *view, const struct timeline_head *head);
 
-/* Replaces CHAIN_START_IF_DEAD, once the current timeline is known not to be live. */
-enum chain_verdict chain_rule_if_dead(const struct chain_view *view,
+/* Replaces CHAIN_START_IF_DEAD, once the current timeline, which has this number, is known not to
+ * be live. */
+enum chain_verdict chain_rule_if_dead(const struct chain_view *view, uint32_t number,
                                       const struct timeline_end *end);
 
 /* Explains CHAIN_SUPERSEDED for a timeline whose record is lost. */

@@ -376,23 +376,33 @@ static void tail_print(struct lost *l, struct replay *replay)
     replay_close(replay);
 }
 
-static void quorum_report(struct lost *l)
+struct member_ids {
+    char text[RAFT_MEMBERS_MAX * 17 + 32];
+};
+
+/* Returns "; missing:" and the voters that have not been demoted, or "". */
+static struct member_ids missing_find(const struct epoch *e)
 {
-    const struct epoch *e = &l->epoch;
     const struct demotion_record *newest = demotion_records_newest(&e->records);
-    char ids[RAFT_MEMBERS_MAX * 17 + 32];
-    struct buffer missing = buffer_text(ids, sizeof ids);
+    struct member_ids ids;
+    struct buffer missing = buffer_text(ids.text, sizeof ids.text);
     for (uint32_t i = 0; newest && i < newest->config.config.member_count; i++) {
         const struct raft_member *member = &newest->config.config.members[i];
         if (member->roles != RAFT_LEARNER && !demotion_records_find(&e->records, member->id))
             buffer_add_format(&missing, "%s %" PRIx64, missing.size == 0 ? "; missing:" : "",
                               member->id);
     }
+    return ids;
+}
+
+static void quorum_report(struct lost *l)
+{
+    const struct epoch *e = &l->epoch;
     unknown(l,
             "its cluster may have acknowledged more writes, which only its members have. If they "
             "still have their data, keep it, and restart a majority of them with --standby-of "
             "(demoted so far: %zu%s)",
-            e->records.count, ids);
+            e->records.count, missing_find(e).text);
     if (e->withheld > 0)
         unknown(l, "%zu more changes may never have been committed; --uncommitted lists them",
                 e->withheld);
@@ -404,6 +414,12 @@ static void completeness_check(struct lost *l)
 {
     const struct epoch *e = &l->epoch;
     const struct demotion_record *newest = demotion_records_newest(&e->records);
+    if (demotion_records_have_quorum(&e->records) && missing_find(e).text[0] != '\0')
+        fprintf(l->ctl->errors,
+                "Warning: timeline %s: not all of its members have been demoted%s. Keep their "
+                "data: if one of them was forced while it could not reach the repository, its "
+                "writes are not listed\n",
+                e->timeline->id.name, missing_find(e).text);
     if (e->is_fenced)
         return;
     if (!demotion_records_have_quorum(&e->records))

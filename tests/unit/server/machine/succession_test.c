@@ -202,6 +202,22 @@ Test(succession, after_a_divergence_the_next_epoch_departs_where_the_logs_did)
     cr_assert(s->departure.index == 1 && s->fork.index == fork);
 }
 
+Test(succession, a_secondary_repositorys_timeline_does_not_move_the_departure)
+{
+    uint8_t bytes[SUCCESSION_COMMAND_BYTES_MAX];
+    adopt("", "a", 0, 1, 0);
+    uint64_t departure = applied_index();
+    elect(EPOCH_TERMS, 0);
+    apply(succession_adopt_command(&(struct timeline_adoption){ "archive-2", "", "b", .epoch = 1 },
+                                   bytes));
+    elect(2 * EPOCH_TERMS, 0);
+    cr_assert(state()->departure.index == departure && state()->fork.index > departure);
+    cr_assert_eq(machine_batch_begin(rig.machine), KV_OK);
+    cr_assert_eq(machine_reset(rig.machine, 1000), MACHINE_OK);
+    machine_batch_end(rig.machine);
+    cr_assert_eq(state()->departure.index, departure, "nor does a restore from it");
+}
+
 Test(succession, without_an_archive_only_the_operators_own_fence_is_lifted_at_once)
 {
     moved_change(true);
