@@ -77,6 +77,21 @@ static enum exit_code mark_unverified_data(struct node *node, struct error *erro
                           err != 0 ? strerror(-err) : repair_marker_strerror(marked));
 }
 
+/* A blank or restored directory has no lost quorum to recover from, so the flag was left in the
+ * service file. It must not take effect at a later start either. */
+static enum exit_code flag_use_up(struct node *node, struct error *error)
+{
+    const uint8_t byte = BY_FLAG;
+    LOG_WARNF("ignoring --force-new-cluster: this data directory is blank or has just been "
+              "restored. Remove the flag");
+    int err = whole_file_replace(node->io, node->dir_fd, file_name, temp_name,
+                                 slice_of(&byte, sizeof byte));
+    if (err == 0)
+        return EXIT_CODE_OK;
+    return node_error_set(error, err == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                          "cannot use the data directory", node->options.data_dir, strerror(-err));
+}
+
 /* Decides whether to force a new cluster, at most once per data directory. Runs before Raft is
  * opened. */
 static enum exit_code force_begin(struct node *node, struct error *error)
@@ -87,13 +102,15 @@ static enum exit_code force_begin(struct node *node, struct error *error)
                "the file usually does not exist");
     if (!start_forces_new_cluster(&node->options.start))
         return EXIT_CODE_OK;
+    enum start_kind kind = node->options.start.kind;
+    if (!node->identity.formed && (kind == START_MEMBER || kind == START_JOIN))
+        return flag_use_up(node, error);
     int64_t got = whole_file_load(node->io, node->dir_fd, file_name, &byte, sizeof byte);
     if (got < 0 && got != -ENOENT)
         return node_error_set(error, EXIT_CODE_IO, "cannot use the data directory",
                               node->options.data_dir, strerror((int)-got));
-    node->new_cluster_due =
-        got == -ENOENT || (byte == BY_PROMOTION && node->options.start.kind != START_PROMOTED);
-    if (!node->new_cluster_due && node->options.start.kind != START_PROMOTED)
+    node->new_cluster_due = got == -ENOENT || (byte == BY_PROMOTION && kind != START_PROMOTED);
+    if (!node->new_cluster_due && kind != START_PROMOTED)
         LOG_WARNF("ignoring --force-new-cluster: it was already applied to this data directory. "
                   "Remove the flag, or delete the file \"forced\" to apply it again");
     return node_promoted_group(node) ? mark_unverified_data(node, error) : EXIT_CODE_OK;

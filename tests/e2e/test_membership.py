@@ -332,10 +332,13 @@ def test_force_new_cluster_recovers_from_a_lost_quorum():
         assert lost[1].start().wait_exit() == EXIT_REMOVED
         # The flag stays in the unit file, and has no further effect.
         node = added(c, "n4")
+        node.flags.append("--force-new-cluster")
         c.nodes.append(node.start())
         node.wait_ready()
         put(c, "k", "w")
         wait_until(lambda: all(m.get("votes") for m in state_of(survivor).values()), "n4 does not vote")
+        node.stop()
+        node.start().wait_ready()
         survivor.stop()
         survivor.start().wait_ready()
         assert "ignoring --force-new-cluster" in survivor.log
