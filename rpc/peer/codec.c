@@ -312,6 +312,7 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     pb.zone = pb_string(query->zone);
     pb.kind = (Holdfastpb__JoinQuery__Kind)query->kind;
     pb.first_term = query->first_term;
+    pb.group_hash = query->group_hash;
     Holdfastpb__History history;
     pb.history = history_encode(query->history, &history);
     Holdfastpb__Position point = HOLDFASTPB__POSITION__INIT;
@@ -341,6 +342,7 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
         .peer_url_count = (uint32_t)pb->n_peer_urls,
         .kind = (enum peer_join_kind)pb->kind,
         .first_term = pb->first_term,
+        .group_hash = pb->group_hash,
         .history = history_decode(pb->history),
         .point = { .hash_count = (uint32_t)(pb->state_hashes.len / sizeof(uint64_t)) },
     };

@@ -212,6 +212,7 @@ struct peer_join_query {
     uint64_t first_term; /* of the promoted cluster */
     struct promotion_point point;
     struct peer_history history;
+    uint64_t group_hash; /* identifies the group of a standby */
 };
 
 struct peer_join_response {

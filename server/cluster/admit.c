@@ -17,6 +17,7 @@ enum { RPC_BYTES_MAX = 64 << 10 };
 struct node_admit {
     struct node_promotion_request promotion;
     struct node_group_contact contacts[RAFT_MEMBERS_MAX];
+    uint64_t foreign_group; /* the last one that was logged */
     struct node_rpc rpc;
     struct arena arena;
     uint64_t id;         /* ID that the new member will have */
@@ -157,6 +158,31 @@ static void handle_unknown_peer(struct node *node, const struct peer_join_query 
         add(node, query, id);
 }
 
+/* Member IDs, and with them the order of the members, change with each promotion. */
+uint64_t node_group_hash(const struct membership *group)
+{
+    uint64_t hash = 0;
+    for (uint32_t i = 0; i < group->member_count; i++)
+        hash ^= membership_member_id(&group->members[i].peer, "", 0);
+    return hash;
+}
+
+/* Returns the sender of a request among this standby's group, or NULL. Majorities of two different
+ * lists need not overlap, so standbys that disagree on the list do not count each other. */
+static const struct membership_member *group_member_of(struct node *node,
+                                                       const struct peer_join_query *query)
+{
+    const struct membership *group = node->options.initial;
+    if (query->group_hash == node_group_hash(group))
+        return member_of(group, query);
+    if (query->group_hash != node->admit->foreign_group)
+        LOG_WARNF("ignoring a standby whose --initial-cluster differs; give all standbys of a "
+                  "group the same list",
+                  log_text("name", query->name));
+    node->admit->foreign_group = query->group_hash;
+    return NULL;
+}
+
 /* Handles a request from a promoted standby in the same group (--initial-cluster). If this node
  * is already a member, it responds with the sender's member ID, which may belong to a different
  * cluster from the one that the sender is trying to form. */
@@ -168,8 +194,7 @@ static void handle_promotion(struct node *node, const struct peer_join_query *qu
         response->member_id = member->id;
     bool is_initial_member = node->new_cluster_due && node_promoted_group(node);
     if (!(node->options.start.kind == START_STANDBY || is_initial_member) ||
-        !member_of(node->options.initial, query) ||
-        query->first_term <= node->admit->promotion.first_term)
+        !group_member_of(node, query) || query->first_term <= node->admit->promotion.first_term)
         return;
     node->admit->promotion =
         (struct node_promotion_request){ .first_term = query->first_term,
@@ -187,7 +212,7 @@ static void handle_group_check(struct node *node, const struct peer_join_query *
 {
     const struct membership *group = node->options.initial;
     const struct membership_member *sender =
-        node->options.start.kind == START_STANDBY ? member_of(group, query) : NULL;
+        node->options.start.kind == START_STANDBY ? group_member_of(node, query) : NULL;
     if (!sender)
         return;
     struct node_group_contact *contact = &node->admit->contacts[sender - group->members];

@@ -10,6 +10,9 @@
 void node_on_join(void *owner, const struct peer_join_query *query,
                   struct peer_join_response *ret_response);
 
+/* Identifies a group of standbys by its peer URLs, for peer_join_query.group_hash. */
+uint64_t node_group_hash(const struct membership *group);
+
 /* A request from a promoted standby in this group to join the cluster that it is forming. */
 struct node_promotion_request {
     uint64_t first_term; /* 0: no request */

@@ -116,3 +116,14 @@ def test_a_promoted_member_can_be_forced(repository):
         node.kill()
         node.flags = [*node.flags[:4], "--backup-repository", repository, "--force-new-cluster"]
         node.start().wait_for("this member is now the only member")
+
+
+def test_a_standby_with_another_list_is_not_promoted_with_the_group(repository):
+    with Cluster(1, ["--backup-repository", repository]) as old, standbys_of(repository, repository, 3) as group:
+        old.start()
+        odd = group.nodes[2]
+        odd.flags = [*odd.flags, "--initial-cluster", f"{odd.name}={odd.peer_url},n1={group.nodes[0].peer_url}"]
+        group.start()
+        old.nodes[0].kill()
+        holdfastctl(group.nodes[0].endpoint, "standby", "promote")
+        odd.wait_for("ignoring a standby whose --initial-cluster differs")

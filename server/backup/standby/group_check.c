@@ -79,7 +79,8 @@ static const char *obstacle_of(const struct group_check *c, uint32_t i)
     if (is_self(c, i))
         return NULL;
     if (contact->reports == c->reports_before[i])
-        return c->is_reached[i] ? "cannot reach this standby, or is not a standby of this group"
+        return c->is_reached[i] ? "cannot reach this standby, or is not a standby with the same "
+                                  "--initial-cluster"
                                 : "is unreachable";
     if (epoch_of(contact->applied.term) != epoch_of(c->wanted.term))
         return "follows another timeline";

@@ -1,6 +1,7 @@
 #include "server/backup/standby/promotion.h"
 
 #include "base/log.h"
+#include "server/cluster/admit.h"
 #include "server/cluster/forming.h"
 #include "server/members/epoch.h"
 
@@ -16,6 +17,7 @@ bool promotion_request(const struct role_config *config, const char *url,
     struct error error;
     query->name = config->name;
     query->zone = "";
+    query->group_hash = node_group_hash(config->group);
     for (; query->peer_url_count < self->peer.count; query->peer_url_count++)
         query->peer_urls[query->peer_url_count] = self->peer.urls[query->peer_url_count];
     return config->send_request(url, config->filter, query, TIMEOUT_MS, ret_response, &error);

@@ -665,8 +665,8 @@ Test(peer_codec, decoders_survive_corrupt_input)
     decode_corrupted(
         peer_encode_forward_query_result(&(struct peer_forward_query_result){ 7, 3, 9 }), &prng);
     struct peer_join_query join = {
-        "n4",    "a", 1, { "http://h4:2380" }, PEER_JOIN_PROMOTE, 7, { { 3, 9 }, 2, { 11, 12 } },
-        { 9, 2 }
+        "n4",     "a", 1, { "http://h4:2380" }, PEER_JOIN_PROMOTE, 7, { { 3, 9 }, 2, { 11, 12 } },
+        { 9, 2 }, 5
     };
     decode_corrupted(peer_encode_join_query(&join), &prng);
     decode_corrupted(
