@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "rpc/wire/addr.h"
+#include "server/backup/format/object_path.h"
 #include "server/daemon/options_internal.h"
 
 enum { DERIVED_DEFAULT_BYTES = 512 };
@@ -257,13 +258,32 @@ static bool read_standby(struct options *o, struct error *error)
     return true;
 }
 
+/* A name starts with the number, padded with zeros, and a hyphen. */
+static bool read_superseded(struct options *o, struct error *error)
+{
+    const char *text = o->supersede_timeline;
+    size_t digits = strspn(text, "0123456789");
+    struct timeline_id id;
+    if (text[digits] == '\0' && strtoull(text, NULL, 10) <= TIMELINE_NUMBER_MAX)
+        o->supersede_number = (uint32_t)strtoull(text, NULL, 10);
+    else if (timeline_id_of(0, text, &id) && timeline_number(&id) > 0)
+        o->supersede_name = text;
+    else
+        return error_set(error, "--supersede-timeline takes the number or the name of a timeline; "
+                                "start without the flag, and the log shows which to pass");
+    return true;
+}
+
 static bool read_recovery(struct options *o, struct error *error)
 {
+    if (!read_superseded(o, error))
+        return false;
     if (o->start_over_text[0] != '\0' && !start_over_parse(o->start_over_text, &o->start_over))
         return error_set(error,
                          "--start-over takes HISTORY:TIMELINE, the history to give up and its "
                          "current timeline; start without the flag to see them");
-    return o->backup_repositories.count > 0 || (!o->backup_lease && o->supersede_timeline == 0) ||
+    bool supersedes = o->supersede_number != 0 || o->supersede_name;
+    return o->backup_repositories.count > 0 || (!o->backup_lease && !supersedes) ||
            error_set(error, "--backup-lease and --supersede-timeline require --backup-repository");
 }
 

@@ -101,7 +101,9 @@ struct options {
     uint64_t backup_base_interval_ms;
     uint64_t backup_heartbeat_timeout_ms;
     bool backup_lease;
-    uint64_t supersede_timeline; /* 0: none */
+    const char *supersede_timeline;
+    uint32_t supersede_number;  /* 0: none */
+    const char *supersede_name; /* NULL: none */
     const char *start_over_text;
     struct start_over start_over;
     uint64_t backup_shutdown_timeout_ms;

@@ -1,7 +1,6 @@
 /* Holdfast's flags and all known etcd server flags, grouped as in etcd and with etcd's defaults. */
 #include "server/auth/password.h"
 #include "server/backup/archiver/archives.h"
-#include "server/backup/format/object_path.h"
 #include "server/daemon/options_internal.h"
 #include "server/keyspace/check.h"
 #include "server/members/membership.h"
@@ -216,9 +215,8 @@ static const struct flag *const flags[] = {
            .min = 1000, .max = 3600 * 1000),
     OPTION(backup_lease, "backup-lease", FLAG_BOOL, "false",
            "stop serving while heartbeats fail, so that a promotion can never cause split brain"),
-    OPTION(supersede_timeline, "supersede-timeline", FLAG_UINT, "0",
-           "let a restored or forced cluster supersede the timeline with this number",
-           .max = TIMELINE_NUMBER_MAX),
+    OPTION(supersede_timeline, "supersede-timeline", FLAG_TEXT, "",
+           "let a restored or forced cluster supersede the timeline with this number or name"),
     OPTION(start_over_text, "start-over", FLAG_TEXT, "",
            "bootstrap an empty cluster although it had a history, given as HISTORY:TIMELINE"),
 

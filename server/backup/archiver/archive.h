@@ -34,6 +34,7 @@ struct archive_options {
     uint32_t heartbeat_timeout_ms;  /* server/backup/format/heartbeat.h */
     bool has_lease;                 /* clients wait while heartbeats fail */
     uint32_t supersedes;            /* a timeline that a new epoch may supersede; 0: none */
+    const char *supersedes_name;    /* the same, by name (chain_rule.h); NULL: none */
     struct start_over start_over;   /* likewise, a history */
     uint64_t drain_timeout_ms;      /* at shutdown */
     bool is_standby;                /* its log belongs to another cluster */

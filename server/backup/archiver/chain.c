@@ -362,7 +362,8 @@ static struct chain_view view_of(const struct archive *a)
                             .decides = decides(a),
                             .is_confirmed = first && first->chain.now.is_current &&
                                             !error_is_set(&first->chain.health.last_error),
-                            .supersedes = a->options.supersedes,
+                            .supersedes = decides(a) ? a->options.supersedes : 0,
+                            .supersedes_name = a->options.supersedes_name,
                             .start_over = a->options.start_over };
     if (slot)
         memcpy(v.timeline.text, slot->timeline, sizeof v.timeline.text);

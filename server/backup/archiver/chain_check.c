@@ -36,7 +36,7 @@ static bool liveness_judge(struct chain_check *c, struct repository *r, struct e
     if (!heartbeat_find(r, &c->head.current.id, &s->heartbeat, error) ||
         !timelines_end_find(r, &c->head.current, &c->end, error))
         return false;
-    enum chain_verdict if_dead = chain_rule_if_dead(&c->view, s->record, &c->end);
+    enum chain_verdict if_dead = chain_rule_if_dead(&c->view, &c->head.current, &c->end);
     if (if_dead == CHAIN_UNKNOWN ||
         (s->record == c->dead.record && s->heartbeat.number == c->dead.heartbeat.number))
         c->verdict = if_dead;

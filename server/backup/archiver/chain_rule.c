@@ -41,6 +41,12 @@ static bool is_held(const struct chain_view *v)
     return v->own.fence.index != 0 && !v->own.fence.is_lift_requested;
 }
 
+static bool is_named(const struct chain_view *v, const struct timeline_record *record)
+{
+    return v->supersedes_name ? strcmp(v->supersedes_name, record->id.name) == 0
+                              : v->supersedes == record->number;
+}
+
 /* Both flags name what they give up, and apply only to a new epoch, so one that is left in a
  * service file does no harm later. */
 static bool is_authorised(const struct chain_view *v, const struct timeline_record *current)
@@ -48,7 +54,7 @@ static bool is_authorised(const struct chain_view *v, const struct timeline_reco
     if (v->own.fence.supersedes == current->number)
         return true;
     return !is_recorded(v) &&
-           (v->supersedes == current->number ||
+           (is_named(v, current) ||
             (start_over_covers(v->start_over, current->history, current->number) &&
              current->history != v->own.lineage.history));
 }
@@ -111,7 +117,7 @@ static enum chain_verdict secondary_rule(const struct chain_view *v,
         return CHAIN_FENCED;
     if (is_in_chain(v, current) && v->is_confirmed)
         return CHAIN_START;
-    if (v->supersedes == current->number && v->is_confirmed)
+    if (is_named(v, current) && v->is_confirmed)
         return CHAIN_START_IF_DEAD;
     if (!is_parent(v, current) ||
         (!is_in_chain(v, current) && heartbeat->number > 0 && !heartbeat->is_secondary))
@@ -146,7 +152,8 @@ static enum chain_verdict foreign_rule(const struct chain_view *v,
 
 /* Only a recovery target says that the rest of the log is unwanted. After a forced restart, the log
  * may be longer than the archive and still lack its entries, if it ends in an earlier term. */
-enum chain_verdict chain_rule_if_dead(const struct chain_view *v, uint32_t number,
+enum chain_verdict chain_rule_if_dead(const struct chain_view *v,
+                                      const struct timeline_record *current,
                                       const struct timeline_end *end)
 {
     const struct succession *own = &v->own;
@@ -154,7 +161,7 @@ enum chain_verdict chain_rule_if_dead(const struct chain_view *v, uint32_t numbe
         epoch_of(end->pos.term) == epoch_of(own->fork.term) ? own->fork : own->departure;
     bool lacks_entries = end->pos.index > kept.index || end->pos.term > kept.term;
     bool lacks_revisions = end->revision > own->restored_revision;
-    if (!v->decides && v->supersedes == number)
+    if (!v->decides && is_named(v, current))
         return CHAIN_START;
     if (!v->decides)
         return (own->reason == EPOCH_RESTORE ? lacks_revisions : lacks_entries) ? CHAIN_UNKNOWN
@@ -260,8 +267,8 @@ void chain_rule_explain(const struct chain_view *v, const struct timeline_head *
             text,
             "%s is current in this repository, and belongs to another cluster with the same "
             "ID, or has later writes than this one: check --backup-repository. If that cluster is "
-            "gone for good, restart the members with --supersede-timeline %" PRIu32,
-            timeline_summarize(current).text, current->number);
+            "gone for good, restart the members with --supersede-timeline %s",
+            timeline_summarize(current).text, current->id.name);
     else if (!v->decides)
         error_set(text, "%s is current in this repository, and may still be live",
                   timeline_summarize(current).text);

@@ -48,7 +48,10 @@ struct chain_view {
     bool was_restored_to_latest;   /* the leader's data directory */
     bool decides;                  /* this is the first repository */
     bool is_confirmed;             /* otherwise: this epoch is current in the first one */
-    uint32_t supersedes;           /* --supersede-timeline; 0: none */
+    /* --supersede-timeline is a number or a name. Each repository numbers its own chain, so a
+     * number refers to the first one only, and is 0 for the others. */
+    uint32_t supersedes;
+    const char *supersedes_name; /* NULL: none; borrowed from the flags */
     struct start_over start_over;
 };
 
@@ -79,9 +82,9 @@ enum chain_verdict chain_rule(const struct chain_view *view, const struct timeli
 
 bool chain_rule_needs_heartbeat(const struct chain_view *view, const struct timeline_head *head);
 
-/* Replaces CHAIN_START_IF_DEAD, once the current timeline, which has this number, is known not to
- * be live. */
-enum chain_verdict chain_rule_if_dead(const struct chain_view *view, uint32_t number,
+/* Replaces CHAIN_START_IF_DEAD, once the current timeline is known not to be live. */
+enum chain_verdict chain_rule_if_dead(const struct chain_view *view,
+                                      const struct timeline_record *current,
                                       const struct timeline_end *end);
 
 /* Explains CHAIN_SUPERSEDED for a timeline whose record is lost. */

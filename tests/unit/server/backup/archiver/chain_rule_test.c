@@ -167,21 +167,22 @@ Test(chain_rule, a_clone_does_not_take_a_live_original_for_a_rollback)
 Test(chain_rule, only_a_recovery_target_gives_up_archived_writes)
 {
     struct chain_view v = forked(EPOCH_FORCE);
+    const struct timeline_record parent = record(HISTORY, PARENT, 5);
     struct timeline_end end = { .pos = v.own.fork, .revision = 50 };
     v.own.departure = v.own.fork;
-    cr_assert_eq(chain_rule_if_dead(&v, 5, &end), CHAIN_START);
+    cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_START);
     end.pos.index++;
-    cr_assert_eq(chain_rule_if_dead(&v, 5, &end), CHAIN_SUPERSEDED);
+    cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_SUPERSEDED);
     end.pos = (struct raft_pos){ v.own.fork.term + 1, FORK - 10 };
-    cr_assert_eq(chain_rule_if_dead(&v, 5, &end), CHAIN_SUPERSEDED,
+    cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_SUPERSEDED,
                  "a deposed leader's log is longer");
     v.own.reason = EPOCH_RESTORE;
     v.own.restored_revision = 49;
-    cr_assert_eq(chain_rule_if_dead(&v, 5, &end), CHAIN_START);
+    cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_START);
     v.was_restored_to_latest = true;
-    cr_assert_eq(chain_rule_if_dead(&v, 5, &end), CHAIN_SUPERSEDED);
+    cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_SUPERSEDED);
     v.own.restored_revision = 50;
-    cr_assert_eq(chain_rule_if_dead(&v, 5, &end), CHAIN_START);
+    cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_START);
 }
 
 Test(chain_rule, an_unmounted_repository_gets_no_record)
@@ -285,10 +286,22 @@ Test(chain_rule, a_clone_leaves_the_second_repository_to_its_original)
     v.own.lineage.unrecorded = 0;
     v.is_confirmed = true;
     cr_assert_eq(chain_rule(&v, &parent, &secondary), CHAIN_START_IF_DEAD);
-    cr_assert_eq(chain_rule_if_dead(&v, 5, &(struct timeline_end){ .revision = 10 }), CHAIN_START);
-    cr_assert_eq(chain_rule_if_dead(&v, 5, &(struct timeline_end){ .revision = 11 }),
+    cr_assert_eq(chain_rule_if_dead(&v, &parent.current, &(struct timeline_end){ .revision = 10 }),
+                 CHAIN_START);
+    cr_assert_eq(chain_rule_if_dead(&v, &parent.current, &(struct timeline_end){ .revision = 11 }),
                  CHAIN_UNKNOWN);
-    v.supersedes = 5;
+    v.supersedes_name = parent.current.id.name;
     cr_assert_eq(chain_rule(&v, &parent, &all), CHAIN_START_IF_DEAD);
-    cr_assert_eq(chain_rule_if_dead(&v, 5, &(struct timeline_end){ .revision = 11 }), CHAIN_START);
+    cr_assert_eq(chain_rule_if_dead(&v, &parent.current, &(struct timeline_end){ .revision = 11 }),
+                 CHAIN_START);
+}
+
+Test(chain_rule, a_name_does_not_cover_another_timeline_with_that_number)
+{
+    const struct timeline_record rival = record(HISTORY, RIVAL, 6);
+    struct chain_view v = forked(EPOCH_FORCE);
+    v.supersedes_name = "00000006-of-the-second-repository";
+    cr_assert_eq(judge(v, rival), CHAIN_SUPERSEDED);
+    v.supersedes_name = rival.id.name;
+    cr_assert_eq(judge(v, rival), CHAIN_START);
 }
