@@ -55,6 +55,7 @@ def test_a_refused_member_can_become_a_standby_or_join(repository):
     with Cluster(3, flags=["--backup-repository", repository]) as cluster:
         first, standby, joiner = cluster.start().nodes
         holdfastctl(first.endpoint, "put", "key", "real")
+        wait_archived(cluster)  # the second wipe may cost the quorum, and with it the archiver
         wait_until(lambda: glob.glob(f"{repository[7:]}/*/*/base/*/manifest"), "no base backup")
         wipe(joiner)
         assert joiner.start().wait_exit() == EXIT_BLANK_DISK
