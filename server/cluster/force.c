@@ -83,7 +83,8 @@ static enum exit_code flag_use_up(struct node *node, struct error *error)
 {
     const uint8_t byte = BY_FLAG;
     LOG_WARNF("ignoring --force-new-cluster: this data directory is blank or has just been "
-              "restored. Remove the flag");
+              "restored. Remove the flag. To run a restored member alone, restore again with only "
+              "that member in --initial-cluster");
     int err = whole_file_replace(node->io, node->dir_fd, file_name, temp_name,
                                  slice_of(&byte, sizeof byte));
     if (err == 0)

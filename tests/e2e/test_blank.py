@@ -27,6 +27,8 @@ def test_a_refused_bootstrap_can_be_followed_by_a_restore(tmp_path):
         wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
         wipe(node)
         assert node.start().wait_exit() == EXIT_BLANK_DISK
+        node.flags = [*node.flags, "--force-new-cluster"]  # as if left in the service file
+        assert node.start().wait_exit() == EXIT_BLANK_DISK
         restore_member(node, backup.url)
         assert "not empty" in restore_member(node, backup.url, check=False)  # now it has data
 

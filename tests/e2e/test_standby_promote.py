@@ -127,3 +127,4 @@ def test_a_standby_with_another_list_is_not_promoted_with_the_group(repository):
         old.nodes[0].kill()
         holdfastctl(group.nodes[0].endpoint, "standby", "promote")
         odd.wait_for("ignoring a standby whose --initial-cluster differs")
+        assert "this standby was promoted" not in odd.log

@@ -92,9 +92,9 @@ void directory_remove(const char *path)
  * repeated. */
 void directory_clear_if_unused(struct io *io, const char *data_dir)
 {
-    static const char *const names[] = { "journal",      "store",    "fixtures",
-                                         "keys",         "reserve",  "control.sock",
-                                         "identity.new", "identity", "lock" };
+    static const char *const names[] = { "journal",      "store",        "fixtures", "keys",
+                                         "reserve",      "control.sock", "forced",   "forced.new",
+                                         "identity.new", "identity",     "lock" };
     char path[DIRECTORY_PATH_BYTES_MAX];
     struct identity *identity = malloc(sizeof *identity);
     int dir_fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
