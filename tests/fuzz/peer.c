@@ -540,7 +540,7 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
 {
     struct slice bytes = slice_of_text("a");
     struct peer_join_query query = {
-        "n", "z", 1, { "http://a:1" }, PEER_JOIN_SPARE, 0, { .hash_count = 2 }, { 9, 2 }
+        "n", "z", 1, { "http://a:1" }, PEER_JOIN_SPARE, 0, { .hash_count = 2 }, { 9, 2 }, 7
     };
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_rpc_request(&(struct peer_rpc_request){ 1, bytes }, FRAME_BYTES_MAX));
