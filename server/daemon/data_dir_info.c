@@ -9,9 +9,11 @@
 #include "proto/pb_arena.h"
 #include "server/machine/succession.h"
 #include "server/members/bootstrap.h"
+#include "server/members/epoch.h"
 #include "server/members/membership_change.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/repair_marker.h"
+#include "storage/disk/role.h"
 #include "storage/journal/journal.h"
 #include "storage/store/peek.h"
 
@@ -181,6 +183,11 @@ static void read_directory(struct data_dir_info *s, struct io *io, int fd,
         refuse(s, "it is damaged and awaiting repair from other members", "");
         return;
     }
+    if (!identity->formed && role_load_at(io, fd).kind == ROLE_MEMBER) {
+        refuse(s, "it is blank, or was restored and has not been part of a cluster since",
+               "start all of its initial members, or restore again with fewer of them");
+        return;
+    }
     if (!read_keys(s, io, fd, master, identity->keys_id, &keys))
         return;
     read_store(s, io, &keys);
@@ -219,23 +226,39 @@ void data_dir_info_done(struct data_dir_info *s)
     arena_done(&s->arena);
 }
 
+static bool are_comparable(const struct data_dir_info *a, const struct data_dir_info *b,
+                           struct error *error)
+{
+    if (a->cluster_id != b->cluster_id)
+        return error_set(error, "%s and %s belong to different clusters", a->dir, b->dir);
+    if (a->last.index == 0 || b->last.index == 0)
+        return true;
+    bool is_same_history =
+        a->log.history == b->log.history || a->log.history == 0 || b->log.history == 0;
+    return (is_same_history && epoch_of(a->last.term) == epoch_of(b->last.term)) ||
+           error_set(error,
+                     "%s and %s belong to different histories or epochs, for example because one "
+                     "was forced, promoted or restored. Each may have writes that the other lacks. "
+                     "Pass only the directories of the cluster that clients used last; with "
+                     "--repository, the command checks that choice",
+                     a->dir, b->dir);
+}
+
 const struct data_dir_info *data_dir_info_best(const struct data_dir_info *all, size_t count,
-                                               bool *ret_mixed)
+                                               struct error *error)
 {
     const struct data_dir_info *best = NULL;
-    *ret_mixed = false;
     for (size_t i = 0; i < count; i++) {
         const struct data_dir_info *s = &all[i];
         if (error_is_set(&s->why))
             continue;
-        if (best && s->cluster_id != best->cluster_id) {
-            *ret_mixed = true;
+        if (best && !are_comparable(best, s, error))
             return NULL;
-        }
-        if (!best || s->last.term > best->last.term ||
-            (s->last.term == best->last.term && s->last.index > best->last.index))
+        if (!best || position_is_newer(s->last, best->last))
             best = s;
     }
+    if (!best)
+        error_set(error, "none of these directories can be used; restore from a backup");
     return best;
 }
 

@@ -35,10 +35,11 @@ void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
                       const struct operator_keys *master);
 void data_dir_info_done(struct data_dir_info *s);
 
-/* Returns the one with the most up-to-date log, as an election would decide. Returns NULL if
- * none is usable, or if they belong to different clusters (*ret_mixed). */
+/* Returns the one with the most up-to-date log, as an election would decide. Returns NULL and sets
+ * `error` if none is usable, or if their logs cannot be compared: terms order the logs of one epoch
+ * only (server/members/epoch.h). */
 const struct data_dir_info *data_dir_info_best(const struct data_dir_info *all, size_t count,
-                                               bool *ret_mixed);
+                                               struct error *error);
 
 /* Whether the usable directories include a majority of the voters that `best` knows of. During a
  * joint membership change, that takes a majority of both sets. */

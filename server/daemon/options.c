@@ -310,7 +310,7 @@ static bool check(struct options *o, struct error *error)
         return error_set(error, "--cipher-suites cannot be set when only TLS1.3 is enabled");
     if (o->standby_of[0] != '\0' && o->force_new_cluster)
         return error_set(error, "--force-new-cluster cannot be combined with --standby-of; remove "
-                                "--standby-of to turn this standby into a cluster");
+                                "--standby-of for this one start");
     if (o->fork_of[0] != '\0' &&
         (o->standby_of[0] != '\0' || o->backup_repositories.count > 0 || o->force_new_cluster))
         return error_set(error, "--fork-of cannot be combined with --standby-of, "

@@ -171,7 +171,7 @@ def test_tools_read_and_create_encrypted_directories(tmp_path):
         node.kill()
         assert b"--encryption-key" in run([HOLDFASTCTL, "recover", "plan", node.data_dir],
                                           check=False).stdout
-        assert b"No data is lost" in run([HOLDFASTCTL, "recover", "plan", node.data_dir, *key]).stdout
+        assert b"which is a quorum" in run([HOLDFASTCTL, "recover", "plan", node.data_dir, *key]).stdout
         node.data_dir += "-restored"
         run([HOLDFASTCTL, "snapshot", "restore", saved, "--data-dir", node.data_dir, *key,
              "--name", node.name, "--initial-cluster", f"{node.name}={node.peer_url}",

@@ -1,10 +1,11 @@
 """--force-new-cluster and `recover plan` on a member that is behind the archive."""
 
 import json
+import shutil
 
 import pytest
 
-from harness.backup import BUMP, wait_archived
+from harness.backup import BUMP, restore_member, wait_archived
 from harness.cluster import Cluster, ctl, holdfastctl, leader_of
 from harness.membership import EXIT_USAGE, get, put
 
@@ -74,3 +75,30 @@ def test_recover_plan_does_not_mix_two_histories(tmp_path):
         plan = ["recover", "plan", node.data_dir, "--repository"]
         assert "has nothing that it lacks" in ctl(*plan, f"file://{tmp_path}/second")
         assert "another history" in ctl(*plan, f"file://{tmp_path}/first", check=False)
+
+
+def test_recover_plan_does_not_compare_terms_across_epochs():
+    """The forced member has the highest term, and is a quorum of its own, but lacks the other members' last write."""
+    with Cluster(3) as cluster:
+        forced, *others = cluster.start().nodes
+        put(cluster, "key", "shared")
+        forced.stop()
+        cluster.nodes = others
+        put(cluster, "key", "acknowledged")
+        for node in others:
+            node.stop()
+        cluster.nodes = [forced]
+        forced.flags.append("--force-new-cluster")
+        forced.start().wait_for("this member is now the only member").stop()
+        plan = ctl("recover", "plan", forced.data_dir, *(node.data_dir for node in others), check=False)
+        assert "different histories or epochs" in plan and "quorum" not in plan
+
+
+def test_recover_plan_does_not_advise_forcing_a_restored_directory(archived, repository):
+    """holdfastd would ignore the flag."""
+    node = archived.nodes[0]
+    node.kill()
+    shutil.rmtree(node.data_dir)
+    restore_member(node, repository)
+    plan = ctl("recover", "plan", node.data_dir, check=False)
+    assert "restore again" in plan and "--force-new-cluster" not in plan

@@ -98,6 +98,16 @@ def test_a_copy_that_starts_before_the_repository_is_mounted_is_fenced(single, r
     expect_archive_intact(single, root)
 
 
+def test_recover_plan_does_not_vouch_for_a_quorum_of_copies(single, root):
+    [node] = single.nodes
+    node.stop()
+    plan = ["recover", "plan", node.data_dir]
+    assert "No data is lost" in ctl(*plan, "--repository", f"file://{root}")
+    roll_back(single, root)
+    assert "No data is lost" not in ctl(*plan)
+    assert "they are old copies" in ctl(*plan, "--repository", f"file://{root}", check=False)
+
+
 def test_a_copy_that_is_given_only_the_second_repository_is_fenced(root, tmp_path):
     first = tmp_path / "first"
     first.mkdir()

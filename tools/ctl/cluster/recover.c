@@ -64,9 +64,10 @@ struct forecast {
     uint64_t last_ms;     /* when that entry was proposed, if it is replayed */
 };
 
-/* Reads every file that the member would, since any of them may be damaged. */
-static enum remainder_err remainder_read_all(struct repository *r, const struct local_log *log,
-                                             struct forecast *ret_forecast, struct error *error)
+/* With `replays`, reads every file that a forced member would, since any of them may be damaged. */
+static enum remainder_err forecast_read(struct repository *r, const struct local_log *log,
+                                        bool replays, struct forecast *ret_forecast,
+                                        struct error *error)
 {
     struct remainder m = { .log = log };
     struct pending_segment p = { 0 };
@@ -74,6 +75,8 @@ static enum remainder_err remainder_read_all(struct repository *r, const struct 
     if (err == REMAINDER_OK)
         err = remainder_find(&m, r, error);
     uint64_t first_index = m.at.index < m.end.index ? m.at.index + 1 : 0;
+    if (err == REMAINDER_OK && first_index > 0 && !replays)
+        err = REMAINDER_END;
     while (err == REMAINDER_OK) {
         err = remainder_read(&m, r, &p, error);
         pending_segment_drop(&p);
@@ -82,7 +85,7 @@ static enum remainder_err remainder_read_all(struct repository *r, const struct 
     return err;
 }
 
-static bool forecast_make(const struct ctl *ctl, const struct data_dir_info *best,
+static bool forecast_make(const struct ctl *ctl, const struct data_dir_info *best, bool replays,
                           struct forecast *ret_forecast, struct ctl_error *ret_error)
 {
     struct backup_keys keys = { 0 };
@@ -95,18 +98,18 @@ static bool forecast_make(const struct ctl *ctl, const struct data_dir_info *bes
         repository_open(&r, url, &error) == REPOSITORY_OK) {
         repository_keys_set(r, path[0] != '\0' ? &keys : NULL);
         if (trust_check(r, &error))
-            err = remainder_read_all(r, &best->log, ret_forecast, &error);
+            err = forecast_read(r, &best->log, replays, ret_forecast, &error);
         repository_close(r);
     }
     if (err == REMAINDER_UNUSABLE)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "the archive may have changes that %s lacks and cannot replay (%s), so "
-                        "--force-new-cluster would refuse to start. Correct that, or use "
-                        "`holdfastctl restore` instead",
-                        best->dir, error.message);
+                        "the archive may have changes that %s lacks and cannot replay (%s)%s. "
+                        "Correct that, or use `holdfastctl restore` instead",
+                        best->dir, error.message,
+                        replays ? ", so --force-new-cluster would refuse to start" : "");
     if (err == REMAINDER_FOREIGN)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "%s, so a cluster forced from %s would be fenced. Find out whether that "
+                        "%s, so a cluster started from %s would be fenced. Find out whether that "
                         "timeline's cluster is running; if not, use `holdfastctl restore`",
                         error.message, best->dir);
     return err == REMAINDER_END ||
@@ -166,10 +169,30 @@ static void print_steps(const struct data_dir_info *best, bool needs_key)
                      : "");
 }
 
+/* A quorum has every entry that its cluster committed, unless the directories are old copies or the
+ * cluster was superseded. Only the archive can show either. `archive` is NULL if it was not read.
+ */
+static bool quorum_report(const struct forecast *archive, struct ctl_error *ret_error)
+{
+    if (archive && archive->first_index > 0)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "these directories are a majority of the voters, but the archive has "
+                        "entries up to %" PRIu64 " that they lack, so they are old copies. Find "
+                        "the current ones, or use `holdfastctl restore`",
+                        archive->end.index);
+    puts("The usable directories belong to a majority of the voters, which is a quorum: start "
+         "these members normally.");
+    puts(archive ? "No data is lost: the archive has nothing that they lack."
+                 : "They have every acknowledged write, unless they are old copies or another "
+                   "cluster has taken their place.\n"
+                   "Whether that is so is unknown: pass --repository to find out.");
+    return true;
+}
+
 static bool plan_choose(const struct ctl *ctl, const struct data_dir_info *all, size_t count,
                         struct ctl_error *ret_error)
 {
-    bool is_mixed;
+    struct error error;
     for (size_t i = 0; i < count; i++) {
         if (all[i].is_inaccessible)
             return ctl_fail(
@@ -177,21 +200,17 @@ static bool plan_choose(const struct ctl *ctl, const struct data_dir_info *all, 
                 "cannot plan the recovery until %s can be read: it may have the newest writes",
                 all[i].dir);
     }
-    const struct data_dir_info *best = data_dir_info_best(all, count, &is_mixed);
+    const struct data_dir_info *best = data_dir_info_best(all, count, &error);
     if (!best)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        is_mixed ? "these directories belong to different clusters"
-                                 : "none of these directories can be used; restore a snapshot");
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
     printf("\n%s has the most up-to-date log.\n", best->dir);
-    if (data_dir_info_has_quorum(all, count, best)) {
-        puts("The usable directories belong to a majority of the voters, which is a quorum. No "
-             "data is lost: start these members normally.");
-        return true;
-    }
     struct forecast forecast = { 0 };
+    bool has_quorum = data_dir_info_has_quorum(all, count, best);
     bool has_archive = ctl_flag_text(&ctl->args, &source_repository_flag)[0] != '\0';
-    if (has_archive && !forecast_make(ctl, best, &forecast, ret_error))
+    if (has_archive && !forecast_make(ctl, best, !has_quorum, &forecast, ret_error))
         return false;
+    if (has_quorum)
+        return quorum_report(has_archive ? &forecast : NULL, ret_error);
     print_outcome(best, has_archive ? &forecast : NULL);
     print_steps(best, forecast.first_index > 0 &&
                           ctl_flag_text(&ctl->args, &source_keys_flag)[0] != '\0');
