@@ -308,6 +308,7 @@ struct node_status {
     uint64_t quota_bytes; /* 0: none */
     bool is_corrupt;      /* a state hash differed from another member's (I5) */
     bool is_serving;
+    bool is_read_only;    /* a standby or fork */
     bool new_cluster_due; /* --force-new-cluster or a promotion is in progress */
 };
 struct node_status node_status(const struct node *node);

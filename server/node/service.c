@@ -149,6 +149,7 @@ struct node_status node_status(const struct node *node)
         .quota_bytes = node->options.quota_bytes,
         .is_corrupt = node->is_corrupt,
         .is_serving = node->is_serving && node_auth_refusal(node) == ETCD_OK,
+        .is_read_only = node_is_read_only(node),
         .new_cluster_due = node->new_cluster_due,
     };
 }

@@ -18,6 +18,8 @@ static void reply(struct api_call *call)
     Etcdserverpb__ResponseHeader header = ETCDSERVERPB__RESPONSE_HEADER__INIT;
     Holdfastpb__LogPositionResponse response = HOLDFASTPB__LOG_POSITION_RESPONSE__INIT;
     response.index = node_log_progress(node).index;
+    response.history = node_succession(node)->lineage.history;
+    response.is_frozen = node_status(node).is_read_only || node_is_fenced(node);
     if (node_digest_at(node, response.index, &digest))
         header.revision = digest.revision;
     api_fill_header(call->api, &header);

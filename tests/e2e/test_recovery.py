@@ -108,6 +108,8 @@ def test_a_fork_serves_a_point_in_time(archived, repository):
         assert holdfastctl(fork.endpoint, "get", "key001", f"--rev={revision - 1}").stdout
         refused = holdfastctl(fork.endpoint, "del", "key001", check=False)
         assert b"this is a fork" in refused.stderr
+        assert "a fenced cluster or a fork" in ctl("backup", "mark", "stale", "--endpoints", fork.endpoint,
+                                                   "--repository", repository, check=False)
         fork.kill()
         shutil.rmtree(fork.data_dir)
 

@@ -128,6 +128,44 @@ def test_forking_from_a_superseded_timeline_takes_its_successors_number(root):
             new.kill()
 
 
+def test_a_superseded_cluster_gives_no_restore_point(root):
+    """The successor's log has other entries at its position, even if they leave the revision unchanged."""
+    url = f"file://{root}"
+    with archived_cluster(root, "2s") as cluster, Cluster(1, flags=["--backup-repository", url], token="new") as new:
+        [old], [node] = cluster.nodes, new.nodes
+        old.stop()
+        restore_member(supersede(node, root), url)
+        node.start().wait_ready().wait_for("base backup complete")
+        mark = ["backup", "mark", "stale", "--endpoints", old.endpoint, "--repository", url, "--archive-timeout=1s"]
+        flags, old.flags = old.flags, old.flags[:4]
+        old.start().wait_ready()
+        assert "another history or epoch than --endpoints" in ctl(*mark, check=False)
+        old.stop()
+        old.flags = flags
+        old.start().wait_for(FENCED)
+        wait_until(lambda: "a fenced cluster or a fork" in ctl(*mark, check=False))
+        assert not list(root.glob("*/*/restore-points/*"))
+
+
+def test_a_second_repository_s_timeline_is_superseded_only_by_name(root, tmp_path):
+    """Both repositories have a timeline 1, of unrelated clusters with the same ID."""
+    first = tmp_path / "first"
+    first.mkdir()
+    ctl("backup", "init", "--repository", f"file://{first}")
+    with archived_cluster(root, "2s") as cluster:
+        [node], [rival] = cluster.nodes, root.glob("*/0*")
+        node.kill()
+        shutil.rmtree(node.data_dir)
+        node.flags = [*node.flags[:4], "--backup-repository", f"file://{first}"]
+        node.start().wait_ready().stop()
+        node.flags += ["--backup-repository", f"file://{root}", "--supersede-timeline=1"]
+        node.start().wait_for(rival.name).stop()
+        assert len(records(root)) == 1
+        node.flags[-1] = f"--supersede-timeline={rival.name}"
+        node.start()
+        wait_until(lambda: len(records(root)) == 2, "the named timeline was not superseded")
+
+
 def test_a_restored_cluster_waits_for_its_repository(root):
     with archived_cluster(root, "20s") as cluster:
         [node] = cluster.nodes

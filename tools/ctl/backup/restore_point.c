@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "operations.pb-c.h"
 #include "server/backup/archiver/anomaly.h"
+#include "server/members/epoch.h"
 #include "tools/ctl/backup/services.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/backup/target.h"
@@ -19,9 +20,9 @@ static const struct flag archive_timeout_flag =
 
 enum { POLL_MS = 200 };
 
-/* Sets the restore point to the cluster's current position. */
+/* Sets the restore point to the cluster's current position, which is valid only in *ret_origin. */
 static bool position_fetch(const struct source *s, struct restore_point *restore_point,
-                           struct ctl_error *ret_error)
+                           struct lineage *ret_origin, struct ctl_error *ret_error)
 {
     Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
     ProtobufCMessage *message;
@@ -30,7 +31,13 @@ static bool position_fetch(const struct source *s, struct restore_point *restore
     const Holdfastpb__LogPositionResponse *response =
         (const Holdfastpb__LogPositionResponse *)message;
     bool ok = source_cluster_check(s, response->header, ret_error);
+    if (ok && response->is_frozen)
+        ok = ctl_fail(ret_error, CTL_EXIT_ERROR,
+                      "--endpoints is a fenced cluster or a fork, so its position may lack "
+                      "acknowledged writes: use the cluster that accepts writes, or --revision");
     if (ok) {
+        *ret_origin = (struct lineage){ .history = response->history,
+                                        .epoch = epoch_of(response->header->raft_term) };
         restore_point->revision = response->header->revision;
         restore_point->index = response->index;
     }
@@ -94,13 +101,27 @@ static bool services_back_up(const struct source *s, const struct restore_point 
 }
 
 static bool position_choose(const struct source *s, struct restore_point *restore_point,
-                            struct ctl_error *ret_error)
+                            struct lineage *ret_origin, struct ctl_error *ret_error)
 {
     struct timeval now;
     if (gettimeofday(&now, NULL) != 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the system clock");
     restore_point->created_ms = (uint64_t)now.tv_sec * 1000;
-    return restore_point->revision > 0 || position_fetch(s, restore_point, ret_error);
+    return restore_point->revision > 0 || position_fetch(s, restore_point, ret_origin, ret_error);
+}
+
+/* A superseded cluster answers until it has read the repository, and its successor's log has other
+ * entries at the same indexes. `origin` is zero for a position that the operator has named. */
+static bool is_in_timeline(struct source *s, const struct lineage *origin)
+{
+    struct timeline_record t;
+    if (origin->history == 0)
+        return true;
+    if (fetch_timeline(s->repository, &s->catalog.timeline.id, &t, &s->error) != FETCH_OK)
+        return false;
+    return (origin->history == t.history && origin->epoch == t.epoch) ||
+           error_set(&s->error, "%s belongs to another history or epoch than --endpoints",
+                     timeline_summarize(&t).text);
 }
 
 /* The cluster's position omits trailing entries that change nothing. If a base backup includes
@@ -122,7 +143,7 @@ static bool is_archived(struct source *s, struct restore_point *restore_point)
 
 /* Opens the catalog again each time, since the leader may start a timeline or a base backup. */
 static bool archive_await(struct source *s, struct restore_point *restore_point,
-                          struct ctl_error *ret_error)
+                          const struct lineage *origin, struct ctl_error *ret_error)
 {
     const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
     const struct ctl_args *args = &s->ctl->args;
@@ -131,7 +152,8 @@ static bool archive_await(struct source *s, struct restore_point *restore_point,
         catalog_done(&s->catalog);
         if (catalog_open(&s->catalog, s->repository, ctl_flag_text(args, &source_cluster_flag),
                          ctl_flag_text(args, &source_timeline_flag), &s->error) &&
-            plan_check_timeline(&s->catalog, &latest, &s->error) && is_archived(s, restore_point))
+            plan_check_timeline(&s->catalog, &latest, &s->error) && is_in_timeline(s, origin) &&
+            is_archived(s, restore_point))
             return true;
         if (clock_now_ms() >= deadline_ms)
             return ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -159,10 +181,11 @@ static enum ctl_exit backup_restore_point_run(struct ctl *ctl)
     struct ctl_error error;
     struct source s = { 0 };
     struct restore_point created;
+    struct lineage origin = { 0 };
     bool ok = name_parse(ctl, &created, &error) && source_open(&s, ctl, &error) &&
               timeline_check(&s, &error) && services_back_up(&s, &created, &error) &&
-              position_choose(&s, &created, &error) && archive_await(&s, &created, &error) &&
-              record_write(&s, &created, &error);
+              position_choose(&s, &created, &origin, &error) &&
+              archive_await(&s, &created, &origin, &error) && record_write(&s, &created, &error);
     source_close(&s);
     if (ok)
         fprintf(ctl->out, "Created a restore point at revision %" PRId64 ": %s\n", created.revision,
