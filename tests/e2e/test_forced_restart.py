@@ -51,11 +51,13 @@ def test_a_forced_member_replays_the_archive_once_it_can_decrypt_it(survivor, ba
     assert reply["header"]["revision"] == reply["kvs"][0]["mod_revision"] + BUMP
 
 
-def test_a_hung_repository_does_not_prevent_a_forced_restart(survivor):
+def test_a_hung_repository_does_not_prevent_a_forced_restart(survivor, backup):
     replace_flag(survivor, "--backup-repository", "exec:exec sleep 1000 #")
     survivor.start().wait_for("the repository did not respond within 5 s").wait_ready()
     holdfastctl(survivor.endpoint, "put", "key", "value")
     survivor.stop()
+    plan = backup.ctl("recover", "plan", survivor.data_dir, check=False)
+    assert "start their members normally" in plan and "restore" not in plan, "only this directory has the write"
 
 
 def test_recover_plan_does_not_mix_two_histories(tmp_path):

@@ -102,9 +102,9 @@ def test_recover_plan_does_not_vouch_for_a_quorum_of_copies(single, root):
     [node] = single.nodes
     node.stop()
     plan = ["recover", "plan", node.data_dir]
-    assert "No data is lost" in ctl(*plan, "--repository", f"file://{root}")
+    assert "The archive has nothing" in ctl(*plan, "--repository", f"file://{root}")
     roll_back(single, root)
-    assert "No data is lost" not in ctl(*plan)
+    assert "unless they are old copies" in ctl(*plan)
     assert "they are old copies" in ctl(*plan, "--repository", f"file://{root}", check=False)
 
 

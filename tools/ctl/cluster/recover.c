@@ -107,6 +107,13 @@ static bool forecast_make(const struct ctl *ctl, const struct data_dir_info *bes
                         "Correct that, or use `holdfastctl restore` instead",
                         best->dir, error.message,
                         replays ? ", so --force-new-cluster would refuse to start" : "");
+    /* The log may be the later one, in an epoch that began while the repository was down. */
+    if (err == REMAINDER_FOREIGN && !replays)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "%s. These directories are a quorum, and may have writes that the archive "
+                        "lacks, so keep them, and start their members normally with the "
+                        "repository. If their cluster has been superseded, it fences itself",
+                        error.message);
     if (err == REMAINDER_FOREIGN)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "%s, so a cluster started from %s would be fenced. Find out whether that "
@@ -182,7 +189,7 @@ static bool quorum_report(const struct forecast *archive, struct ctl_error *ret_
                         archive->end.index);
     puts("The usable directories belong to a majority of the voters, which is a quorum: start "
          "these members normally.");
-    puts(archive ? "No data is lost: the archive has nothing that they lack."
+    puts(archive ? "The archive has nothing that the most up-to-date log lacks."
                  : "They have every acknowledged write, unless they are old copies or another "
                    "cluster has taken their place.\n"
                    "Whether that is so is unknown: pass --repository to find out.");
