@@ -577,10 +577,13 @@ bool verify_run(const struct verify_options *options, struct verify_result *ret_
     ok = ok && log_verify(&v) && gaps_report(&v);
     if (ok)
         window_find(&v);
+    /* Another problem, such as a missing key, may be the only obstacle to a restore. */
+    const char *hint = v.result.problems == 0 ? "remove it if it is not needed"
+                                              : "resolve the other problems first";
     for (size_t i = 0; i < point_count && ok; i++)
         if (reachability_of(&v, &points[i]) == UNREACHABLE)
-            problem(&v, "%s: the restore point cannot be restored; remove it if it is not needed",
-                    path_restore_point(&c->timeline.id, points[i].name).text);
+            problem(&v, "%s: the restore point cannot be restored; %s",
+                    path_restore_point(&c->timeline.id, points[i].name).text, hint);
     free(points);
     free(v.is_intact);
     free(v.runs);

@@ -321,3 +321,14 @@ Test(verify, a_restore_point_reveals_that_the_last_segment_is_missing)
     cr_assert_eq(check().problems, 1, "%s", problems);
     cr_assert_not_null(strstr(problems, "restore-points/m: "), "%s", problems);
 }
+
+Test(verify, a_restore_point_is_not_given_up_for_a_problem_that_may_have_a_remedy)
+{
+    struct error error;
+    const struct restore_point point = { .name = "m", .index = 12, .revision = 12 };
+    cr_assert_eq(restore_point_put(rig.repository, &rig.timeline, &point, &error), FETCH_OK);
+    lose(path_segment(&rig.timeline, 6));
+    cr_assert_gt(check().problems, 1, "%s", problems);
+    cr_assert_not_null(strstr(problems, "restore-points/m: "), "%s", problems);
+    cr_assert_null(strstr(problems, "remove it"), "%s", problems);
+}
