@@ -67,8 +67,9 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     gap = f"cannot read revisions {revision} to {revision}"
     into = ["--prefix", "k", "--into", saved.endpoints]
     assert gap in backup.ctl("restore", "--before-delete-of", "k", *into, check=False)
-    assert gap in backup.ctl("history", "k")
-    assert gap in backup.ctl("blame", "k")
+    for command in "history", "blame":
+        output = backup.ctl(command, "k", check=False)
+        assert gap in output and " put " in output and "Error: the list is incomplete" in output
     plan = backup.ctl("restore", *into, "--time", "latest", "--dry-run")
     base_time = datetime.strptime(re.search(r"base backup of (\S+),", plan)[1], "%Y-%m-%dT%H:%M:%S.%fZ")
     time = (base_time - timedelta(milliseconds=1)).isoformat(timespec="milliseconds") + "Z"

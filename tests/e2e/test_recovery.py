@@ -53,8 +53,8 @@ def test_a_cluster_that_lost_all_members_is_restored(archived, repository):
     # A damaged file loses only its own entries.
     first = min(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))
     first.write_bytes(first.read_bytes()[:-1])
-    out = run([HOLDFASTCTL, "history", "key008", "--repository", repository])
-    assert first.name in out.stderr.decode() and b" put " in out.stdout
+    out = run([HOLDFASTCTL, "history", "key008", "--repository", repository], check=False)
+    assert first.name in out.stderr.decode() and b" put " in out.stdout and out.returncode == 1
 
 
 @pytest.mark.tsan
@@ -193,7 +193,7 @@ def test_two_repositories(tmp_path):
         roots[1].rename(tmp_path / "away")
         node.start().wait_ready()
         holdfastctl(cluster.endpoints, "put", "key", "value")
-        wait_until(lambda: " put " in ctl("history", "key", "--repository", flags[1]),
+        wait_until(lambda: " put " in ctl("history", "key", "--repository", flags[1], check=False),
                    "the reachable repository was held up")
         assert metric(node, "holdfast_archive_behind_seconds") > 0
         (tmp_path / "away").rename(roots[1])

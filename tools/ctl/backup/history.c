@@ -26,12 +26,14 @@ struct history {
     size_t capacity;
     struct arena arena;
     bool is_full;
+    bool is_incomplete; /* some changes could not be read */
 };
 
 /* ---- collecting changes ---- */
 
 static void missing_warn(struct history *h, const char *why)
 {
+    h->is_incomplete = true;
     fprintf(h->ctl->errors, "Warning: changes are missing: %s\n", why);
 }
 
@@ -210,6 +212,10 @@ static enum ctl_exit run(struct ctl *ctl, enum query query)
         changes_reduce(&h);
     if (ok)
         changes_print(&h);
+    if (ok && h.is_incomplete)
+        ok = ctl_fail(&error, CTL_EXIT_ERROR,
+                      "the list is incomplete; if the missing changes are too old to matter, "
+                      "exclude them with --since");
     arena_done(&h.arena);
     free(h.changes);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
