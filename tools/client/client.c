@@ -332,7 +332,7 @@ static bool client_call_once(struct client *c, const struct client_method *metho
     return true;
 }
 
-static bool client_renew_token(struct client *c, struct client_error *ret_error)
+bool client_renew_token(struct client *c, struct client_error *ret_error)
 {
     Etcdserverpb__AuthenticateRequest request = ETCDSERVERPB__AUTHENTICATE_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
@@ -361,14 +361,13 @@ bool client_login(struct client *c, const char *user, const char *password,
     return strcmp(ret_error->message, "etcdserver: authentication is not enabled") == 0;
 }
 
-/* Returns whether the error calls for a new login. Either there is no token, because the last login
- * failed or authentication was disabled then, or the token is no longer valid. */
-static bool needs_login(const struct client *c, const struct client_error *error)
+/* Either there is no token, because the last login failed or authentication was disabled then, or
+ * the token is no longer valid. */
+bool client_needs_login(const struct client *c, const char *error)
 {
-    return c->user != NULL &&
-           (strcmp(error->message, "etcdserver: invalid auth token") == 0 ||
-            strcmp(error->message, "etcdserver: revision of auth store is old") == 0 ||
-            strcmp(error->message, "etcdserver: user name is empty") == 0);
+    return c->user != NULL && (strstr(error, "etcdserver: invalid auth token") != NULL ||
+                               strstr(error, "etcdserver: revision of auth store is old") != NULL ||
+                               strstr(error, "etcdserver: user name is empty") != NULL);
 }
 
 bool client_call(struct client *c, const struct client_method *method,
@@ -377,7 +376,7 @@ bool client_call(struct client *c, const struct client_method *method,
 {
     if (client_call_once(c, method, request, ret_response, ret_error))
         return true;
-    return needs_login(c, ret_error) && client_renew_token(c, ret_error) &&
+    return client_needs_login(c, ret_error->message) && client_renew_token(c, ret_error) &&
            client_call_once(c, method, request, ret_response, ret_error);
 }
 

@@ -70,6 +70,11 @@ void client_close(struct client *c); /* accepts NULL */
 bool client_login(struct client *c, const char *user, const char *password,
                   struct client_error *ret_error) MUST_USE;
 
+/* client_call logs in again when necessary, but the owner of a stream has to. `error` is the text
+ * of a status, or the reason for which a watch was canceled. */
+bool client_needs_login(const struct client *c, const char *error);
+bool client_renew_token(struct client *c, struct client_error *ret_error) MUST_USE;
+
 /* On failure, returns false, fills *ret_error and leaves *ret_response untouched. If ret_response
  * is NULL, the response is discarded. */
 bool client_call(struct client *c, const struct client_method *method,

@@ -16,6 +16,7 @@ struct watch {
 struct ctl_watcher {
     struct client *client;
     struct client_stream *stream; /* NULL: must be reopened */
+    bool needs_login;             /* before that */
     struct watch watches[CTL_WATCH_COUNT_MAX + 1];
 };
 
@@ -102,15 +103,25 @@ static bool is_transient(const struct client_error *error)
            strcmp(error->message, "etcdserver: no leader") != 0;
 }
 
-static void stream_reopen(struct ctl_watcher *w)
+static void stream_drop(struct ctl_watcher *w)
 {
-    struct client_error why;
-    if (!client_stream_open(w->client, &client_watch, &w->stream, &why))
-        return;
+    client_stream_close(w->stream);
+    w->stream = NULL;
+}
+
+/* Returns false if another attempt would fail too. */
+static bool stream_reopen(struct ctl_watcher *w, struct client_error *ret_error)
+{
+    if (w->needs_login && !client_renew_token(w->client, ret_error))
+        return ret_error->code == GRPC_UNAVAILABLE || ret_error->code == GRPC_DEADLINE_EXCEEDED;
+    w->needs_login = false;
+    if (!client_stream_open(w->client, &client_watch, &w->stream, ret_error))
+        return true;
     for (size_t i = 1; i <= CTL_WATCH_COUNT_MAX; i++) {
         if (w->watches[i].is_open)
             watch_create(w, &w->watches[i]);
     }
+    return true;
 }
 
 /* Waits for the stream, or for RETRY_MS if it is disconnected. Returns true if other_fd is
@@ -136,8 +147,12 @@ static bool next(struct ctl_watcher *w, bool waits, int other_fd,
             event = client_stream_next(w->stream, 0, &message, ret_error);
         if (event == CLIENT_STREAM_MESSAGE) {
             Etcdserverpb__WatchResponse *r = (void *)message;
-            watch_advance(w, r);
-            if (!r->created || r->canceled) {
+            w->needs_login = r->canceled && client_needs_login(w->client, r->cancel_reason);
+            if (w->needs_login)
+                stream_drop(w); /* the token is part of the stream's headers */
+            else
+                watch_advance(w, r);
+            if (!w->needs_login && (!r->created || r->canceled)) {
                 *ret_response = r;
                 return true;
             }
@@ -145,15 +160,15 @@ static bool next(struct ctl_watcher *w, bool waits, int other_fd,
             continue;
         }
         if (event == CLIENT_STREAM_ENDED) {
-            client_stream_close(w->stream);
-            w->stream = NULL;
-            if (!is_transient(ret_error))
+            stream_drop(w);
+            w->needs_login = client_needs_login(w->client, ret_error->message);
+            if (!w->needs_login && !is_transient(ret_error))
                 return false;
         }
         if (!waits || other_is_ready(w, other_fd))
             return true;
-        if (w->stream == NULL)
-            stream_reopen(w);
+        if (w->stream == NULL && !stream_reopen(w, ret_error))
+            return false;
     }
 }
 
