@@ -24,7 +24,8 @@ bool keyspace_migration_load(void *owner, struct slice key, struct slice row)
         return false;
     ks->migration.id = (int64_t)get_be64(row.data + ROW_AT_ID);
     ks->migration.cutover_revision = (int64_t)get_be64(row.data + ROW_AT_CUTOVER);
-    ks->is_migrated = ks->migration.cutover_revision == 0;
+    ks->is_migrated =
+        ks->migration.cutover_revision == 0 || ks->migration.cutover_revision == ks->state.revision;
     return true;
 }
 

@@ -20,7 +20,8 @@ struct keyspace_migration {
 const struct keyspace_migration *keyspace_migration(const struct keyspace *ks);
 
 /* Whether no client has changed a key since the last step of a migration. This is local state:
- * after a restart, it is true if a migration has begun and has not cut over. */
+ * after a restart, it is true if a migration has begun and has not cut over, or if no key has
+ * changed since the cutover. */
 bool keyspace_is_migrating(const struct keyspace *ks);
 
 #endif

@@ -107,6 +107,7 @@ Test(keyspace_migration, the_cutover_fences_every_run_until_it_is_reopened)
     cr_assert_eq(begin(FIRST, 0, false), ETCD_OK);
     cr_assert_eq(cut_over(FIRST, revision()), ETCD_OK);
     machine_rig_restart(&rig);
+    cr_assert(keyspace_is_migrating(rig.keyspace), "no client has arrived yet");
     cr_assert_eq(cut_over(FIRST, revision()), ETCD_OK, "a retry");
     changes_expect(FIRST, ETCD_E_MIGRATION_FENCED);
     changes_expect(0, ETCD_E_MIGRATION_FENCED);
