@@ -1,5 +1,6 @@
 """holdfastctl migrate: from a live etcd to Holdfast and back, with the same revisions."""
 
+import base64
 import contextlib
 import json
 import os
@@ -11,6 +12,7 @@ import pytest
 
 from harness.backup import fill
 from harness.cluster import BUILD, HOLDFASTCTL, WAIT_S, Cluster, Etcd, NewEtcd, etcdctl, holdfastctl, run, wait_until
+from harness.gateway import connect, post
 
 
 class Writer(threading.Thread):
@@ -125,6 +127,15 @@ def test_a_target_that_is_not_a_copy_is_refused(old):
         result = holdfastctl(new.endpoint, "migrate", "--from", old.endpoint, check=False)
         assert result.returncode == 1
         assert b"the target is at revision 4, ahead of the source's 1" in result.stderr
+        before = keys(new.endpoint)
+        for i in range(6):
+            etcdctl(old.endpoint, "put", "own", f"other {i}")
+        result = holdfastctl(new.endpoint, "migrate", "--from", old.endpoint, check=False)
+        assert result.returncode == 1 and b"the clusters differ" in result.stderr
+        etcdctl(old.endpoint, "compact", "7")
+        result = holdfastctl(new.endpoint, "migrate", "--from", old.endpoint, check=False)
+        assert result.returncode == 1 and b"the source has compacted" in result.stderr
+        assert keys(new.endpoint) == before and keys(new.endpoint, 2)[1]
 
 
 def read_until(stream, text):
@@ -165,8 +176,8 @@ def pair():
 
 
 @contextlib.contextmanager
-def following(target, source):
-    with subprocess.Popen([HOLDFASTCTL, f"--endpoints={target}", "migrate", "--from", source],
+def following(target, source, *flags):
+    with subprocess.Popen([HOLDFASTCTL, f"--endpoints={target}", "migrate", "--from", source, *flags],
                           stdout=subprocess.PIPE, text=True) as process:
         try:
             read_until(process.stdout, "equal")
@@ -240,6 +251,99 @@ def test_a_source_is_cut_over_to_only_one_target(old):
         holdfastctl(first.start().endpoints, "migrate", "--from", old.endpoint, "--take-over")
         result = holdfastctl(second.start().endpoints, "migrate", "--from", old.endpoint, "--take-over", check=False)
         assert result.returncode == 1 and b"may have been cut over to another cluster" in result.stderr
+
+
+def test_of_two_concurrent_cutovers_only_one_succeeds(old):
+    """The first has passed its checks, and is catching up, when the second completes."""
+    with Cluster(1) as first, Cluster(1) as second:
+        first.start(), second.start()
+        run([f"{BUILD}/holdfast-bench", "put-random", f"--endpoints={old.endpoint}", "--total=3000", "--keys=10"])
+        with subprocess.Popen([HOLDFASTCTL, f"--endpoints={first.endpoints}", "migrate", "--from", old.endpoint,
+                               "--take-over"], stdout=subprocess.DEVNULL) as process:
+            wait_until(lambda: keys(first.endpoints)[0] > 1, "nothing was replicated")
+            process.send_signal(signal.SIGSTOP)
+            other = holdfastctl(second.endpoints, "migrate", "--from", old.endpoint, "--take-over", check=False)
+            process.send_signal(signal.SIGCONT)
+            assert sorted([process.wait(WAIT_S), other.returncode]) == [0, 1]
+        assert etcdctl(old.endpoint, "put", "key", "value", check=False).returncode != 0
+
+
+def call(node, path, **body):
+    with connect(node.client_port) as connection:
+        post(connection, f"/v3/{path}", body)
+
+
+def encode(text):
+    return base64.b64encode(text.encode()).decode()
+
+
+def put(key, value="", lease=0):
+    return {"request_put": {"key": encode(key), "value": encode(value), "lease": lease}}
+
+
+def test_awkward_revisions_are_replayed(old):
+    call(old, "lease/grant", ID=7, TTL=3000)
+    for batch in range(40):  # more scattered keys than one request can name
+        call(old, "kv/txn", success=[put(f"{batch:02}/{i:03}" + "k" * 1500, lease=i % 2 * 7) for i in range(100)])
+    call(old, "lease/revoke", ID=7)
+    call(old, "kv/txn", success=[put("03/between"),
+                                 {"request_delete_range": {"key": encode("0"), "range_end": encode("03/b")}},
+                                 {"request_delete_range": {"key": encode("04"), "range_end": encode("07")}}])
+    for size in 1000_000, 1500_000:
+        call(old, "kv/txn", success=[put("large", "v" * size)])
+    with Cluster(1) as cluster:
+        migrate(cluster.start().endpoints, old.endpoint)
+        assert keys(cluster.endpoints) == keys(old.endpoint)
+
+
+def test_a_reused_lease_id_prevents_the_cutover(old):
+    call(old, "lease/grant", ID=7, TTL=600)
+    with Cluster(1) as cluster:
+        target = cluster.start().endpoints
+        with following(target, old.endpoint):
+            wait_until(lambda: b"found 1 leases" in etcdctl(target, "lease", "list").stdout, "no lease was copied")
+        call(old, "lease/revoke", ID=7)
+        call(old, "lease/grant", ID=7, TTL=3600)
+        result = holdfastctl(target, "migrate", "--from", old.endpoint, "--take-over", check=False)
+        assert result.returncode == 1 and b"its ID was reused" in result.stderr
+        call(old, "lease/revoke", ID=7)
+        migrate(target, old.endpoint)
+
+
+ROOT = ["--user", "root:secret"]
+AUTH_STEPS = [(["user", "add", "root:secret"], "their users"),
+              (["role", "add", "root"], "their roles"),
+              (["user", "grant-role", "root", "root"], "the roles of user root"),
+              (["role", "add", "app"], "their roles"),
+              (["role", "grant-permission", "app", "read", "key"], "the permissions of role app"),
+              (["auth", "enable"], "whether authentication is enabled")]
+
+
+def test_users_and_roles_must_match(old):
+    with Cluster(1) as cluster:
+        target = cluster.start().endpoints
+        command = [*ROOT, "migrate", "--from", old.endpoint, "--from-user", "root:secret", "--take-over"]
+        for words, difference in AUTH_STEPS:
+            etcdctl(old.endpoint, *words)
+            result = holdfastctl(target, *command, check=False)
+            assert result.returncode == 1 and difference in result.stderr.decode()
+            assert b"Stopping writes" not in result.stdout
+            etcdctl(target, *words)
+        holdfastctl(target, *command)
+
+
+def test_the_watch_logs_in_again():
+    with Cluster(1, flags=["--auth-token-ttl=1"]) as source, Cluster(1) as target:
+        old_node, new_node = source.start().nodes[0], target.start().nodes[0]
+        for words, _ in AUTH_STEPS:
+            etcdctl(old_node.endpoint, *words)
+        with following(new_node.endpoint, old_node.endpoint, "--from-user", "root:secret") as follower:
+            for _ in range(3):  # a line per second, so the watch's token expires
+                read_until(follower.stdout, "equal")
+            old_node.kill()
+            old_node.start().wait_ready()
+            holdfastctl(old_node.endpoint, *ROOT, "put", "key", "value")
+            wait_until(lambda: keys(new_node.endpoint)[1], "the change was not replicated")
 
 
 def test_the_endpoints_must_be_one_cluster(old):

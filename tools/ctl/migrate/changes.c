@@ -5,12 +5,17 @@
 #include "tools/ctl/migrate/migrate.h"
 
 enum {
-    BATCH_BYTES_MAX = 1 << 20,
+    BATCH_BYTES_MAX = 1 << 20, /* a larger change is sent on its own */
+    OP_OVERHEAD_BYTES = 32,
     /* Once a second is too rare: a busy source can write, and compact, a small quota in that time.
      */
     COMPACTION_CHECK_BYTES = 1 << 20,
     DELETES_SINGLE_MAX = 64, /* more are sent as ranges: one request may have deleted millions */
 };
+
+#define DIVERGED_TEXT                                                                          \
+    "the target has diverged from the source: another client wrote to it, or a lease expired " \
+    "there; recreate it from a snapshot"
 
 static bool no_memory(struct ctl_error *ret_error)
 {
@@ -47,8 +52,7 @@ static bool send_transactions(struct migration *m, size_t from, struct client_er
         if (revision != c->items[i]->revision) {
             *ret_why = (struct client_error){
                 .code = GRPC_FAILED_PRECONDITION,
-                .message = "the target has diverged from the source: another client wrote to it, "
-                           "or a lease expired there; recreate it from a snapshot",
+                .message = DIVERGED_TEXT,
             };
             return false;
         }
@@ -132,7 +136,6 @@ static bool put_add(struct migration *m, Holdfastpb__Replay *change, const Mvccp
     put->lease = kv->lease;
     op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     op->request_put = put;
-    c->bytes += kv->key.len + kv->value.len;
     if (!copy(&c->arena, kv->key, &put->key) || !copy(&c->arena, kv->value, &put->value))
         return no_memory(ret_error);
     return kv->lease == 0 || migrate_lease_ensure(m, kv->lease, ret_error);
@@ -150,7 +153,6 @@ static bool delete_add(struct migrate_changes *c, Holdfastpb__Replay *change,
     etcdserverpb__delete_range_request__init(del);
     op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
     op->request_delete_range = del;
-    c->bytes += key.len;
     if (!copy(&c->arena, key, &del->key))
         return no_memory(ret_error);
     if (last == NULL)
@@ -184,23 +186,41 @@ static bool deletes_match(struct migration *m, const Holdfastpb__Replay *change,
     return true;
 }
 
-/* Adds deletes for these ascending keys: a single range if the target has no other keys between
- * them, or else each half recursively. The target must have all earlier changes. */
-static bool deletes_add(struct migration *m, Holdfastpb__Replay *change,
+/* The keys that one revision puts. */
+struct puts {
+    struct slice *keys;
+    size_t count;
+};
+
+static bool puts_overlap(const struct puts *puts, struct slice first, struct slice last)
+{
+    for (size_t i = 0; i < puts->count; i++)
+        if (slice_compare(first, puts->keys[i]) <= 0 && slice_compare(puts->keys[i], last) <= 0)
+            return true;
+    return false;
+}
+
+/* Adds deletes for these ascending keys: a single range if neither the target nor the revision's
+ * own puts have other keys between them, or else each half recursively. The target must have all
+ * earlier changes. */
+static bool deletes_add(struct migration *m, Holdfastpb__Replay *change, const struct puts *puts,
                         Mvccpb__Event *const *events, size_t count, struct ctl_error *ret_error)
 {
     struct migrate_changes *c = &m->changes;
-    bool matches = true;
+    ProtobufCBinaryData first = events[0]->kv->key, last = events[count - 1]->kv->key;
     if (count == 1)
-        return delete_add(c, change, events[0]->kv->key, NULL, ret_error);
-    if (!delete_add(c, change, events[0]->kv->key, &events[count - 1]->kv->key, ret_error) ||
-        !deletes_match(m, change, count, &matches, ret_error))
-        return false;
-    if (matches)
-        return true;
-    change->txn->n_success--;
-    return deletes_add(m, change, events, count / 2, ret_error) &&
-           deletes_add(m, change, events + count / 2, count - count / 2, ret_error);
+        return delete_add(c, change, first, NULL, ret_error);
+    if (!puts_overlap(puts, slice_of_pb(first), slice_of_pb(last))) {
+        bool matches = true;
+        if (!delete_add(c, change, first, &last, ret_error) ||
+            !deletes_match(m, change, count, &matches, ret_error))
+            return false;
+        if (matches)
+            return true;
+        change->txn->n_success--;
+    }
+    return deletes_add(m, change, puts, events, count / 2, ret_error) &&
+           deletes_add(m, change, puts, events + count / 2, count - count / 2, ret_error);
 }
 
 /* Counts the leading events that are deletes with ascending keys. */
@@ -230,18 +250,60 @@ static bool change_add(struct migration *m, Mvccpb__Event *const *events, size_t
     change->step_case = HOLDFASTPB__REPLAY__STEP_TXN;
     change->txn = txn;
     txn->success = arena_alloc(&c->arena, count * sizeof(void *));
-    if (txn->success == NULL)
+    struct puts puts = { .keys = arena_alloc(&c->arena, count * sizeof *puts.keys) };
+    if (txn->success == NULL || puts.keys == NULL)
         return no_memory(ret_error);
+    for (size_t i = 0; i < count; i++)
+        if (events[i]->type == MVCCPB__EVENT__EVENT_TYPE__PUT)
+            puts.keys[puts.count++] = slice_of_pb(events[i]->kv->key);
     for (size_t i = 0, taken = 0; i < count; i += taken) {
         size_t deletes = deletes_count(events + i, count - i);
         taken = deletes > DELETES_SINGLE_MAX ? deletes : 1;
         bool ok = deletes == 0 ? put_add(m, change, events[i]->kv, ret_error)
-                               : deletes_add(m, change, events + i, taken, ret_error);
+                               : deletes_add(m, change, &puts, events + i, taken, ret_error);
         if (!ok)
             return false;
     }
     c->items[c->count++] = change;
     return true;
+}
+
+/* A lease may have more keys, scattered among others, than one transaction can name. */
+static bool revocation_replay(struct migration *m, Mvccpb__Event *const *events, size_t count,
+                              bool *ret_is_replayed, struct ctl_error *ret_error)
+{
+    *ret_is_replayed = false;
+    if (count <= DELETES_SINGLE_MAX || deletes_count(events, count) < count)
+        return true;
+    if (!migrate_lease_replay_revoke(m, events, count, ret_is_replayed, ret_error))
+        return false;
+    if (!*ret_is_replayed)
+        return true;
+    return migrate_revision_get(m, m->target, &m->revision, ret_error) &&
+           (m->revision == events[0]->kv->mod_revision ||
+            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", DIVERGED_TEXT));
+}
+
+/* Replays the events of one revision, or adds them to the batch. */
+static bool revision_add(struct migration *m, Mvccpb__Event *const *events, size_t count,
+                         struct ctl_error *ret_error)
+{
+    struct migrate_changes *c = &m->changes;
+    size_t bytes = 0;
+    bool is_replayed;
+    for (size_t i = 0; i < count; i++)
+        bytes += OP_OVERHEAD_BYTES + events[i]->kv->key.len + events[i]->kv->value.len;
+    bool is_full =
+        c->count == sizeof c->items / sizeof c->items[0] || c->bytes + bytes > BATCH_BYTES_MAX;
+    /* Mass deletes are checked against the target, so it must be up to date first. */
+    if ((is_full || count > DELETES_SINGLE_MAX) && !migrate_changes_send(m, ret_error))
+        return false;
+    if (!revocation_replay(m, events, count, &is_replayed, ret_error))
+        return false;
+    if (is_replayed)
+        return true;
+    c->bytes += bytes;
+    return change_add(m, events, count, ret_error);
 }
 
 bool migrate_changes_add(struct migration *m, const Etcdserverpb__WatchResponse *r,
@@ -257,12 +319,7 @@ bool migrate_changes_add(struct migration *m, const Etcdserverpb__WatchResponse 
         if (revision <= (c->count > 0 ? c->items[c->count - 1]->revision : m->revision))
             continue; /* a duplicate after a reconnect */
         m->source_revision = revision > m->source_revision ? revision : m->source_revision;
-        bool is_full = c->count == sizeof c->items / sizeof c->items[0];
-        /* Delete ranges are checked against the target, so it must be up to date first. */
-        if ((is_full || c->bytes > BATCH_BYTES_MAX || count > DELETES_SINGLE_MAX) &&
-            !migrate_changes_send(m, ret_error))
-            return false;
-        if (!change_add(m, r->events + i, count, ret_error))
+        if (!revision_add(m, r->events + i, count, ret_error))
             return false;
     }
     return true;

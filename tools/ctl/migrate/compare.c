@@ -160,14 +160,14 @@ bool migrate_compare_step(struct migration *m, uint32_t budget_ms, struct ctl_er
         c->revision = m->revision;
         c->keys = 0;
     }
-    while (c->revision != 0 && clock_now_ms() < end_ms) {
-        if (page_compare(m, &why))
-            continue;
-        if (why.code != GRPC_OUT_OF_RANGE) {
-            ctl_error_of_call(&why, ret_error);
-            return false;
-        }
-        break; /* the source has compacted the revision; the next step uses a newer one */
+    bool ok;
+    do
+        ok = page_compare(m, &why);
+    while (ok && c->revision != 0 && clock_now_ms() < end_ms);
+    /* If the source has compacted the revision, the next step uses a newer one. */
+    if (!ok && why.code != GRPC_OUT_OF_RANGE) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
     }
     return true;
 }

@@ -4,7 +4,10 @@
  * The fence is an alarm, so it is ordered with all writes by the source's log and survives
  * restarts. A linearizable read after it therefore returns the last revision that the source can
  * ever acknowledge. Each run raises the alarm under its own ID, so that a run that aborts cannot
- * lift the fence of one that succeeds. */
+ * lift the fence of one that succeeds.
+ *
+ * Two runs may cut over to different targets at once. Each raises its alarm before it looks for the
+ * other's, so at least one of them sees the conflict and aborts. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -101,19 +104,62 @@ static bool fence_lift(struct migration *m, struct client_error *ret_why)
            alarm_set(m, ETCDSERVERPB__ALARM_TYPE__NOSPACE, false, ret_why);
 }
 
-/* Confirms that the source refuses a delete, here of an empty range, and then reads its revision.
- */
+/* The alarms on the source. NOSPACE is not a fence, since it allows deletes. */
+struct source_alarms {
+    size_t count;
+    bool has_own_fence;
+    bool has_foreign_fence; /* not raised by a run against this target */
+};
+
+static bool source_alarms_get(struct migration *m, struct source_alarms *ret_alarms,
+                              struct client_error *ret_why)
+{
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    if (!migrate_call(m, m->source, &client_maintenance_alarm, &request.base, &response, ret_why))
+        return false;
+    const Etcdserverpb__AlarmResponse *r = (const Etcdserverpb__AlarmResponse *)response;
+    *ret_alarms = (struct source_alarms){ .count = r->n_alarms };
+    for (size_t i = 0; i < r->n_alarms; i++) {
+        if (r->alarms[i]->alarm == ETCDSERVERPB__ALARM_TYPE__NOSPACE)
+            continue;
+        ret_alarms->has_own_fence |= r->alarms[i]->memberid == (uint64_t)m->id;
+        ret_alarms->has_foreign_fence |= !migrate_has_same_target(m, r->alarms[i]->memberid);
+    }
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+bool migrate_cutover_check(struct migration *m, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    struct source_alarms alarms;
+    if (!source_alarms_get(m, &alarms, &why))
+        return migrate_call_failed(&why, ret_error);
+    if (alarms.has_foreign_fence)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the source's writes are already stopped, so it may have been cut over to "
+                        "another cluster. If so, migrate from that one. Otherwise run `holdfastctl "
+                        "alarm disarm` on the source, and run migrate again");
+    return m->cutover.phase != MIGRATE_STOPPED || alarms.has_own_fence ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "this command's alarm was cleared; run migrate again, and do not disarm the "
+                    "source's alarms during the cutover");
+}
+
+/* Confirms that this run's fence is the only one and that the source refuses a delete, here of an
+ * empty range. Then reads the source's revision. */
 static bool fence_confirm(struct migration *m, int64_t *ret_revision, struct ctl_error *ret_error)
 {
     struct client_error why;
     Etcdserverpb__DeleteRangeRequest request = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     enum etcd_error refusal = m->cutover.source_is_etcd ? ETCD_E_CORRUPT : ETCD_E_READ_ONLY;
     request.key = request.range_end = pb_of_slice(slice_of_text("migrate"));
+    if (!migrate_cutover_check(m, ret_error))
+        return false;
     if (migrate_call(m, m->source, &client_kv_delete_range, &request.base, NULL, &why))
-        return ctl_fail(
-            ret_error, CTL_EXIT_ERROR,
-            "the source still accepts deletes; run migrate again, and do not disarm the "
-            "source's alarms during the cutover");
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the source still accepts deletes despite its alarm; run migrate again");
     if (strcmp(why.message, etcd_error_text(refusal)) != 0)
         return migrate_call_failed(&why, ret_error);
     return migrate_revision_get(m, m->source, ret_revision, ret_error);
@@ -133,8 +179,9 @@ static bool prepare(struct migration *m, struct ctl_error *ret_error)
         protobuf_c_message_free_unpacked(&source->base, NULL);
     }
     c->phase = MIGRATE_CHECKED;
-    return migrate_leases_tick(m, true, ret_error) && migrate_compaction_copy(m, ret_error) &&
-           migrate_target_check(m, true, ret_error) &&
+    return migrate_auth_check(m, ret_error) && migrate_leases_tick(m, true, ret_error) &&
+           migrate_leases_verify(m, ret_error) && migrate_compaction_copy(m, ret_error) &&
+           migrate_target_check(m, true, ret_error) && migrate_cutover_check(m, ret_error) &&
            migrate_revision_get(m, m->source, &m->source_revision, ret_error);
 }
 
@@ -177,8 +224,8 @@ static bool finish(struct migration *m, struct ctl_error *ret_error)
 {
     int64_t source_revision = 0;
     int64_t target_revision = 0;
-    if (!migrate_leases_tick(m, true, ret_error) || !migrate_compaction_copy(m, ret_error) ||
-        !migrate_target_check(m, false, ret_error) ||
+    if (!migrate_leases_tick(m, true, ret_error) || !migrate_leases_verify(m, ret_error) ||
+        !migrate_compaction_copy(m, ret_error) || !migrate_target_check(m, false, ret_error) ||
         !migrate_revision_get(m, m->target, &target_revision, ret_error) ||
         !fence_confirm(m, &source_revision, ret_error))
         return false;
@@ -213,53 +260,11 @@ bool migrate_cutover_step(struct migration *m, struct ctl_error *ret_error)
     return m->revision < c->last_revision || m->compare.passes == 0 || finish(m, ret_error);
 }
 
-/* The caller frees the response. Returns NULL on failure. */
-static Etcdserverpb__AlarmResponse *source_alarms_get(struct migration *m,
-                                                      struct client_error *ret_why)
-{
-    ProtobufCMessage *response = NULL;
-    Etcdserverpb__AlarmRequest request = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    return migrate_call(m, m->source, &client_maintenance_alarm, &request.base, &response, ret_why)
-               ? (Etcdserverpb__AlarmResponse *)response
-               : NULL;
-}
-
-static bool source_has_no_alarms(struct migration *m)
-{
-    struct client_error why;
-    Etcdserverpb__AlarmResponse *r = source_alarms_get(m, &why);
-    bool has_none = r != NULL && r->n_alarms == 0;
-    etcdserverpb__alarm_response__free_unpacked(r, NULL);
-    return has_none;
-}
-
-bool migrate_cutover_check(struct migration *m, int64_t previous_id, struct ctl_error *ret_error)
-{
-    static const char stopped[] =
-        "the source's writes are already stopped, so it may have been cut over to another cluster";
-    struct client_error why;
-    bool is_stopped = false, is_resumed = false;
-    Etcdserverpb__AlarmResponse *r = source_alarms_get(m, &why);
-    if (r == NULL)
-        return migrate_call_failed(&why, ret_error);
-    for (size_t i = 0; i < r->n_alarms; i++) {
-        is_stopped |= r->alarms[i]->alarm != ETCDSERVERPB__ALARM_TYPE__NOSPACE;
-        is_resumed |= previous_id != 0 && r->alarms[i]->memberid == (uint64_t)previous_id;
-    }
-    etcdserverpb__alarm_response__free_unpacked(r, NULL);
-    if (is_stopped && m->target_is_etcd) /* which does not remember an interrupted run */
-        fprintf(m->ctl->errors, "Warning: %s\n", stopped);
-    return !is_stopped || is_resumed || m->target_is_etcd ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "%s. If so, migrate from that one. Otherwise run `holdfastctl alarm disarm` on "
-                    "the source, and run migrate again",
-                    stopped);
-}
-
 void migrate_cutover_abort(struct migration *m)
 {
     struct migrate_cutover *c = &m->cutover;
     struct client_error why;
+    struct source_alarms alarms;
     FILE *out = m->ctl->errors;
     if (c->phase == MIGRATE_COMMITTING) {
         fputs("It is unknown whether the new cluster recorded the cutover, so the old one still "
@@ -272,7 +277,7 @@ void migrate_cutover_abort(struct migration *m)
     if (c->phase != MIGRATE_STOPPED)
         return;
     c->deadline_ms = clock_now_ms(); /* each call gets --command-timeout, and no more */
-    if (fence_lift(m, &why) && source_has_no_alarms(m)) {
+    if (fence_lift(m, &why) && source_alarms_get(m, &alarms, &why) && alarms.count == 0) {
         fputs("The cutover was aborted, and the old cluster accepts writes again.\n", out);
         return;
     }

@@ -1,4 +1,5 @@
 /* Mirrors the source's leases on the target. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -27,10 +28,11 @@ static size_t lease_position(const struct migrate_leases *l, int64_t id)
     return low;
 }
 
-static bool lease_is_known(const struct migrate_leases *l, int64_t id)
+/* Returns NULL if the target does not have the lease. */
+static struct migrate_lease *lease_find(const struct migrate_leases *l, int64_t id)
 {
     size_t position = lease_position(l, id);
-    return position < l->count && l->items[position].id == id;
+    return position < l->count && l->items[position].id == id ? &l->items[position] : NULL;
 }
 
 static bool lease_insert(struct migrate_leases *l, int64_t id, struct ctl_error *ret_error)
@@ -59,20 +61,125 @@ static bool lease_grant(struct migration *m, int64_t id, int64_t ttl_s, struct c
            migrate_call_failed(&why, ret_error);
 }
 
-bool migrate_lease_ensure(struct migration *m, int64_t id, struct ctl_error *ret_error)
+/* The caller frees the response. */
+static bool lease_query(struct migration *m, struct client *client, int64_t id, bool with_keys,
+                        Etcdserverpb__LeaseTimeToLiveResponse **ret_response,
+                        struct ctl_error *ret_error)
 {
     struct client_error why;
     ProtobufCMessage *response = NULL;
     Etcdserverpb__LeaseTimeToLiveRequest query = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-    if (lease_is_known(&m->leases, id))
-        return true;
     query.id = id;
-    if (!migrate_call(m, m->source, &client_lease_time_to_live, &query.base, &response, &why))
-        return migrate_call_failed(&why, ret_error);
-    int64_t ttl_s = ((const Etcdserverpb__LeaseTimeToLiveResponse *)response)->grantedttl;
-    protobuf_c_message_free_unpacked(response, NULL);
-    return lease_grant(m, id, ttl_s > 0 ? ttl_s : EXPIRED_TTL_S, ret_error) &&
+    query.keys = with_keys;
+    bool ok = migrate_call(m, client, &client_lease_time_to_live, &query.base, &response, &why);
+    *ret_response = (Etcdserverpb__LeaseTimeToLiveResponse *)response;
+    return ok || migrate_call_failed(&why, ret_error);
+}
+
+/* *ret_ttl_s is 0 if the cluster does not have the lease. */
+static bool ttl_get(struct migration *m, struct client *client, int64_t id, int64_t *ret_ttl_s,
+                    struct ctl_error *ret_error)
+{
+    Etcdserverpb__LeaseTimeToLiveResponse *response;
+    if (!lease_query(m, client, id, false, &response, ret_error))
+        return false;
+    *ret_ttl_s = response->grantedttl > 0 ? response->grantedttl : 0;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    return true;
+}
+
+static bool lease_copy(struct migration *m, int64_t id, struct ctl_error *ret_error)
+{
+    int64_t ttl_s;
+    return ttl_get(m, m->source, id, &ttl_s, ret_error) &&
+           lease_grant(m, id, ttl_s > 0 ? ttl_s : EXPIRED_TTL_S, ret_error) &&
            lease_insert(&m->leases, id, ret_error);
+}
+
+bool migrate_lease_ensure(struct migration *m, int64_t id, struct ctl_error *ret_error)
+{
+    struct migrate_lease *known = lease_find(&m->leases, id);
+    if (known == NULL)
+        return lease_copy(m, id, ret_error);
+    known->is_verified = false;
+    return true;
+}
+
+/* ---- revoking ---- */
+
+static bool lease_revoke(struct migration *m, int64_t id, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
+    Holdfastpb__Replay step = HOLDFASTPB__REPLAY__INIT;
+    request.id = id;
+    revoke.ids = &id;
+    revoke.n_ids = 1;
+    step.step_case = HOLDFASTPB__REPLAY__STEP_LEASE_REVOKE;
+    step.lease_revoke = &revoke;
+    return migrate_target_change(m, &step, &client_lease_revoke, &request.base, &why) ||
+           strcmp(why.message, etcd_error_text(ETCD_E_LEASE_NOT_FOUND)) == 0 ||
+           migrate_call_failed(&why, ret_error);
+}
+
+/* *ret_id is 0 if the target lacks the key, or the key has no lease. */
+static bool lease_of_key(struct migration *m, ProtobufCBinaryData key, int64_t *ret_id,
+                         struct ctl_error *ret_error)
+{
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = key;
+    if (!migrate_call(m, m->target, &client_kv_range, &request.base, &response, &why))
+        return migrate_call_failed(&why, ret_error);
+    const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)response;
+    *ret_id = r->n_kvs > 0 ? r->kvs[0]->lease : 0;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    return slice_compare(slice_of_pb(*(const ProtobufCBinaryData *)a),
+                         slice_of_pb(*(const ProtobufCBinaryData *)b));
+}
+
+/* A revocation deletes its keys in ascending order. */
+static bool keys_match(Etcdserverpb__LeaseTimeToLiveResponse *lease, Mvccpb__Event *const *events,
+                       size_t count)
+{
+    if (lease->n_keys != count)
+        return false;
+    qsort(lease->keys, count, sizeof *lease->keys, compare_keys);
+    for (size_t i = 0; i < count; i++)
+        if (compare_keys(&lease->keys[i], &events[i]->kv->key) != 0)
+            return false;
+    return true;
+}
+
+bool migrate_lease_replay_revoke(struct migration *m, Mvccpb__Event *const *events, size_t count,
+                                 bool *ret_is_replayed, struct ctl_error *ret_error)
+{
+    struct migrate_leases *l = &m->leases;
+    Etcdserverpb__LeaseTimeToLiveResponse *lease;
+    int64_t id = 0;
+    *ret_is_replayed = false;
+    if (!lease_of_key(m, events[0]->kv->key, &id, ret_error))
+        return false;
+    if (lease_find(l, id) == NULL)
+        return true;
+    if (!lease_query(m, m->target, id, true, &lease, ret_error))
+        return false;
+    *ret_is_replayed = keys_match(lease, events, count);
+    protobuf_c_message_free_unpacked(&lease->base, NULL);
+    if (!*ret_is_replayed)
+        return true;
+    /* If the source only deleted the keys, the lease is granted again when it is next seen. */
+    size_t position = lease_position(l, id);
+    l->count--;
+    memmove(&l->items[position], &l->items[position + 1], (l->count - position) * sizeof *l->items);
+    return lease_revoke(m, id, ret_error);
 }
 
 /* ---- renewing ---- */
@@ -101,9 +208,9 @@ static bool leases_renew(struct migration *m, struct migrate_lease **due, size_t
             return false;
         }
         const Etcdserverpb__LeaseKeepAliveResponse *r = (const void *)message;
-        size_t position = lease_position(l, r->id);
-        if (position < l->count && l->items[position].id == r->id)
-            l->items[position].renew_ms = now_ms + (uint64_t)(r->ttl > 0 ? r->ttl : 1) * 1000 / 3;
+        struct migrate_lease *lease = lease_find(l, r->id);
+        if (lease != NULL)
+            lease->renew_ms = now_ms + (uint64_t)(r->ttl > 0 ? r->ttl : 1) * 1000 / 3;
         protobuf_c_message_free_unpacked(message, NULL);
     }
     return true;
@@ -159,26 +266,12 @@ static bool leases_list(struct migration *m, struct client *client,
 static bool lease_revoke_if_unused(struct migration *m, int64_t id, bool *ret_is_kept,
                                    struct ctl_error *ret_error)
 {
-    struct client_error why;
-    ProtobufCMessage *response = NULL;
-    Etcdserverpb__LeaseTimeToLiveRequest query = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-    Etcdserverpb__LeaseRevokeRequest request = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
-    Holdfastpb__Replay step = HOLDFASTPB__REPLAY__INIT;
-    query.id = request.id = id;
-    query.keys = true;
-    if (!migrate_call(m, m->target, &client_lease_time_to_live, &query.base, &response, &why))
-        return migrate_call_failed(&why, ret_error);
-    *ret_is_kept = ((const Etcdserverpb__LeaseTimeToLiveResponse *)response)->n_keys > 0;
-    protobuf_c_message_free_unpacked(response, NULL);
-    revoke.ids = &id;
-    revoke.n_ids = 1;
-    step.step_case = HOLDFASTPB__REPLAY__STEP_LEASE_REVOKE;
-    step.lease_revoke = &revoke;
-    return *ret_is_kept ||
-           migrate_target_change(m, &step, &client_lease_revoke, &request.base, &why) ||
-           strcmp(why.message, etcd_error_text(ETCD_E_LEASE_NOT_FOUND)) == 0 ||
-           migrate_call_failed(&why, ret_error);
+    Etcdserverpb__LeaseTimeToLiveResponse *lease;
+    if (!lease_query(m, m->target, id, true, &lease, ret_error))
+        return false;
+    *ret_is_kept = lease->n_keys > 0;
+    protobuf_c_message_free_unpacked(&lease->base, NULL);
+    return *ret_is_kept || lease_revoke(m, id, ret_error);
 }
 
 /* Revokes the leases that the source no longer has. No change may be waiting in the batch, since it
@@ -208,12 +301,44 @@ static bool leases_reconcile(struct migration *m, struct ctl_error *ret_error)
     if (!migrate_changes_send(m, ret_error) || !leases_list(m, m->source, &source_list, ret_error))
         return false;
     bool ok = true;
-    for (size_t i = 0; i < source_list->n_leases && ok; i++)
-        ok = migrate_lease_ensure(m, source_list->leases[i]->id, ret_error);
+    for (size_t i = 0; i < source_list->n_leases && ok; i++) {
+        int64_t id = source_list->leases[i]->id;
+        ok = lease_find(&m->leases, id) != NULL || lease_copy(m, id, ret_error);
+    }
     ok = ok && leases_revoke_missing(m, source_list, ret_error);
     protobuf_c_message_free_unpacked(&source_list->base, NULL);
     m->leases.reconcile_ms = clock_now_ms() + RECONCILE_MS;
     return ok;
+}
+
+/* A somewhat longer TTL is harmless, and results from the target's minimum or from EXPIRED_TTL_S.
+ */
+static bool lease_verify(struct migration *m, int64_t id, struct ctl_error *ret_error)
+{
+    int64_t source_s, target_s;
+    if (!ttl_get(m, m->source, id, &source_s, ret_error) ||
+        !ttl_get(m, m->target, id, &target_s, ret_error))
+        return false;
+    if (source_s == 0 || target_s == source_s || (target_s > source_s && target_s <= EXPIRED_TTL_S))
+        return true;
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "lease %" PRIx64 " has a TTL of %" PRId64 " s on the source and of %" PRId64
+                    " s on the target, because its ID was reused; wait until it has been revoked, "
+                    "or recreate the target from a snapshot",
+                    (uint64_t)id, source_s, target_s);
+}
+
+bool migrate_leases_verify(struct migration *m, struct ctl_error *ret_error)
+{
+    for (size_t i = 0; i < m->leases.count; i++) {
+        struct migrate_lease *lease = &m->leases.items[i];
+        if (!lease->is_verified && !lease_verify(m, lease->id, ret_error))
+            return false;
+        lease->is_verified = true;
+        if (i % RENEWAL_BATCH_MAX == 0)
+            migrate_leases_renew(m);
+    }
+    return true;
 }
 
 bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *ret_error)

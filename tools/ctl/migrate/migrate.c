@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -106,16 +105,21 @@ static bool wants_cutover(const struct migration *m)
     return ctl_flag_bool(&m->ctl->args, &take_over_flag);
 }
 
-static bool compare(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
+static bool keys_compare(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
 {
-    if (m->source_revision - m->revision < LAG_MAX &&
-        !migrate_compare_step(m, budget_ms, ret_error))
+    if (!migrate_compare_step(m, budget_ms, ret_error))
         return false;
-    if (m->compare.different == 0 || !wants_cutover(m))
+    if (m->compare.different == 0)
         return true;
     print_state(m);
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "the clusters differ; recreate the target from a snapshot");
+                    "the clusters differ; check --endpoints and --from, or recreate the target "
+                    "from a snapshot");
+}
+
+static bool compare(struct migration *m, uint32_t budget_ms, struct ctl_error *ret_error)
+{
+    return m->source_revision - m->revision >= LAG_MAX || keys_compare(m, budget_ms, ret_error);
 }
 
 static bool superseded_fail(struct ctl_error *ret_error)
@@ -152,13 +156,17 @@ static bool on_idle(struct migration *m, struct ctl_error *ret_error)
            (!awaits_compare(m) || compare(m, IDLE_COMPARE_MS, ret_error));
 }
 
+static bool compacted_fail(struct ctl_error *ret_error)
+{
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the source has compacted changes that the target lacks; recreate the target "
+                    "from a snapshot of the source, with `snapshot restore --keep-revisions`");
+}
+
 bool migrate_watch_canceled(const Etcdserverpb__WatchResponse *r, struct ctl_error *ret_error)
 {
     if (r->compact_revision != 0)
-        return ctl_fail(
-            ret_error, CTL_EXIT_ERROR,
-            "the source has compacted changes that the target lacks; recreate the target from a "
-            "snapshot of the source, with `snapshot restore --keep-revisions`");
+        return compacted_fail(ret_error);
     return ctl_fail(ret_error, CTL_EXIT_ERROR, "the source canceled the watch: %s",
                     r->cancel_reason);
 }
@@ -206,6 +214,25 @@ static bool revisions_read(struct migration *m, struct ctl_error *ret_error)
                     m->revision, m->source_revision);
 }
 
+/* Compares the first keys before anything is changed, since --endpoints may be an unrelated
+ * cluster. A whole pass would take so long that the source might compact the backlog. */
+static bool copy_check(struct migration *m, struct ctl_error *ret_error)
+{
+    /* The comparison finds its revision compacted if another run has advanced the target. */
+    for (int64_t tried = 0; tried != m->revision;) {
+        tried = m->revision;
+        if (!keys_compare(m, COMPARE_MS, ret_error))
+            return false;
+        bool has_compared = m->compare.keys > 0 || m->compare.passes > 0;
+        migrate_compare_restart(&m->compare);
+        if (has_compared)
+            return true;
+        if (!revisions_read(m, ret_error))
+            return false;
+    }
+    return compacted_fail(ret_error);
+}
+
 /* `state` is the target's, or NULL for etcd. */
 static bool target_admits(const struct migration *m, const Holdfastpb__ReplayResponse *state,
                           struct ctl_error *ret_error)
@@ -233,10 +260,10 @@ static bool target_open(struct migration *m, struct ctl_error *ret_error)
     if (!migrate_state_get(m, m->target, &state, ret_error))
         return false;
     m->target_is_etcd = state == NULL;
-    bool ok =
-        target_admits(m, state, ret_error) && revisions_read(m, ret_error) &&
-        migrate_target_check(m, false, ret_error) &&
-        (!wants_cutover(m) || migrate_cutover_check(m, state ? state->migration_id : 0, ret_error));
+    bool ok = target_admits(m, state, ret_error) && migrate_id_choose(m, state, ret_error) &&
+              revisions_read(m, ret_error) && migrate_target_check(m, false, ret_error) &&
+              (!wants_cutover(m) || migrate_cutover_check(m, ret_error)) &&
+              copy_check(m, ret_error);
     if (state == NULL)
         return ok;
     ok = ok && migrate_target_claim(m, state, ret_error) && revisions_read(m, ret_error);
@@ -248,10 +275,6 @@ static bool migration_open(struct migration *m, struct ctl_error *ret_error)
 {
     struct ctl *ctl = m->ctl;
     const struct ctl_args *source_args = &m->source_ctl.args;
-    uint64_t bits = 0;
-    if (getrandom(&bits, sizeof bits, 0) != (ssize_t)sizeof bits)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot get random bytes: %s", strerror(errno));
-    m->id = (int64_t)(bits >> 1 | 1);
     return ctl_source_of(ctl, &m->source_ctl, ret_error) &&
            ctl_client_open(&m->source_ctl, source_args->endpoints, source_args->endpoint_count,
                            &m->source, ret_error) &&

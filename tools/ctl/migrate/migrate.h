@@ -33,6 +33,7 @@ struct migrate_changes {
 struct migrate_lease {
     int64_t id;
     uint64_t renew_ms; /* time of the next renewal */
+    bool is_verified;  /* its TTL matches the source's, and no key has been attached since */
 };
 
 /* The source's leases, mirrored on the target. They must not expire there, or they would delete
@@ -118,6 +119,14 @@ extern const struct client_method migrate_replay_method;
 bool migrate_state_get(struct migration *m, struct client *client,
                        Holdfastpb__ReplayResponse **ret_state, struct ctl_error *ret_error)
     MUST_USE;
+/* Chooses m->id. All runs against one target share its upper half, so the source's alarms show
+ * which target its writes were stopped for. `state` is the target's, or NULL for etcd. */
+bool migrate_id_choose(struct migration *m, const Holdfastpb__ReplayResponse *state,
+                       struct ctl_error *ret_error) MUST_USE;
+static inline bool migrate_has_same_target(const struct migration *m, uint64_t run_id)
+{
+    return run_id >> 32 == (uint64_t)m->id >> 32;
+}
 /* Makes this run the only one that may change a Holdfast target, whose state is `seen`. */
 bool migrate_target_claim(struct migration *m, const Holdfastpb__ReplayResponse *seen,
                           struct ctl_error *ret_error) MUST_USE;
@@ -138,10 +147,12 @@ bool migrate_compaction_copy(struct migration *m, struct ctl_error *ret_error) M
 
 extern const struct flag migrate_max_pause_flag, migrate_reopen_flag;
 
-/* Fails if the source may have been cut over to another cluster. `previous_id` is the target's last
- * run, or 0, which may have been interrupted during its cutover. */
-bool migrate_cutover_check(struct migration *m, int64_t previous_id, struct ctl_error *ret_error)
-    MUST_USE;
+/* Fails if the source may have been cut over to another cluster. */
+bool migrate_cutover_check(struct migration *m, struct ctl_error *ret_error) MUST_USE;
+
+/* Fails unless both clusters have the same authentication status, users, roles and permissions.
+ * Passwords cannot be compared. */
+bool migrate_auth_check(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 
 /* Advances m->cutover.phase as far as replication and the comparison allow. */
 bool migrate_cutover_step(struct migration *m, struct ctl_error *ret_error) MUST_USE;
@@ -162,8 +173,16 @@ bool migrate_changes_add(struct migration *m, const Etcdserverpb__WatchResponse 
 /* Sends the batch to the target. */
 bool migrate_changes_send(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 
-/* Grants the lease on the target, unless it already exists there. */
+/* Grants the lease on the target, unless it already exists there. Call it for each key that is
+ * attached to the lease. */
 bool migrate_lease_ensure(struct migration *m, int64_t id, struct ctl_error *ret_error) MUST_USE;
+/* Replays these deletes, which are all events of the next revision, as the revocation of a lease,
+ * provided that they match its keys on the target exactly. The batch must be empty. */
+bool migrate_lease_replay_revoke(struct migration *m, Mvccpb__Event *const *events, size_t count,
+                                 bool *ret_is_replayed, struct ctl_error *ret_error) MUST_USE;
+/* Fails if a lease has another TTL on the target, which happens if a client reuses its ID. Skips
+ * those that have not been used since the last call. */
+bool migrate_leases_verify(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 /* Renews the leases that are due. Every few seconds, or with is_last, it also grants new leases and
  * revokes those that the source no longer has. */
 bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *ret_error) MUST_USE;

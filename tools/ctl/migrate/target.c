@@ -1,7 +1,9 @@
 /* The target of a migration: its fencing token (server/keyspace/migration.h), its health and its
  * compactions. */
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include "maintenance.pb-c.h"
 #include "proto/etcd_error.h"
@@ -30,6 +32,35 @@ bool migrate_state_get(struct migration *m, struct client *client,
         why.code != GRPC_UNIMPLEMENTED)
         return migrate_call_failed(&why, ret_error);
     *ret_state = (Holdfastpb__ReplayResponse *)response;
+    return true;
+}
+
+/* etcd keeps no state for a migration, so its cluster ID has to identify it. */
+static bool etcd_cluster_id_get(struct migration *m, uint64_t *ret_id, struct ctl_error *ret_error)
+{
+    struct client_error why;
+    ProtobufCMessage *response = NULL;
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    if (!migrate_call(m, m->target, &client_maintenance_status, &request.base, &response, &why))
+        return migrate_call_failed(&why, ret_error);
+    const Etcdserverpb__ResponseHeader *header = ((Etcdserverpb__StatusResponse *)response)->header;
+    *ret_id = header != NULL ? header->cluster_id : 0;
+    protobuf_c_message_free_unpacked(response, NULL);
+    return true;
+}
+
+bool migrate_id_choose(struct migration *m, const Holdfastpb__ReplayResponse *state,
+                       struct ctl_error *ret_error)
+{
+    const uint64_t upper_half = (uint64_t)INT32_MAX << 32;
+    uint64_t bits = 0;
+    if (getrandom(&bits, sizeof bits, 0) != (ssize_t)sizeof bits)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot get random bytes: %s", strerror(errno));
+    uint64_t target =
+        state != NULL && state->migration_id != 0 ? (uint64_t)state->migration_id : bits;
+    if (state == NULL && !etcd_cluster_id_get(m, &target, ret_error))
+        return false;
+    m->id = (int64_t)((target & upper_half) | (uint32_t)bits | 1);
     return true;
 }
 
