@@ -92,6 +92,22 @@ def test_a_prefix_that_was_deleted_by_mistake_is_restored(archived, repository):
     assert "Restored  0 of 251 keys\n" in ctl(*back)
 
 
+def test_writes_during_a_prefix_restore_win(archived, repository, tmp_path):
+    """The client writes while the command is reading the base backup."""
+    endpoints = archived.endpoints
+    fill(archived.nodes[0], "board/", 3)
+    revision = revision_of(endpoints)
+    holdfastctl(endpoints, "put", "board/000", "mistake")
+    wait_archived(archived)
+    client = f"{HOLDFASTCTL} --endpoints {endpoints}"
+    writes = f"mkdir {tmp_path}/once && {client} put board/001 client && {client} del board/002"
+    gated = f'exec:case "$*" in *rows-*) ({writes}) >/dev/null 2>&1;; esac; exec examples/backup/store {repository[7:]}'
+    output = ctl("restore", "--repository", gated, "--revision", str(revision), "--prefix", "board/", "--into",
+                 endpoints, "--overwrite")
+    assert "Restored  1 of 3 keys" in output and "2 were modified concurrently" in output
+    assert holdfastctl(endpoints, "get", "board/", "--prefix", "--print-value-only").stdout == b"text 0\nclient\n"
+
+
 def test_a_fork_serves_a_point_in_time(archived, repository):
     fill(archived.nodes[0], "key", 20)
     keys, revision = keys_of(archived.endpoints), revision_of(archived.endpoints)

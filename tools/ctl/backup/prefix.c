@@ -33,12 +33,14 @@ struct item {
     struct kv_record record;
     int64_t mod_revision; /* 0: the cluster does not have the key */
     bool is_same;
+    bool is_conflict; /* a client has put or deleted it since prefix.start_revision */
 };
 
 struct prefix {
     struct source *source;
     struct client *client;
     struct slice prefix;
+    int64_t start_revision; /* of the cluster, when the command began */
     bool is_dry;
     bool overwrites;
     bool includes_leased;
@@ -105,16 +107,34 @@ static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_
 
 /* ---- writing to the cluster ---- */
 
+static bool txn_try(struct prefix *p, Etcdserverpb__TxnRequest *request,
+                    Etcdserverpb__TxnResponse **ret_response, struct client_error *ret_why)
+{
+    ProtobufCMessage *response = NULL;
+    bool ok = client_call(p->client, &client_kv_txn, &request->base, &response, ret_why);
+    *ret_response = (Etcdserverpb__TxnResponse *)response;
+    return ok;
+}
+
 static bool txn_call(struct prefix *p, Etcdserverpb__TxnRequest *request,
                      Etcdserverpb__TxnResponse **ret_response, struct ctl_error *ret_error)
 {
     struct client_error why;
-    ProtobufCMessage *response;
-    if (!client_call(p->client, &client_kv_txn, &request->base, &response, &why)) {
-        ctl_error_of_call(&why, ret_error);
+    if (txn_try(p, request, ret_response, &why))
+        return true;
+    ctl_error_of_call(&why, ret_error);
+    return false;
+}
+
+/* Uses a transaction without operations, which needs no permission on any key. */
+static bool start_revision_read(struct prefix *p, struct ctl_error *ret_error)
+{
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Etcdserverpb__TxnResponse *response;
+    if (!txn_call(p, &request, &response, ret_error))
         return false;
-    }
-    *ret_response = (Etcdserverpb__TxnResponse *)response;
+    p->start_revision = response->header != NULL ? response->header->revision : 0;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
 }
 
@@ -156,6 +176,43 @@ static bool batch_compare(struct prefix *p, struct ctl_error *ret_error)
             continue;
         item->mod_revision = got->kvs[0]->mod_revision;
         item->is_same = slice_equal(slice_of_pb(got->kvs[0]->value), item->record.value);
+        item->is_conflict = !item->is_same && item->mod_revision > p->start_revision;
+    }
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    return true;
+}
+
+/* Finds the missing keys that still existed when the command began. */
+static bool batch_find_deleted(struct prefix *p, struct ctl_error *ret_error)
+{
+    Etcdserverpb__RequestOp *gets[BATCH_KEYS];
+    struct item *missing[BATCH_KEYS];
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Etcdserverpb__TxnResponse *response;
+    struct client_error why;
+    request.success = gets;
+    for (size_t i = 0; i < p->count; i++) {
+        if (p->items[i].mod_revision != 0)
+            continue;
+        Etcdserverpb__RequestOp *get = get_make(p, p->items[i].record.key);
+        get->request_range->revision = p->start_revision;
+        get->request_range->count_only = true;
+        missing[request.n_success] = &p->items[i];
+        gets[request.n_success++] = get;
+    }
+    if (request.n_success == 0)
+        return true;
+    if (!txn_try(p, &request, &response, &why)) {
+        if (why.code == GRPC_OUT_OF_RANGE)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "the cluster was compacted during the restore, so it is unknown which "
+                            "keys clients have deleted; run the command again to restore the rest");
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    for (size_t i = 0; i < request.n_success && i < response->n_responses; i++) {
+        const Etcdserverpb__RangeResponse *got = response->responses[i]->response_range;
+        missing[i]->is_conflict = got != NULL && got->count > 0;
     }
     protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
@@ -163,7 +220,7 @@ static bool batch_compare(struct prefix *p, struct ctl_error *ret_error)
 
 static bool needs_put(const struct prefix *p, const struct item *item)
 {
-    return item->mod_revision == 0 || (!item->is_same && p->overwrites);
+    return !item->is_conflict && (item->mod_revision == 0 || (!item->is_same && p->overwrites));
 }
 
 static Etcdserverpb__Compare *compare_make(struct prefix *p, const struct item *item)
@@ -262,6 +319,9 @@ static void batch_report(struct prefix *p)
     FILE *out = p->source->ctl->out;
     for (size_t i = 0; i < p->count; i++) {
         const struct item *item = &p->items[i];
+        p->tally.conflicts += item->is_conflict;
+        if (item->is_conflict)
+            continue;
         p->tally.missing += item->mod_revision == 0;
         p->tally.same += item->is_same;
         p->tally.changed += item->mod_revision != 0 && !item->is_same;
@@ -281,7 +341,7 @@ static bool keys_restore(struct prefix *p, struct ctl_error *ret_error)
             return false;
         if (p->count == 0)
             continue;
-        if (!batch_compare(p, ret_error))
+        if (!batch_compare(p, ret_error) || !batch_find_deleted(p, ret_error))
             return false;
         batch_report(p);
         if (!p->is_dry && !batch_put(p, ret_error))
@@ -373,7 +433,7 @@ bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error 
     p->includes_leased = ctl_flag_bool(args, &restore_with_leased_flag);
     arena_init(&p->arena, ARENA_BYTES_MAX);
     arena_init(&p->batch_arena, ARENA_BYTES_MAX);
-    bool ok = client_connect(p, ret_error);
+    bool ok = client_connect(p, ret_error) && start_revision_read(p, ret_error);
     if (ok && (ok = source_replay(s, plan, NULL, NULL, &replay, ret_error))) {
         ok = fence_check(s, plan, replay, ret_error) && restore(p, replay, ret_error);
         replay_close(replay);
