@@ -61,11 +61,14 @@ bool recovery_target_follows(const struct recovery_target *target, const struct 
 }
 
 /* What a restore undid was the cluster's real state until then, and its revisions are never reused,
- * so it remains a valid target. */
+ * so it remains a valid target. If the restore is stamped in the future, its clock was wrong, and
+ * any time may be later than it. */
 static void fork_record(struct recovery_target *target, const struct timeline_record *child)
 {
     bool is_restore = !child->continues && child->reason == EPOCH_RESTORE;
-    bool is_earlier = target->kind != RECOVERY_TARGET_TIME || target->wall_ms < child->began_ms;
+    bool is_future = target->now_ms > 0 && timestamps_go_back(child->began_ms, target->now_ms);
+    bool is_earlier =
+        target->kind != RECOVERY_TARGET_TIME || (target->wall_ms < child->began_ms && !is_future);
     target->fork_index = is_restore && is_earlier ? 0 : child->parent_index;
 }
 

@@ -2,6 +2,7 @@
 
 #include <criterion/criterion.h>
 
+#include "server/backup/restore/recovery_target.h"
 #include "tests/support/archive_rig.h"
 
 enum { MINUTE_MS = 60000 };
@@ -85,4 +86,26 @@ Test(timestamps, finds_later_timestamps_before_a_fork)
     cr_assert_eq(before.newest_ms, 64 * MINUTE_MS, "entries after the fork do not count");
     cr_assert_eq(before.revision, 20);
     cr_assert(before.is_in_ancestor);
+}
+
+static uint64_t fork_index_at(uint64_t minute, uint64_t now_minute)
+{
+    struct recovery_target target = { .kind = RECOVERY_TARGET_TIME,
+                                      .wall_ms = minute * MINUTE_MS,
+                                      .now_ms = now_minute * MINUTE_MS };
+    catalog_done(&catalog);
+    archive_rig_catalog(&rig, &catalog);
+    cr_assert(recovery_target_timeline_find(&target, &catalog));
+    return target.fork_index;
+}
+
+Test(timestamps, a_restore_that_is_stamped_in_the_future_may_precede_any_time)
+{
+    archive_make(1, (const uint64_t[]){ 2, 3, 0 });
+    archive_rig_fork(&rig, (struct timeline_record){ .parent_index = 30,
+                                                     .reason = EPOCH_RESTORE,
+                                                     .began_ms = 64 * MINUTE_MS });
+    archive_rig_base(&rig, 64 * MINUTE_MS);
+    cr_assert_eq(fork_index_at(5, 70), 0, "the parent was current at that time");
+    cr_assert_eq(fork_index_at(5, 6), 30);
 }
