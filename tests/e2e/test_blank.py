@@ -6,7 +6,7 @@ import re
 import shutil
 
 from harness.backup import Backup, restore_member, supersede, wait_archived
-from harness.cluster import Cluster, free_ports, holdfastctl, wait_until
+from harness.cluster import Cluster, ctl, free_ports, holdfastctl, wait_until
 from harness.standby import has_value, standbys_of
 
 EXIT_BLANK_DISK = 9
@@ -89,6 +89,20 @@ def test_a_standby_keeps_its_data_when_the_cluster_starts_over(repository):
         wait_until(lambda: b"different histories" in holdfastctl(standby.endpoint, "standby", "status",
                                                                  check=False).stdout)
         assert has_value(standby, "key", "real")
+
+
+def test_a_restore_names_the_history_that_was_given_up(repository, tmp_path):
+    with Cluster(1, flags=["--backup-repository", repository]) as cluster:
+        node, = cluster.start().nodes
+        wait_archived(cluster)
+        wipe(node)
+        assert node.start().wait_exit() == EXIT_BLANK_DISK
+        node.flags.append(re.search(r"--start-over=[0-9a-f]+:[0-9]+", node.log).group())
+        node.start().wait_for("base backup complete").kill()
+    os.remove(*glob.glob(f"{repository[7:]}/*/00000002-*/base/*/manifest"))
+    restore = ["restore", "--repository", repository, "--data-dir", tmp_path / "restored"]
+    assert "use --timeline 1" in ctl(*restore, check=False)
+    ctl(*restore, "--timeline", "1")
 
 
 def test_a_bootstrap_waits_for_the_repository_and_can_be_stopped(tmp_path):

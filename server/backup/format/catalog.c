@@ -238,11 +238,18 @@ static bool timeline_choose(struct catalog *c, struct timeline_list *list, const
         return error_set(c->error,
                          "%s; no other base backup is readable, so nothing can be restored",
                          c->damaged.message);
-    return c->base_count > 0 ||
-           error_set(c->error,
-                     "the archive of cluster %016" PRIx64
-                     " has no base backup yet, so nothing can be restored (%s has no manifest)",
-                     c->timeline.id.cluster_id, path_dir(&c->timeline.id, "base").text);
+    if (c->base_count > 0)
+        return true;
+    uint32_t number = timeline_number(&c->timeline.id);
+    error_set(c->error,
+              "the archive of cluster %016" PRIx64
+              " has no base backup yet, so nothing can be restored (%s has no manifest)",
+              c->timeline.id.cluster_id, path_dir(&c->timeline.id, "base").text);
+    if (number > 1)
+        error_append(c->error,
+                     ". To return to the data that it superseded, use --timeline %" PRIu32,
+                     number - 1);
+    return false;
 }
 
 /* ---- life cycle ---- */
