@@ -128,6 +128,22 @@ def test_forking_from_a_superseded_timeline_takes_its_successors_number(root):
             new.kill()
 
 
+def test_a_gap_in_the_chain_makes_the_lost_writes_unknown(root):
+    """A rollback of the repository has erased a whole timeline."""
+    with archived_cluster(root, "2s") as cluster:
+        [old], new = cluster.nodes, standby_of(cluster, f"file://{root}", "standby")
+        try:
+            new.start().wait_ready()
+            old.kill()
+            control(new, "standby", "promote")
+            new.wait_for("base backup complete")
+        finally:
+            new.kill()
+    records(root)[0].unlink()
+    shutil.rmtree(*root.glob("*/00000001-*"))
+    assert "the record of timeline 1 is missing" in ctl("standby", "lost", "--repository", f"file://{root}", check=False)
+
+
 def test_a_superseded_cluster_gives_no_restore_point(root):
     """The successor's log has other entries at its position, even if they leave the revision unchanged."""
     url = f"file://{root}"
@@ -242,6 +258,8 @@ def test_the_second_repository_is_no_way_around_the_fence(root, tmp_path):
             node.kill()
             refusal = control(standby, "standby", "promote", check=False)
             assert refusal.returncode != 0 and b"cannot fence the cluster" in refusal.stderr
+            assert "No superseded cluster" in ctl("standby", "lost", "--repository", f"file://{root}")
+            assert "may be incomplete" in ctl("standby", "lost", "--repository", f"file://{second}", check=False)
         finally:
             twin.kill()
             standby.kill()

@@ -81,6 +81,8 @@ static bool records_read(struct timeline_set *set, struct repository *r, uint64_
     if (!set->items)
         return error_set(error, "out of memory");
     for (size_t i = 0; i < names->number_count && err != FETCH_FAILED; i++) {
+        if (names->numbers[i] > (i > 0 ? names->numbers[i - 1] : 0) + 1)
+            set->missing_number = names->numbers[i] - 1;
         err = fetch_record(r, cluster_id, names->numbers[i], &record, &set->damaged);
         if (err == FETCH_OK)
             item_add(set, &record);

@@ -21,6 +21,7 @@ struct timeline_set {
     size_t count;
     struct timeline_record current; /* the highest valid record; number 0: none */
     struct error damaged;           /* why a timeline was skipped; unset: none was */
+    uint32_t missing_number;        /* the highest that the chain skips; 0: it is complete */
 };
 
 bool timeline_set_read(struct timeline_set *set, struct repository *r, uint64_t cluster_id,

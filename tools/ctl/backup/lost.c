@@ -11,6 +11,7 @@
 #include "base/buffer.h"
 #include "base/number.h"
 #include "server/backup/format/demotion_record.h"
+#include "server/backup/format/heartbeat.h"
 #include "server/backup/format/tail.h"
 #include "server/backup/format/timeline_set.h"
 #include "server/members/epoch.h"
@@ -488,6 +489,21 @@ static bool is_first_of_epoch(const struct timeline_set *set, size_t at)
     return true;
 }
 
+/* A successor has to record itself only in the first repository. */
+static bool authority_check(struct lost *l, struct ctl_error *ret_error)
+{
+    struct source *s = &l->source;
+    struct heartbeat heartbeat;
+    if (!heartbeat_find(s->repository, &l->set.current.id, &heartbeat, &s->error))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "the list may be incomplete: %s",
+                        s->error.message);
+    return !heartbeat.is_secondary ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the list may be incomplete, because only the first --backup-repository knows "
+                    "which cluster is current; run this command on that one, and do not delete "
+                    "the data of the old members");
+}
+
 static bool lost_list(struct lost *l, struct ctl_error *ret_error)
 {
     struct source *s = &l->source;
@@ -514,9 +530,17 @@ static bool lost_list(struct lost *l, struct ctl_error *ret_error)
     if (error_is_set(&set->damaged))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "the list may be incomplete: %s",
                         set->damaged.message);
+    if (set->missing_number > 0 && !is_chosen)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the list may be incomplete: the record of timeline %" PRIu32
+                        " is missing, because the repository was rolled back or added later. "
+                        "--timeline lists the writes of a timeline that it has",
+                        set->missing_number);
     if (l->is_incomplete)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "the list may be incomplete; do not delete the data of the old members");
+    if (!authority_check(l, ret_error))
+        return false;
     if (epoch_count == 0)
         fputs("No superseded cluster was found, so no writes were lost to one\n", l->ctl->errors);
     else if (l->printer.count == 0)
