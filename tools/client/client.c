@@ -200,15 +200,22 @@ static void client_trace(const struct client *c, const char *what, const char *d
                 detail);
 }
 
+static void client_disconnect(struct client *c)
+{
+    client_h2_close(c->h2);
+    c->h2 = NULL;
+}
+
 static bool client_connect(struct client *c, uint64_t deadline_ms, struct client_error *ret_error)
 {
     if (c->h2 != NULL && client_h2_is_usable(c->h2))
         return true;
-    client_h2_close(c->h2);
-    c->h2 = NULL;
+    client_disconnect(c);
     uint64_t dial_ms = clock_now_ms() + c->options.dial_timeout_ms;
-    bool ok = client_h2_open(&c->h2, &c->endpoints[c->current].target,
-                             dial_ms < deadline_ms ? dial_ms : deadline_ms, ret_error);
+    dial_ms = dial_ms < deadline_ms ? dial_ms : deadline_ms;
+    /* Waiting for the server costs a round trip, which is wasted if there is no other to try. */
+    bool ok = client_h2_open(&c->h2, &c->endpoints[c->current].target, dial_ms, ret_error) &&
+              (c->options.endpoint_count == 1 || client_h2_await_server(c->h2, dial_ms, ret_error));
     client_trace(c, ok ? "connected" : "cannot connect", ok ? "" : ret_error->message);
     return ok;
 }
@@ -217,8 +224,7 @@ static bool client_connect(struct client *c, uint64_t deadline_ms, struct client
  * Returns false if the deadline passes before the next attempt. */
 static bool client_next_endpoint(struct client *c, uint64_t deadline_ms)
 {
-    client_h2_close(c->h2);
-    c->h2 = NULL;
+    client_disconnect(c);
     c->current = (c->current + 1) % c->options.endpoint_count;
     if (++c->failed_in_round < c->options.endpoint_count)
         return clock_now_ms() < deadline_ms;
@@ -273,6 +279,8 @@ static bool client_call_packed(struct client *c, const struct client_method *met
     struct client_error cause = { .message = "" };
     for (size_t failures = 0;; failures++) {
         client_attempt(c, method, request, deadline_ms, ret_result);
+        if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED && !ret_result->from_server)
+            client_disconnect(c); /* the server may hang, which the next connection will show */
         /* A timeout of the last attempt says nothing about the real problem, so report the earlier
          * cause. Not for a write, since that would hide that it may have taken effect. */
         if (ret_result->error.code == GRPC_DEADLINE_EXCEEDED && method->reads_only &&

@@ -20,6 +20,7 @@
 enum {
     WINDOW_BYTES = 8 << 20,
     READ_BYTES = 64 << 10,
+    SILENCE_MS = 6000, /* before a ping, and after it; servers allow a ping every 5 s by default */
 };
 
 /* ---- nghttp2's callbacks ---- */
@@ -278,6 +279,7 @@ bool client_h2_open(struct client_h2 **ret_h2, const struct client_h2_target *ta
     h2->request = buffer_growable(BUFFER_UNCAPPED);  /* what the caller sends */
     h2->response = buffer_growable(BUFFER_UNCAPPED); /* response_reserve bounds it */
     h2->goaway_last_stream = -1;
+    h2->input_ms = clock_now_ms();
     h2->is_secure = target->filter != NULL;
     h2->socket.fd = -1;
     if (!connection_open(h2, target, deadline_ms, ret_error)) {
@@ -353,6 +355,7 @@ void client_h2_read(struct client_h2 *h2)
             h2_fail(h2, 0);
             return;
         }
+        h2->input_ms = clock_now_ms();
         if (nghttp2_session_mem_recv(h2->session, buffer, (size_t)got) < 0) {
             client_h2_flush(h2); /* send the GOAWAY that reports the error */
             h2_fail(h2, EPROTO);
@@ -367,4 +370,27 @@ bool client_h2_is_usable(struct client_h2 *h2)
     client_h2_read(h2);
     client_h2_flush(h2);
     return !h2->broken && nghttp2_session_want_read(h2->session);
+}
+
+bool client_h2_await_server(struct client_h2 *h2, uint64_t deadline_ms,
+                            struct client_error *ret_error)
+{
+    client_h2_flush(h2);
+    if (h2->is_secure || client_socket_wait(h2->socket.fd, POLLIN, deadline_ms))
+        return true; /* a TLS handshake is a response too */
+    client_error_set(ret_error, GRPC_UNAVAILABLE, "connected, but the server does not respond");
+    return false;
+}
+
+void client_h2_keep_alive(struct client_h2 *h2)
+{
+    uint64_t now_ms = clock_now_ms();
+    if (h2->ping_ms > h2->input_ms) {
+        if (now_ms - h2->ping_ms >= SILENCE_MS)
+            h2_fail(h2, ETIMEDOUT);
+    } else if (now_ms - h2->input_ms >= SILENCE_MS) {
+        h2->ping_ms = now_ms;
+        if (nghttp2_submit_ping(h2->session, NGHTTP2_FLAG_NONE, NULL) == 0)
+            client_h2_flush(h2);
+    }
 }

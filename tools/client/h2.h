@@ -47,6 +47,15 @@ bool client_h2_open(struct client_h2 **ret_h2, const struct client_h2_target *ta
 
 void client_h2_close(struct client_h2 *h2); /* accepts NULL */
 
+/* Waits until the server has sent something or closed the connection. The kernel accepts
+ * connections for a process that is frozen, so connecting alone proves nothing. */
+bool client_h2_await_server(struct client_h2 *h2, uint64_t deadline_ms,
+                            struct client_error *ret_error) MUST_USE;
+
+/* Pings a silent server, and fails the connection if it stays silent. Call it regularly, after
+ * reading. */
+void client_h2_keep_alive(struct client_h2 *h2);
+
 /* Processes pending input. Returns false if the connection accepts no more calls. */
 bool client_h2_is_usable(struct client_h2 *h2);
 

@@ -37,6 +37,8 @@ struct client_h2 {
     bool cannot_send;
     bool has_ended; /* the peer closed, or the socket failed */
     int socket_errno;
+    uint64_t input_ms;          /* when the server last sent anything, or we connected */
+    uint64_t ping_ms;           /* when the last ping was sent */
     int32_t goaway_last_stream; /* -1: no GOAWAY yet */
     const uint8_t *out;         /* nghttp2's bytes, valid until its next call */
     size_t out_bytes;

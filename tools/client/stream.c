@@ -80,6 +80,7 @@ enum client_stream_event client_stream_next(struct client_stream *s, uint64_t de
                                             .message = "the server's response cannot be decoded" };
         return CLIENT_STREAM_ENDED;
     }
+    client_h2_keep_alive(s->h2);
     if (!client_h2_has_ended(s->h2))
         return CLIENT_STREAM_TIMEOUT;
     struct client_h2_result result;

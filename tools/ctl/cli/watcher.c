@@ -6,7 +6,7 @@
 #include "tools/client/stream.h"
 #include "tools/ctl/cli/watcher.h"
 
-enum { RETRY_MS = 250 };
+enum { RETRY_MS = 250, KEEP_ALIVE_MS = 1000 };
 
 struct watch {
     bool is_open;
@@ -132,7 +132,7 @@ static bool other_is_ready(const struct ctl_watcher *w, int other_fd)
         { .fd = other_fd, .events = POLLIN },
         { .fd = w->stream == NULL ? -1 : client_stream_fd(w->stream), .events = POLLIN },
     };
-    int ready = poll(fds, 2, w->stream == NULL ? RETRY_MS : -1);
+    int ready = poll(fds, 2, w->stream == NULL ? RETRY_MS : KEEP_ALIVE_MS);
     return ready > 0 && fds[0].revents != 0;
 }
 
