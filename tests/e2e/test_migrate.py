@@ -5,14 +5,19 @@ import contextlib
 import json
 import os
 import signal
+import socket
 import subprocess
 import threading
 
 import pytest
 
 from harness.backup import fill
-from harness.cluster import BUILD, HOLDFASTCTL, WAIT_S, Cluster, Etcd, NewEtcd, etcdctl, holdfastctl, run, wait_until
+from harness.cluster import (BUILD, HOLDFASTCTL, WAIT_S, Cluster, Etcd, NewEtcd, etcdctl, holdfastctl, leader_of, run,
+                             wait_until)
 from harness.gateway import connect, post
+from harness.metrics import metric
+
+TXNS_HANDLED = 'grpc_server_handled_total{grpc_code="OK",grpc_method="Txn",grpc_service="etcdserverpb.KV",grpc_type="unary"}'
 
 
 class Writer(threading.Thread):
@@ -344,6 +349,48 @@ def test_the_watch_logs_in_again():
             old_node.start().wait_ready()
             holdfastctl(old_node.endpoint, *ROOT, "put", "key", "value")
             wait_until(lambda: keys(new_node.endpoint)[1], "the change was not replicated")
+
+
+def test_a_frozen_member_of_the_source_is_bypassed():
+    with Cluster(3) as source, Cluster(1) as cluster:
+        target = cluster.start().endpoints
+        leader = leader_of(source.start())
+        frozen, other = (node for node in source.nodes if node is not leader)
+        with following(target, f"{frozen.endpoint},{other.endpoint}", "--command-timeout=5s", "--dial-timeout=1s"):
+            frozen.signal(signal.SIGSTOP)
+            etcdctl(leader.endpoint, "put", "key", "value")
+            wait_until(lambda: keys(target)[1], "the change was not replicated")
+
+
+def test_a_request_to_etcd_that_arrives_again_overwrites_nothing(old):
+    """A proxy records what `migrate` sends, and repeats it after the cutover."""
+    recorded = {}
+
+    def pipe(source, sink, record):
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 16):
+                record.append(data)
+                sink.sendall(data)
+
+    def serve(listener):
+        with contextlib.suppress(OSError):
+            while client := listener.accept()[0]:
+                server = socket.create_connection(("127.0.0.1", old.client_port))
+                for args in (client, server, recorded.setdefault(client, [])), (server, client, []):
+                    threading.Thread(target=pipe, args=args, daemon=True).start()
+
+    with Cluster(1) as cluster, socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=serve, args=(listener,), daemon=True).start()
+        for endpoint in cluster.start().endpoints, old.endpoint:
+            etcdctl(endpoint, "put", "key", "first")
+        etcdctl(cluster.endpoints, "put", "key", "replayed")
+        migrate(f"127.0.0.1:{listener.getsockname()[1]}", cluster.endpoints)
+    etcdctl(old.endpoint, "put", "key", "acknowledged")
+    before, handled = keys(old.endpoint), metric(old, TXNS_HANDLED)
+    with socket.create_connection(("127.0.0.1", old.client_port)) as server:
+        server.sendall(next(data for data in map(b"".join, recorded.values()) if b"replayed" in data))
+        wait_until(lambda: metric(old, TXNS_HANDLED) > handled, "etcd did not handle the transaction")
+    assert keys(old.endpoint) == before
 
 
 def test_the_endpoints_must_be_one_cluster(old):

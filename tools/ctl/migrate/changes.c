@@ -48,6 +48,8 @@ static bool send_transactions(struct migration *m, size_t from, struct client_er
         if (!client_call(m->target, &client_kv_txn, &c->items[i]->txn->base, &response, ret_why))
             return false;
         int64_t revision = ((const Etcdserverpb__TxnResponse *)response)->header->revision;
+        if (!((const Etcdserverpb__TxnResponse *)response)->succeeded)
+            migrate_compare_restart(&m->compare); /* an earlier attempt came first, or a client */
         protobuf_c_message_free_unpacked(response, NULL);
         if (revision != c->items[i]->revision) {
             *ret_why = (struct client_error){
@@ -70,6 +72,12 @@ static bool batch_recover(struct migration *m, const struct client_error *why,
     if (!migrate_revision_get(m, m->target, &m->revision, ret_error))
         return false;
     migrate_compare_restart(&m->compare);
+    if (m->target_is_etcd && !why->is_unsent &&
+        (why->code == GRPC_UNAVAILABLE || why->code == GRPC_DEADLINE_EXCEEDED))
+        fputs("Warning: a request to etcd got no response. If it is delayed until after the "
+              "cutover, it can recreate a deleted key; restart etcd's members, and any proxy in "
+              "front of them, before clients use them\n",
+              m->ctl->errors);
     return m->revision > before || migrate_should_retry(m, why) ||
            migrate_call_failed(why, ret_error);
 }
@@ -208,9 +216,15 @@ static bool deletes_add(struct migration *m, Holdfastpb__Replay *change, const s
 {
     struct migrate_changes *c = &m->changes;
     ProtobufCBinaryData first = events[0]->kv->key, last = events[count - 1]->kv->key;
+    bool overlaps = puts_overlap(puts, slice_of_pb(first), slice_of_pb(last));
+    if (count == 1 && overlaps) /* etcd misses this conflict between nested transactions */
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "revision %" PRId64 " both puts and deletes the key %.*s, which cannot be "
+                        "replayed; recreate the target from a newer snapshot",
+                        change->revision, (int)first.len, (const char *)first.data);
     if (count == 1)
         return delete_add(c, change, first, NULL, ret_error);
-    if (!puts_overlap(puts, slice_of_pb(first), slice_of_pb(last))) {
+    if (!overlaps) {
         bool matches = true;
         if (!delete_add(c, change, first, &last, ret_error) ||
             !deletes_match(m, change, count, &matches, ret_error))
@@ -232,6 +246,41 @@ static size_t deletes_count(Mvccpb__Event *const *events, size_t count)
                                     slice_of_pb(events[i]->kv->key)) < 0))
         i++;
     return i;
+}
+
+/* etcd checks no fencing token, so an attempt that timed out could take effect after the cutover.
+ * The guard is a condition on one key that holds before the change, and never after it: the key
+ * exists with an older revision. If the change only creates keys, it is that one does not exist
+ * yet, which holds again once that key is deleted. */
+static bool guard_add(struct migrate_changes *c, Holdfastpb__Replay *change,
+                      Mvccpb__Event *const *events, size_t count, struct ctl_error *ret_error)
+{
+    struct guard {
+        Etcdserverpb__Compare exists, is_older, *both[2];
+    } *g = arena_alloc(&c->arena, sizeof *g);
+    size_t i = 0;
+    while (i + 1 < count && events[i]->kv->version == 1)
+        i++;
+    bool creates = events[i]->kv->version == 1;
+    if (g == NULL)
+        return no_memory(ret_error);
+    etcdserverpb__compare__init(&g->exists);
+    if (!copy(&c->arena, events[i]->kv->key, &g->exists.key))
+        return no_memory(ret_error);
+    g->is_older = g->exists;
+    g->exists.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__VERSION;
+    g->exists.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_VERSION;
+    g->exists.result = creates ? ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL
+                               : ETCDSERVERPB__COMPARE__COMPARE_RESULT__GREATER;
+    g->is_older.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
+    g->is_older.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+    g->is_older.result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__LESS;
+    g->is_older.mod_revision = change->revision;
+    g->both[0] = &g->exists;
+    g->both[1] = &g->is_older;
+    change->txn->compare = g->both;
+    change->txn->n_compare = 2;
+    return true;
 }
 
 /* Adds all events of one revision as one change. */
@@ -265,7 +314,7 @@ static bool change_add(struct migration *m, Mvccpb__Event *const *events, size_t
             return false;
     }
     c->items[c->count++] = change;
-    return true;
+    return !m->target_is_etcd || guard_add(c, change, events, count, ret_error);
 }
 
 /* A lease may have more keys, scattered among others, than one transaction can name. */
