@@ -207,6 +207,8 @@ static bool recipients_choose(const struct rotation *r, struct backup_keys *ret_
                         "--finish requires the new key, as --recovery-key or --recipient");
     if (!is_given && !key_files_add_recipient(ret_next, newest(&r->recovery_public), ret_error))
         return false;
+    if (count_shared(ret_next, &r->retired) > 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "the new key is also named in --retire");
     bool is_new = count_shared(ret_next, &r->members) < ret_next->recipient_count;
     bool has_standbys = r->standby_path[0] != '\0';
     bool is_standby_new = has_standbys && !has_recipient(&r->members, newest(&r->standby_public));
