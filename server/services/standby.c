@@ -66,6 +66,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.refusal = (char *)(uintptr_t)status.refusal;
         response.is_checking = status.is_checking;
         response.check_error = (char *)(uintptr_t)status.check_error;
+        response.check_heartbeat = status.check_heartbeat.number;
+        response.check_heartbeat_timeout_ms = status.check_heartbeat.timeout_ms;
         response.requires_auth = node_requires_auth(api->options.node);
         response.lacks_auth = response.requires_auth && !response.has_auth;
         response.is_below_min_point = !node_min_point_is_reached(api->options.node);

@@ -1,6 +1,7 @@
 """Changes to users, roles and leases create no revision, so switchover and its tools use log positions."""
 
 import pathlib
+import shutil
 
 from harness.backup import restore_member, wait_archived
 from harness.cluster import Cluster, ctl, holdfastctl, status, wait_until
@@ -47,6 +48,25 @@ def test_a_switch_checks_for_lost_changes_that_have_no_revision(archived, standb
     standby.start().wait_for("serving client traffic")
     wait_until(lambda: "ends before its newest base backup" in str(
         post(standby, "/v3/holdfast/standby", {"is_dry_run": True})[1].get("check_error")), "the dry run passes")
+
+
+def test_a_switch_needs_a_primary_that_writes_to_the_standby_s_repository(tmp_path):
+    """The primary has moved to a copy of the repository, and the standby streams from it."""
+    old, copy = tmp_path / "old", tmp_path / "copy"
+    old.mkdir()
+    with (Cluster(1, flags=["--backup-repository", f"file://{old}", "--backup-heartbeat-timeout=2s"]) as cluster,
+          standbys_of(cluster.peer_urls, f"file://{old}") as group):
+        [primary] = cluster.start().nodes
+        wait_archived(cluster)
+        [standby] = group.start().nodes
+        primary.stop()
+        shutil.copytree(old, copy)
+        primary.flags[primary.flags.index(f"file://{old}")] = f"file://{copy}"
+        holdfastctl(primary.start().wait_ready().endpoint, "put", "key", "moved")
+        wait_until(lambda: has_value(standby, "key", "moved"), "the write was not replicated")
+        result = holdfastctl(standby.endpoint, "standby", "switch", "--from", primary.endpoint, check=False)
+        assert result.returncode == 1 and b"not started: the primary writes no heartbeats" in result.stderr
+        assert accepts_writes(primary.endpoint)
 
 
 def test_standbys_that_lack_the_fence_get_it_from_the_new_leader(archived, repository, tmp_path_factory):

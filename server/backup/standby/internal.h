@@ -52,8 +52,10 @@ struct promotion_dry_run {
     bool is_requested; /* its job has not started */
     bool is_running;
     char instead_of[TIMELINE_WRITER_BYTES];
-    struct raft_pos applied;  /* the entry whose timeline is checked */
-    struct error check_error; /* the last result */
+    struct raft_pos applied;    /* the entry whose timeline is checked */
+    struct error check_error;   /* the last result */
+    struct heartbeat found;     /* written by the job */
+    struct heartbeat heartbeat; /* what the last finished job found */
 };
 
 /* What a job needs in order to judge the current timeline on behalf of a promotion. */

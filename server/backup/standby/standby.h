@@ -13,6 +13,7 @@
 #ifndef SERVER_BACKUP_STANDBY_STANDBY_H
 #define SERVER_BACKUP_STANDBY_STANDBY_H
 
+#include "server/backup/format/heartbeat.h"
 #include "server/node/node.h"
 
 struct standby;
@@ -32,6 +33,7 @@ struct standby_status {
     const char *refusal;       /* why its last promotion was abandoned; "": it was not */
     bool is_checking;          /* standby_check_promotion has no result yet */
     const char *check_error;   /* the last result of that check; "": it passed */
+    struct heartbeat check_heartbeat; /* the cluster's newest, according to that check */
 };
 struct standby_status standby_status(const struct standby *s);
 

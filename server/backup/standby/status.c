@@ -41,6 +41,7 @@ struct standby_status standby_status(const struct standby *s)
             s->dry_run.is_requested || s->dry_run.is_running || s->group_check.is_checking,
         .check_error = error_is_set(&s->dry_run.check_error) ? s->dry_run.check_error.message
                                                              : s->group_check.result.message,
+        .check_heartbeat = s->dry_run.heartbeat,
     };
 }
 

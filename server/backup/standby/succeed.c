@@ -216,6 +216,7 @@ static bool dry_run(struct repository_job *job)
     if (!head_read(s, &head) || !succeed_check(&s->view, &head.current, &job->error) ||
         !heartbeat_find(job->repository, &head.current.id, &heartbeat, &job->error))
         return false;
+    s->dry_run.found = head.current.epoch == s->view.epoch ? heartbeat : (struct heartbeat){ 0 };
     struct error unfit = { "" };
     if (!repository_check(s, &head.current, &unfit))
         return false;
@@ -238,6 +239,7 @@ static void dry_run_done(struct repository_job *job, bool ok)
 {
     struct standby *s = job->options.owner;
     s->dry_run.is_running = false;
+    s->dry_run.heartbeat = s->dry_run.found;
     error_set(&s->dry_run.check_error, "%s", ok ? "" : job->error.message);
 }
 

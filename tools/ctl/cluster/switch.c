@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "raft/types.h"
+#include "server/backup/format/heartbeat.h"
 #include "tools/ctl/cluster/fence.h"
 #include "tools/ctl/cluster/promotion.h"
 #include "tools/ctl/commands.h"
@@ -72,7 +73,8 @@ static bool catch_up_wait(const struct switchover *s, struct ctl_error *ret_erro
 }
 
 /* The standby checks the repository and the rest of its group. */
-static bool dry_run(const struct switchover *s, struct ctl_error *ret_error)
+static bool dry_run(const struct switchover *s, struct heartbeat *ret_heartbeat,
+                    struct ctl_error *ret_error)
 {
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     request.instead_of =
@@ -85,6 +87,8 @@ static bool dry_run(const struct switchover *s, struct ctl_error *ret_error)
         if (!r)
             return false;
         is_checking = r->is_checking;
+        *ret_heartbeat = (struct heartbeat){ .number = r->check_heartbeat,
+                                             .timeout_ms = r->check_heartbeat_timeout_ms };
         if (is_checking ? clock_now_ms() > end_ms : r->check_error[0] != '\0')
             ok = ctl_fail(ret_error, CTL_EXIT_ERROR, "the standby cannot be promoted: %s",
                           is_checking ? "checking the repository timed out" : r->check_error);
@@ -93,6 +97,30 @@ static bool dry_run(const struct switchover *s, struct ctl_error *ret_error)
         holdfastpb__standby_response__free_unpacked(r, NULL);
     }
     return ok;
+}
+
+/* Repeats the dry run until it finds a new heartbeat. Nothing else shows that the primary can write
+ * to the standby's repository, and not just to a copy of it. It must, in order to archive its last
+ * changes, and to compete for the timeline record in an abort. */
+static bool repository_check(const struct switchover *s, struct ctl_error *ret_error)
+{
+    struct heartbeat first, latest;
+    if (!dry_run(s, &first, ret_error))
+        return false;
+    if (s->was_fenced)
+        return true; /* its writes have stopped already, and so may its heartbeats */
+    uint64_t end_ms = clock_now_ms() + first.timeout_ms;
+    for (bool is_late = false; !is_late;) {
+        is_late = clock_now_ms() > end_ms;
+        clock_sleep_ms(STANDBY_POLL_MS);
+        if (!dry_run(s, &latest, ret_error))
+            return false;
+        if (latest.number != first.number)
+            return true;
+    }
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the primary writes no heartbeats to the standby's repository; check that both "
+                    "have the same first --backup-repository, and that the primary can reach it");
 }
 
 /* Also queries the cluster: an `auth disable` that has not yet reached the standby would lock this
@@ -119,7 +147,7 @@ static bool auth_check(const struct switchover *s, struct ctl_error *ret_error)
 static bool preconditions_check(struct switchover *s, struct ctl_error *ret_error)
 {
     struct ctl_error why;
-    return (source_check(s, &why) && catch_up_wait(s, &why) && dry_run(s, &why) &&
+    return (source_check(s, &why) && catch_up_wait(s, &why) && repository_check(s, &why) &&
             auth_check(s, &why)) ||
            ctl_fail(ret_error, why.code, "switchover not started: %s", why.cause.message);
 }
