@@ -42,7 +42,6 @@ struct keyspace_write {
     bool has_no_space;       /* a NOSPACE alarm is active */
     bool allows_background;  /* a large delete may become a background delete */
     /* Internal; the caller zeroes them. */
-    bool is_migrated;   /* the change is replayed from another cluster */
     bool is_background; /* background delete: changes go to the older memtable */
     bool hashes_count;  /* hash the number of changes instead of each change */
     uint32_t sub;       /* key changes so far */

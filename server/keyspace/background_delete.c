@@ -88,7 +88,6 @@ bool keyspace_background_start(struct keyspace *ks, struct raft_pos pos)
     struct arena resume = d->resume;
     d->resume = ks->resume;
     ks->resume = resume;
-    ks->is_migrated = false;
     ks->deletion = (struct keyspace_delete){ 0 };
     ks->access = (struct keyspace_access){ 0 };
     return true;

@@ -39,7 +39,6 @@ struct keyspace {
     struct keyspace_state state; /* committed */
     struct keyspace_state next;  /* with the changes of the entry being applied */
     bool is_compacted_at_0;
-    bool is_migrated; /* keyspace_is_migrating */
     struct keyspace_migration migration;
     struct auth_status auth;
     struct users *users;

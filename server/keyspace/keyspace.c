@@ -157,10 +157,8 @@ void keyspace_write_end(struct keyspace_write *w, bool is_last)
     if (!is_last)
         return;
     ks->access = (struct keyspace_access){ 0 };
-    if (w->sub > 0) {
+    if (w->sub > 0)
         ks->next.revision = w->revision;
-        ks->is_migrated = w->is_migrated;
-    }
 }
 
 enum keyspace_err keyspace_resume_at(struct arena *keep, struct slice key, struct slice *ret_resume)

@@ -4,8 +4,8 @@
 #include "proto/pb_value.h"
 #include "server/keyspace/internal.h"
 
-/* The row has an empty key, and holds: id (8, BE) | cutover revision (8, BE). */
-enum { ROW_AT_ID = 0, ROW_AT_CUTOVER = 8, ROW_BYTES = 16 };
+/* The row has an empty key, and holds: id | cutover revision | revision (8 bytes each, BE). */
+enum { ROW_AT_ID = 0, ROW_AT_CUTOVER = 8, ROW_AT_REVISION = 16, ROW_BYTES = 24 };
 
 const struct keyspace_migration *keyspace_migration(const struct keyspace *ks)
 {
@@ -14,7 +14,7 @@ const struct keyspace_migration *keyspace_migration(const struct keyspace *ks)
 
 bool keyspace_is_migrating(const struct keyspace *ks)
 {
-    return ks->is_migrated;
+    return ks->migration.id != 0 && ks->migration.revision == ks->state.revision;
 }
 
 bool keyspace_migration_load(void *owner, struct slice key, struct slice row)
@@ -24,19 +24,21 @@ bool keyspace_migration_load(void *owner, struct slice key, struct slice row)
         return false;
     ks->migration.id = (int64_t)get_be64(row.data + ROW_AT_ID);
     ks->migration.cutover_revision = (int64_t)get_be64(row.data + ROW_AT_CUTOVER);
-    ks->is_migrated =
-        ks->migration.cutover_revision == 0 || ks->migration.cutover_revision == ks->state.revision;
+    ks->migration.revision = (int64_t)get_be64(row.data + ROW_AT_REVISION);
     return true;
 }
 
-static enum keyspace_err migration_put(struct keyspace_write *w, int64_t id,
-                                       int64_t cutover_revision)
+/* Records a step that has been applied. */
+static enum keyspace_err migration_put(struct keyspace_write *w, const Holdfastpb__Replay *r)
 {
+    struct keyspace_migration *m = &w->ks->migration;
     uint8_t row[ROW_BYTES];
-    put_be64(row + ROW_AT_ID, (uint64_t)id);
-    put_be64(row + ROW_AT_CUTOVER, (uint64_t)cutover_revision);
-    w->ks->migration = (struct keyspace_migration){ id, cutover_revision };
-    w->ks->is_migrated = true;
+    m->id = r->migration_id;
+    m->cutover_revision = r->step_case == HOLDFASTPB__REPLAY__STEP_CUTOVER ? r->revision : 0;
+    m->revision = w->sub > 0 ? w->revision : w->ks->state.revision;
+    put_be64(row + ROW_AT_ID, (uint64_t)m->id);
+    put_be64(row + ROW_AT_CUTOVER, (uint64_t)m->cutover_revision);
+    put_be64(row + ROW_AT_REVISION, (uint64_t)m->revision);
     return keyspace_row_put(w, KEYSPACE_TABLE_MIGRATION, slice_of(NULL, 0),
                             slice_of(row, sizeof row));
 }
@@ -78,7 +80,6 @@ static enum keyspace_err step_apply(struct keyspace_write *w, const Holdfastpb__
                                     struct command_reply *reply)
 {
     Holdfastpb__Command inner;
-    w->is_migrated = true;
     switch (r->step_case) {
     case HOLDFASTPB__REPLAY__STEP_TXN:
         inner = PB_COMMAND(TXN, txn, r->txn);
@@ -93,9 +94,8 @@ static enum keyspace_err step_apply(struct keyspace_write *w, const Holdfastpb__
         inner = PB_COMMAND(COMPACTION, compaction, r->compaction);
         return keyspace_apply_compaction(w, &inner, reply);
     case HOLDFASTPB__REPLAY__STEP_BEGIN:
-        return migration_put(w, r->migration_id, 0);
     case HOLDFASTPB__REPLAY__STEP_CUTOVER:
-        return migration_put(w, r->migration_id, r->revision);
+        return KEYSPACE_OK;
     case HOLDFASTPB__REPLAY__STEP__NOT_SET:
     case _HOLDFASTPB__REPLAY__STEP__CASE_IS_INT_SIZE:
         break;
@@ -111,8 +111,10 @@ enum keyspace_err keyspace_apply_replay(struct keyspace_write *w,
     if (is_duplicate(&w->ks->migration, r))
         return KEYSPACE_OK;
     enum etcd_error error = step_check(w, r);
-    if (error == ETCD_OK)
-        return step_apply(w, r, reply);
+    if (error == ETCD_OK) {
+        enum keyspace_err err = step_apply(w, r, reply);
+        return err == KEYSPACE_OK ? migration_put(w, r) : err;
+    }
     if (reply)
         reply->error = error;
     return KEYSPACE_OK;

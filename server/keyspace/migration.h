@@ -15,13 +15,12 @@
 struct keyspace_migration {
     int64_t id;               /* 0: no migration has begun */
     int64_t cutover_revision; /* 0: it has not cut over */
+    int64_t revision;         /* after its last step */
 };
 
 const struct keyspace_migration *keyspace_migration(const struct keyspace *ks);
 
-/* Whether no client has changed a key since the last step of a migration. This is local state:
- * after a restart, it is true if a migration has begun and has not cut over, or if no key has
- * changed since the cutover. */
+/* Whether no client has changed a key since the last step of a migration. */
 bool keyspace_is_migrating(const struct keyspace *ks);
 
 #endif

@@ -119,6 +119,18 @@ Test(keyspace_migration, the_cutover_fences_every_run_until_it_is_reopened)
     cr_assert_eq(begin(THIRD, FIRST, true), ETCD_E_MIGRATION_FENCED, "an ID reopens only once");
 }
 
+Test(keyspace_migration, a_client_s_write_ends_the_deferral_for_good)
+{
+    cr_assert_eq(begin(FIRST, 0, false), ETCD_OK);
+    changes_expect(FIRST, ETCD_OK);
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key = pb_of_slice(slice_of_text("client"));
+    cr_assert_eq(machine_rig_put(&rig, &put), ETCD_OK);
+    cr_assert_not(keyspace_is_migrating(rig.keyspace));
+    machine_rig_restart(&rig);
+    cr_assert_not(keyspace_is_migrating(rig.keyspace));
+}
+
 Test(keyspace_migration, a_cutover_needs_the_last_revision_and_free_space)
 {
     cr_assert_eq(begin(FIRST, 0, false), ETCD_OK);
