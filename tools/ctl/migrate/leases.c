@@ -199,6 +199,7 @@ static bool leases_renew(struct migration *m, struct migrate_lease **due, size_t
         request.id = due[i]->id;
         client_stream_send(l->renewals, &request.base, false); /* errors show up in the responses */
     }
+    bool are_alive = true;
     for (size_t i = 0; i < count; i++) {
         ProtobufCMessage *message = NULL;
         if (client_stream_next(l->renewals, deadline_ms, &message, ret_why) !=
@@ -209,30 +210,32 @@ static bool leases_renew(struct migration *m, struct migrate_lease **due, size_t
         }
         const Etcdserverpb__LeaseKeepAliveResponse *r = (const void *)message;
         struct migrate_lease *lease = lease_find(l, r->id);
-        if (lease != NULL)
-            lease->renew_ms = now_ms + (uint64_t)(r->ttl > 0 ? r->ttl : 1) * 1000 / 3;
+        are_alive &= r->ttl > 0;
+        if (lease != NULL && r->ttl > 0)
+            lease->renew_ms = now_ms + (uint64_t)r->ttl * 1000 / 3;
         protobuf_c_message_free_unpacked(message, NULL);
     }
-    return true;
+    return are_alive;
 }
 
-void migrate_leases_renew(struct migration *m)
+bool migrate_leases_renew(struct migration *m)
 {
     struct migrate_lease *due[RENEWAL_BATCH_MAX];
     struct client_error why;
     size_t count = 0;
     uint64_t now_ms = clock_now_ms();
     bool ok = true;
-    if (!m->target_is_etcd)
-        return;
-    for (size_t i = 0; i < m->leases.count && ok; i++) {
+    for (size_t i = 0; m->target_is_etcd && i < m->leases.count; i++) {
         if (m->leases.items[i].renew_ms <= now_ms)
             due[count++] = &m->leases.items[i];
         if (count > 0 && (count == RENEWAL_BATCH_MAX || i + 1 == m->leases.count)) {
-            ok = leases_renew(m, due, count, &why); /* on failure, the next tick retries */
+            ok &= leases_renew(m, due, count, &why);
             count = 0;
+            if (m->leases.renewals == NULL)
+                break; /* the target does not respond */
         }
     }
+    return ok;
 }
 
 /* ---- reconciling with the source ---- */
@@ -319,6 +322,9 @@ static bool lease_verify(struct migration *m, int64_t id, struct ctl_error *ret_
     if (!ttl_get(m, m->source, id, &source_s, ret_error) ||
         !ttl_get(m, m->target, id, &target_s, ret_error))
         return false;
+    if (source_s != 0 &&
+        target_s == 0) /* it has expired; had it keys, the revisions would differ */
+        return lease_grant(m, id, source_s, ret_error);
     if (source_s == 0 || target_s == source_s || (target_s > source_s && target_s <= EXPIRED_TTL_S))
         return true;
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -338,7 +344,10 @@ bool migrate_leases_verify(struct migration *m, struct ctl_error *ret_error)
         if (i % RENEWAL_BATCH_MAX == 0)
             migrate_leases_renew(m);
     }
-    return true;
+    return migrate_leases_renew(m) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "a lease cannot be renewed on the target, which is about to delete its keys; "
+                    "run migrate again, or recreate the target from a snapshot");
 }
 
 bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *ret_error)

@@ -180,14 +180,15 @@ bool migrate_lease_ensure(struct migration *m, int64_t id, struct ctl_error *ret
  * provided that they match its keys on the target exactly. The batch must be empty. */
 bool migrate_lease_replay_revoke(struct migration *m, Mvccpb__Event *const *events, size_t count,
                                  bool *ret_is_replayed, struct ctl_error *ret_error) MUST_USE;
-/* Fails if a lease has another TTL on the target, which happens if a client reuses its ID. Skips
- * those that have not been used since the last call. */
+/* Fails if a lease has another TTL on the target, which happens if a client reuses its ID, or
+ * if it has expired there. Skips the TTL of those that have not been used since the last call. */
 bool migrate_leases_verify(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 /* Renews the leases that are due. Every few seconds, or with is_last, it also grants new leases and
  * revokes those that the source no longer has. */
 bool migrate_leases_tick(struct migration *m, bool is_last, struct ctl_error *ret_error) MUST_USE;
-/* Renews the leases that are due on an etcd target. Failures are retried on the next call. */
-void migrate_leases_renew(struct migration *m);
+/* Renews the leases that are due on an etcd target. Returns false if one of them is not renewed,
+ * which the next call retries. */
+bool migrate_leases_renew(struct migration *m);
 /* Loads the leases that the target already has. */
 bool migrate_leases_load(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 void migrate_leases_done(struct migration *m);
