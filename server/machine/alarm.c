@@ -164,7 +164,9 @@ enum machine_err machine_alarms_prune(struct machine_write *w, bool is_new_clust
         const struct machine_alarm *alarm = &alarms->items[i];
         bool is_orphaned = alarm->type != MACHINE_ALARM_MOVED &&
                            membership_is_removed(w->m->membership, alarm->member);
-        if (is_new_cluster || is_orphaned)
+        /* Clients have moved to another cluster, whichever machines hold this one's data. */
+        bool is_cutover = alarm->type == MACHINE_ALARM_READONLY;
+        if ((is_new_cluster && !is_cutover) || is_orphaned)
             err = alarm_clear(w, i); /* the next alarm moves to this position */
         else
             i++;

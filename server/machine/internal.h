@@ -107,7 +107,7 @@ enum machine_err succession_on_restore(struct machine_write *w) MUST_USE;
 enum machine_err succession_fence_raise(struct machine_write *w, uint64_t member) MUST_USE;
 enum machine_err succession_fence_lift(struct machine_write *w) MUST_USE;
 
-/* Clears the alarms of removed members, or all alarms if this entry starts a new cluster. */
+/* Clears the alarms of removed members, or all but READONLY if this entry starts a new cluster. */
 enum machine_err machine_alarms_prune(struct machine_write *w, bool is_new_cluster) MUST_USE;
 
 /* Whether the payload of an entry holds this command, without decoding it. */

@@ -11,11 +11,12 @@ import threading
 
 import pytest
 
-from harness.backup import fill
+from harness.backup import fill, wait_archived
 from harness.cluster import (BUILD, HOLDFASTCTL, WAIT_S, Cluster, Etcd, NewEtcd, etcdctl, holdfastctl, leader_of, run,
                              wait_until)
 from harness.gateway import connect, post
 from harness.metrics import metric
+from harness.standby import standbys_of
 
 TXNS_HANDLED = 'grpc_server_handled_total{grpc_code="OK",grpc_method="Txn",grpc_service="etcdserverpb.KV",grpc_type="unary"}'
 
@@ -391,6 +392,17 @@ def test_a_request_to_etcd_that_arrives_again_overwrites_nothing(old):
         server.sendall(next(data for data in map(b"".join, recorded.values()) if b"replayed" in data))
         wait_until(lambda: metric(old, TXNS_HANDLED) > handled, "etcd did not handle the transaction")
     assert keys(old.endpoint) == before
+
+
+def test_a_promotion_keeps_the_fence_of_a_cutover(repository):
+    with (Cluster(1, flags=["--backup-repository", repository]) as source, Cluster(1) as target,
+          standbys_of(repository, repository) as group):
+        migrate(target.start().endpoints, source.start().endpoints)
+        wait_archived(source)
+        [standby] = group.start().nodes
+        source.nodes[0].kill()
+        holdfastctl(standby.endpoint, "standby", "promote")
+        assert b"this cluster is read-only" in etcdctl(standby.endpoint, "put", "key", "value", check=False).stderr
 
 
 def test_the_endpoints_must_be_one_cluster(old):
