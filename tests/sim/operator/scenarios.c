@@ -131,6 +131,34 @@ static void test_restore_forced(struct scenario_run *s)
     end(w, TWIN);
 }
 
+/* The flag is added once the restored cluster has formed, but before it has written an entry. */
+static void test_restore_formed_forced(struct scenario_run *s)
+{
+    struct world *w = begin(s, false);
+    struct world_host *twin = &w->hosts[TWIN];
+    uint32_t write = w->hosts[FIRST].acked;
+    const struct recovery_target target = { .kind = RECOVERY_TARGET_REVISION,
+                                            .revision = w->oracle.writes[write].revision };
+    world_advance(w, ORACLE_ARCHIVED_US / 1000);
+    world_stop(&w->hosts[FIRST], false);
+    scenario_expect(s, archive_restore(w, TWIN, target), "the restore failed");
+    world_start(twin, (struct world_flags){ .forces = false });
+    world_advance(w, 1);
+    const struct node_debug_state *node;
+    while (!scenario_has_failed(s) && (node = sim_host_inspect(twin->host)) && !node->may_vote)
+        scenario_advance_us(s, 10);
+    world_stop(twin, false);
+    world_start(twin, (struct world_flags){ .forces = true });
+    world_advance(w, DECISION_MS);
+    /* With an entry of its own, it counts as forced, and is fenced until the operator decides. */
+    node = sim_host_inspect(twin->host);
+    bool is_at_target =
+        node && node->state->revision % (int64_t)SUCCESSION_REVISION_BUMP == target.revision;
+    scenario_expect(s, is_at_target || w->oracle.primary->base == write,
+                    "the cluster does not start at the recovery target");
+    world_close(w);
+}
+
 /* The second epoch begins long after the log has left the first cluster's timeline. */
 static struct world *begin_unrecorded_twice(struct scenario_run *s)
 {
@@ -372,6 +400,8 @@ const struct scenario scenarios_of_operators[] = {
       test_force_unrecorded, 5 },
     { "restore-then-force", "a leftover --force-new-cluster does not undo a point-in-time recovery",
       test_restore_forced, 0 },
+    { "restore-formed-then-force", "nor does one that is added before the first entry",
+      test_restore_formed_forced, 0 },
     { "unrecorded-twice", "a timeline forks where the first of its unrecorded epochs began",
       test_unrecorded_twice, 0 },
     { "unrecorded-twice-fenced", "`standby lost` accounts for an epoch that never had a timeline",
