@@ -335,6 +335,35 @@ bool catalog_open_parent(struct catalog *c, uint64_t *ret_index, bool *ret_found
                 c->timeline.id.name));
 }
 
+bool catalog_open_undone(struct catalog *c, const struct timeline_record *timeline, bool *ret_found)
+{
+    struct timeline_record record;
+    *ret_found = false;
+    if (c->is_chosen || timeline->continues || timeline->reason != EPOCH_RESTORE)
+        return true;
+    for (uint32_t number = timeline_number(&timeline->id); number > 1 && !*ret_found; number--) {
+        struct catalog undone;
+        enum fetch_err err =
+            fetch_record(c->repository, timeline->id.cluster_id, number - 1, &record, c->error);
+        if (err != FETCH_OK)
+            return err == FETCH_ABSENT;
+        if (record.history != timeline->history ||
+            strcmp(timeline_id_text(&record.id).text, timeline->parent.text) == 0)
+            return true;
+        bool ok = catalog_open_timeline(&undone, c->repository, &record.id,
+                                        (struct catalog_window){ 0 }, c->error);
+        *ret_found = ok && undone.base_count > 0;
+        catalog_done(*ret_found ? c : &undone);
+        if (!ok)
+            return false;
+        if (*ret_found) {
+            *c = undone;
+            c->is_chosen = false;
+        }
+    }
+    return true;
+}
+
 void catalog_done(struct catalog *c)
 {
     free(c->bases);

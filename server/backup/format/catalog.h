@@ -80,6 +80,12 @@ bool catalog_open_parent(struct catalog *c, uint64_t *ret_index, bool *ret_found
  * target is not on that timeline; others would silently miss its changes. */
 bool catalog_open_parent_any(struct catalog *c, uint64_t *ret_index, bool *ret_found) MUST_USE;
 
+/* Switches to the timeline that was current until this one began, if that is not its parent: a
+ * restore to an older timeline undoes the later ones. Otherwise sets *ret_found to false, and
+ * leaves the catalog unchanged. */
+bool catalog_open_undone(struct catalog *c, const struct timeline_record *timeline, bool *ret_found)
+    MUST_USE;
+
 /* Whether the base backups and the log files are sorted and free of duplicates. */
 bool catalog_is_ordered(const struct catalog *c);
 

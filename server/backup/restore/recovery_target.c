@@ -89,10 +89,13 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
         return true; /* on another timeline, its index would name another entry */
     while (found && !c->is_chosen && !is_in_timeline(target, c)) {
         struct timeline_record child;
-        if (fetch_timeline(c->repository, &c->timeline.id, &child, c->error) != FETCH_OK ||
-            !catalog_open_parent(c, &index, &found))
+        bool is_undone = false;
+        if (fetch_timeline(c->repository, &c->timeline.id, &child, c->error) != FETCH_OK)
             return false;
         fork_record(target, &child);
+        if ((target->fork_index == 0 && !catalog_open_undone(c, &child, &is_undone)) ||
+            (!is_undone && !catalog_open_parent(c, &index, &found)))
+            return false;
     }
     return true;
 }
@@ -120,15 +123,26 @@ static bool restore_point_lookup(const char *name, const struct catalog *c,
     return err == FETCH_OK || error_set(c->error, "%s", error.message);
 }
 
+bool recovery_target_timeline_previous(struct catalog *c, bool *ret_found)
+{
+    uint64_t index;
+    struct timeline_record timeline;
+    *ret_found = false;
+    if (c->is_chosen)
+        return true;
+    return fetch_timeline(c->repository, &c->timeline.id, &timeline, c->error) == FETCH_OK &&
+           catalog_open_undone(c, &timeline, ret_found) &&
+           (*ret_found || catalog_open_parent_any(c, &index, ret_found));
+}
+
 bool recovery_target_restore_point_find(const char *name, struct catalog *c,
                                         struct recovery_target *ret_target)
 {
-    uint64_t index;
     bool found = true;
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION };
     while (found && ret_target->revision == 0)
         if (!restore_point_lookup(name, c, ret_target) ||
-            (ret_target->revision == 0 && !catalog_open_parent_any(c, &index, &found)))
+            (ret_target->revision == 0 && !recovery_target_timeline_previous(c, &found)))
             return false;
     if (found && c->base_count == 0)
         return error_set(c->error,

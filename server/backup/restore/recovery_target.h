@@ -50,4 +50,8 @@ bool recovery_target_timeline_find(struct recovery_target *target, struct catalo
 bool recovery_target_restore_point_find(const char *name, struct catalog *c,
                                         struct recovery_target *ret_target) MUST_USE;
 
+/* Switches to the next timeline on which a restore looks for a restore point, which may have no
+ * base backup. *ret_found is false if there is none. */
+bool recovery_target_timeline_previous(struct catalog *c, bool *ret_found) MUST_USE;
+
 #endif

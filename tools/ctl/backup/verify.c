@@ -1,8 +1,11 @@
 /* backup verify, backup check: read all or part of a backup and report any problems. */
 #include "server/backup/restore/verify.h"
 
+#include <stdlib.h>
+
 #include "base/number.h"
 #include "server/backup/format/meta.h"
+#include "server/backup/format/restore_point.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
 
@@ -97,6 +100,50 @@ static bool bases_replay(struct source *s, const struct sample *sample, uint64_t
     return true;
 }
 
+/* ---- earlier timelines ---- */
+
+static bool restore_points_check(struct source *s, struct catalog *c, size_t *problems)
+{
+    const struct worker_pool worker_pool = source_worker_pool(s);
+    struct restore_point *points;
+    size_t count;
+    if (restore_points_read(c->repository, &c->timeline.id, &points, &count, &s->error) != FETCH_OK)
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        struct error why = { "its timeline has no base backup" };
+        if (c->base_count > 0 && verify_restore_point(c, &worker_pool, &points[i], &why))
+            continue;
+        fprintf(s->ctl->out, "Problem   %s: the restore point cannot be restored: %s\n",
+                path_restore_point(&c->timeline.id, points[i].name).text, why.message);
+        ++*problems;
+    }
+    free(points);
+    return true;
+}
+
+/* The recovery window ends at the current timeline, and the operator may remove earlier ones. Their
+ * restore points remain valid until then. */
+static bool earlier_timelines_check(struct source *s, size_t *problems, struct ctl_error *ret_error)
+{
+    struct catalog c;
+    bool found = !s->catalog.is_chosen;
+    bool ok = catalog_open_timeline(&c, s->repository, &s->catalog.timeline.id,
+                                    catalog_window_from(UINT64_MAX), &s->error);
+    c.is_chosen = false;
+    while (ok && found) {
+        if (!recovery_target_timeline_previous(&c, &found)) {
+            fprintf(s->ctl->out, "Skipped   earlier timelines: %s\n", s->error.message);
+            break;
+        }
+        if (found)
+            fprintf(s->ctl->out, "Earlier   timeline %s: only restore points are checked\n",
+                    c.timeline.id.name);
+        ok = !found || restore_points_check(s, &c, problems);
+    }
+    catalog_done(&c);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+}
+
 /* ---- both commands ---- */
 
 /* Claims recoverability only if every file was read (days == 1). */
@@ -125,7 +172,8 @@ static enum ctl_exit run(struct ctl *ctl, uint32_t days)
     bool replays = days > 0 && ctl_flag_bool(&ctl->args, &replay_flag);
     bool ok = source_open(&s, ctl, &error) && window_find(&s, &window_ms, &error);
     const struct sample sample = { .days = days, .wall_ms = source_now_ms() };
-    ok = ok && verify(&s, &sample, window_ms, &result, &error);
+    ok = ok && verify(&s, &sample, window_ms, &result, &error) &&
+         earlier_timelines_check(&s, &result.problems, &error);
     if (ok) {
         result_print(&s, days, &result);
         if (result.problems > 0)
