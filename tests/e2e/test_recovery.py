@@ -8,7 +8,7 @@ import shutil
 
 import pytest
 
-from harness.backup import BUMP, fill, restore_member, supersede, wait_archived
+from harness.backup import BUMP, copy_archive, fill, restore_member, supersede, wait_archived
 from harness.cluster import (HOLDFASTCTL, Cluster, Node, ctl, free_ports, holdfastctl, keys_of, revision_of,
                              run, wait_until)
 from harness.metrics import metric
@@ -106,6 +106,18 @@ def test_writes_during_a_prefix_restore_win(archived, repository, tmp_path):
                  endpoints, "--overwrite")
     assert "Restored  1 of 3 keys" in output and "2 were modified concurrently" in output
     assert holdfastctl(endpoints, "get", "board/", "--prefix", "--print-value-only").stdout == b"text 0\nclient\n"
+
+
+def test_the_last_deletion_is_not_looked_for_in_an_archive_that_lags(archived, repository, tmp_path):
+    for words in ["put", "key", "obsolete"], ["del", "key"], ["put", "key", "current"]:
+        holdfastctl(archived.endpoints, *words)
+    wait_archived(archived)
+    copy_archive(pathlib.Path(repository[7:]), tmp_path / "behind")
+    holdfastctl(archived.endpoints, "del", "key")
+    back = ["restore", "--before-delete-of", "key", "--prefix", "key", "--into", archived.endpoints, "--repository"]
+    assert "the last deletion may be missing" in ctl(*back, f"file://{tmp_path}/behind", check=False)
+    ctl(*back, repository)
+    assert holdfastctl(archived.endpoints, "get", "key", "--print-value-only").stdout == b"current\n"
 
 
 def test_a_fork_serves_a_point_in_time(archived, repository):

@@ -26,6 +26,8 @@ enum {
     BATCH_KEYS = 100, /* a server accepts 128 operations per transaction */
     BATCH_BYTES = 512 << 10,
     ARENA_BYTES_MAX = 256 << 20,
+    ARCHIVE_WAIT_MS = 10000, /* ten times the usual lag */
+    ARCHIVE_POLL_MS = 200,
 };
 
 /* A key from the archive, and its current state in the cluster. */
@@ -40,6 +42,7 @@ struct prefix {
     struct source *source;
     struct client *client;
     struct slice prefix;
+    uint64_t cluster_id;
     int64_t start_revision; /* of the cluster, when the command began */
     bool is_dry;
     bool overwrites;
@@ -133,6 +136,7 @@ static bool start_revision_read(struct prefix *p, struct ctl_error *ret_error)
     Etcdserverpb__TxnResponse *response;
     if (!txn_call(p, &request, &response, ret_error))
         return false;
+    p->cluster_id = response->header != NULL ? response->header->cluster_id : 0;
     p->start_revision = response->header != NULL ? response->header->revision : 0;
     protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
@@ -417,6 +421,44 @@ static bool fence_check(struct source *s, const struct plan *plan, const struct 
     if (replayed->fence.index != 0)
         source_fence_warn(s);
     return true;
+}
+
+static bool archive_await(struct source *s, int64_t revision, struct ctl_error *ret_error)
+{
+    uint64_t end_ms = clock_now_ms() + ARCHIVE_WAIT_MS;
+    /* The revision is 0 if the archive does not say, and a new timeline has an error of its own. */
+    for (int64_t end; (end = catalog_end(&s->catalog).revision) > 0 && end < revision &&
+                      s->catalog.newer.name[0] == '\0';) {
+        if (clock_now_ms() >= end_ms)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "the archive ends at revision %" PRId64
+                            ", but the cluster is at %" PRId64
+                            ", so the last deletion may be missing; check that the leader is "
+                            "archiving (/readyz?verbose), or use --revision",
+                            end, revision);
+        clock_sleep_ms(ARCHIVE_POLL_MS);
+        catalog_done(&s->catalog);
+        if (!catalog_open(&s->catalog, s->repository,
+                          ctl_flag_text(&s->ctl->args, &source_cluster_flag), "", &s->error))
+            return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    }
+    return true;
+}
+
+bool prefix_await_archive(struct source *s, struct ctl_error *ret_error)
+{
+    if (ctl_flag_text(&s->ctl->args, &restore_into_flag)[0] == '\0' || s->catalog.is_chosen)
+        return true;
+    struct prefix *p = calloc(1, sizeof *p);
+    if (p == NULL)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+    p->source = s;
+    bool ok = client_connect(p, ret_error) && start_revision_read(p, ret_error) &&
+              (p->cluster_id != s->catalog.timeline.id.cluster_id ||
+               archive_await(s, p->start_revision, ret_error));
+    client_close(p->client);
+    free(p);
+    return ok;
 }
 
 bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error *ret_error)

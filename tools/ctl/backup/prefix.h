@@ -15,6 +15,10 @@
 extern const struct flag restore_prefix_flag, restore_into_flag, restore_dry_run_flag,
     restore_overwrite_flag, restore_with_leased_flag;
 
+/* With --into, waits until the archive has everything that the cluster there has now, and opens the
+ * catalog again. Does nothing for another cluster's archive, or with --timeline. */
+bool prefix_await_archive(struct source *s, struct ctl_error *ret_error) MUST_USE;
+
 bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error *ret_error)
     MUST_USE;
 

@@ -5,6 +5,7 @@
 
 #include "base/number.h"
 #include "tools/ctl/backup/before_delete.h"
+#include "tools/ctl/backup/prefix.h"
 
 const struct flag target_time_flag =
     FLAG("time", FLAG_TEXT, "", "recovery target time: 2026-12-21T04:01:02Z or \"10m ago\"");
@@ -66,7 +67,8 @@ static bool recovery_target_choose(struct source *s, struct recovery_target *ret
         return restore_point_find(s, restore_point, ret_target, ret_error);
     if (time[0] != '\0')
         return source_recovery_target(time, ret_target, ret_error);
-    return key.size == 0 || before_delete(s, key, ret_target, ret_error);
+    return key.size == 0 ||
+           (prefix_await_archive(s, ret_error) && before_delete(s, key, ret_target, ret_error));
 }
 
 /* ---- the plan ---- */
