@@ -1,6 +1,7 @@
 """Which cluster may write: a restore or forced restart supersedes another cluster only deliberately."""
 
 import shutil
+from datetime import datetime, timezone
 
 import pytest
 
@@ -142,6 +143,41 @@ def test_a_gap_in_the_chain_makes_the_lost_writes_unknown(root):
     records(root)[0].unlink()
     shutil.rmtree(*root.glob("*/00000001-*"))
     assert "the record of timeline 1 is missing" in ctl("standby", "lost", "--repository", f"file://{root}", check=False)
+
+
+def test_a_timeline_that_a_restore_has_undone_remains_a_target(root, tmp_path):
+    """The second restore returns to the first timeline, so the second one is nobody's ancestor."""
+    url = f"file://{root}"
+    with archived_cluster(root, "2s") as cluster:
+        [node] = cluster.nodes
+        ctl("backup", "mark", "first", "--repository", url, "--endpoints", node.endpoint)
+        for name in "second", "third":
+            node.kill()
+            shutil.rmtree(node.data_dir)
+            restore_member(supersede(node, root), url, "--mark", "first")
+            holdfastctl(node.start().wait_for("base backup complete").endpoint, "put", "key", name)
+            ctl("backup", "mark", name, "--repository", url, "--endpoints", node.endpoint)
+            if name == "second":
+                revision, time = revision_of(node.endpoint), datetime.now(timezone.utc).isoformat(timespec="milliseconds")
+    for i, target in enumerate([["--mark", "second"], ["--revision", str(revision)], ["--time", time]]):
+        assert f"Restored  revision {revision}" in ctl("restore", "--repository", url, *target, "--data-dir",
+                                                       tmp_path / f"restored{i}")
+    ctl("backup", "check", "--repository", url)
+    for segment in root.glob("*/00000002-*/log/*.seg"):
+        segment.unlink()
+    assert "second: the restore point cannot be restored" in ctl("backup", "check", "--repository", url, check=False)
+
+
+def test_a_switch_refuses_a_clone(root, tmp_path):
+    with archived_cluster(root, "2s") as cluster, Cluster(1) as other:
+        [clone], standby = other.nodes, standby_of(cluster, f"file://{root}", "standby")
+        restore_member(clone, f"file://{root}")
+        try:
+            standby.start().wait_ready()
+            result = holdfastctl(standby.endpoint, "standby", "switch", "--from", other.start().endpoints, check=False)
+            assert b"not started: --from is not the cluster" in result.stderr and accepts_writes(clone.endpoint)
+        finally:
+            standby.kill()
 
 
 def test_a_superseded_cluster_gives_no_restore_point(root):

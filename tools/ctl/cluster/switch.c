@@ -7,6 +7,7 @@
 
 #include "raft/types.h"
 #include "server/backup/format/heartbeat.h"
+#include "server/members/epoch.h"
 #include "tools/ctl/cluster/fence.h"
 #include "tools/ctl/cluster/promotion.h"
 #include "tools/ctl/commands.h"
@@ -69,6 +70,21 @@ static bool catch_up_wait(const struct switchover *s, struct ctl_error *ret_erro
             clock_sleep_ms(STANDBY_POLL_MS);
         holdfastpb__standby_response__free_unpacked(r, NULL);
     }
+    return ok;
+}
+
+/* A clone has the cluster ID of its original. The standby must have caught up, because the primary
+ * may have begun an epoch recently. */
+static bool epoch_check(const struct switchover *s, struct ctl_error *ret_error)
+{
+    Holdfastpb__FenceStatusResponse *fence = ctl_fence_get(&s->source, ret_error);
+    Holdfastpb__StandbyResponse *r = fence ? standby_require(&s->standby, NULL, ret_error) : NULL;
+    bool ok = r && (epoch_of(r->header->raft_term) == epoch_of(fence->header->raft_term) ||
+                    ctl_fail(ret_error, CTL_EXIT_ERROR,
+                             "--from is not the cluster that the standby follows, but a restored, "
+                             "forced or superseded copy with the same ID"));
+    holdfastpb__standby_response__free_unpacked(r, NULL);
+    holdfastpb__fence_status_response__free_unpacked(fence, NULL);
     return ok;
 }
 
@@ -148,7 +164,7 @@ static bool preconditions_check(struct switchover *s, struct ctl_error *ret_erro
 {
     struct ctl_error why;
     return (source_check(s, &why) && catch_up_wait(s, &why) && repository_check(s, &why) &&
-            auth_check(s, &why)) ||
+            epoch_check(s, &why) && auth_check(s, &why)) ||
            ctl_fail(ret_error, why.code, "switchover not started: %s", why.cause.message);
 }
 
