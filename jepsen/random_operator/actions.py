@@ -266,6 +266,7 @@ class Operator:
         def put_back(path):
             shutil.rmtree(path)
             os.rename(f"{path}.copy", path)
+            self.oracle.discards[site.name].append(self.world.now())  # the members serve until they are stopped
         site = self.primary()
         paths = [path for node in site.nodes if os.path.exists(path := self.world.path(node.name))]
         self.faults.heal()
@@ -273,7 +274,6 @@ class Operator:
         copied_s = self.world.now()
         write = eventually(lambda: site.has_acked_since(copied_s) and site.acked, IMPATIENCE_S)
         if write and write.id in (eventually(lambda: {write.id} & (self.audit() or set()), 3) or ()):
-            self.oracle.discards[site.name].append(self.world.now())
             restart(put_back)
             self.watch(site, "old copies")
             hold_for(1)

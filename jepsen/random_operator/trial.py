@@ -15,6 +15,7 @@ from testbed import hold_for
 
 SETTLE_S = 2 * HEARTBEAT_TIMEOUT_S + 2  # a new cluster may observe the old one, and then wait for its lease
 ATTEMPTS = 4
+REMOVED = "has been permanently removed"  # logged by the members that --force-new-cluster left behind
 
 
 class Trial(Operator):
@@ -126,7 +127,7 @@ class Trial(Operator):
     def demote_others(self, site):
         """Makes standbys of all old members, so that `standby lost` can see their writes. Returns whether the
         site still serves."""
-        old = [(s, n) for s in self.world.sites if s is not site for n in s.nodes]
+        old = [(s, n) for s in self.world.sites for n in s.nodes if s is not site or REMOVED in n.log]
         for _, node in old:
             node.stop()
         old = [(s, n) for s, n in old if self.oracle.acknowledged(s.name) and os.path.exists(self.world.path(n.name))]
