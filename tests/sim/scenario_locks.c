@@ -44,15 +44,29 @@ static void test_11457(struct scenario_run *s)
         scenario_advance(s, 10);
 }
 
-/* Replays a put with this lease, as a migration from another cluster would. */
-static void copy_put(struct scenario_run *s, const char *key, int64_t lease)
+enum { MIGRATION_ID = 5 };
+
+static bool step_succeeds(struct scenario_run *s, Holdfastpb__Replay *step)
 {
-    uint32_t leader = scenario_leader(s);
+    Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
+    step->migration_id = MIGRATION_ID;
+    request.changes = &step;
+    request.n_changes = 1;
+    const char *path = "/holdfastpb.Operations/Replay";
+    return scenario_await(s, scenario_begin(s, scenario_leader(s), path, &request.base))->is_ok;
+}
+
+/* Begins a migration and replays a put with this lease, as `holdfastctl migrate` would. */
+static void migration_start(struct scenario_run *s, const char *key, int64_t lease)
+{
+    Holdfastpb__MigrationBegin begin = HOLDFASTPB__MIGRATION_BEGIN__INIT;
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
     Etcdserverpb__RequestOp op = ETCDSERVERPB__REQUEST_OP__INIT;
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
     Holdfastpb__Replay change = HOLDFASTPB__REPLAY__INIT;
-    Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
+    change.step_case = HOLDFASTPB__REPLAY__STEP_BEGIN;
+    change.begin = &begin;
+    scenario_expect(s, step_succeeds(s, &change), "the migration did not begin");
     put.key.data = (uint8_t *)(uintptr_t)key;
     put.key.len = strlen(key);
     put.lease = lease;
@@ -60,15 +74,10 @@ static void copy_put(struct scenario_run *s, const char *key, int64_t lease)
     op.request_put = &put;
     txn.success = (Etcdserverpb__RequestOp *[]){ &op };
     txn.n_success = 1;
-    change.revision = scenario_get(s, leader, key).revision + 1;
+    change.revision = scenario_get(s, scenario_leader(s), key).revision + 1;
     change.step_case = HOLDFASTPB__REPLAY__STEP_TXN;
     change.txn = &txn;
-    request.changes = (Holdfastpb__Replay *[]){ &change };
-    request.n_changes = 1;
-    struct scenario_op *done =
-        scenario_begin(s, leader, "/holdfastpb.Operations/Replay", &request.base);
-    scenario_expect(s, scenario_await(s, done)->is_ok, "the replay failed: %s",
-                    done->response.text);
+    scenario_expect(s, step_succeeds(s, &change), "the replay failed");
 }
 
 /* `holdfastctl migrate` was killed. The copy must not lose keys that the source cluster still has.
@@ -82,7 +91,7 @@ static void test_copy(struct scenario_run *s)
     scenario_start(s);
     scenario_await(
         s, scenario_begin(s, scenario_leader(s), "/etcdserverpb.Lease/LeaseGrant", &grant.base));
-    copy_put(s, "leased", LEASE);
+    migration_start(s, "leased", LEASE);
     scenario_advance(s, PAUSE_MS);
     scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 1,
                     "the copy lost a key");
@@ -97,23 +106,12 @@ static void test_copy(struct scenario_run *s)
     scenario_heal(s);
 }
 
-static bool step_succeeds(struct scenario_run *s, int64_t migration_id, Holdfastpb__Replay *step)
-{
-    Holdfastpb__ReplayRequest request = HOLDFASTPB__REPLAY_REQUEST__INIT;
-    step->migration_id = migration_id;
-    request.changes = &step;
-    request.n_changes = 1;
-    const char *path = "/holdfastpb.Operations/Replay";
-    return scenario_await(s, scenario_begin(s, scenario_leader(s), path, &request.base))->is_ok;
-}
-
 /* A `holdfastctl migrate` that outlives the cutover tries to revoke a lease under the next leader.
  * The lease's client then needs time to find the new cluster. */
 static void test_cutover(struct scenario_run *s)
 {
-    enum { ID = 5, LEASE = 7, TTL_S = 10, PAUSE_MS = 60 * 1000 };
+    enum { LEASE = 7, TTL_S = 10, PAUSE_MS = 60 * 1000 };
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
-    Holdfastpb__MigrationBegin begin = HOLDFASTPB__MIGRATION_BEGIN__INIT;
     Holdfastpb__MigrationCutover cutover = HOLDFASTPB__MIGRATION_CUTOVER__INIT;
     Holdfastpb__LeaseRevoke revoke = HOLDFASTPB__LEASE_REVOKE__INIT;
     Holdfastpb__Replay step = HOLDFASTPB__REPLAY__INIT;
@@ -122,21 +120,18 @@ static void test_cutover(struct scenario_run *s)
     scenario_start(s);
     scenario_await(
         s, scenario_begin(s, scenario_leader(s), "/etcdserverpb.Lease/LeaseGrant", &grant.base));
-    copy_put(s, "leased", LEASE);
-    step.step_case = HOLDFASTPB__REPLAY__STEP_BEGIN;
-    step.begin = &begin;
-    scenario_expect(s, step_succeeds(s, ID, &step), "the migration did not begin");
+    migration_start(s, "leased", LEASE);
     step.revision = scenario_get(s, scenario_leader(s), "leased").revision;
     step.step_case = HOLDFASTPB__REPLAY__STEP_CUTOVER;
     step.cutover = &cutover;
-    scenario_expect(s, step_succeeds(s, ID, &step), "the cutover failed");
+    scenario_expect(s, step_succeeds(s, &step), "the cutover failed");
     sim_host_kill(scenario_host(s, scenario_leader(s)));
     scenario_advance(s, PAUSE_MS + TTL_S * 1000 / 2);
     revoke.ids = &grant.id;
     revoke.n_ids = 1;
     step.step_case = HOLDFASTPB__REPLAY__STEP_LEASE_REVOKE;
     step.lease_revoke = &revoke;
-    scenario_expect(s, !step_succeeds(s, ID, &step), "a lease was revoked after the cutover");
+    scenario_expect(s, !step_succeeds(s, &step), "a lease was revoked after the cutover");
     scenario_put(s, scenario_leader(s), "other", "x");
     scenario_advance(s, (TTL_S - 1) * 1000);
     scenario_expect(s, scenario_get(s, scenario_leader(s), "leased").count == 1,
@@ -162,7 +157,7 @@ static void test_read_only(struct scenario_run *s)
     scenario_start(s);
     scenario_await(
         s, scenario_begin(s, scenario_leader(s), "/etcdserverpb.Lease/LeaseGrant", &grant.base));
-    copy_put(s, "leased", LEASE);
+    migration_start(s, "leased", LEASE);
     scenario_put(s, scenario_leader(s), "other", "x");
     scenario_await(s, scenario_begin(s, scenario_leader(s), path, &alarm.base));
     scenario_advance(s, PAUSE_MS);
