@@ -13,8 +13,11 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/log.h"
+#include "server/cluster/prefer.h"
 #include "server/members/membership_change.h"
 #include "server/node/replica/config.h"
+#include "server/node/replica/core.h"
 #include "server/node/replica/propose.h"
 #include "server/node/replica/state.h"
 
@@ -33,6 +36,7 @@ struct node_change {
     struct member_change_request *request; /* NULL: the caller has cancelled */
     struct raft_pos pos;                   /* position of the proposed entry */
     uint64_t requested_ms;                 /* when the change started waiting */
+    uint64_t handover_term;                /* the last in which hand_over tried a transfer */
     struct timer timer;
     struct list queue; /* of struct member_change_request */
     uint32_t queued;
@@ -228,6 +232,40 @@ static void change_fail(struct node *node, enum etcd_error error)
 
 /* ---- proposing ---- */
 
+/* Returns the voter that should lead after the change, or 0 if none is fit to. */
+static uint64_t successor_in(const struct node *node, const struct membership *next)
+{
+    const struct membership_member *best = NULL;
+    for (uint32_t i = 0; i < node->membership.member_count; i++) {
+        const struct membership_member *member = &node->membership.members[i];
+        const struct membership_member *later = membership_by_id(next, member->id);
+        if (later && (later->roles & RAFT_VOTER) && node_prefer_is_eligible(node, member) &&
+            (!best || member->leader_priority > best->leader_priority))
+            best = member;
+    }
+    return best ? best->id : 0;
+}
+
+/* A leader that would lose its vote leaves the change to its successor (thesis §4.2.2). It could
+ * also resign afterwards, but by then the others may have closed their connections to it, and would
+ * wait for an election timeout. That remains the fallback if the transfer fails. Returns true if it
+ * has rejected the change for this reason. */
+static bool hand_over(struct node *node, const struct membership *next)
+{
+    const struct membership_member *own = membership_by_id(next, node->identity.member_id);
+    if ((own && (own->roles & RAFT_VOTER)) || node->change->handover_term == node->status.term)
+        return false;
+    struct raft_event event = { .type = RAFT_EV_TRANSFER, .transfer.to = successor_in(node, next) };
+    if (event.transfer.to == 0)
+        return false;
+    LOG_INFOF("transferring leadership before this member loses its vote",
+              log_id("member", event.transfer.to));
+    node->change->handover_term = node->status.term;
+    finish(node, ETCD_E_NOT_LEADER);
+    node_step(node, &event);
+    return true;
+}
+
 /* The whole log is applied, so the caller is authorised against exactly the state in which the
  * change takes effect. */
 static void propose_change(struct node *node)
@@ -237,7 +275,7 @@ static void propose_change(struct node *node)
     enum etcd_error error = node_authorise_admin(node, &node->change->request->caller);
     if (error == ETCD_OK)
         error = next_membership(node, node->change->request, &next);
-    if (error == ETCD_OK) {
+    if (error == ETCD_OK && !hand_over(node, &next)) {
         node->change->pos = raft_next_pos(node->raft);
         node->change->state = CHANGE_PROPOSED;
         if (!node_propose_config(node, &next))

@@ -12,7 +12,8 @@ struct member_change_request {
     size_t change_count;
     struct node_caller caller; /* authorised against the state just before the change */
     /* Called exactly once, unless cancelled. ETCD_OK means that the final configuration has been
-     * applied locally. After ETCD_E_LEADER_CHANGED or a timeout, the outcome is unknown. */
+     * applied locally. After ETCD_E_LEADER_CHANGED or a timeout, the outcome is unknown. After
+     * ETCD_E_NOT_LEADER, nothing has changed, and the request is for the next leader. */
     void (*done)(struct member_change_request *request, enum etcd_error error);
     /* Internal. */
     struct list link; /* in the queue of waiting changes */

@@ -64,8 +64,14 @@ static bool rpc_send(struct node *node, struct node_rpc *rpc)
 {
     struct peer_rpc_request sent = { rpc->id, rpc->request };
     bool leads = node->status.role == RAFT_LEADER;
+    uint64_t now_ms = io_now_ms(node->io);
+    if (node->status.leader == rpc->sent_to && now_ms < rpc->resend_ms) {
+        node_want_turn_in(node, rpc->resend_ms - now_ms);
+        return false;
+    }
     if (!leads && !peer_net_send_rpc_request(node->peers, node->status.leader, &sent))
         return false;
+    rpc->sent_to = node->status.leader;
     rpc->sent_term = node->status.term;
     if (leads)
         node_on_rpc_request(node, node->identity.member_id, &sent);
@@ -95,7 +101,9 @@ static bool rpc_begin(struct node *node, struct node_rpc *rpc)
     rpc->node = node;
     rpc->id = ++rpcs->next_id;
     rpc->to = 0;
+    rpc->sent_to = 0;
     rpc->sent_term = 0;
+    rpc->resend_ms = 0;
     rpc->index = 0;
     list_init(&rpc->link);
     list_push_back(&rpcs->outgoing, &rpc->link);
@@ -147,6 +155,13 @@ void node_on_rpc_response(void *owner, uint64_t member, const struct peer_rpc_re
     struct node_rpc *rpc = rpc_find(node, response->id);
     if (!rpc)
         return; /* timed out or cancelled */
+    if (rpc->sent_term != 0 && member == rpc->sent_to &&
+        etcd_error_of_text(response->error) == ETCD_E_NOT_LEADER) {
+        rpc->sent_term = 0;
+        rpc->resend_ms = io_now_ms(node->io) + 2ull * node->options.election_timeout_ms;
+        node_want_turn(node);
+        return;
+    }
     if (rpc->to != 0 ? member != rpc->to
                      : rpc->sent_term == 0 || rpc->index != 0 || member != node->status.leader)
         return;

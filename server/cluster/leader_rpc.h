@@ -30,7 +30,9 @@ struct node_rpc {
     struct timer timer;
     uint64_t id;
     uint64_t to;        /* 0: the leader */
+    uint64_t sent_to;   /* the leader of sent_term */
     uint64_t sent_term; /* 0: not sent yet */
+    uint64_t resend_ms; /* `sent_to` is handing over, and gets the RPC again no earlier than this */
     uint64_t index;     /* completes when this is applied; 0: no response yet */
 };
 enum { NODE_RPCS_MAX = 256 }; /* in flight; more fail with ETCD_E_TOO_MANY_REQUESTS */

@@ -1,7 +1,8 @@
 /* When a voter has been silent for --replace-after, the leader replaces it with a spare. It
  * replaces one member at a time, and never one in maintenance. The spare starts as a learner, and
  * the failed member is removed in the same change that promotes it (promote.c), so the cluster
- * keeps its quorum throughout. */
+ * keeps its quorum throughout. A replacement that is itself silent for that long is removed again,
+ * which frees the place for another spare. */
 #include "server/cluster/spare.h"
 
 #include <stdlib.h>
@@ -103,24 +104,36 @@ static void forget_removed(struct node *node)
             s->lost[i].id = 0;
 }
 
-/* Returns the member to replace, or NULL if there is none or another member is already being added.
- * Always scans all members: otherwise one that came back in the meantime would keep its old
+/* Members that have been silent for --replace-after. */
+struct overdue {
+    const struct membership_member *voter;       /* NULL: none, or one is being replaced */
+    const struct membership_member *replacement; /* a learner that has not caught up; NULL: none */
+};
+
+/* Always scans all members: otherwise one that came back in the meantime would keep its old
  * timestamp, and be replaced after its next brief silence. */
-static const struct membership_member *to_replace(struct node *node, uint64_t now_ms)
+static struct overdue overdue_find(struct node *node, uint64_t now_ms)
 {
-    const struct membership_member *found = NULL;
+    struct overdue found = { NULL, NULL };
     bool is_adding = false;
     forget_removed(node);
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
         const struct membership_member *member = &node->membership.members[i];
-        bool is_lost = (member->roles & RAFT_VOTER) && !is_active(node, member->id);
-        uint64_t since_ms = lost_since(node->spare, member->id, is_lost, now_ms);
-        is_adding |= member->auto_promote != AUTO_PROMOTE_NO;
-        if (since_ms != UINT64_MAX && now_ms - since_ms >= node->options.replace_after_ms &&
-            !member->is_in_maintenance && !found)
-            found = member;
+        bool is_silent = !is_active(node, member->id);
+        uint64_t since_ms = lost_since(node->spare, member->id, is_silent, now_ms);
+        is_adding |=
+            member->replaces != 0 || (member->auto_promote != AUTO_PROMOTE_NO && !is_silent);
+        if (since_ms == UINT64_MAX || now_ms - since_ms < node->options.replace_after_ms ||
+            member->is_in_maintenance)
+            continue;
+        if (member->replaces != 0)
+            found.replacement = member;
+        else if ((member->roles & RAFT_VOTER) && !found.voter)
+            found.voter = member;
     }
-    return is_adding ? NULL : found;
+    if (is_adding)
+        found.voter = NULL;
+    return found;
 }
 
 /* ---- choosing a replacement ---- */
@@ -149,6 +162,9 @@ static const struct membership_member *spare_for(const struct node *node,
     const struct membership_member *found = NULL;
     for (uint32_t i = 0; i < offered->member_count; i++) {
         const struct membership_member *spare = &offered->members[i];
+        if (membership_by_id(&node->membership, spare->id) ||
+            membership_is_removed(&node->membership, spare->id))
+            continue; /* this offer has been used */
         if (strcmp(spare->zone, lost->zone) == 0)
             return spare;
         if (!found && keeps_fault_tolerance(node, lost, spare))
@@ -157,14 +173,34 @@ static const struct membership_member *spare_for(const struct node *node,
     return found;
 }
 
-static void on_added(struct member_change_request *request, enum etcd_error error)
+static void on_changed(struct member_change_request *request, enum etcd_error error)
 {
     struct node_spare *s = LIST_ENTRY(request, struct node_spare, request);
     s->is_changing = false;
     membership_done(&s->chosen);
     if (error != ETCD_OK)
-        LOG_WARNF("cannot replace a lost member now", log_id("member", s->change.replaces),
+        LOG_WARNF("cannot replace a lost member now", log_id("member", s->change.id),
                   log_text("why", etcd_error_text(error)));
+}
+
+static void change_begin(struct node_spare *s, struct member_change change)
+{
+    s->is_changing = true;
+    s->change = change;
+    s->request = (struct member_change_request){
+        .changes = &s->change,
+        .change_count = 1,
+        .done = on_changed,
+    };
+    node_change_members(s->node, &s->request);
+}
+
+static void replacement_abandon(struct node *node, const struct membership_member *replacement)
+{
+    LOG_WARNF("removing a replacement that does not respond", log_id("member", replacement->id),
+              log_id("replaces", replacement->replaces));
+    change_begin(node->spare,
+                 (struct member_change){ .type = MEMBER_REMOVE, .id = replacement->id });
 }
 
 static void replace(struct node *node, const struct membership_member *lost,
@@ -175,20 +211,11 @@ static void replace(struct node *node, const struct membership_member *lost,
         return; /* retried at the next check */
     LOG_WARNF("replacing a lost member with a spare", log_id("lost", lost->id),
               log_text("lost-name", lost->name), log_text("spare", spare->name));
-    s->is_changing = true;
-    s->change = (struct member_change){
-        .type = MEMBER_ADD_LEARNER,
-        .id = spare->id,
-        .peer = s->chosen.members[0].peer,
-        .auto_promote = AUTO_PROMOTE_YES,
-        .replaces = lost->id,
-    };
-    s->request = (struct member_change_request){
-        .changes = &s->change,
-        .change_count = 1,
-        .done = on_added,
-    };
-    node_change_members(node, &s->request);
+    change_begin(s, (struct member_change){ .type = MEMBER_ADD_LEARNER,
+                                            .id = spare->id,
+                                            .peer = s->chosen.members[0].peer,
+                                            .auto_promote = AUTO_PROMOTE_YES,
+                                            .replaces = lost->id });
 }
 
 /* ---- module hooks ---- */
@@ -207,12 +234,14 @@ static void on_timer(void *owner)
     struct node *node = owner;
     uint64_t now_ms = io_now_ms(node->io);
     expire_offers(node->spare, now_ms);
-    const struct membership_member *lost =
-        node->status.role == RAFT_LEADER && !node->spare->is_changing ? to_replace(node, now_ms)
-                                                                      : NULL;
-    const struct membership_member *spare = lost ? spare_for(node, lost) : NULL;
-    if (spare)
-        replace(node, lost, spare);
+    struct overdue overdue = { NULL, NULL };
+    if (node->status.role == RAFT_LEADER && !node->spare->is_changing)
+        overdue = overdue_find(node, now_ms);
+    const struct membership_member *spare = overdue.voter ? spare_for(node, overdue.voter) : NULL;
+    if (overdue.replacement)
+        replacement_abandon(node, overdue.replacement);
+    else if (spare)
+        replace(node, overdue.voter, spare);
     schedule_check(node);
 }
 

@@ -272,31 +272,45 @@ static uint32_t voters_shown(const struct membership *m)
     return count;
 }
 
-enum etcd_error membership_change_is_safe(const struct membership *current,
-                                          const struct membership *next,
-                                          bool (*is_active)(void *owner, uint64_t id), void *owner)
+static bool is_voter(const struct membership_member *member)
+{
+    return member->roles & RAFT_VOTER;
+}
+
+/* Checks that a majority of the members that `counts` selects has started and is reachable. */
+static enum etcd_error majority_check(const struct membership *m,
+                                      bool (*counts)(const struct membership_member *),
+                                      bool (*is_active)(void *owner, uint64_t id), void *owner)
 {
     uint32_t voters = 0;
     uint32_t started = 0;
     uint32_t active = 0;
-    for (uint32_t i = 0; i < next->member_count; i++) {
-        const struct membership_member *member = &next->members[i];
-        if (!is_voter_shown(member))
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        const struct membership_member *member = &m->members[i];
+        if (!counts(member))
             continue;
         voters++;
         started += member->has_incarnation;
         active += member->has_incarnation && is_active(owner, member->id);
     }
-    uint32_t added = shown_not_in(next, current) + voters_not_in(next, current);
-    if (added + shown_not_in(current, next) + voters_not_in(current, next) == 0)
-        return ETCD_OK; /* the voters are unchanged */
-    /* etcd allows a single-member cluster to add a second voter. Here that is safe, because the new
-     * member votes only once it has caught up. */
-    if (voters_shown(current) == 1 && voters == 2 && voters_not_in(next, current) == 0)
-        return ETCD_OK;
     if (started < voters / 2 + 1)
         return ETCD_E_NOT_ENOUGH_STARTED;
     return active < voters / 2 + 1 ? ETCD_E_UNHEALTHY : ETCD_OK;
+}
+
+enum etcd_error membership_change_is_safe(const struct membership *current,
+                                          const struct membership *next,
+                                          bool (*is_active)(void *owner, uint64_t id), void *owner)
+{
+    enum etcd_error error = ETCD_OK;
+    /* etcd allows a single-member cluster to add a second voter. Here that is safe, because the new
+     * member votes only once it has caught up. */
+    bool is_second = voters_shown(current) == 1 && voters_shown(next) == 2;
+    if (!is_second && shown_not_in(next, current) + shown_not_in(current, next) > 0)
+        error = majority_check(next, is_voter_shown, is_active, owner);
+    if (error == ETCD_OK && voters_not_in(next, current) + voters_not_in(current, next) > 0)
+        error = majority_check(next, is_voter, is_active, owner);
+    return error;
 }
 
 /* ---- applying a configuration entry ---- */

@@ -49,9 +49,9 @@ enum membership_err membership_leave_joint(const struct membership *joint,
                                            struct membership *ret_next) MUST_USE;
 
 /* Checks that a majority of the future voters has started and is reachable; a change that leaves no
- * such majority makes the cluster permanently unavailable. Members that will be promoted
- * automatically count as voters, so that the results match etcd's. is_active is called for each
- * future voter. */
+ * such majority makes the cluster permanently unavailable. A learner that will be promoted does not
+ * help, because its promotion needs that majority too. So that it accepts nothing that etcd would
+ * reject, it also checks the members that clients see as voters. */
 enum etcd_error membership_change_is_safe(const struct membership *current,
                                           const struct membership *next,
                                           bool (*is_active)(void *owner, uint64_t id), void *owner)

@@ -87,11 +87,29 @@ static void test_zones(struct scenario_run *s)
     run_with(s, in_a, LONG_MS);
     scenario_expect(s, successor_of(s, 4) == 0,
                     "a spare was added to a zone whose loss would then break the quorum");
-    run_with(s, in_both, REPLACE_AFTER_MS);
+    run_with(s, in_both, REPLACE_AFTER_MS / 2);
     scenario_expect(s, successor_of(s, 4) == 9, "no spare replaced the failed member");
     sim_host_kill(scenario_host(s, 0));
-    run_with(s, in_a, LONG_MS);
-    scenario_expect(s, successor_of(s, 0) == 0, "two members were replaced concurrently");
+    for (uint64_t ms = 0; ms < LONG_MS; ms += OFFER_MS) {
+        run_with(s, in_a, OFFER_MS);
+        scenario_expect(s, successor_of(s, 0) == 0 || successor_of(s, 4) == 0,
+                        "two members were replaced concurrently");
+    }
+}
+
+static void test_dead_spare(struct scenario_run *s)
+{
+    static const char *const zones[] = { "", "", "" };
+    static const struct offered first[] = { { 7, "", "http://10.0.0.201:1" }, { 0 } };
+    static const struct offered second[] = { { 9, "", "http://10.0.0.202:1" }, { 0 } };
+    start(s, zones);
+    uint32_t leader = scenario_leader(s);
+    uint32_t lost = scenario_other(s, leader, leader);
+    sim_host_kill(scenario_host(s, lost));
+    run_with(s, first, 3 * REPLACE_AFTER_MS / 2);
+    scenario_expect(s, successor_of(s, lost) == 7, "no spare replaced the failed member");
+    run_with(s, second, 6 * REPLACE_AFTER_MS / 5);
+    scenario_expect(s, successor_of(s, lost) == 9, "the dead spare blocks the replacement");
 }
 
 static void change_submit(struct node *node, const void *request)
@@ -145,7 +163,7 @@ static void test_maintenance(struct scenario_run *s)
     run_with(s, one, LONG_MS);
     scenario_expect(s, successor_of(s, lost) == 0, "a member in maintenance was replaced");
     maintenance(s, lost, false);
-    run_with(s, one, 2 * REPLACE_AFTER_MS);
+    run_with(s, one, REPLACE_AFTER_MS / 2);
     scenario_expect(s, successor_of(s, lost) == 7, "no spare replaced the failed member");
 }
 
@@ -169,6 +187,7 @@ static void test_short_absence(struct scenario_run *s)
 const struct scenario scenarios_of_spares[] = {
     { "spare-zones", "spares are used one at a time, and preserve zone fault tolerance", test_zones,
       5 },
+    { "spare-dies", "a spare that does not catch up makes way for another", test_dead_spare, 0 },
     { "spare-maintenance", "no spare replaces a member in maintenance", test_maintenance, 0 },
     { "leader-in-maintenance", "a leader in maintenance transfers leadership immediately",
       test_leader_in_maintenance, 0 },

@@ -233,12 +233,27 @@ static void send_again(struct node_snapshot_send *s)
     send_pump(s);
 }
 
+/* Whether the member has gone silent while others wait for a session. One of them may be needed for
+ * the quorum, and cannot wait for GIVE_UP_MS. */
+static bool must_yield(const struct node_snapshot_send *s)
+{
+    struct raft_member_progress progress;
+    if (raft_member_progress(s->node->raft, s->member, &progress) && progress.active)
+        return false;
+    for (size_t i = 0; i < RAFT_MEMBERS_MAX; i++)
+        if (s->node->snapshot_send[i].state == SEND_QUEUED)
+            return true;
+    return false;
+}
+
 static void on_timer(void *owner)
 {
     struct node_snapshot_send *s = owner;
     uint64_t now_ms = io_now_ms(s->node->io);
     if (now_ms - s->progress_ms >= GIVE_UP_MS)
         send_end(s, "the member stopped acknowledging chunks");
+    else if (must_yield(s))
+        send_end(s, "the member is unreachable, and another one needs a snapshot");
     else if (s->is_reading || may_read(s))
         send_pump(s);
     else if (peer_net_is_up(s->node->peers, s->member))
