@@ -46,7 +46,7 @@ metadata:
   labels: {app: holdfast}
 spec:
   serviceName: holdfast-members
-  replicas: 3 # must match --initial-cluster
+  replicas: 3 # at least those in --initial-cluster; more join automatically
   podManagementPolicy: Parallel # no pod becomes ready until all have bootstrapped
   selector:
     matchLabels: {app: holdfast}
@@ -85,6 +85,7 @@ spec:
             - --listen-peer-urls=https://0.0.0.0:2380
             - --initial-advertise-peer-urls=https://$(POD_NAME).holdfast-members.$(NAMESPACE).svc:2380
             - --initial-cluster=holdfast-0=https://holdfast-0.holdfast-members.$(NAMESPACE).svc:2380,holdfast-1=https://holdfast-1.holdfast-members.$(NAMESPACE).svc:2380,holdfast-2=https://holdfast-2.holdfast-members.$(NAMESPACE).svc:2380
+            - --auto-join
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --trusted-ca-file=/certs/ca.crt
             - --cert-file=/certs/member.crt

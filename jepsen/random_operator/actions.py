@@ -246,8 +246,7 @@ class Operator:
         nodes = self.some(site.nodes)
         self.wipe(site, nodes)
         self.start(site, nodes, [] if site is not self.b and self.chance(0.6) else None)
-        eventually(lambda: not site.running, 1)
-        advice = re.search(r"--start-over=\w+:\d+", "".join(node.log for node in nodes))
+        advice = eventually(lambda: re.search(r"--start-over=\w+:\d+", "".join(node.log for node in nodes)), 1.5)
         if advice and self.chance(0.4):
             self.stop(nodes)
             self.start(site, nodes, [advice[0]])

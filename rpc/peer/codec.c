@@ -124,7 +124,8 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.server_version = version;
     pb.refusal = why;
     pb.priority = (Holdfastpb__Priority)hello->priority;
-    pb.refusal_is_final = kind != PEER_REJECTION_TEMPORARY;
+    pb.refusal_is_final = kind != PEER_REJECTION_TEMPORARY && kind != PEER_REJECTION_BLANK;
+    pb.refusal_is_blank = kind == PEER_REJECTION_BLANK;
     pb.refusal_is_removal = kind == PEER_REJECTION_REMOVED || kind == PEER_REJECTION_FENCED;
     pb.refusal_is_fence = kind == PEER_REJECTION_FENCED;
     pb.epoch = hello->epoch;

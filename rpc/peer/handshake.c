@@ -188,6 +188,8 @@ enum peer_rejection peer_refusal_kind(const struct peer_conn *c, const Holdfastp
     if (pb->cluster_id != self->cluster_id || pb->member_id != c->member->id ||
         pb->to_member_id != self->member_id)
         return PEER_REJECTION_TEMPORARY; /* the response is from a different process */
+    if (pb->refusal_is_blank)
+        return PEER_REJECTION_BLANK;
     if (pb->refusal_is_removal)
         return pb->refusal_is_fence ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
     return pb->refusal_is_final ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;

@@ -100,6 +100,7 @@ enum peer_rejection {
     PEER_REJECTION_DATA_DIR,  /* permanent for the sender's data directory (I7a) */
     PEER_REJECTION_REMOVED,   /* the sender was removed from the cluster */
     PEER_REJECTION_FENCED,    /* removed by a forced recovery that the sender has missed */
+    PEER_REJECTION_BLANK, /* the member that refuses has lost the data that the sender expects */
 };
 
 /* A write that a follower forwards to the leader. */

@@ -146,8 +146,9 @@ static void handle_unknown_peer(struct node *node, const struct peer_join_query 
     uint64_t id = id_for(node, query);
     if (query->kind == PEER_JOIN_EXISTING)
         refuse(response,
-               "no member of the cluster has the peer URL %.150s; add it first: holdfastctl member "
-               "add %.60s --peer-urls=URL",
+               "no member of the cluster has the peer URL %.150s; start this node with "
+               "--auto-join, or "
+               "add it first: holdfastctl member add %.60s --peer-urls=URL",
                query->peer_urls[0], query->name);
     else if (node->admit->refused_id == id)
         refuse(response, "%s%s",
@@ -252,13 +253,15 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     if (!node->is_serving || node->is_draining)
         return; /* the joining process retries */
     const struct membership_member *member = member_of(&node->membership, query);
-    if (member && member->has_incarnation)
+    if (member && member->has_incarnation && strcmp(member->name, query->name) != 0 &&
+        member->name[0] != '\0')
         refuse(ret_response,
-               "the member at %.150s was already started with a different data directory; use that "
-               "directory, or replace the member%s",
-               query->peer_urls[0], "");
-    else if (member)
-        ret_response->member_id = may_confirm_member(node) ? member->id : 0;
+               "the peer URL %.150s belongs to the member %.60s; use that name to replace it, or "
+               "another URL",
+               query->peer_urls[0], member->name);
+    else if (member) /* if it had another disk, the leader finds this one there (replace.h) */
+        ret_response->member_id =
+            may_confirm_member(node) && node->status.leader != 0 ? member->id : 0;
     else
         handle_unknown_peer(node, query, ret_response);
 }

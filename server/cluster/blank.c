@@ -1,6 +1,7 @@
 #include "server/cluster/blank.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -12,55 +13,57 @@ struct node_blank {
     struct peer_history archived; /* the repository's answer */
     uint64_t listening_ms;        /* since when peers can reach this node */
     struct timer timer;
+    struct timer majority_timer;
+    bool is_rejected; /* node_blank_on_rejected; for an added member, more recently than accepted */
+    bool is_accepted; /* a member has connected */
+    /* From the last Hello that rejected this disk. */
+    struct peer_history reported;
+    bool peer_has_leader;
+    char peer_url[PEER_URL_BYTES_MAX + 1];
+    struct error join_outcome;
 };
 
-static bool must_refuse(const struct node *node)
+/* ---- bootstrapping ---- */
+
+static bool is_archived(const struct node *node)
 {
     const struct peer_history *archived = &node->blank->archived;
-    bool is_given_up =
-        start_over_covers(node->options.start_over, archived->id, archived->timeline);
-    return archived->id != 0 && !is_given_up;
+    return archived->id != 0 &&
+           !start_over_covers(node->options.start_over, archived->id, archived->timeline);
 }
 
 static uint64_t listen_ms(const struct node *node)
 {
-    /* If the cluster is alive, the remedy is to replace this member, so let its peers say so. */
-    if (must_refuse(node))
-        return PEER_REFUSED_BACKOFF_MS + node->options.election_timeout_ms;
     if (node->options.initial->member_count > 1)
         return 0;
     /* One redial and a handshake. A heartbeat interval is at least a round trip. */
     return PEER_REFUSED_BACKOFF_MS + 2 * (uint64_t)node->options.heartbeat_ms;
 }
 
-static void refuse(struct node *node)
+static void on_majority_timer(void *owner)
 {
-    const struct peer_history *archived = &node->blank->archived;
-    struct error why;
-    error_set(&why,
-              "the data directory is blank, but the backup repository holds history %016" PRIx64
-              " (timeline %" PRIu32 ") of this cluster. If other members still have their data, "
-              "replace this one with `holdfastctl member replace NAME`. Otherwise run `holdfastctl "
-              "restore` for each member or, to give up that data, start each with %s",
-              archived->id, archived->timeline,
-              start_over_format(archived->id, archived->timeline).text);
-    node_fail(node, EXIT_CODE_BLANK_DISK, "refusing to bootstrap an empty cluster", why.message);
+    node_bootstrap_allow_majority(owner);
+}
+
+/* Members that start at about the same time should still form the cluster together. */
+static void majority_allow_soon(struct node *node)
+{
+    uint64_t due_ms = io_now_ms(node->io) + 2ull * node->options.election_timeout_ms;
+    if (!io_timer_set(node->io, &node->blank->majority_timer, due_ms))
+        node_fail(node, EXIT_CODE_FAILURE, "cannot bootstrap", "no timer is available");
 }
 
 static void decide(void *owner)
 {
     struct node *node = owner;
     struct node_blank *b = node->blank;
-    if (b->awaits_repository || node->is_draining || node->has_failed)
+    if (b->awaits_repository || b->is_rejected || is_archived(node) || node->is_draining ||
+        node->has_failed)
         return;
     uint64_t due_ms = b->listening_ms + listen_ms(node);
     if (io_now_ms(node->io) < due_ms) {
         if (!io_timer_set(node->io, &b->timer, due_ms))
             node_fail(node, EXIT_CODE_FAILURE, "cannot bootstrap", "no timer is available");
-        return;
-    }
-    if (must_refuse(node)) {
-        refuse(node);
         return;
     }
     if (b->archived.id != 0)
@@ -71,25 +74,137 @@ static void decide(void *owner)
 
 bool node_blank_awaits_repository(const struct node *node)
 {
-    return node->blank->awaits_repository;
+    return node->blank->awaits_repository && node_is_blank(node);
 }
 
-void node_blank_on_repository(struct node *node, struct peer_history current)
+void node_blank_on_repository(struct node *node, struct peer_history current, bool has_marker)
 {
+    if (current.id == 0 && has_marker)
+        majority_allow_soon(node);
     node->blank->awaits_repository = false;
     node->blank->archived = current;
     decide(node);
+}
+
+/* ---- joining instead ---- */
+
+void node_blank_on_rejected(struct node *node, const struct peer_hello *hello)
+{
+    struct node_blank *b = node->blank;
+    b->is_rejected = true;
+    node_bootstrap_hold(node);
+    node_want_turn(node);
+    if (!hello)
+        return;
+    b->reported = hello->history;
+    b->peer_has_leader = hello->has_leader;
+    if (hello->peer_url_count > 0)
+        snprintf(b->peer_url, sizeof b->peer_url, "%s", hello->peer_urls[0]);
+}
+
+bool node_blank_only_joins(const struct node *node)
+{
+    return node->options.only_joins;
+}
+
+uint64_t node_blank_seeks_id_ms(const struct node *node)
+{
+    const struct node_blank *b = node->blank;
+    if (!node_is_blank(node))
+        return UINT64_MAX;
+    if (b->is_rejected)
+        return 0;
+    /* An added member that nobody dials may have been removed again. */
+    if (node->identity.joined)
+        return b->is_accepted ? UINT64_MAX
+                              : b->listening_ms + 2ull * node->options.election_timeout_ms;
+    return is_archived(node) || node->options.only_joins ? 0 : UINT64_MAX;
+}
+
+const char *node_blank_peer_url(const struct node *node)
+{
+    return node->blank->peer_url;
+}
+
+void node_blank_on_join_attempt(struct node *node, const char *outcome)
+{
+    error_set(&node->blank->join_outcome, "%s", outcome);
+}
+
+/* ---- explaining ---- */
+
+static void rejection_describe(const struct node *node, struct error *ret_text)
+{
+    const struct node_blank *b = node->blank;
+    error_set(ret_text, "the data directory is blank, but the cluster formed with another disk for "
+                        "this member. ");
+    if (b->peer_url[0] != '\0' && !b->peer_has_leader)
+        error_append(ret_text,
+                     "The cluster has no leader that could replace this member. Mount the old "
+                     "data directory, or start a majority of the members that have data; if they "
+                     "are lost, run `holdfastctl recover plan` on the surviving directories");
+    else if (b->join_outcome.message[0] != '\0')
+        error_append(ret_text, "Waiting to rejoin under a new ID: %.400s", b->join_outcome.message);
+    else
+        error_append(ret_text, "Waiting for the leader to replace it");
+    if (b->reported.id != 0 && !node->identity.joined)
+        error_append(ret_text, ". To give up that cluster's data instead, start with %s",
+                     start_over_format(b->reported.id, b->reported.timeline).text);
+}
+
+bool node_blank_describe(const struct node *node, struct error *ret_text)
+{
+    const struct node_blank *b = node->blank;
+    if (b->is_rejected)
+        rejection_describe(node, ret_text);
+    else if (node->identity.joined)
+        error_set(ret_text, "the cluster has added this member, but its leader has not yet "
+                            "confirmed this data directory; check that it can dial the peer URL");
+    else if (node->options.only_joins)
+        error_set(ret_text, "not a member of the cluster yet: %.600s",
+                  b->join_outcome.message[0] != '\0' ? b->join_outcome.message : "asking to join");
+    else if (b->awaits_repository)
+        error_set(ret_text, "the data directory is blank, and the backup repository has not yet "
+                            "said whether it holds a history of this cluster");
+    else if (is_archived(node))
+        error_set(ret_text,
+                  "the data directory is blank, but the backup repository holds history %016" PRIx64
+                  " (timeline %" PRIu32 ") of this cluster. If other members still have their "
+                  "data, start them. Otherwise run `holdfastctl restore` for each member or, to "
+                  "give up that data, start each with %s",
+                  b->archived.id, b->archived.timeline,
+                  start_over_format(b->archived.id, b->archived.timeline).text);
+    else
+        return false;
+    return true;
 }
 
 /* ---- module hooks ---- */
 
 static void blank_on_peers_open(struct node *node)
 {
-    if (!node_bootstrap(node)->is_held)
+    node->blank->listening_ms = io_now_ms(node->io);
+    if (node->options.bootstraps_with_majority && node_is_blank(node))
+        majority_allow_soon(node);
+    if (!node_bootstrap(node)->is_held || node->options.only_joins)
         return;
     node->blank->awaits_repository = node->options.has_repository;
-    node->blank->listening_ms = io_now_ms(node->io);
     decide(node);
+}
+
+static void blank_on_hello(struct node *node, const struct peer_hello *hello)
+{
+    node->blank->is_accepted = true;
+    if (node->identity.joined && hello->has_leader)
+        node->blank->is_rejected = false;
+}
+
+/* An initial member's ID comes from its flags, so the cluster may even have removed it long ago. */
+static void blank_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
+{
+    (void)member;
+    if (why != PEER_REJECTION_TEMPORARY && why != PEER_REJECTION_BLANK && node_is_blank(node))
+        node_blank_on_rejected(node, NULL);
 }
 
 static bool blank_open(struct node *node)
@@ -98,12 +213,14 @@ static bool blank_open(struct node *node)
     if (!node->blank)
         return false;
     timer_init(&node->blank->timer, decide, node);
+    timer_init(&node->blank->majority_timer, on_majority_timer, node);
     return true;
 }
 
 static void blank_stop(struct node *node)
 {
     io_timer_cancel(node->io, &node->blank->timer);
+    io_timer_cancel(node->io, &node->blank->majority_timer);
 }
 
 static void blank_done(struct node *node)
@@ -116,6 +233,8 @@ static void blank_done(struct node *node)
 const struct node_module node_blank_module = {
     .open = blank_open,
     .on_peers_open = blank_on_peers_open,
+    .on_hello = blank_on_hello,
+    .on_refused = blank_on_refused,
     .stop = blank_stop,
     .done = blank_done,
 };

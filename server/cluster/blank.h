@@ -1,15 +1,22 @@
-/* blank.h: a blank member looks for an earlier history of its cluster before it bootstraps one.
+/* blank.h: what a member with an empty data directory does (I7a).
  *
- * It asks the first repository, if it has one. If it is the only initial member, it also listens
- * for members that were added later, whose addresses it cannot know. Until then it announces no
- * disks (server/members/bootstrap.h), so no cluster can form with it, and any history that it finds
- * is one that this disk does not belong to.
+ * A blank initial member looks for an earlier history of its cluster before it bootstraps one. It
+ * asks the first repository, if it has one. If it is the only initial member, it also listens for
+ * members that were added later, whose addresses it cannot know. Until then it announces no disks
+ * (server/members/bootstrap.h), so no cluster can form with it, and any history that it finds is
+ * one that this disk does not belong to.
  *
- * If the repository has a history that --start-over does not name, the node fails with
- * EXIT_CODE_BLANK_DISK. So it does if a peer has one (conflict.h), even while it is still waiting
- * for the repository.
+ * It then waits for all initial members, because two that were wiped must not form an empty cluster
+ * while the third is away. A majority is enough if the repository has confirmed that there is no
+ * history, or with --bootstrap-with-majority.
  *
- * Thread: the event loop. */
+ * If a peer or the repository has a history that --start-over does not name, the member never
+ * bootstraps. It keeps running, tells the members that dial it that it is blank, so that their
+ * leader replaces it (replace.h), and seeks the ID under which it may join. The daemon asks for
+ * that ID, and restarts the node with it (server/daemon/join.h).
+ *
+ * Lifetime: returned strings are valid until the next event.
+ * Thread:   the event loop. */
 #ifndef SERVER_CLUSTER_BLANK_H
 #define SERVER_CLUSTER_BLANK_H
 
@@ -17,8 +24,29 @@
 
 bool node_blank_awaits_repository(const struct node *node);
 
-/* Reports the cluster's current history in the repository; its ID is 0 if there is none. */
-void node_blank_on_repository(struct node *node, struct peer_history current);
+/* Reports the cluster's current history in the repository; its ID is 0 if there is none.
+ * Only a repository with the marker of `backup init` can confirm that. */
+void node_blank_on_repository(struct node *node, struct peer_history current, bool has_marker);
+
+/* Reports that the cluster exists, and will not accept this disk under its current member ID.
+ * `hello` is from the member that says so, or NULL if that has only rejected a connection. */
+void node_blank_on_rejected(struct node *node, const struct peer_hello *hello);
+
+/* Whether the node has a provisional identity, because its flags tell it to join a cluster. */
+bool node_blank_only_joins(const struct node *node);
+
+/* Returns the time from which the daemon should ask for a member ID, or UINT64_MAX. */
+uint64_t node_blank_seeks_id_ms(const struct node *node);
+
+/* Returns the peer URL of a member that has dialled this one, or "". The flags may name none. */
+const char *node_blank_peer_url(const struct node *node);
+
+/* Records the outcome of the last request for an ID, for node_blank_describe. Copied. */
+void node_blank_on_join_attempt(struct node *node, const char *outcome);
+
+/* Says what a blank member is waiting for, and what would help. Returns false if that is only the
+ * other initial members. */
+bool node_blank_describe(const struct node *node, struct error *ret_text);
 
 extern const struct node_module node_blank_module;
 

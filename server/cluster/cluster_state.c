@@ -3,6 +3,7 @@
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "server/cluster/feature_level.h"
+#include "server/cluster/spare.h"
 #include "server/node/replica/state.h"
 
 static char **urls_to_pb(const struct membership_urls *urls, struct arena *a)
@@ -25,17 +26,25 @@ static void progress_to_pb(const struct node *node, Holdfastpb__MemberState *pb)
                                    pb->entries_behind <= NODE_BATCH_ENTRIES_MAX);
 }
 
-static bool member_to_pb(const struct node *node, const struct membership_member *member,
-                         struct arena *a, Holdfastpb__MemberState *pb)
+static bool identity_to_pb(const struct membership_member *member, struct arena *a,
+                           Holdfastpb__MemberState *pb)
 {
     holdfastpb__member_state__init(pb);
-    pb->id = member->id;
     pb->name = (char *)(uintptr_t)member->name;
     pb->n_peer_urls = member->peer.count;
     pb->peer_urls = urls_to_pb(&member->peer, a);
     pb->n_client_urls = member->client.count;
     pb->client_urls = urls_to_pb(&member->client, a);
     pb->zone = (char *)(uintptr_t)member->zone;
+    return pb->peer_urls && pb->client_urls;
+}
+
+static bool member_to_pb(const struct node *node, const struct membership_member *member,
+                         struct arena *a, Holdfastpb__MemberState *pb)
+{
+    if (!identity_to_pb(member, a, pb))
+        return false;
+    pb->id = member->id;
     pb->leader_priority = member->leader_priority;
     pb->votes = member->roles & RAFT_VOTER;
     pb->is_started = member->has_incarnation;
@@ -44,7 +53,7 @@ static bool member_to_pb(const struct node *node, const struct membership_member
     pb->level_max = node_level_supported_by(node, member->id);
     pb->auto_promote = member->auto_promote != AUTO_PROMOTE_NO;
     progress_to_pb(node, pb);
-    return pb->peer_urls && pb->client_urls;
+    return true;
 }
 
 bool node_cluster_state_pack(const struct node *node, struct arena *a, struct slice *ret_bytes)
@@ -60,6 +69,16 @@ bool node_cluster_state_pack(const struct node *node, struct arena *a, struct sl
     for (uint32_t i = 0; i < m->member_count; i++) {
         pointers[i] = &members[i];
         if (!member_to_pb(node, &m->members[i], a, &members[i]))
+            return false;
+    }
+    const struct membership *offered = node_spares(node);
+    Holdfastpb__MemberState spares[RAFT_MEMBERS_MAX];
+    Holdfastpb__MemberState *spare_pointers[RAFT_MEMBERS_MAX];
+    response.spares = spare_pointers;
+    response.n_spares = offered->member_count;
+    for (uint32_t i = 0; i < offered->member_count; i++) {
+        spare_pointers[i] = &spares[i];
+        if (!identity_to_pb(&offered->members[i], a, &spares[i]))
             return false;
     }
     return pb_arena_pack(a, &response.base, ret_bytes);

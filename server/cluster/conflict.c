@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "server/cluster/blank.h"
 #include "server/cluster/forming.h"
 #include "server/members/epoch.h"
 #include "server/members/history_conflict.h"
@@ -38,22 +39,6 @@ bool node_has_yielded(const struct node *node)
     return node->conflict->has_yielded;
 }
 
-static void stop_blank(struct node *node, const struct peer_hello *hello)
-{
-    struct error why;
-    error_set(&why,
-              "this data directory is blank, but the cluster formed with another disk for this "
-              "member, according to member %" PRIx64 "; use the old data directory or, if it is "
-              "lost, replace the member with `holdfastctl member replace NAME`",
-              hello->member_id);
-    if (hello->history.id != 0 && !node->identity.joined &&
-        !membership_by_id(node->options.initial, hello->member_id))
-        error_append(&why, ". To give up that cluster's data, start with %s",
-                     start_over_format(hello->history.id, hello->history.timeline).text);
-    node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot participate in the cluster",
-              why.message);
-}
-
 /* The write blocks the loop, which must not serve another request anyway. */
 static void yield(struct node *node, const struct peer_hello *hello)
 {
@@ -68,7 +53,7 @@ static void yield(struct node *node, const struct peer_hello *hello)
               "it began history %016" PRIx64 " on a blank disk, but member %" PRIx64
               " reports that the cluster is still running with the older history %016" PRIx64
               ". That cluster lacks all writes that this member accepted (up to revision %" PRId64
-              "). Replace this member with `holdfastctl member replace NAME`",
+              "). Start this member again to rejoin it",
               node_history(node).id, hello->member_id, hello->history.id,
               machine_state(node->machine)->revision);
     node_fail(node, EXIT_CODE_BLANK_DISK, "this member yields to its original cluster",
@@ -94,8 +79,9 @@ static const char *conflict_check_hello(struct node *node, const struct peer_hel
     case HISTORY_CONFLICT_NONE:
         return NULL;
     case HISTORY_CONFLICT_BLANK:
-        stop_blank(node, hello);
-        break;
+        node_blank_on_rejected(node, hello);
+        *ret_why = PEER_REJECTION_BLANK;
+        return "this member has a blank data directory, and is waiting to be replaced";
     case HISTORY_CONFLICT_YIELD:
         yield(node, hello);
         break;
@@ -109,21 +95,13 @@ static const char *conflict_check_hello(struct node *node, const struct peer_hel
                      "directories for this member; stop the node whose data you do not want";
 }
 
-/* After `member replace`, the cluster expects a new member ID at the address of the blank one. */
+/* After a replacement, the cluster expects a new member ID at the address of the blank one. */
 static void on_misaddressed(void *owner, const struct peer_hello *hello)
 {
     struct node *node = owner;
-    struct error why;
-    if (!node_bootstrap(node)->is_held || hello->history.id == 0 ||
-        start_over_covers(node->options.start_over, hello->history.id, hello->history.timeline))
-        return;
-    error_set(&why,
-              "the data directory is blank, but the cluster is running and expects member %" PRIx64
-              " at this address; empty the directory and start with --join or, to give up that "
-              "cluster's data, with %s",
-              hello->to_member_id,
-              start_over_format(hello->history.id, hello->history.timeline).text);
-    node_fail(node, EXIT_CODE_BLANK_DISK, "refusing to bootstrap an empty cluster", why.message);
+    if (node_is_blank(node) && hello->history.id != 0 &&
+        !start_over_covers(node->options.start_over, hello->history.id, hello->history.timeline))
+        node_blank_on_rejected(node, hello);
 }
 
 static void fill_hello(void *owner, struct peer_hello *hello)
@@ -154,7 +132,7 @@ static enum exit_code conflict_check_directory(struct node *node, struct error *
         got < 0
             ? strerror((int)-got)
             : "it has yielded to an older cluster with the same ID; move its contents elsewhere "
-              "and replace the member. To read its data, delete the file \"yielded\" and "
+              "and start the member again. To read its data, delete the file \"yielded\" and "
               "listen on other URLs");
 }
 

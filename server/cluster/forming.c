@@ -127,6 +127,8 @@ static void formed(struct node *node)
 
 static void run_effects(struct node *node, const struct bootstrap_effects *effects)
 {
+    if (effects->fatal && node_is_blank(node))
+        return; /* it rejoins under another ID (blank.h) */
     if (effects->fatal) {
         node_fail(node, EXIT_CODE_BLANK_DISK, "this member cannot participate in the cluster",
                   effects->fatal);
@@ -165,8 +167,6 @@ static const char *forming_check_hello(struct node *node, const struct peer_hell
 static void forming_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
 {
     struct bootstrap_effects effects;
-    if (why == PEER_REJECTION_REMOVED || why == PEER_REJECTION_FENCED)
-        return; /* see removal.c */
     bootstrap_on_refused(&node->forming->bootstrap, member, why == PEER_REJECTION_DATA_DIR,
                          &effects);
     run_effects(node, &effects);
@@ -187,6 +187,13 @@ bool node_is_bootstrapped(const struct node *node)
     return node->forming->bootstrap.durable.formed;
 }
 
+bool node_is_blank(const struct node *node)
+{
+    enum start_kind kind = node->options.start.kind;
+    return (kind == START_MEMBER || kind == START_JOIN) && node->identity.was_created_empty &&
+           !node_bootstrap(node)->wanted.formed;
+}
+
 const struct bootstrap *node_bootstrap(const struct node *node)
 {
     return &node->forming->bootstrap;
@@ -199,6 +206,18 @@ void node_bootstrap_release(struct node *node)
     run_effects(node, &effects);
 }
 
+void node_bootstrap_allow_majority(struct node *node)
+{
+    struct bootstrap_effects effects;
+    bootstrap_allow_majority(&node->forming->bootstrap, &effects);
+    run_effects(node, &effects);
+}
+
+void node_bootstrap_hold(struct node *node)
+{
+    bootstrap_hold(&node->forming->bootstrap);
+}
+
 struct peer_history node_history(const struct node *node)
 {
     const struct lineage *applied = node_lineage(node);
@@ -208,7 +227,7 @@ struct peer_history node_history(const struct node *node)
 }
 
 /* Whether this is an initial member without data, as opposed to a restored one. */
-static bool is_blank(const struct node *node)
+static bool is_blank_initial(const struct node *node)
 {
     return !node->identity.joined && machine_state(node->machine)->applied.index == 0 &&
            epoch_of(node->status.term) == 0;
@@ -240,7 +259,7 @@ static enum exit_code forming_begin(struct node *node, struct error *error)
         .origin = { .history = node->options.initial_history,
                     .began_ms = node->io->ops->wall_ms(node->io),
                     .gives_up = node->options.start_over.history },
-        .is_held = is_blank(node),
+        .is_held = is_blank_initial(node),
     };
     enum bootstrap_err err =
         bootstrap_open(&node->forming->bootstrap, &options, &node->forming->at_start);

@@ -8,11 +8,17 @@
 
 bool node_is_bootstrapped(const struct node *node);
 
+/* Whether the data directory was created empty, and has never been allowed to vote or to
+ * acknowledge an entry. Nothing is lost if it is discarded. */
+bool node_is_blank(const struct node *node);
+
 /* The state of the protocol. Borrowed; valid from the end of recovery until the node is freed. */
 const struct bootstrap *node_bootstrap(const struct node *node);
 
-/* Lets a blank member take part in the bootstrap (blank.h). */
+/* Let a blank member take part in the bootstrap, or keep it from doing so (blank.h). */
 void node_bootstrap_release(struct node *node);
+void node_bootstrap_hold(struct node *node);
+void node_bootstrap_allow_majority(struct node *node);
 
 /* The history of this node's data. Unlike node_lineage, it is known before the log is replayed. */
 struct peer_history node_history(const struct node *node);

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "server/cluster/forming.h"
 #include "server/cluster/leader_rpc.h"
 #include "server/members/epoch.h"
 #include "server/node/replica/config.h"
@@ -106,6 +107,8 @@ static void removal_on_refused(struct node *node, uint64_t member, enum peer_rej
     uint64_t now_ms = io_now_ms(node->io);
     if (why != PEER_REJECTION_REMOVED && why != PEER_REJECTION_FENCED)
         return;
+    if (node_is_blank(node))
+        return; /* it seeks another ID instead (blank.h) */
     /* A joining member without a log knows no other members, and has nothing to lose. */
     if (!node_config_is_member(node, member) && m->member_count > 0)
         return;

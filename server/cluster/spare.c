@@ -36,12 +36,22 @@ struct node_spare {
     struct member_change_request request;
 };
 
+static void schedule_check(struct node *node);
+
 /* ---- available spares ---- */
 
+static bool is_used(const struct node *node, uint64_t id)
+{
+    return membership_by_id(&node->membership, id) || membership_is_removed(&node->membership, id);
+}
+
+/* Only the leader hears from spares. */
 static void expire_offers(struct node_spare *s, uint64_t now_ms)
 {
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
-        if (s->heard[i].id == 0 || now_ms - s->heard[i].heard_ms < OFFER_TTL_MS)
+        if (s->heard[i].id == 0 ||
+            (s->node->status.role == RAFT_LEADER && !is_used(s->node, s->heard[i].id) &&
+             now_ms - s->heard[i].heard_ms < OFFER_TTL_MS))
             continue;
         IGNORE(!membership_remove(&s->offered, s->heard[i].id), "it is always present");
         s->heard[i].id = 0;
@@ -54,6 +64,7 @@ void node_spare_offer(struct node *node, const struct membership_member *spare)
     uint32_t at = RAFT_MEMBERS_MAX;
     uint64_t now_ms = io_now_ms(node->io);
     expire_offers(s, now_ms);
+    bool is_first = s->offered.member_count == 0;
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
         if (s->heard[i].id == spare->id || (s->heard[i].id == 0 && at == RAFT_MEMBERS_MAX))
             at = i;
@@ -64,6 +75,15 @@ void node_spare_offer(struct node *node, const struct membership_member *spare)
                   log_text("zone", spare->zone));
     s->heard[at].id = spare->id;
     s->heard[at].heard_ms = now_ms;
+    if (is_first && node->options.replace_after_ms == 0) {
+        LOG_WARNF("no spare is used unless the members have --replace-after");
+        schedule_check(node);
+    }
+}
+
+const struct membership *node_spares(const struct node *node)
+{
+    return &node->spare->offered;
 }
 
 /* ---- detecting failed members ---- */
@@ -162,9 +182,6 @@ static const struct membership_member *spare_for(const struct node *node,
     const struct membership_member *found = NULL;
     for (uint32_t i = 0; i < offered->member_count; i++) {
         const struct membership_member *spare = &offered->members[i];
-        if (membership_by_id(&node->membership, spare->id) ||
-            membership_is_removed(&node->membership, spare->id))
-            continue; /* this offer has been used */
         if (strcmp(spare->zone, lost->zone) == 0)
             return spare;
         if (!found && keeps_fault_tolerance(node, lost, spare))
@@ -222,8 +239,8 @@ static void replace(struct node *node, const struct membership_member *lost,
 
 static void schedule_check(struct node *node)
 {
-    if (node->status.role != RAFT_LEADER || node->is_draining ||
-        node->options.replace_after_ms == 0)
+    bool has_work = node->options.replace_after_ms != 0 || node->spare->offered.member_count > 0;
+    if (node->status.role != RAFT_LEADER || node->is_draining || !has_work)
         return;
     if (!io_timer_set(node->io, &node->spare->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
@@ -235,7 +252,8 @@ static void on_timer(void *owner)
     uint64_t now_ms = io_now_ms(node->io);
     expire_offers(node->spare, now_ms);
     struct overdue overdue = { NULL, NULL };
-    if (node->status.role == RAFT_LEADER && !node->spare->is_changing)
+    if (node->status.role == RAFT_LEADER && node->options.replace_after_ms != 0 &&
+        !node->spare->is_changing)
         overdue = overdue_find(node, now_ms);
     const struct membership_member *spare = overdue.voter ? spare_for(node, overdue.voter) : NULL;
     if (overdue.replacement)

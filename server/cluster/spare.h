@@ -10,6 +10,10 @@
  * one that it would have as a member. All data is copied. */
 void node_spare_offer(struct node *node, const struct membership_member *spare);
 
+/* Returns the unused spares that this leader has recently heard from, as if they were members.
+ * Borrowed until the next event. */
+const struct membership *node_spares(const struct node *node);
+
 extern const struct node_module node_spare_module;
 
 #endif

@@ -93,7 +93,7 @@ static void look_done(struct repository_job *job, bool ok)
             "the backup repository has no history of this cluster, but it lacks the marker of "
             "`holdfastctl backup init`, so it may be unmounted or mistyped; bootstrapping an "
             "empty cluster once all initial members are present");
-    node_blank_on_repository(c->node, c->current);
+    node_blank_on_repository(c->node, c->current, c->has_marker);
 }
 
 static void blank_check_turn_end(void *self)

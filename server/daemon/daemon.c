@@ -10,8 +10,8 @@
 #include "server/daemon/auto_compaction.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/blank_check.h"
-#include "server/daemon/discovery.h"
 #include "server/daemon/disk_space.h"
+#include "server/daemon/initial_cluster.h"
 #include "server/daemon/join.h"
 #include "server/daemon/listeners.h"
 #include "server/daemon/modules.h"
@@ -44,6 +44,7 @@ enum component_id {
     COMPONENT_NODE,
     COMPONENT_ARCHIVES,
     COMPONENT_BLANK_CHECK,
+    COMPONENT_JOIN,
     COMPONENT_LOG_SENDER,
     COMPONENT_ROLE_MANAGER,
     COMPONENT_ROLL_FORWARD,
@@ -61,7 +62,8 @@ struct daemon {
     struct daemon_options options;
     struct role role;
     struct start_mode start;
-    struct membership initial; /* of a standby: its group */
+    struct initial_cluster cluster;
+    struct join join;
     struct listeners listeners;
     struct tls_setup tls_setup;
     struct jwt *jwt; /* NULL: tokens are simple */
@@ -112,38 +114,11 @@ static enum exit_code read_addresses(struct daemon *d, struct error *error)
 static enum exit_code read_cluster(struct daemon *d, struct error *error)
 {
     const struct options *o = d->options.flags;
-    struct error cause = { 0 };
-    char token[ROLE_OPTIONS_TOKEN_BYTES_MAX];
-    const char *text = o->initial_cluster;
-    char found[DISCOVERY_TEXT_BYTES_MAX];
-    if (d->options.join)
-        return EXIT_CODE_OK;
     d->role = role_load(d->options.io, o->data_dir);
-    if (role_options_lacks_source(&d->role, o)) {
-        error_set(error, "the data directory belongs to a standby; add --standby-of, or use "
-                         "--force-new-cluster to start a single-member cluster from its data");
-        return EXIT_CODE_USAGE;
-    }
-    if (o->discovery_srv[0] != '\0') {
-        if (!discovery_initial_cluster(o, found, error)) {
-            /* Use the membership in the data directory; opening the node fails without one. */
-            if (!join_has_data(d->options.io, o->data_dir))
-                return EXIT_CODE_USAGE;
-            LOG_WARNF("no initial cluster in DNS: using the members in the data directory",
-                      log_text("why", error->message));
-            return EXIT_CODE_OK;
-        }
-        LOG_INFOF("found the initial cluster in DNS", log_text("initial-cluster", found));
-        text = found;
-    }
-    role_options_token(&d->role, o, token);
-    enum membership_err err = membership_parse_initial(&d->initial, text, token, &cause);
-    if (err == MEMBERSHIP_OK)
-        err = membership_check_own(&d->initial, o->name, o->initial_advertise_peer_urls, &cause);
-    if (err == MEMBERSHIP_OK)
-        return EXIT_CODE_OK;
-    error_set(error, "--initial-cluster: %s",
-              error_is_set(&cause) ? cause.message : membership_strerror(err));
+    if (!role_options_lacks_source(&d->role, o))
+        return initial_cluster_read(&d->cluster, &d->options, &d->role, error);
+    error_set(error, "the data directory belongs to a standby; add --standby-of, or use "
+                     "--force-new-cluster to start a single-member cluster from its data");
     return EXIT_CODE_USAGE;
 }
 
@@ -163,18 +138,17 @@ static uint64_t journal_segment_bytes(const struct daemon *d)
 static void set_identity(const struct daemon *d, struct node_options *options)
 {
     const struct daemon_join *join = d->options.join;
+    const struct membership_member *self = membership_by_name(d->cluster.members, options->name);
+    const struct membership_urls *urls = self ? &self->peer : &d->cluster.alone.members[0].peer;
+    options->peer_urls = urls->urls;
+    options->peer_url_count = urls->count;
     if (join) {
         options->initial_cluster_id = join->cluster_id;
         options->initial_member_id = join->member_id;
         options->initial_history = join->history;
-        options->peer_urls = join->peer_urls;
-        options->peer_url_count = join->peer_url_count;
-    } else if (d->initial.member_count > 0) {
-        const struct membership_member *self = membership_by_name(&d->initial, options->name);
-        options->initial_cluster_id = membership_cluster_id(&d->initial);
+    } else if (self) {
+        options->initial_cluster_id = membership_cluster_id(d->cluster.members);
         options->initial_member_id = self->id;
-        options->peer_urls = self->peer.urls;
-        options->peer_url_count = self->peer.count;
     }
 }
 
@@ -190,7 +164,7 @@ static struct node_options node_options_of(const struct daemon *d)
         .encryption = d->options.encryption,
         .name = o->name,
         .server_version = HOLDFAST_VERSION,
-        .initial = &d->initial,
+        .initial = d->cluster.members,
         .client_urls = o->advertise_client_urls.texts,
         .client_url_count = o->advertise_client_urls.count,
         .peer_addrs = d->listeners.peer,
@@ -230,6 +204,9 @@ static struct node_options node_options_of(const struct daemon *d)
         .start = d->start,
         .start_over = o->start_over,
         .has_repository = o->backup_repositories.count > 0,
+        .only_joins = d->cluster.only_joins,
+        .bootstraps_with_majority = o->bootstrap_with_majority,
+        .auto_replace = o->auto_replace,
         .replace_after_ms = o->replace_after_ms,
         .learners_max = (uint32_t)o->max_learners,
         .on_fatal = d->options.on_fatal,
@@ -286,8 +263,8 @@ static enum exit_code open_node(struct daemon *d, struct error *error)
     enum exit_code code = set_store_path(d, error);
     if (code != EXIT_CODE_OK)
         return code;
-    d->start =
-        role_options_start_mode(&d->role, d->options.flags, &d->initial, d->options.join != NULL);
+    d->start = role_options_start_mode(&d->role, d->options.flags, d->cluster.members,
+                                       d->options.join != NULL);
     struct node_options options = node_options_of(d);
     disk_space_prepare(d->options.io, options.data_dir, d->options.disk_space);
     code = node_open(&d->node, &options, error);
@@ -392,7 +369,7 @@ static bool open_archive(struct daemon *d)
     if (urls->count == 0)
         return true;
     blank_check_open(
-        &d->blank_check, d->node, &d->initial,
+        &d->blank_check, d->node, d->cluster.members,
         &(struct repository_job_options){
             .io = options.io, .url = urls->texts[0], .keys = options.keys, .open = options.open });
     add(d, COMPONENT_BLANK_CHECK, &blank_check_component, &d->blank_check);
@@ -419,7 +396,7 @@ static bool open_role_manager(struct daemon *d)
         .member_count = flags->standby_members.count,
         .data_dir = flags->data_dir,
         .name = flags->name,
-        .group = &d->initial,
+        .group = d->cluster.members,
         .filter = tls_filter(d->tls_setup.members),
         .send_request = d->options.send_request,
         .election_timeout_ms = flags->election_timeout_ms,
@@ -561,6 +538,9 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         add(d, COMPONENT_DISK_SPACE, &disk_space_component, &d->disk_space);
         d->monitor.disk_free_bytes = &d->disk_space.free_bytes;
         d->monitor.old_data_bytes = &d->disk_space.old_bytes;
+        join_open(&d->join, &d->options, d->node, &d->cluster.listed, &d->cluster.alone.members[0],
+                  tls_filter(d->tls_setup.members));
+        add(d, COMPONENT_JOIN, &join_component, &d->join);
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
         if (open_archive(d) && open_role_manager(d) && open_roll_forward(d) &&
@@ -584,7 +564,7 @@ enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_optio
         return EXIT_CODE_FAILURE;
     }
     d->options = *options;
-    membership_init(&d->initial);
+    initial_cluster_init(&d->cluster);
     enum exit_code code = read_addresses(d, error);
     if (code == EXIT_CODE_OK)
         code = read_cluster(d, error);
@@ -637,7 +617,7 @@ static void close_components(struct daemon *d)
     void *owner = d->closed_owner;
     tls_setup_close(&d->tls_setup);
     jwt_close(d->jwt);
-    membership_done(&d->initial);
+    initial_cluster_done(&d->cluster);
     free(d);
     fn(owner);
 }

@@ -58,8 +58,6 @@ struct daemon_sizes daemon_sizes_default(void);
 struct daemon_join {
     uint64_t cluster_id;
     uint64_t member_id;
-    const char *const *peer_urls;
-    size_t peer_url_count;
     uint64_t history; /* 0: unknown */
 };
 
@@ -75,10 +73,12 @@ struct daemon_options {
     int64_t (*disk_space)(const char *path);    /* see disk_space.h; NULL: not measured */
     uint64_t (*old_data)(const char *data_dir); /* old_data_bytes; NULL: not measured */
     archive_open_fn *open_repository;           /* for --backup-repository */
-    promotion_request_fn *send_request;         /* contacts the other standbys of a group */
+    promotion_request_fn *send_request;         /* sends a join query */
     standby_copy_fn *copy;                      /* rebuilds a standby's data; may be NULL */
     void (*on_fatal)(void *owner, enum exit_code code, const char *text);
     void (*on_serving)(void *owner);
+    /* The blank node has obtained an identity, which is borrowed for the call (join.h). */
+    void (*on_joined)(void *owner, const struct daemon_join *join);
     /* Must end the process. Runs instead of daemon_close's callback if all that remains is a hung
      * repository job. NULL: the job is waited for. */
     void (*on_abandoned)(void *owner);

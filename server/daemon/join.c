@@ -7,15 +7,21 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/buffer.h"
 #include "base/log.h"
 #include "server/backup/restore/directory.h"
-#include "server/daemon/tls_setup.h"
+#include "server/cluster/blank.h"
 #include "storage/disk/identity.h"
 
-enum { TIMEOUT_MS = 5000, RETRY_MS = 200, SPARE_MS = 1000, LOG_EVERY = 50 };
+enum {
+    TIMEOUT_MS = 5000,
+    RETRY_MS = 100,
+    FAST_ROUNDS = 100, /* then the cluster is down or has no use for this node, which may last */
+    SLOW_RETRY_MS = 1000,
+};
 
 static const char spare_marker_name[] = "spare";
+
+/* ---- the data directory ---- */
 
 bool join_has_data(struct io *io, const char *data_dir)
 {
@@ -25,7 +31,7 @@ bool join_has_data(struct io *io, const char *data_dir)
         return false;
     enum identity_err err = identity_load(io, fd, &identity);
     io->ops->file_close(io, fd);
-    return err != IDENTITY_E_ABSENT;
+    return err == IDENTITY_OK ? !identity_is_unused(&identity) : err != IDENTITY_E_ABSENT;
 }
 
 static bool path_in(const char *data_dir, const char *name, char path[PATH_MAX])
@@ -49,64 +55,40 @@ bool join_mark_spare(const char *data_dir)
     return fd >= 0 && close(fd) == 0;
 }
 
-static bool is_spare(const struct options *flags)
+enum exit_code join_prepare_directory(struct io *io, const char *data_dir, struct error *error)
 {
-    return flags->spare.count > 0 &&
-           (flags->join.count == 0 || has_file(flags->data_dir, spare_marker_name));
+    directory_clear_if_unused(io, data_dir);
+    if (join_has_data(io, data_dir) || !has_file(data_dir, "member/snap/db"))
+        return EXIT_CODE_OK;
+    error_set(error,
+              "the data directory %.200s contains etcd data; convert it with `holdfastctl "
+              "snapshot restore DIRECTORY --data-dir NEW`, or choose another --data-dir",
+              data_dir);
+    return EXIT_CODE_FOREIGN_DATA;
 }
 
-static const struct options_urls *endpoints_of(const struct options *flags)
+/* ---- whom to ask, and for what ---- */
+
+bool join_has_endpoints(const struct options *flags)
 {
-    return is_spare(flags) ? &flags->spare : &flags->join;
+    return flags->join.count > 0 || flags->spare.count > 0;
 }
 
-/* Builds the query from the flags. Its strings point into join->cluster. */
-static enum exit_code read_flags(struct join *join, const struct options *flags,
-                                 struct error *error)
+static enum peer_join_kind kind_of(const struct options *flags)
 {
-    char own[4096];
-    struct error cause = { 0 };
-    const char *text = flags->initial_cluster;
-    if (endpoints_of(flags)->count > 0) { /* no member list: only this member is known */
-        struct buffer list = buffer_text(own, sizeof own);
-        const char *url = flags->initial_advertise_peer_urls;
-        while (*url != '\0') {
-            size_t size = strcspn(url, ",");
-            buffer_add_format(&list, "%s%s=%.*s", list.size > 0 ? "," : "", flags->name, (int)size,
-                              url);
-            url += size + (url[size] == ',');
-        }
-        if (list.has_overflowed) {
-            error_set(error, "--initial-advertise-peer-urls is too long");
-            return EXIT_CODE_USAGE;
-        }
-        text = own;
-    }
-    enum membership_err err = membership_parse_initial(&join->cluster, text, "", &cause);
-    const struct membership_member *self = membership_by_name(&join->cluster, flags->name);
-    if (err != MEMBERSHIP_OK || !self) {
-        error_set(error, "--initial-cluster: %s",
-                  error_is_set(&cause) ? cause.message : "this member is not listed");
-        return EXIT_CODE_USAGE;
-    }
-    join->query = (struct peer_join_query){
-        .name = self->name,
-        .zone = flags->zone,
-        .kind = is_spare(flags)         ? PEER_JOIN_SPARE
-                : flags->join.count > 0 ? PEER_JOIN_ADD
-                                        : PEER_JOIN_EXISTING,
-    };
-    for (; join->query.peer_url_count < self->peer.count; join->query.peer_url_count++)
-        join->query.peer_urls[join->query.peer_url_count] =
-            self->peer.urls[join->query.peer_url_count];
-    return EXIT_CODE_OK;
+    if (flags->spare.count > 0 &&
+        (flags->join.count == 0 || has_file(flags->data_dir, spare_marker_name)))
+        return PEER_JOIN_SPARE;
+    return flags->join.count > 0 || flags->auto_join ? PEER_JOIN_ADD : PEER_JOIN_EXISTING;
 }
 
-/* Returns the URL to contact in this round, cycling through the other members. */
-static const char *next_url(const struct join *join, const struct options *flags, uint32_t round)
+/* Cycles through the URLs in the flags. Returns NULL if they name no other member. */
+static const char *configured_url(const struct join *j, uint32_t round)
 {
-    const struct membership *m = &join->cluster;
-    const struct options_urls *given = endpoints_of(flags);
+    const struct options *flags = j->options->flags;
+    const struct membership *m = j->listed;
+    const struct options_urls *given =
+        j->query.kind == PEER_JOIN_SPARE ? &flags->spare : &flags->join;
     if (given->count > 0)
         return given->texts[round % given->count];
     for (uint32_t i = 0; i < m->member_count; i++) {
@@ -117,74 +99,122 @@ static const char *next_url(const struct join *join, const struct options *flags
     return NULL;
 }
 
-static enum exit_code join_retry(struct join *join, const struct options *flags, struct tls *tls,
-                                 bool (*backoff)(void *owner, uint32_t ms), void *owner,
-                                 bool *ret_gave_up, struct error *error)
+/* Alternates with a member that has dialled this node, since those in the flags may all be gone. */
+static const char *next_url(const struct join *j)
 {
-    bool as_spare = join->query.kind == PEER_JOIN_SPARE;
-    for (uint32_t round = 0;; round++) {
-        const char *url = next_url(join, flags, round);
-        struct peer_join_response response = { .member_id = 0 };
-        struct error cause = { "not yet" };
-        if (!url) {
-            error_set(error, "cannot join the cluster: --initial-cluster lists no other member");
-            return EXIT_CODE_USAGE;
-        }
-        tls_refresh(tls); /* a spare may wait for months */
-        bool has_response =
-            peer_join_request(url, tls_filter(tls), &join->query, TIMEOUT_MS, &response, &cause);
-        if (has_response && response.refusal[0] != '\0') {
-            error_set(error, "cannot join the cluster: %s", response.refusal);
-            return EXIT_CODE_USAGE;
-        }
-        if (has_response && response.member_id != 0) {
-            join->as = (struct daemon_join){ response.cluster_id, response.member_id,
-                                             join->query.peer_urls, join->query.peer_url_count,
-                                             response.history.id };
-            return EXIT_CODE_OK;
-        }
-        if (round % LOG_EVERY == 0)
-            LOG_INFOF(as_spare ? "waiting as a spare member" : "requesting to join the cluster",
-                      log_text("url", url), log_text("answer", cause.message));
-        if (!backoff(owner, as_spare ? SPARE_MS : RETRY_MS)) {
-            *ret_gave_up = true;
-            return EXIT_CODE_OK;
-        }
-    }
+    const char *heard = node_blank_peer_url(j->node);
+    if (heard[0] == '\0')
+        return configured_url(j, j->round);
+    const char *configured = configured_url(j, j->round / 2);
+    return j->round % 2 == 1 && configured ? configured : heard;
 }
 
-enum exit_code join_cluster(struct join *join, struct io *io, const struct options *flags,
-                            bool (*backoff)(void *owner, uint32_t ms), void *owner,
-                            bool *ret_gave_up, struct error *error)
+/* ---- a request ---- */
+
+static void request_run(struct io_job *job)
 {
-    *join = (struct join){ 0 };
-    membership_init(&join->cluster);
-    bool must_join =
-        endpoints_of(flags)->count > 0 || strcmp(flags->initial_cluster_state, "existing") == 0;
-    if (must_join)
-        directory_clear_if_unused(io, flags->data_dir);
-    if (join_has_data(io, flags->data_dir))
-        return EXIT_CODE_OK;
-    if (has_file(flags->data_dir, "member/snap/db")) {
-        error_set(error,
-                  "the data directory %.200s contains etcd data; convert it with `holdfastctl "
-                  "snapshot restore DIRECTORY --data-dir NEW`, or choose another --data-dir",
-                  flags->data_dir);
-        return EXIT_CODE_FOREIGN_DATA;
-    }
-    if (!must_join)
-        return EXIT_CODE_OK;
-    struct tls_setup tls_setup = { 0 };
-    enum exit_code code = read_flags(join, flags, error);
-    if (code == EXIT_CODE_OK)
-        code = tls_setup_open_dialling(&tls_setup, flags, error);
-    if (code == EXIT_CODE_OK)
-        code = join_retry(join, flags, tls_setup.members, backoff, owner, ret_gave_up, error);
-    tls_setup_close(&tls_setup);
-    return code;
+    struct join *j = LIST_ENTRY(job, struct join, job);
+    j->has_response =
+        j->options->send_request(j->url, j->filter, &j->query, TIMEOUT_MS, &j->response, &j->error);
 }
 
-void join_done(struct join *join)
+static const char *pending_text(const struct join *j)
 {
-    membership_done(&join->cluster);
+    if (!j->has_response)
+        return "no member responds; check the peer URLs in the flags";
+    if (j->response.refusal[0] != '\0')
+        return j->response.refusal;
+    if (j->response.member_id != 0)
+        return "the leader has not replaced this member yet; its log says why";
+    return j->query.kind == PEER_JOIN_SPARE ? "waiting as a spare until a member is lost"
+                                            : "the cluster has not added this node yet";
 }
+
+/* A node that was not told to join merely found its cluster running, and waits for the operator. */
+static void refusal_handle(struct join *j)
+{
+    struct error why;
+    if (!node_blank_only_joins(j->node))
+        return;
+    error_set(&why, "cannot join the cluster: %s", j->response.refusal);
+    j->is_stopped = true;
+    j->options->on_fatal(j->options->owner, EXIT_CODE_USAGE, why.message);
+}
+
+static void request_done(struct io_job *job)
+{
+    struct join *j = LIST_ENTRY(job, struct join, job);
+    const struct peer_join_response *r = &j->response;
+    bool is_slow = j->query.kind == PEER_JOIN_SPARE || j->round >= FAST_ROUNDS;
+    j->is_running = false;
+    j->next_ms = io_now_ms(j->options->io) + (is_slow ? SLOW_RETRY_MS : RETRY_MS);
+    if (j->is_stopped || node_blank_seeks_id_ms(j->node) == UINT64_MAX)
+        return;
+    if (j->round++ == 0)
+        LOG_INFOF(j->query.kind == PEER_JOIN_SPARE ? "waiting as a spare member"
+                                                   : "requesting to join the cluster",
+                  log_text("url", j->url),
+                  log_text("answer", j->has_response ? "not yet" : j->error.message));
+    struct node_status own = node_status(j->node);
+    bool is_own_id = r->cluster_id == own.cluster_id && r->member_id == own.member_id;
+    if (j->has_response && r->member_id != 0 && !is_own_id) {
+        j->is_stopped = true;
+        j->options->on_joined(j->options->owner,
+                              &(struct daemon_join){ r->cluster_id, r->member_id, r->history.id });
+        return;
+    }
+    node_blank_on_join_attempt(j->node, pending_text(j));
+    if (j->has_response && r->refusal[0] != '\0')
+        refusal_handle(j);
+}
+
+/* ---- the component ---- */
+
+static void join_turn_end(void *self)
+{
+    struct join *j = self;
+    struct io *io = j->options->io;
+    if (j->is_stopped || j->is_running)
+        return;
+    uint64_t due_ms = node_blank_seeks_id_ms(j->node);
+    const char *url = due_ms != UINT64_MAX ? next_url(j) : NULL;
+    if (!url)
+        return;
+    due_ms = due_ms > j->next_ms ? due_ms : j->next_ms;
+    if (io_now_ms(io) < due_ms) {
+        io_wake_at(io, due_ms);
+        return;
+    }
+    snprintf(j->url, sizeof j->url, "%s", url);
+    j->is_running = true;
+    io_job_start(io, &j->job, IO_POOL_REMOTE, request_run, request_done);
+}
+
+void join_open(struct join *j, const struct daemon_options *options, struct node *node,
+               const struct membership *listed, const struct membership_member *self,
+               struct wire_filter *filter)
+{
+    *j = (struct join){ .options = options, .node = node, .listed = listed, .filter = filter };
+    j->query = (struct peer_join_query){ .name = self->name,
+                                         .zone = options->flags->zone,
+                                         .peer_url_count = self->peer.count,
+                                         .kind = kind_of(options->flags) };
+    for (uint32_t i = 0; i < self->peer.count; i++)
+        j->query.peer_urls[i] = self->peer.urls[i];
+}
+
+static void join_stop(void *self)
+{
+    ((struct join *)self)->is_stopped = true;
+}
+
+static bool join_is_idle(const void *self)
+{
+    return !((const struct join *)self)->is_running;
+}
+
+const struct component_ops join_component = {
+    .turn_end = join_turn_end,
+    .stop = join_stop,
+    .is_idle = join_is_idle,
+};

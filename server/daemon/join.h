@@ -1,39 +1,65 @@
-/* join.h: obtains the identity of a new member from an existing cluster.
+/* join.h: obtains a member ID from a running cluster, on behalf of a blank node.
  *
- * With --initial-cluster-state=existing, the operator has already added the member, which queries
- * the members in --initial-cluster. With --join, it asks the given members to add it. With --spare,
- * it waits until a member fails. With both flags it joins first, and becomes a spare if it is later
- * removed.
+ * With --initial-cluster-state=existing, the operator has already added the member, which asks the
+ * others in --initial-cluster. With --join or --auto-join, it asks to be added. With --spare, it
+ * waits until a member fails; with both --join and --spare, it joins first, and becomes a spare if
+ * it is later removed. A blank initial member asks too, once it knows that its cluster exists
+ * (server/cluster/blank.h).
  *
- * Thread:   before the event loop runs. Blocks until it is done or a signal arrives. */
+ * The node runs meanwhile under a provisional identity, so that it answers health probes and the
+ * members that dial it. Once the ID is known, the daemon's owner closes the daemon, empties the
+ * data directory, and opens another with that ID.
+ *
+ * Owner:    the daemon (embedded), which registers it as a component.
+ * Thread:   the event loop; each request runs in a job. The functions on the data directory block.
+ * Errors:   if a cluster that the flags name refuses the node, it fails with EXIT_CODE_USAGE.
+ *           Everything else is retried. */
 #ifndef SERVER_DAEMON_JOIN_H
 #define SERVER_DAEMON_JOIN_H
 
-#include "base/error.h"
-#include "rpc/peer/join.h"
+#include "base/component.h"
 #include "server/daemon/daemon.h"
 
 struct join {
-    struct daemon_join as; /* as.cluster_id is 0 if no join was needed */
-    struct membership cluster;
+    /* Borrowed. */
+    const struct daemon_options *options;
+    struct node *node;
+    const struct membership *listed; /* --initial-cluster; may be empty */
+    struct wire_filter *filter;
     struct peer_join_query query;
+    uint32_t round; /* requests so far */
+    uint64_t next_ms;
+    bool is_running;
+    bool is_stopped;
+    /* Owned by the job while it runs. */
+    struct io_job job;
+    char url[PEER_URL_BYTES_MAX + 1];
+    bool has_response;
+    struct peer_join_response response;
+    struct error error;
 };
 
-/* Returns whether the directory holds data, and therefore an identity. Damage is not checked here;
- * the node reports it. */
+/* `self` is this node's entry in a membership that outlives the component. */
+void join_open(struct join *j, const struct daemon_options *options, struct node *node,
+               const struct membership *listed, const struct membership_member *self,
+               struct wire_filter *filter);
+
+extern const struct component_ops join_component;
+
+/* Whether --join or --spare names the cluster, so that a blank node needs no --initial-cluster. */
+bool join_has_endpoints(const struct options *flags);
+
+/* Returns whether the directory holds data, or an identity that a cluster may know. Damage is not
+ * checked here; the node reports it. */
 bool join_has_data(struct io *io, const char *data_dir);
 
 /* Creates an empty data directory with a marker file, which records that the member was removed and
  * that --join no longer applies. */
 bool join_mark_spare(const char *data_dir) MUST_USE;
 
-/* Retries until the cluster accepts the member. Returns EXIT_CODE_OK immediately if the data
- * directory or --initial-cluster already determines its identity. Rejects an etcd data directory,
- * so that an empty cluster cannot replace its keys. `backoff` sleeps between attempts; if it
- * returns false, this gives up and sets *ret_gave_up. Always call join_done afterwards. */
-enum exit_code join_cluster(struct join *join, struct io *io, const struct options *flags,
-                            bool (*backoff)(void *owner, uint32_t ms), void *owner,
-                            bool *ret_gave_up, struct error *error) MUST_USE;
-void join_done(struct join *join);
+/* Removes what a blank node has left in the directory, whose flags may have changed since. Rejects
+ * an etcd data directory, so that an empty cluster cannot replace its keys. */
+enum exit_code join_prepare_directory(struct io *io, const char *data_dir, struct error *error)
+    MUST_USE;
 
 #endif

@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -16,6 +15,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
+#include "rpc/peer/join.h"
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/initial_copy.h"
 #include "server/cluster/conflict.h"
@@ -23,8 +23,8 @@
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/join.h"
+#include "server/daemon/machine_limits.h"
 #include "server/daemon/memory.h"
-#include "server/daemon/memory_limit.h"
 #include "server/daemon/notify.h"
 #include "server/daemon/old_data.h"
 #include "server/daemon/reexec.h"
@@ -51,7 +51,6 @@ enum {
     PASSWORD_THREADS = 2,
     RECV_BUFFERS = 512,
     RECV_BUFFER_BYTES = 2048,
-    RESERVED_FILES = 512,
     NODE_OPERATIONS = 4096,
     CLOSE_GRACE_MS = 1000,
     BOOTSTRAP_RETRY_MS = 1000,
@@ -61,9 +60,10 @@ enum {
 struct main {
     struct options options;
     struct daemon_sizes sizes;
-    rlim_t low_file_limit; /* the descriptor limit if lower than wanted; else 0 */
+    uint64_t low_file_limit; /* the descriptor limit if lower than wanted; else 0 */
     struct loop *loop;
-    struct join join;
+    struct daemon_join join; /* cluster_id 0: the flags or the data directory identify the node */
+    bool must_reopen;        /* the daemon is closing in order to start again with `join` */
     struct standby_copy copy;
     struct operator_keys encryption;
     struct daemon *daemon; /* NULL: not open yet, or closed */
@@ -82,13 +82,20 @@ static void fail(const char *text)
 
 /* ---- shutdown and restart ---- */
 
-/* Restarts a removed member as a spare (--spare). Returns only on failure. */
-static void restart_as_spare(const struct options *flags)
+static bool rejoins_if_removed(const struct options *flags)
 {
+    return flags->spare.count > 0 || flags->auto_join;
+}
+
+/* Restarts a removed member as a spare, or as a new member. Returns only on failure. */
+static void restart_blank(const struct options *flags)
+{
+    bool is_spare = flags->spare.count > 0;
     if (!old_data_keep(flags->data_dir, "removed"))
         return;
-    LOG_WARNF("this member was removed from the cluster: restarting as a spare");
-    if (join_mark_spare(flags->data_dir))
+    LOG_WARNF(is_spare ? "this member was removed from the cluster: restarting as a spare"
+                       : "this member was removed from the cluster: restarting to join it again");
+    if (!is_spare || join_mark_spare(flags->data_dir))
         reexec();
 }
 
@@ -114,9 +121,9 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
 {
     struct main *m = owner;
     const struct node *node = m->daemon ? daemon_node(m->daemon) : NULL;
-    if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0 && node &&
+    if (code == EXIT_CODE_REMOVED && rejoins_if_removed(&m->options) && node &&
         node_removal_is_confirmed(node))
-        restart_as_spare(&m->options);
+        restart_blank(&m->options);
     if (node && node_has_yielded(node))
         IGNORE(!old_data_keep(m->options.data_dir, "yielded"), "no start will use it");
     if (code == EXIT_CODE_REPAIR) {
@@ -161,18 +168,33 @@ static void on_closed(void *owner)
     loop_stop(m->loop);
 }
 
+static void on_joined(void *owner, const struct daemon_join *join)
+{
+    struct main *m = owner;
+    LOG_INFOF("joining the cluster", log_id("cluster", join->cluster_id),
+              log_id("member", join->member_id));
+    m->join = *join;
+    m->must_reopen = true;
+    daemon_close(m->daemon, 0, on_closed, m);
+}
+
 static void on_abandoned(void *owner)
 {
-    (void)owner;
+    const struct main *m = owner;
+    if (m->must_reopen && !m->is_stopping)
+        reexec();
     _exit(EXIT_CODE_OK);
 }
 
 static void handle_signal(struct main *m, uint32_t signal_number)
 {
-    metrics_log(daemon_monitor(m->daemon));
+    if (!m->must_reopen)
+        metrics_log(daemon_monitor(m->daemon));
     if (signal_number == SIGUSR1)
         return;
     m->is_stopping = true;
+    if (m->must_reopen)
+        return; /* it is closing already */
     notify_send(&m->notify, "STOPPING=1\nSTATUS=Handing over");
     LOG_INFOF("received signal; shutting down", log_number("signal", signal_number));
     daemon_close(m->daemon, CLOSE_GRACE_MS, on_closed, m);
@@ -249,65 +271,6 @@ static enum exit_code open_log(struct main *m)
         LOG_WARNF("io_uring is unavailable; falling back to epoll, which is slower",
                   log_text("reason", m->why_epoll.message));
     return EXIT_CODE_OK;
-}
-
-static void limit_unidentified(struct main *m, uint64_t max)
-{
-    if (max < m->sizes.peer_unidentified_max)
-        m->sizes.peer_unidentified_max =
-            max > PEER_UNIDENTIFIED_MIN ? (uint32_t)max : PEER_UNIDENTIFIED_MIN;
-}
-
-/* Each client needs a file descriptor, so raise the limit as far as the hard limit allows. If that
- * is too low, admit fewer clients and unknown peers, and keep enough descriptors for the node's
- * files and established peers. */
-static void limit_connections(struct main *m)
-{
-    enum { UNIDENTIFIED_SHARE = 16 };
-    struct rlimit limit;
-    m->sizes = daemon_sizes_default();
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
-        return;
-    rlim_t wanted = m->sizes.connections_max + RESERVED_FILES +
-                    peer_unidentified_fds(m->sizes.peer_unidentified_max);
-    limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
-    if (setrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
-        return;
-    rlim_t reserve = limit.rlim_cur / 2 < RESERVED_FILES ? limit.rlim_cur / 2 : RESERVED_FILES;
-    limit_unidentified(m, (limit.rlim_cur - reserve) / UNIDENTIFIED_SHARE);
-    reserve += peer_unidentified_fds(m->sizes.peer_unidentified_max);
-    m->sizes.connections_max = (uint32_t)(limit.rlim_cur - reserve);
-    m->low_file_limit = limit.rlim_cur;
-}
-
-/* Scales down the memory for requests, responses and memtables on a small machine or container,
- * where a burst would otherwise get the process killed. */
-static void limit_memory(struct main *m)
-{
-    enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 4, MEMTABLE_SHARE = 24, UNIDENTIFIED_SHARE = 4 };
-    uint64_t limit = memory_limit("/proc/self/cgroup", "/sys/fs/cgroup");
-    limit_unidentified(m, limit / UNIDENTIFIED_SHARE / PEER_HANDSHAKE_BYTES_MAX);
-    if (limit / REQUESTS_SHARE < m->sizes.requests_bytes_max)
-        m->sizes.requests_bytes_max = limit / REQUESTS_SHARE;
-    if (limit / RESPONSES_SHARE < m->sizes.responses_bytes_max)
-        m->sizes.responses_bytes_max = limit / RESPONSES_SHARE;
-    if (limit / MEMTABLE_SHARE < m->sizes.memtable_bytes_max)
-        m->sizes.memtable_bytes_max = limit / MEMTABLE_SHARE;
-    /* A member that catches up fills its window of entries, and applies all of them. */
-    if (limit / MEMTABLE_SHARE < m->sizes.unflushed_bytes_max)
-        m->sizes.unflushed_bytes_max = limit / MEMTABLE_SHARE;
-}
-
-static void warn_low_file_limit(const struct main *m)
-{
-    if (m->low_file_limit == 0)
-        return;
-    uint32_t connections = m->sizes.connections_max;
-    LOG_WARNF(
-        "the file descriptor limit is low; raise the hard limit (ulimit -Hn) to allow more clients",
-        log_number("limit", m->low_file_limit),
-        log_number("kept-for-the-node", m->low_file_limit - connections),
-        log_number("connections-max", connections));
 }
 
 static enum loop_engine_choice engine_of(const char *name)
@@ -452,7 +415,6 @@ static bool standby_bootstrap_wait(struct main *m, const struct initial_copy_opt
 static bool standby_prepare(struct main *m, const struct initial_copy_options *bootstrap,
                             struct error *error)
 {
-    directory_clear_if_unused(loop_io(m->loop), bootstrap->data_dir);
     if (!join_has_data(loop_io(m->loop), bootstrap->data_dir) &&
         !standby_bootstrap_wait(m, bootstrap, error))
         return false;
@@ -524,9 +486,8 @@ static enum exit_code open_daemon(struct main *m)
 {
     struct error error = { 0 };
     disable_core_dumps(&m->options);
-    enum exit_code code =
-        join_cluster(&m->join, loop_io(m->loop), &m->options, backoff, m, &m->is_stopping, &error);
-    if (code == EXIT_CODE_OK && !m->is_stopping)
+    enum exit_code code = join_prepare_directory(loop_io(m->loop), m->options.data_dir, &error);
+    if (code == EXIT_CODE_OK)
         code = bootstrap_copy(m, &error);
     if (code != EXIT_CODE_OK)
         fail(error.message);
@@ -543,7 +504,7 @@ static enum exit_code open_daemon(struct main *m)
         .control_socket = m->options.control_socket,
         .encryption = key[0] != '\0' ? &m->encryption : NULL,
         .sizes = m->sizes,
-        .join = m->join.as.cluster_id != 0 ? &m->join.as : NULL,
+        .join = m->join.cluster_id != 0 ? &m->join : NULL,
         .loop = loop_counters(m->loop),
         .disk_space = disk_space,
         .old_data = old_data_bytes,
@@ -552,14 +513,15 @@ static enum exit_code open_daemon(struct main *m)
         .copy = on_copy_wanted,
         .on_fatal = on_fatal,
         .on_serving = on_serving,
+        .on_joined = on_joined,
         .on_abandoned = on_abandoned,
         .owner = m,
     };
     install_fault_handler(m);
     code = daemon_open(&m->daemon, &options, &error);
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
-    if (code == EXIT_CODE_REMOVED && m->options.spare.count > 0)
-        restart_as_spare(&m->options);
+    if (code == EXIT_CODE_REMOVED && rejoins_if_removed(&m->options))
+        restart_blank(&m->options);
     if (code == EXIT_CODE_DIVERGED)
         return damaged_data_replace(m, error.message);
     if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
@@ -586,8 +548,9 @@ static enum exit_code open_signals(struct main *m)
 static enum exit_code start(struct main *m)
 {
     /* Signals first: the job threads inherit the mask. */
-    limit_connections(m);
-    limit_memory(m);
+    m->sizes = daemon_sizes_default();
+    m->low_file_limit = machine_limits_fit_files(&m->sizes);
+    machine_limits_fit_memory(&m->sizes);
     struct sandbox_result sandbox =
         m->options.no_sandbox ? (struct sandbox_result){ 0 } : sandbox_enter();
     enum exit_code code = open_signals(m);
@@ -599,7 +562,7 @@ static enum exit_code start(struct main *m)
         code = swap_copy(m);
     if (code != EXIT_CODE_OK)
         return code;
-    warn_low_file_limit(m);
+    machine_limits_warn(&m->sizes, m->low_file_limit);
     if (sandbox.privileges != 0)
         LOG_WARNF(
             "the kernel cannot sandbox this process; use --no-sandbox to silence this warning",
@@ -620,15 +583,32 @@ static enum exit_code start(struct main *m)
     return code;
 }
 
+/* Runs until a signal, and replaces the daemon whenever a blank node obtains another identity. */
+static enum exit_code run(struct main *m)
+{
+    while (loop_run(m->loop) == LOOP_OK) {
+        if (m->is_stopping)
+            return EXIT_CODE_OK;
+        m->must_reopen = false;
+        directory_clear_if_blank(loop_io(m->loop), m->options.data_dir);
+        if (join_has_data(loop_io(m->loop), m->options.data_dir))
+            m->join = (struct daemon_join){ 0 }; /* it became a member while it was closing */
+        enum exit_code code = open_daemon(m);
+        if (code != EXIT_CODE_OK || m->is_stopping)
+            return code;
+    }
+    fail("the event loop failed");
+    return EXIT_CODE_FAILURE;
+}
+
 static enum exit_code serve(struct main *m)
 {
     enum exit_code code = start(m);
     if (code != EXIT_CODE_OK || m->is_stopping)
         return code;
-    if (loop_run(m->loop) != LOOP_OK) {
-        fail("the event loop failed");
-        return EXIT_CODE_FAILURE;
-    }
+    code = run(m);
+    if (code != EXIT_CODE_OK)
+        return code;
     if (m->copy.has_thread) /* the thread may still use what is freed below */
         _exit(EXIT_CODE_OK);
     notify_close(&m->notify);
@@ -637,7 +617,6 @@ static enum exit_code serve(struct main *m)
     store_fault_handler_uninstall();
     if (m->data_dir_fd >= 0)
         close(m->data_dir_fd);
-    join_done(&m->join);
     options_done(&m->options);
     return EXIT_CODE_OK;
 }

@@ -13,8 +13,10 @@
 #include "server/cluster/promote.h"
 #include "server/cluster/publish.h"
 #include "server/cluster/removal.h"
+#include "server/cluster/replace.h"
 #include "server/cluster/spare.h"
 #include "server/cluster/transfer.h"
+#include "server/cluster/waiting.h"
 #include "server/lease/expiry.h"
 #include "server/lease/rpc.h"
 #include "server/node/auth_state.h"
@@ -55,6 +57,7 @@ const struct node_module *const daemon_modules[] = {
     &node_force_module,
     &node_prefer_module,
     &node_spare_module,
+    &node_replace_module,
     &node_rpc_module,
     &node_commit_notice_module,
     &node_snapshot_send_module,
@@ -71,6 +74,7 @@ const struct node_module *const daemon_modules[] = {
     &node_lease_rpc_module,
     &node_publish_module,
     &node_removal_module,
+    &node_waiting_module,
     &node_export_module,
     &node_propose_module,
     NULL,

@@ -67,6 +67,9 @@ struct options {
     struct options_urls spare; /* peer URLs of members */
     uint64_t leader_priority;
     uint64_t replace_after_ms;
+    bool auto_replace;
+    bool auto_join;
+    bool bootstrap_with_majority;
     uint64_t max_learners;
     uint64_t heartbeat_interval_ms;
     uint64_t election_timeout_ms;

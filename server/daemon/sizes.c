@@ -1,4 +1,4 @@
-/* Default sizes of queues, buffers and files. main.c lowers some of them on a small machine. */
+/* Default sizes of queues, buffers and files. machine_limits.c lowers some of them. */
 #include "server/daemon/daemon.h"
 
 struct daemon_sizes daemon_sizes_default(void)

@@ -145,13 +145,6 @@ static struct side peer_side(const struct options *o)
                           .is_peer = true };
 }
 
-enum exit_code tls_setup_open_dialling(struct tls_setup *s, const struct options *o,
-                                       struct error *error)
-{
-    const struct side members = peer_side(o);
-    return open_side(&members, NULL, o, &s->peer_auto, &s->members, error);
-}
-
 enum exit_code tls_setup_open(struct tls_setup *s, struct io *io, const struct options *o,
                               struct error *error)
 {

@@ -19,9 +19,6 @@ struct tls_setup {
 
 enum exit_code tls_setup_open(struct tls_setup *s, struct io *io, const struct options *options,
                               struct error *error);
-/* Opens only s->members, for a process that dials peers before it has joined the cluster. */
-enum exit_code tls_setup_open_dialling(struct tls_setup *s, const struct options *options,
-                                       struct error *error);
 void tls_setup_close(struct tls_setup *s);
 
 #endif

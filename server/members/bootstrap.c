@@ -59,6 +59,14 @@
  * 10. A blank disk B of a member whose recorded disk is A never votes. The members that know A
  *     reject B, in response to its Hello or by announcement.
  *
+ * With bootstrap_allow_majority, a set may mark a minority of the members as absent. They are left
+ * out of the formed record, and the log records their disks as in step 8. Steps 1 to 7 then hold
+ * only while no disk is lost, which is why it takes the operator's or the repository's word:
+ * 11. Two such sets share a disk. That never marks a member as absent once it has announced a disk
+ *     for it, so the later set includes the earlier one's disks.
+ * 12. A disk that forms with the earlier set has announced no later one, and never will. So the
+ *     later set lacks its announcement.
+ *
  * Progress: once disks stop being replaced, the last Hello that each member processes from each
  *           other member is that of its live disk. All records then become equal, each is saved and
  *           announced, and every member forms or adopts. */
@@ -70,6 +78,13 @@ DEFINE_STRERROR(bootstrap_strerror, enum bootstrap_err, BOOTSTRAP_ERRORS)
 static bool incarnation_equal(const uint8_t *a, const uint8_t *b)
 {
     return memcmp(a, b, MEMBERSHIP_INCARNATION_BYTES) == 0;
+}
+
+/* A random incarnation is never all zeros, so that marks a member which the set does without. */
+static bool is_absent(const struct bootstrap_disk *disk)
+{
+    static const uint8_t zeros[MEMBERSHIP_INCARNATION_BYTES];
+    return incarnation_equal(disk->incarnation, zeros);
 }
 
 static bool disks_equal(const struct bootstrap_record *a, const struct bootstrap_record *b)
@@ -238,7 +253,7 @@ static bool is_durable(const struct bootstrap *f)
 static bool all_announced(const struct bootstrap *f)
 {
     for (uint32_t i = 0; i < f->wanted.count; i++) {
-        if (f->wanted.disks[i].member == f->own_id)
+        if (f->wanted.disks[i].member == f->own_id || is_absent(&f->wanted.disks[i]))
             continue;
         if (!f->heard[i].any || !disks_equal(&f->heard[i].record, &f->wanted))
             return false;
@@ -246,16 +261,42 @@ static bool all_announced(const struct bootstrap *f)
     return true;
 }
 
+/* Completes the set with absent members, if the disks that are known form a majority. */
+static void absent_mark(struct bootstrap_record *r)
+{
+    uint32_t present = 0;
+    for (uint32_t i = 0; i < r->count; i++)
+        present += !is_absent(&r->disks[i]);
+    for (uint32_t i = 0; i < r->count && present > r->count / 2; i++)
+        r->disks[i].is_known = true;
+}
+
+static void form(struct bootstrap *f)
+{
+    struct bootstrap_record *r = &f->wanted;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < r->count; i++) {
+        if (is_absent(&r->disks[i]))
+            continue;
+        memmove(f->names[count], f->names[i], sizeof f->names[0]);
+        r->disks[count++] = r->disks[i];
+    }
+    r->count = count;
+    r->formed = true;
+}
+
 /* Takes the next step, if one is possible: form, or save. */
 static void bootstrap_advance(struct bootstrap *f, struct bootstrap_effects *effects)
 {
+    if (f->allows_majority && !f->is_held)
+        absent_mark(&f->wanted);
     if (f->save_in_flight || !record_is_complete(&f->wanted) || (f->joins && !f->wanted.formed))
         return;
-    if (f->is_held)
+    if (f->is_held && !f->wanted.formed)
         return;
     /* Our own S need not have been announced: saving it as formed is as good (steps 1 and 3). */
     if (!f->wanted.formed && all_announced(f))
-        f->wanted.formed = true;
+        form(f);
     if (is_durable(f))
         return;
     f->save_in_flight = true;
@@ -340,6 +381,18 @@ void bootstrap_release(struct bootstrap *f, struct bootstrap_effects *ret_effect
     *ret_effects = (struct bootstrap_effects){ 0 };
     f->is_held = false;
     bootstrap_advance(f, ret_effects);
+}
+
+void bootstrap_allow_majority(struct bootstrap *f, struct bootstrap_effects *ret_effects)
+{
+    *ret_effects = (struct bootstrap_effects){ 0 };
+    f->allows_majority = true;
+    bootstrap_advance(f, ret_effects);
+}
+
+void bootstrap_hold(struct bootstrap *f)
+{
+    f->is_held = true;
 }
 
 bool bootstrap_is_formed(const struct bootstrap *f)

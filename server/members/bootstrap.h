@@ -79,6 +79,7 @@ struct bootstrap {
     uint64_t own_id;
     bool joins;
     bool is_held; /* until bootstrap_release */
+    bool allows_majority;
     uint8_t initial_cluster_hash[MEMBERSHIP_HASH_BYTES];
     char names[RAFT_MEMBERS_MAX][MEMBERSHIP_NAME_BYTES_MAX + 1]; /* parallel to wanted.disks */
     struct bootstrap_record wanted;                              /* the newest known record */
@@ -100,7 +101,7 @@ struct bootstrap_effects {
     uint64_t announce_to; /* send `announce` to this member only; 0: to none */
     struct slice announce;
     bool formed_now;   /* the node may vote from now on: call raft_set_may_vote */
-    const char *fatal; /* if set, log it and stop; restarting will not help */
+    const char *fatal; /* if set, why this disk can never be this member */
 };
 
 struct bootstrap_options {
@@ -124,6 +125,14 @@ enum bootstrap_err bootstrap_open(struct bootstrap *f, const struct bootstrap_op
                                   struct bootstrap_effects *ret_effects) MUST_USE;
 
 void bootstrap_release(struct bootstrap *f, struct bootstrap_effects *ret_effects);
+
+/* From now on, a majority of the initial members is enough to form the cluster. That is unsafe if
+ * they may have lost the disks with which they formed one before. */
+void bootstrap_allow_majority(struct bootstrap *f, struct bootstrap_effects *ret_effects);
+
+/* Takes no further part in forming a cluster. The disk still adopts a formed record that names it.
+ */
+void bootstrap_hold(struct bootstrap *f);
 
 /* Whether this disk has durably formed. */
 bool bootstrap_is_formed(const struct bootstrap *f);

@@ -9,6 +9,7 @@
 #include "server/backup/archiver/archives.h"
 #include "server/backup/standby/log_sender.h"
 #include "server/backup/standby/standby.h"
+#include "server/cluster/spare.h"
 #include "server/monitor/metrics_internal.h"
 #include "server/monitor/process.h"
 
@@ -16,6 +17,7 @@
 
 struct values {
     struct node_status status;
+    uint64_t spares;
     struct node_counters node;
     struct grpc_counters grpc;
     struct grpc_usage usage;
@@ -117,6 +119,7 @@ static void read_values(const struct monitor *p, struct values *v)
     struct node_pending waiting = node_pending(node);
     *v = (struct values){
         .status = node_status(node),
+        .spares = node_spares(node)->member_count,
         .node = node_counters(node),
         .grpc = *grpc_server_counters(p->gateway.grpc),
         .usage = grpc_server_usage(p->gateway.grpc),
@@ -285,6 +288,11 @@ static const struct metric metrics[] = {
       "Events rejected by Raft: proposals over capacity, and invalid messages." },
     { "holdfast_configs_applied_total", COUNTER, AT(node.configs_applied),
       "Membership changes applied; a joint consensus change counts twice." },
+    { "holdfast_spares", GAUGE, AT(spares), "Spares that are available to this leader." },
+    { "holdfast_members_replaced_total", COUNTER, AT(node.members_replaced),
+      "Members with a blank disk that this member replaced while it was the leader." },
+    { "holdfast_member_replacements_deferred_total", COUNTER, AT(node.replacements_deferred),
+      "Times that this leader found a member with a blank disk, and could not replace it yet." },
     { "holdfast_leader_transfers_total", COUNTER, AT(node.transfers),
       "Successful leadership transfers requested on this member." },
     { "holdfast_removed_members_refused_total", COUNTER, AT(node.removed_refused),

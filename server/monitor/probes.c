@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "rpc/http/json_write.h"
 #include "server/backup/archiver/archives.h"
+#include "server/cluster/waiting.h"
 #include "server/node/suspend.h"
 
 enum { REPORT_BYTES_MAX = 4096 };
@@ -125,6 +126,9 @@ static void respond_health(struct probe *p, const char *reason, const char *deta
 static void write_warnings(const struct api *api, struct buffer *out)
 {
     const struct fence *fence = &node_succession(api->options.node)->fence;
+    struct error waiting;
+    if (node_waiting_describe(api->options.node, &waiting))
+        buffer_add_format(out, "[!]waiting: %s\n", waiting.message);
     if (fence->index != 0)
         buffer_add_format(out, "[!]fenced: %s\n", fence->reason);
     for (const char *const *warning = api->options.warnings; warning && *warning; warning++)
@@ -203,6 +207,9 @@ static void respond_read(struct probe *p, const char *read_error)
 static const char *read_refusal(const struct probe *p)
 {
     const struct node *node = p->probes->api->options.node;
+    struct error waiting;
+    if (node_waiting_describe(node, &waiting))
+        return etcd_error_text(ETCD_E_NO_LEADER);
     return node_is_fenced(node) ? etcd_error_text(ETCD_E_MOVED) : node_suspension(node);
 }
 

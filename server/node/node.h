@@ -48,6 +48,9 @@ struct node_options {
     size_t peer_url_count;
     const char *zone; /* "": none */
     uint32_t leader_priority;
+    bool only_joins;                /* blank, under a provisional identity; it never bootstraps */
+    bool bootstraps_with_majority;  /* of the initial members, instead of all */
+    bool auto_replace;              /* the leader replaces a member that has lost its disk */
     uint64_t replace_after_ms;      /* a spare replaces a voter silent for this long; 0: never */
     uint32_t learners_max;          /* limit on the number of learners */
     const char *const *client_urls; /* advertised to other members and clients */
@@ -324,15 +327,17 @@ struct node_counters {
     uint64_t requests_refused;
     uint64_t requests_timed_out; /* writes and reads */
     uint64_t reads_timed_out;
-    uint64_t forwards_refused;   /* by this member: not the leader, or no capacity */
-    uint64_t background_deletes; /* background deletes, which later writes may overtake */
-    uint64_t entries_read_ahead; /* whose pages a job read before they were applied */
-    uint64_t heartbeats_late;    /* by a full interval or more, as the leader */
-    uint64_t raft_refused;       /* rejected events: no capacity, or invalid messages */
-    uint64_t configs_applied;    /* membership changes; a joint one counts twice */
-    uint64_t transfers;          /* successful leadership transfers from this member */
-    uint64_t removed_refused;    /* Hellos from removed members */
-    uint64_t repairs_started;    /* by this process: 0 or 1 */
+    uint64_t forwards_refused;      /* by this member: not the leader, or no capacity */
+    uint64_t background_deletes;    /* background deletes, which later writes may overtake */
+    uint64_t entries_read_ahead;    /* whose pages a job read before they were applied */
+    uint64_t heartbeats_late;       /* by a full interval or more, as the leader */
+    uint64_t raft_refused;          /* rejected events: no capacity, or invalid messages */
+    uint64_t configs_applied;       /* membership changes; a joint one counts twice */
+    uint64_t members_replaced;      /* by this leader, because they had lost their disks */
+    uint64_t replacements_deferred; /* times that it could not do so yet */
+    uint64_t transfers;             /* successful leadership transfers from this member */
+    uint64_t removed_refused;       /* Hellos from removed members */
+    uint64_t repairs_started;       /* by this process: 0 or 1 */
     uint64_t repairs_finished;
     uint64_t leases_expired; /* detected by this member */
     uint64_t snapshots_sent;

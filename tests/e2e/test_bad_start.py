@@ -9,11 +9,11 @@ import subprocess
 
 import pytest
 
-from harness.cluster import HOLDFASTD, READY, WAIT_S, Cluster
+from harness.cluster import HOLDFASTD, READY, WAIT_S, Cluster, status
 from harness.disks import damage_store, flip, reads_everything
 from harness.faults import FAST, Rpc, Writers, fill, flush, small_disk, text_lines
 
-USAGE, ADDRESS, FOREIGN_DATA, LOCKED_DATA, NO_SPACE, CORRUPT, IO, BLANK_DISK = 2, 3, 4, 5, 6, 7, 8, 9
+USAGE, ADDRESS, FOREIGN_DATA, LOCKED_DATA, NO_SPACE, CORRUPT, IO = 2, 3, 4, 5, 6, 7, 8
 
 
 def expect_exit(node, code, *texts):
@@ -202,18 +202,16 @@ def test_data_directory_of_another_member():
 
 
 def test_wiped_disk_under_its_old_name():
-    """I7a: the member must not vote again under that name. The rest of the cluster keeps serving."""
+    """I7a: the member must not vote again under its old ID. The rest of the cluster keeps serving."""
     with Cluster(3, FAST) as cluster:
         cluster.start()
         node, *others = cluster.nodes
         with Writers(others, timeout_ms=10000) as writers:
             writers.run().wait(100)
+            old_id = status(node)["header"]["member_id"]
             node.kill()
             shutil.rmtree(node.data_dir)
-            node.start()
-            expect_exit(node, BLANK_DISK)
-            node.start()  # files left by the first attempt make no difference
-            expect_exit(node, BLANK_DISK)
+            assert status(node.start().wait_ready())["header"]["member_id"] != old_id
             writers.wait(100)
             writers.stop()
             for other in others:

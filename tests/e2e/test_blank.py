@@ -17,6 +17,12 @@ def wipe(node):
     shutil.rmtree(node.data_dir)
 
 
+def refuse(node):
+    """Starts a node that must not bootstrap, stops it, and returns the --start-over flag that it offers."""
+    node.start().wait_for("--start-over=").stop()
+    return re.search(r"--start-over=[\w:/-]+", node.log).group()
+
+
 def test_a_refused_bootstrap_can_be_followed_by_a_restore(tmp_path):
     backup = Backup(tmp_path)
     with Cluster(1, flags=["--backup-repository", backup.url]) as cluster:
@@ -26,9 +32,9 @@ def test_a_refused_bootstrap_can_be_followed_by_a_restore(tmp_path):
         wait_archived(cluster)
         wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
         wipe(node)
-        assert node.start().wait_exit() == EXIT_BLANK_DISK
+        refuse(node)
         node.flags = [*node.flags, "--force-new-cluster"]  # as if left in the service file
-        assert node.start().wait_exit() == EXIT_BLANK_DISK
+        refuse(node)
         restore_member(node, backup.url)
         assert "not empty" in restore_member(node, backup.url, check=False)  # now it has data
 
@@ -47,20 +53,19 @@ def test_a_history_under_an_inherited_cluster_id_is_found(tmp_path):
         holdfastctl(new.start().endpoints, "put", "key", "real")
         wipe(node)
         node.flags = flags
-        assert node.start().wait_exit() == EXIT_BLANK_DISK
-        node.flags.append(re.search(r"--start-over=[\w:/-]+", node.log).group())
+        node.flags.append(refuse(node))
         holdfastctl(new.start().endpoints, "put", "key", "new")
         unrelated.start()
 
 
 def test_a_refused_member_can_become_a_standby_or_join(repository):
-    with Cluster(3, flags=["--backup-repository", repository]) as cluster:
+    with Cluster(3, flags=["--backup-repository", repository, "--auto-replace=false"]) as cluster:
         first, standby, joiner = cluster.start().nodes
         holdfastctl(first.endpoint, "put", "key", "real")
         wait_archived(cluster)  # the second wipe may cost the quorum, and with it the archiver
         wait_until(lambda: glob.glob(f"{repository[7:]}/*/*/base/*/manifest"), "no base backup")
         wipe(joiner)
-        assert joiner.start().wait_exit() == EXIT_BLANK_DISK
+        refuse(joiner)
         holdfastctl(first.endpoint, "member", "replace", joiner.name, joiner.peer_url)
         joiner.flags = ["--join", first.peer_url]
         joiner.start().wait_ready()
@@ -68,7 +73,7 @@ def test_a_refused_member_can_become_a_standby_or_join(repository):
                    "the replaced member was not removed")
 
         wipe(standby)
-        assert standby.start().wait_exit() == EXIT_BLANK_DISK
+        refuse(standby)
         standby.flags += ["--standby-of", repository]
         standby.start().wait_ready()
         wait_until(lambda: has_value(standby, "key", "real"))
@@ -82,8 +87,7 @@ def test_a_standby_keeps_its_data_when_the_cluster_starts_over(repository):
         standby, = group.start().nodes
         wait_until(lambda: has_value(standby, "key", "real"))
         wipe(node)
-        assert node.start().wait_exit() == EXIT_BLANK_DISK
-        node.flags.append(re.search(r"--start-over=[0-9a-f]+:[0-9]+", node.log).group())
+        node.flags.append(refuse(node))
         node.start().wait_ready()
         holdfastctl(node.endpoint, "put", "key", "new")
         wait_until(lambda: b"different histories" in holdfastctl(standby.endpoint, "standby", "status",
@@ -96,8 +100,7 @@ def test_a_restore_names_the_history_that_was_given_up(repository, tmp_path):
         node, = cluster.start().nodes
         wait_archived(cluster)
         wipe(node)
-        assert node.start().wait_exit() == EXIT_BLANK_DISK
-        node.flags.append(re.search(r"--start-over=[0-9a-f]+:[0-9]+", node.log).group())
+        node.flags.append(refuse(node))
         node.start().wait_for("base backup complete").kill()
     os.remove(*glob.glob(f"{repository[7:]}/*/00000002-*/base/*/manifest"))
     restore = ["restore", "--repository", repository, "--data-dir", tmp_path / "restored"]
@@ -138,3 +141,4 @@ def test_a_second_history_is_reported_and_then_set_aside():
         first.flags = first.flags[:2]
         assert first.start().wait_exit() == EXIT_BLANK_DISK
         assert not os.path.exists(first.data_dir) and glob.glob(f"{first.data_dir}.yielded-*/identity")
+        assert has_value(first.start().wait_ready(), "key", "real")

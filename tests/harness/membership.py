@@ -4,7 +4,7 @@ import json
 
 from harness.cluster import etcdctl
 
-EXIT_USAGE, EXIT_BLANK_DISK, EXIT_REMOVED = 2, 9, 12
+EXIT_USAGE, EXIT_REMOVED = 2, 12
 
 
 def members(cluster):

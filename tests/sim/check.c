@@ -245,6 +245,8 @@ void sim_check_turn(struct sim_host *h)
         check_config_learn(h->sim->check, timeline, &initial);
     }
     h->could_vote |= node->may_vote;
+    if (h->damage == DAMAGE_BLANK && node->may_vote)
+        h->damage = DAMAGE_NONE;
     check_promises(h, node, !v->is_known);
     check_auth_state(h, node, !v->is_known);
     check_fence(h, node);

@@ -3,12 +3,13 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ftw.h>
-#include <stdarg.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
 #include "base/assert.h"
+#include "server/cluster/waiting.h"
 #include "storage/disk/keyring.h"
 #include "storage/disk/role.h"
 #include "tests/sim/check.h"
@@ -17,113 +18,10 @@
 enum {
     START_US_MIN = 5000, /* the time for exec, reading the journal and opening LMDB */
     START_US_MAX = 30000,
-    ARGS_MAX = 40,
-    ARG_BYTES = 1024,
     GRACE_MS = 1000,
     RESTART_US = 1000000,
     MAP_BYTES = 1 << 30,
 };
-
-/* ---- command-line flags ---- */
-
-struct args {
-    char texts[ARGS_MAX][ARG_BYTES];
-    char *argv[ARGS_MAX + 1];
-    int argc;
-};
-
-static void arg_add(struct args *a, const char *format, ...) PRINTF_FORMAT(2, 3);
-
-static void arg_add(struct args *a, const char *format, ...)
-{
-    ASSERT(a->argc < ARGS_MAX);
-    va_list list;
-    va_start(list, format);
-    int n = vsnprintf(a->texts[a->argc], ARG_BYTES, format, list);
-    va_end(list);
-    ASSERT(n > 0 && n < ARG_BYTES);
-    a->argv[a->argc] = a->texts[a->argc];
-    a->argc++;
-}
-
-/* Formats --initial-cluster: the initial members, or the standbys that are promoted together. */
-static void cluster_fill(char cluster[ARG_BYTES], const struct sim_host *h)
-{
-    const struct sim_options *o = &h->sim->options;
-    uint32_t first = h->is_standby ? o->node_count + o->client_host_count : 0;
-    uint32_t count = h->is_standby ? o->standby_count : o->node_count - o->spare_count;
-    for (uint32_t i = 0, at = 0; i < count; i++)
-        at += (uint32_t)snprintf(cluster + at, ARG_BYTES - at, "%s%c%u=http://10.0.0.%u:%d",
-                                 i ? "," : "", h->is_standby ? 's' : 'n', i + 1, first + i + 1,
-                                 SIM_PEER_PORT);
-}
-
-/* Returns the peer URLs of the first two nodes in the other region. The rest are learned from the
- * log. */
-static const char *others_of(const struct sim_host *h, char text[ARG_BYTES])
-{
-    const struct sim_options *o = &h->sim->options;
-    uint32_t first = h->is_standby ? 0 : o->node_count + o->client_host_count;
-    snprintf(text, ARG_BYTES, "http://10.0.0.%u:%d,http://10.0.0.%u:%d", first + 1, SIM_PEER_PORT,
-             first + 2, SIM_PEER_PORT);
-    return text;
-}
-
-static void args_fill(struct args *a, const struct sim_host *h)
-{
-    const struct sim_options *o = &h->sim->options;
-    char cluster[ARG_BYTES] = "";
-    cluster_fill(cluster, h);
-    arg_add(a, "holdfastd");
-    arg_add(a, "--name=%s", h->name);
-    arg_add(a, "--data-dir=data");
-    arg_add(a, "--listen-client-urls=http://10.0.0.%u:%d", h->index + 1, SIM_CLIENT_PORT);
-    arg_add(a, "--advertise-client-urls=http://10.0.0.%u:%d", h->index + 1, SIM_CLIENT_PORT);
-    arg_add(a, "--listen-peer-urls=%s,%s", h->peer_urls[0], h->peer_urls[1]);
-    arg_add(a, "--initial-advertise-peer-urls=%s", h->peer_urls[0]);
-    arg_add(a, "--initial-cluster=%s", cluster);
-    arg_add(a, "--heartbeat-interval=%lu",
-            (unsigned long)(o->heartbeat_ms ? o->heartbeat_ms : 100));
-    arg_add(a, "--election-timeout=%lu", (unsigned long)(o->election_ms ? o->election_ms : 1000));
-    arg_add(a, "--max-request-bytes=65536");
-    arg_add(a, "--watch-progress-notify-interval=500ms");
-    arg_add(a, "--max-learners=%d", SIM_NODES_MAX);
-    arg_add(a, "--bcrypt-cost=4");
-    arg_add(a, "--auth-token-ttl=%d",
-            o->standby_count > 0 ? 600 : 20); /* a standby cannot issue new tokens */
-    uint32_t log_entries = o->log_entries ? o->log_entries : 500;
-    arg_add(a, "--snapshot-count=%u", log_entries);
-    arg_add(a, "--snapshot-catchup-entries=%u", log_entries);
-    if (h->sim->fake_repository) {
-        arg_add(a, "--backup-repository=inmem:");
-        arg_add(a, "--backup-base-interval=1h");
-        if (o->follows_members)
-            arg_add(a, "--standby-of=%s", others_of(h, cluster));
-        else if (o->must_archive || o->standby_count > 0)
-            arg_add(a, "--standby-of=inmem:");
-    }
-}
-
-static void flags_parse(struct sim_host *h, const char *const *more)
-{
-    static struct args args;
-    args.argc = 0;
-    args_fill(&args, h);
-    for (; more && *more; more++)
-        arg_add(&args, "%s", *more);
-    args.argv[args.argc] = NULL;
-    char *environment[] = { NULL };
-    struct error error;
-    if (!options_parse(&h->flags, args.argc, args.argv, environment, &error))
-        sim_fail(h->sim, "%s: flags: %s", h->name, error.message);
-}
-
-void sim_host_flags_override(struct sim_host *h, const char *const *flags)
-{
-    ASSERT(!h->proc);
-    options_done(&h->flags);
-    flags_parse(h, flags);
-}
 
 /* ---- host lifecycle ---- */
 
@@ -181,7 +79,6 @@ void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim
     for (int i = 0; i < SIM_PEER_PORTS; i++) {
         snprintf(h->peer_urls[i], SIM_URL_BYTES, "http://10.0.0.%u:%d", index + 1,
                  SIM_PEER_PORT + i);
-        h->peer_url_list[i] = h->peer_urls[i];
     }
     event_init(&h->reap_event, host_on_reap, h);
     event_init(&h->late_write, sim_disk_on_late_write, h);
@@ -195,7 +92,7 @@ void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim
         snprintf(h->store_path, sizeof h->store_path, "%s/%s/store", sim->options.scratch, h->name);
     ASSERT(n > 0 && (size_t)n < sizeof h->store_path);
     store_dir_make(h);
-    flags_parse(h, NULL);
+    sim_host_flags_parse(h, NULL);
 }
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *ftw)
@@ -293,6 +190,29 @@ static void on_closed(void *owner)
         event_set(&h->sim->events, &h->reap_event, h->sim->now_us);
 }
 
+static void on_joined(void *owner, const struct daemon_join *join)
+{
+    struct sim_host *h = owner;
+    if (h->proc->is_dead)
+        return;
+    sim_trace_line(h->sim, "%s rejoins as member %" PRIx64, h->name, join->member_id);
+    h->rejoin = *join;
+    h->is_stopping = true;
+    daemon_close(h->daemon, 0, on_closed, h);
+}
+
+/* Does what holdfastd does once the daemon has closed. */
+static void rejoin(struct sim_host *h)
+{
+    if (h->could_vote)
+        sim_fail(h->sim, "%s discards a disk that has been allowed to vote", h->name);
+    sim_host_wipe(h);
+    h->has_other_history = false;
+    h->join = h->rejoin;
+    h->member_id = h->join.member_id;
+    sim_host_start_later(h, START_US_MIN);
+}
+
 /* Picks one of three values. The choice changes with each restart, so that the same data is used
  * under different limits. */
 static uint64_t pick(struct prng *rng, uint64_t a, uint64_t b, uint64_t c)
@@ -387,8 +307,7 @@ static void check_exit(struct sim_host *h)
         sim_host_start_later(h, START_US_MIN);
     else if (h->exit_code == EXIT_CODE_DIVERGED)
         h->lacks_copy = ++h->copies > 0;
-    else if (h->damage != DAMAGE_VOTE &&
-             h->damage != DAMAGE_BLANK) /* else it awaits a replacement */
+    else if (h->damage != DAMAGE_VOTE) /* else it awaits a replacement */
         sim_host_start_later(h, RESTART_US);
 }
 
@@ -396,6 +315,7 @@ static void check_exit(struct sim_host *h)
 static void reap(struct sim_host *h)
 {
     struct sim_proc *p = h->proc;
+    bool rejoins = h->rejoin.cluster_id != 0 && !h->daemon && !h->wants_power_cut;
     event_cancel(&h->sim->events, &h->reap_event);
     sim_proc_kill(p);
     sim_net_proc_gone(p, !h->wants_power_cut);
@@ -417,19 +337,40 @@ static void reap(struct sim_host *h)
     h->is_serving = false;
     h->is_stopping = false;
     sim_check_on_end(h);
+    if (rejoins)
+        rejoin(h);
+    h->rejoin = (struct daemon_join){ 0 };
     if (!h->sim->has_operator)
         check_exit(h);
 }
 
 bool sim_host_may_stay_down(const struct sim_host *h)
 {
-    return !h->is_used || (!h->proc && (h->damage == DAMAGE_VOTE || h->damage == DAMAGE_BLANK));
+    return !h->is_used || (!h->proc && h->damage == DAMAGE_VOTE);
+}
+
+/* Returns the member that a leader lists at the URL in the host's flags, or NULL. */
+static const struct membership_member *member_at(const struct sim_host *h)
+{
+    for (uint32_t i = 0; i < h->sim->options.node_count; i++) {
+        const struct node_debug_state *node = sim_host_inspect(&h->sim->hosts[i]);
+        const struct membership *m =
+            node && node->status.role == RAFT_LEADER ? node->membership : NULL;
+        for (uint32_t k = 0; m && k < m->member_count; k++)
+            if (strcmp(m->members[k].peer.urls[0], h->peer_urls[0]) == 0)
+                return &m->members[k];
+    }
+    return NULL;
 }
 
 bool sim_host_must_serve(const struct sim_host *h)
 {
-    return !sim_host_may_stay_down(h) &&
-           (h->member_id == 0 || sim_check_is_member(h->sim, h->member_id));
+    if (sim_host_may_stay_down(h))
+        return false;
+    if (h->damage != DAMAGE_BLANK)
+        return h->member_id == 0 || sim_check_is_member(h->sim, h->member_id);
+    const struct membership_member *member = member_at(h); /* its ID changes as it heals */
+    return member && !member->is_in_maintenance;
 }
 
 bool sim_host_exit_is_justified(const struct sim_host *h)
@@ -445,8 +386,6 @@ bool sim_host_exit_is_justified(const struct sim_host *h)
         return h->disk_faults.was_full;
     case EXIT_CODE_CORRUPT:
         return h->damage == DAMAGE_VOTE;
-    case EXIT_CODE_BLANK_DISK:
-        return h->damage == DAMAGE_BLANK;
     case EXIT_CODE_REMOVED:
         return sim_check_was_removed(h->sim, h->member_id);
     case EXIT_CODE_DIVERGED:
@@ -456,6 +395,7 @@ bool sim_host_exit_is_justified(const struct sim_host *h)
     case EXIT_CODE_ADDRESS:
     case EXIT_CODE_FOREIGN_DATA:
     case EXIT_CODE_LOCKED_DATA:
+    case EXIT_CODE_BLANK_DISK:
     case EXIT_CODE_KERNEL:
     case EXIT_CODE_VERSION:
         break;
@@ -523,6 +463,7 @@ bool sim_host_start(struct sim_host *h)
         .send_request = sim_join_request,
         .on_fatal = on_fatal,
         .on_serving = on_serving,
+        .on_joined = on_joined,
         .owner = h,
     };
     struct sim_proc *before = sim_proc_enter(h->proc);
@@ -629,6 +570,7 @@ void sim_host_wipe(struct sim_host *h)
     h->window = calloc(1, sizeof *h->window);
     ASSERT(h->window);
     h->disk = fake_disk_new();
+    h->could_vote = false;
     store_remove(h);
     store_dir_make(h);
 }
@@ -639,15 +581,19 @@ void sim_host_assign_member(struct sim_host *h, uint64_t cluster_id, uint64_t me
     sim_host_wipe(h);
     h->damage = DAMAGE_NONE;
     h->was_repairing = false;
-    h->could_vote = false;
     h->is_used = true;
     h->member_id = member_id;
     h->join = (struct daemon_join){
         .cluster_id = cluster_id,
         .member_id = member_id,
-        .peer_urls = h->peer_url_list,
-        .peer_url_count = 1,
     };
+}
+
+const char *sim_host_waits_for(const struct sim_host *h)
+{
+    static struct error text;
+    const struct node *node = sim_host_inspect(h) ? sim_host_node(h) : NULL;
+    return node && node_waiting_describe(node, &text) ? text.message : "";
 }
 
 void sim_host_retire(struct sim_host *h)

@@ -20,7 +20,7 @@ enum sim_damage {
     DAMAGE_JOURNAL, /* detected at the next start */
     DAMAGE_STORE,   /* detected when the row is next read */
     DAMAGE_VOTE,    /* the member must be replaced */
-    DAMAGE_BLANK,
+    DAMAGE_BLANK,   /* until it may vote under a new ID */
 };
 
 /* The disk faults in effect. */
@@ -74,11 +74,12 @@ struct sim_host {
     uint64_t member_id;      /* 0: not known yet */
     bool could_vote;         /* it has been allowed to vote as this member */
     struct daemon_join join; /* cluster_id 0: an initial member */
+    struct daemon_join
+        rejoin; /* obtained by a blank daemon, which is closing; cluster_id 0: none */
     char peer_urls[SIM_PEER_PORTS][SIM_URL_BYTES]; /* it listens on all of these */
-    const char *peer_url_list[SIM_PEER_PORTS];
-    bool starts_again;        /* restart it once it has exited */
-    bool wants_power_cut;     /* cut the power when the process dies */
-    enum exit_code exit_code; /* of the last process that exited on its own */
+    bool starts_again;                             /* restart it once it has exited */
+    bool wants_power_cut;                          /* cut the power when the process dies */
+    enum exit_code exit_code;                      /* of the last process that exited on its own */
     struct error exit_text;
     bool changes_role;                 /* it may restart as a standby, or as a member again */
     bool lacks_copy;                   /* it must be bootstrapped as a standby, from a blank disk */
@@ -105,6 +106,9 @@ const struct operator_keys *sim_host_encryption(const struct sim_host *h); /* NU
 /* Returns the node's current internal state, or NULL if there is no node or it is closing. */
 const struct node_debug_state *sim_host_inspect(const struct sim_host *h);
 
+/* For host.c: sets the usual flags, followed by this NULL-terminated list, which may be NULL. */
+void sim_host_flags_parse(struct sim_host *h, const char *const *more);
+
 /* Replaces the flags by the usual ones, followed by this NULL-terminated list. The host must have
  * no process. */
 void sim_host_flags_override(struct sim_host *h, const char *const *flags);
@@ -123,6 +127,10 @@ void sim_host_wipe(struct sim_host *h); /* blanks the disk; the host must have n
 
 /* Makes a spare or retired host join as this member at its next start. */
 void sim_host_assign_member(struct sim_host *h, uint64_t cluster_id, uint64_t member_id);
+
+/* Returns what the host's node is waiting for (server/cluster/waiting.h), or "". Valid until the
+ * next call. */
+const char *sim_host_waits_for(const struct sim_host *h);
 
 /* Marks the host as unused, so that the checkers expect nothing from it. */
 void sim_host_retire(struct sim_host *h);

@@ -9,6 +9,7 @@
 
 #include "base/assert.h"
 #include "base/checksum.h"
+#include "server/cluster/forming.h"
 #include "server/node/inspect.h"
 #include "tests/sim/auth_workload.h"
 #include "tests/sim/backup.h"
@@ -68,12 +69,13 @@ static bool wait_until(struct run *r, bool (*condition)(struct run *r), uint64_t
 }
 
 /* Returns true if the member was removed but has not exited yet. A member that no peer ever reached
- * is exempt, because it cannot learn of its removal. */
+ * is exempt, because it cannot learn of its removal. So is a blank one, which waits for another
+ * ID. */
 static bool has_left(const struct sim_host *h)
 {
     const struct node_debug_state *node = sim_host_inspect(h);
     return h->is_used && h->member_id != 0 && sim_check_was_removed(h->sim, h->member_id) &&
-           !(node && node->membership->member_count == 0);
+           !(node && (node->membership->member_count == 0 || node_is_blank(node->node)));
 }
 
 /* Describes why the host is not healthy. Returns NULL if it serves and knows the leader, or is not

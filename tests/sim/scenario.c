@@ -19,6 +19,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_spares,  scenarios_of_streaming,   scenarios_of_groups,    scenarios_of_upgrades,
     scenarios_of_fences,  scenarios_of_blank_disks, scenarios_of_histories, scenarios_of_archiving,
     scenarios_of_forcing, scenarios_of_switchovers, scenarios_of_aborts,    scenarios_of_operators,
+    scenarios_of_healing,
 };
 
 static const char FAILOVER[] = "failover";
@@ -45,19 +46,22 @@ static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t
     bool is_streaming = is_of(c, scenarios_of_streaming) || is_of(c, scenarios_of_aborts);
     bool has_region = is_streaming || is_of(c, scenarios_of_regions) ||
                       is_of(c, scenarios_of_groups) || is_of(c, scenarios_of_switchovers);
-    scenario_run_open(
-        &s,
-        &(struct scenario_run_options){
-            .seed = seed,
-            .node_count = c->node_count ? c->node_count : 3,
-            .spare_count = is_of(c, scenarios_of_histories) ? c->node_count - 1 : 0,
-            .standby_count = has_region ? STANDBYS : 0,
-            .follows_members = is_streaming,
-            .is_archived = is_drill || is_of(c, scenarios_of_standbys) ||
-                           is_of(c, scenarios_of_operators) || is_of(c, scenarios_of_archiving) ||
-                           is_of(c, scenarios_of_blank_disks) || is_of(c, scenarios_of_forcing),
-            .is_traced = r->is_traced,
-            .is_logged = r->is_logged });
+    scenario_run_open(&s, &(struct scenario_run_options){
+                              .seed = seed,
+                              .node_count = c->node_count ? c->node_count : 3,
+                              .spare_count = is_of(c, scenarios_of_histories) ? c->node_count - 1
+                                             : is_of(c, scenarios_of_healing)
+                                                 ? c->node_count - HEALING_INITIAL_MEMBERS
+                                                 : 0,
+                              .standby_count = has_region ? STANDBYS : 0,
+                              .follows_members = is_streaming,
+                              .is_archived = is_drill || is_of(c, scenarios_of_standbys) ||
+                                             is_of(c, scenarios_of_operators) ||
+                                             is_of(c, scenarios_of_archiving) ||
+                                             is_of(c, scenarios_of_blank_disks) ||
+                                             is_of(c, scenarios_of_forcing),
+                              .is_traced = r->is_traced,
+                              .is_logged = r->is_logged });
     if (is_drill)
         drill_run(&s, c->name);
     else

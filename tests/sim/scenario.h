@@ -5,9 +5,10 @@
 #ifndef TESTS_SIM_SCENARIO_H
 #define TESTS_SIM_SCENARIO_H
 
+#include "server/members/membership_change.h"
 #include "tests/sim/scenario_run.h"
 
-enum { SCENARIO_SEEDS = 20 };
+enum { SCENARIO_SEEDS = 20, HEALING_INITIAL_MEMBERS = 3 };
 
 struct scenario {
     const char *name;  /* NULL terminates a table */
@@ -39,7 +40,11 @@ extern const struct scenario scenarios_of_switchovers[]; /* like scenarios_of_re
 extern const struct scenario scenarios_of_aborts[];      /* like scenarios_of_streaming */
 extern const struct scenario scenarios_of_blank_disks[]; /* with an archive */
 extern const struct scenario scenarios_of_histories[];   /* with a single initial member */
+extern const struct scenario scenarios_of_healing[];     /* with HEALING_INITIAL_MEMBERS */
 extern const struct scenario scenarios_of_operators[];   /* with an archive (operator/world.h) */
+
+/* Submits a membership change directly to a node, and waits for the outcome. */
+enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what);
 
 /* Adds the users root and guest, and enables authentication. */
 void scenario_enable_auth(struct scenario_run *s);

@@ -33,7 +33,7 @@ static void expect_others_unaffected(struct scenario_run *s, uint32_t leader, ui
 /* ---- blank disk ---- */
 
 /* A member that returns without its log could vote against entries that it had acknowledged. It
- * must not rejoin under its old name (I7a), and the others must be unaffected. */
+ * must rejoin under a new ID (I7a), and the others must be unaffected. */
 static void test_wiped(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
@@ -43,10 +43,10 @@ static void test_wiped(struct scenario_run *s)
         return;
     sim_host_kill(scenario_host(s, lost));
     sim_host_wipe(scenario_host(s, lost));
-    scenario_host(s, lost)->expected_exit_code = EXIT_CODE_BLANK_DISK;
+    uint64_t old_id = scenario_host(s, lost)->member_id;
     scenario_start_node(s, lost);
-    scenario_advance(s, 2);
-    scenario_wait_exit(s, lost, EXIT_CODE_BLANK_DISK);
+    scenario_wait_serving(s, lost);
+    scenario_expect(s, scenario_host(s, lost)->member_id != old_id, "it serves under its old ID");
     expect_others_unaffected(s, leader, term);
 }
 

@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "server/cluster/admit.h"
-#include "server/cluster/change.h"
 #include "server/cluster/forming.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
@@ -42,11 +41,27 @@ static void expect_exit(struct scenario_run *s, uint32_t node, const char *text)
                     h->name, text, h->exit_text.message);
 }
 
+static void expect_waiting(struct scenario_run *s, uint32_t node, const char *text)
+{
+    const struct sim_host *h = scenario_host(s, node);
+    for (int ms = 0; !scenario_has_failed(s) && !strstr(sim_host_waits_for(h), text); ms += 10) {
+        scenario_expect(s, ms < LONG_MS, "%s did not say \"%s\", but: %s", h->name, text,
+                        sim_host_waits_for(h));
+        scenario_advance(s, 10);
+    }
+}
+
 static void expect_offer(struct scenario_run *s, uint32_t node, uint64_t history)
 {
     char flag[32];
     snprintf(flag, sizeof flag, "--start-over=%016" PRIx64, history);
-    expect_exit(s, node, flag);
+    expect_waiting(s, node, flag);
+}
+
+static void expect_rejoined(struct scenario_run *s, uint32_t node, uint64_t history)
+{
+    scenario_wait_serving(s, node);
+    scenario_expect(s, history_of(s, node) == history, "the blank member began another history");
 }
 
 static void expect_running(struct scenario_run *s, uint32_t node)
@@ -73,6 +88,7 @@ static uint64_t start_and_archive(struct scenario_run *s)
 static void start_all(struct scenario_run *s, struct start_over start_over)
 {
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        sim_host_kill(scenario_host(s, i));
         scenario_host(s, i)->flags.start_over = start_over;
         start(s, i);
     }
@@ -92,6 +108,7 @@ static void test_all_wiped(struct scenario_run *s)
                                                 { history, timeline - 1 } };
     for (size_t k = 0; k < 3; k++) {
         start_all(s, useless_flags[k]);
+        scenario_advance(s, LONG_MS);
         for (uint32_t i = 0; i < count; i++)
             expect_offer(s, i, history);
     }
@@ -142,47 +159,24 @@ static void test_killed_during_bootstrap(struct scenario_run *s)
 
 static void test_one_wiped(struct scenario_run *s)
 {
-    start_and_archive(s);
+    uint64_t history = start_and_archive(s);
     uint32_t lost = scenario_other(s, SCENARIO_NO_NODE, SCENARIO_NO_NODE);
     wipe(s, lost);
     scenario_host(s, lost)->is_cut_off = prng_below(&s->rng, 2);
     start(s, lost);
-    expect_exit(s, lost, "the cluster formed with another disk");
+    expect_rejoined(s, lost, history);
 }
 
 /* ---- a cluster that has grown from one member ---- */
 
-struct pending_change {
-    struct member_change_request request; /* must be the first field */
-    enum etcd_error error;
-    bool is_done;
-};
-
-static void on_changed(struct member_change_request *request, enum etcd_error error)
-{
-    struct pending_change *c = (struct pending_change *)request;
-    c->error = error;
-    c->is_done = true;
-}
-
 /* Retries until the leader accepts the change. */
 static void change(struct scenario_run *s, uint32_t leader, struct member_change what)
 {
-    struct sim_host *h = scenario_host(s, leader);
-    struct pending_change c = { .error = ETCD_E_UNHEALTHY, .is_done = true };
-    for (int ms = 0; !scenario_has_failed(s) && !(c.is_done && c.error == ETCD_OK); ms += 100) {
-        scenario_expect(s, ms < 3 * LONG_MS, "a membership change did not complete");
-        if (c.is_done) {
-            c = (struct pending_change){
-                .request = { .changes = &what, .change_count = 1, .done = on_changed }
-            };
-            struct sim_proc *before = sim_proc_enter(h->proc);
-            node_change_members(sim_host_node(h), &c.request);
-            sim_proc_enter(before);
-            sim_proc_wake(h->proc, s->sim->now_us);
-        }
+    for (int i = 0; scenario_change(s, leader, what) != ETCD_OK && !scenario_has_failed(s); i++) {
+        scenario_expect(s, i < 100, "a membership change was always rejected");
         scenario_advance(s, 100);
     }
+    scenario_advance(s, 100);
 }
 
 static struct member_change addition_of(struct scenario_run *s, uint32_t node)
@@ -245,9 +239,26 @@ static void test_first_wiped(struct scenario_run *s)
     wipe(s, FIRST);
     scenario_advance(s, prng_below(&s->rng, LONG_MS));
     start(s, FIRST);
-    expect_exit(s, FIRST, "the cluster formed with another disk");
-    expect_offer(s, FIRST, history);
+    expect_rejoined(s, FIRST, history);
     expect_real_cluster(s);
+}
+
+/* Without a quorum nobody can replace it, and it must not bootstrap once that member is gone. */
+static void test_first_wiped_without_quorum(struct scenario_run *s)
+{
+    uint64_t history = start_and_grow(s);
+    wipe(s, FIRST);
+    sim_host_kill(scenario_host(s, 2));
+    scenario_advance(s, 3 * SCENARIO_ELECTION_MS);
+    start(s, FIRST);
+    expect_waiting(s, FIRST, "recover plan");
+    expect_waiting(s, 1, "which has a blank disk");
+    expect_offer(s, FIRST, history);
+    sim_host_kill(scenario_host(s, 1));
+    scenario_advance(s, LONG_MS);
+    start(s, 1);
+    start(s, 2);
+    expect_rejoined(s, FIRST, history);
 }
 
 /* A supervisor restarts the blank member with its original flags after `member replace`. */
@@ -260,7 +271,7 @@ static void test_replaced_wiped(struct scenario_run *s)
         (struct member_change){ .type = MEMBER_REMOVE, .id = scenario_host(s, FIRST)->member_id });
     change(s, scenario_leader(s), addition_of(s, FIRST));
     start(s, FIRST);
-    expect_offer(s, FIRST, history);
+    expect_rejoined(s, FIRST, history);
 }
 
 static void test_yield(struct scenario_run *s)
@@ -368,7 +379,7 @@ const struct scenario scenarios_of_blank_disks[] = {
       test_repository_unreachable, 3 },
     { "bootstrap-interrupted", "a member that restarts during the bootstrap still joins",
       test_killed_during_bootstrap, 3 },
-    { "one-wiped", "living peers, not the repository, tell a blank member what to do",
+    { "one-wiped", "a blank member rejoins a living quorum, even without the repository",
       test_one_wiped, 3 },
     { 0 },
 };
@@ -376,6 +387,8 @@ const struct scenario scenarios_of_blank_disks[] = {
 const struct scenario scenarios_of_histories[] = {
     { "first-member-wiped", "a lone blank member hears from the members that joined it",
       test_first_wiped, 3 },
+    { "wiped-without-quorum", "it waits for their quorum, and all of them say what is missing",
+      test_first_wiped_without_quorum, 3 },
     { "replaced-member-wiped", "so it does if they expect its replacement at that address",
       test_replaced_wiped, 3 },
     { "second-history-yields", "an empty cluster yields when a partition heals", test_yield, 4 },

@@ -80,13 +80,13 @@ static uint64_t id_of(struct scenario_run *s, uint32_t node)
     return sim_host_inspect(scenario_host(s, node))->member_id;
 }
 
-/* Submits a membership change directly to the leader's node. */
-static void change_begin(struct scenario_run *s, struct change *c, enum member_change_type type,
-                         uint64_t id)
+static void change_begin(struct scenario_run *s, struct change *c, uint32_t node,
+                         struct member_change what)
 {
-    struct sim_host *h = scenario_host(s, scenario_leader(s));
+    struct sim_host *h = scenario_host(s, node);
     *c = (struct change){ .request = { .changes = &c->what, .change_count = 1, .done = on_changed },
-                          .what = { .type = type, .id = id } };
+                          .what = what,
+                          .error = ETCD_E_STOPPED };
     if (scenario_has_failed(s))
         return;
     struct sim_proc *before = sim_proc_enter(h->proc);
@@ -105,18 +105,21 @@ static bool change_end(struct scenario_run *s, const struct change *c)
     return c->error == ETCD_OK;
 }
 
-static bool change_once(struct scenario_run *s, enum member_change_type type, uint64_t id)
+enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what)
 {
     struct change c;
-    change_begin(s, &c, type, id);
-    return change_end(s, &c);
+    change_begin(s, &c, node, what);
+    change_end(s, &c);
+    return c.error;
 }
 
 /* Retries the change, because a leader rejects it right after its election, or until it has heard
  * from all members for long enough. */
 static void change(struct scenario_run *s, enum member_change_type type, uint64_t id)
 {
-    for (int i = 0; !change_once(s, type, id) && !scenario_has_failed(s); i++) {
+    const struct member_change what = { .type = type, .id = id };
+    for (int i = 0;
+         scenario_change(s, scenario_leader(s), what) != ETCD_OK && !scenario_has_failed(s); i++) {
         scenario_expect(s, i < 100, "the membership change was always rejected");
         scenario_advance(s, SCENARIO_HEARTBEAT_MS);
     }
@@ -143,7 +146,8 @@ static void test_busy_member(struct scenario_run *s)
     if (scenario_has_failed(s))
         return;
     sim_host_pause(scenario_host(s, busy));
-    change_begin(s, &c, MEMBER_DEMOTE, id_of(s, changed));
+    change_begin(s, &c, leader,
+                 (struct member_change){ .type = MEMBER_DEMOTE, .id = id_of(s, changed) });
     scenario_advance(s, SCENARIO_ELECTION_MS / 2);
     sim_host_resume(scenario_host(s, busy));
     scenario_expect(s, change_end(s, &c), "the change did not wait for a busy member");

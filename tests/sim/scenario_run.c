@@ -217,12 +217,13 @@ static uint32_t leader_now(struct scenario_run *s)
             term = node->status.term;
         }
     }
-    uint32_t followers = 0;
+    uint32_t followers = 0, used = 0;
     for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
         const struct node_debug_state *node = sim_host_inspect(scenario_host(s, i));
         followers += node && node->status.term == term && node->status.leader != 0;
+        used += scenario_host(s, i)->is_used;
     }
-    return 2 * followers > s->sim->options.node_count ? leader : SCENARIO_NO_NODE;
+    return 2 * followers > used ? leader : SCENARIO_NO_NODE;
 }
 
 uint32_t scenario_leader_except(struct scenario_run *s, uint32_t but)

@@ -64,7 +64,7 @@ static enum ctl_exit run(struct ctl *ctl, const struct slice *words, size_t coun
     ctl->hex = ctl_flag_bool(&ctl->args, &ctl_hex_flag);
     if (ctl_flag_bool(&ctl->args, &ctl_debug_flag))
         debug_print(ctl);
-    return ctl->args.command->call != NULL ? ctl_call_run(ctl) : ctl->args.command->run(ctl);
+    return ctl->args.command->run != NULL ? ctl->args.command->run(ctl) : ctl_call_run(ctl);
 }
 
 /* Returns "etcdctl" or "etcdutl" if the program was invoked under that name, as existing scripts

@@ -90,7 +90,7 @@ void directory_remove(const char *path)
 
 /* Anything but these files is not ours to delete. The identity goes last, so that this can be
  * repeated. */
-void directory_clear_if_unused(struct io *io, const char *data_dir)
+static void clear_if(struct io *io, const char *data_dir, bool (*holds)(const struct identity *))
 {
     static const char *const names[] = { "journal",      "store",        "fixtures", "keys",
                                          "reserve",      "control.sock", "forced",   "forced.new",
@@ -100,10 +100,10 @@ void directory_clear_if_unused(struct io *io, const char *data_dir)
     int dir_fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
     int lock_fd = -1;
     /* The first load keeps the lock file out of other directories; the second is the valid one. */
-    bool is_unused =
-        identity && dir_fd >= 0 && identity_load(io, dir_fd, identity) == IDENTITY_OK &&
-        identity_lock(io, dir_fd, &lock_fd) == IDENTITY_OK &&
-        identity_load(io, dir_fd, identity) == IDENTITY_OK && identity_is_unused(identity);
+    bool is_unused = identity && dir_fd >= 0 &&
+                     identity_load(io, dir_fd, identity) == IDENTITY_OK &&
+                     identity_lock(io, dir_fd, &lock_fd) == IDENTITY_OK &&
+                     identity_load(io, dir_fd, identity) == IDENTITY_OK && holds(identity);
     for (size_t i = 0; is_unused && i < sizeof names / sizeof names[0]; i++) {
         if ((size_t)snprintf(path, sizeof path, "%s/%s", data_dir, names[i]) < sizeof path)
             directory_remove(path);
@@ -113,6 +113,21 @@ void directory_clear_if_unused(struct io *io, const char *data_dir)
     if (dir_fd >= 0)
         io->ops->file_close(io, dir_fd);
     free(identity);
+}
+
+void directory_clear_if_unused(struct io *io, const char *data_dir)
+{
+    clear_if(io, data_dir, identity_is_unused);
+}
+
+static bool has_never_formed(const struct identity *identity)
+{
+    return identity->was_created_empty && !identity->formed;
+}
+
+void directory_clear_if_blank(struct io *io, const char *data_dir)
+{
+    clear_if(io, data_dir, has_never_formed);
 }
 
 static bool keys_make(struct directory *d)

@@ -76,4 +76,8 @@ void directory_remove(const char *path);
  * (identity_is_unused). Does nothing to any other directory, or to one that is locked. Blocks. */
 void directory_clear_if_unused(struct io *io, const char *data_dir);
 
+/* The same for a directory that a cluster may know, but that has never been allowed to vote. Only
+ * for one that node_is_blank has just accepted, since a former standby's looks the same. */
+void directory_clear_if_blank(struct io *io, const char *data_dir);
+
 #endif

@@ -13,6 +13,7 @@ const FIRST_BOUND_US = 62.5;
 
 export const cluster = {
   members: [],  // see updateMember
+  spares: [],   // their names
   leader: "0",
   term: 0,
   self: "0",
@@ -166,6 +167,7 @@ async function refreshState() {
     cluster.leader = state.leader ?? "0";
     cluster.members = (state.members ?? []).map(updateMember)
       .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+    cluster.spares = (state.spares ?? []).map((spare) => spare.name);
     cluster.error = "";
   } catch (error) {
     cluster.leader = "0";

@@ -23,6 +23,7 @@ function reasons(s) {
   else if (s.hasQuorum && s.zones.length > 1) {
     texts.push(`Losing zone ${critical.join(" or ")} loses quorum${safe.length > 0 ? `; losing ${safe.join(" or ")} does not` : ""}.`);
   }
+  if (cluster.spares.length > 0) texts.push(`${plural(cluster.spares.length, "spare")}: ${cluster.spares.join(", ")}.`);
   return texts.join(" ");
 }
 

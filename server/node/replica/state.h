@@ -81,6 +81,8 @@ struct node {
     struct node_force *force;
     struct node_prefer *prefer;
     struct node_spare *spare;
+    struct node_replace *replace;
+    struct node_waiting *waiting;
     struct node_rpcs *rpcs;
     struct node_forming *forming;
     struct node_blank *blank;

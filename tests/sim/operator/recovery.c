@@ -113,13 +113,15 @@ static bool by_starting_over(struct world *w)
         world_start(h, (struct world_flags){ .follows = false });
     }
     world_advance(w, REFUSAL_MS);
-    const char *history = advice_find(w->hosts->host->exit_text.message, "--start-over");
+    const char *history = advice_find(sim_host_waits_for(w->hosts->host), "--start-over");
     struct world_flags flags = { .follows = false };
     if (history)
         sscanf(history, "%" SCNx64 ":%" SCNu32, &flags.start_over.history,
                &flags.start_over.timeline);
-    WORLD_EACH_AT (h, w, 0)
+    WORLD_EACH_AT (h, w, 0) {
+        world_stop(h, false);
         world_start(h, flags);
+    }
     return is_working(w) || by_unfencing(w);
 }
 

@@ -95,6 +95,16 @@ bool ctl_state_id_of(const struct ctl *ctl, const char *name, uint64_t *ret_id)
     return member != NULL;
 }
 
+void ctl_state_print_spares(FILE *out, const Holdfastpb__ClusterStateResponse *state)
+{
+    for (size_t i = 0; i < state->n_spares; i++) {
+        const Holdfastpb__MemberState *spare = state->spares[i];
+        fprintf(out, "%s is a spare at %s%s%s\n", spare->name,
+                spare->n_peer_urls > 0 ? spare->peer_urls[0] : "",
+                spare->zone[0] ? ", in zone " : "", spare->zone);
+    }
+}
+
 bool ctl_state_is_healthy(const Holdfastpb__MemberState *member)
 {
     return member->is_up && member->is_caught_up;

@@ -25,6 +25,9 @@ bool ctl_state_id_of(const struct ctl *ctl, const char *name, uint64_t *ret_id) 
 /* Returns the member's name, or its peer URL if it has no name yet. */
 const char *ctl_state_name(const Holdfastpb__MemberState *member);
 
+/* Prints a line for each spare. */
+void ctl_state_print_spares(FILE *out, const Holdfastpb__ClusterStateResponse *state);
+
 /* Returns true if the member is up and caught up. */
 bool ctl_state_is_healthy(const Holdfastpb__MemberState *member);
 

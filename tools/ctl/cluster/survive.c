@@ -160,6 +160,7 @@ static enum ctl_exit survive_run(struct ctl *ctl)
     printf("%zu of %zu voters are healthy; quorum is %zu\n", voters_left(&c, 0), voter_count(&c),
            voter_count(&c) / 2 + 1);
     print_member_notes(&c);
+    ctl_state_print_spares(stdout, state);
     printf("\n%-32s %s\n", "IF THIS FAILS", "SERVICE");
     print_members(&c);
     print_zones(&c);

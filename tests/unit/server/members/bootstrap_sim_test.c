@@ -73,6 +73,7 @@ struct world {
     uint64_t next;
     uint32_t count;
     uint32_t joiners; /* the last `joiners` nodes are added through the log */
+    bool allows_majority;
     struct membership initial;
     struct membership no_members;
     /* The log, which is fully committed. Each entry records the disk of one joiner. */
@@ -441,12 +442,22 @@ static void step_chaos(struct world *w, uint32_t wiped_from)
     }
 }
 
+static void step_allow_majority(struct world *w, uint32_t i)
+{
+    struct bootstrap_effects e;
+    if (!w->allows_majority || !w->nodes[i].alive)
+        return;
+    bootstrap_allow_majority(&w->nodes[i].bootstrap, &e);
+    effects_run(w, i, &e);
+}
+
 static void step_quiet(struct world *w)
 {
     uint32_t i = (uint32_t)below(w, w->count);
     switch (below(w, 5)) {
     case 0:
         step_saved(w, i);
+        step_allow_majority(w, i);
         break;
     case 4:
         step_apply(w, i);
@@ -497,6 +508,18 @@ static bool is_finished(const struct world *w)
     return formed;
 }
 
+static void members_fill(struct world *w)
+{
+    membership_init(&w->initial);
+    membership_init(&w->no_members);
+    for (uint32_t i = 0; i < w->count; i++) {
+        struct membership_member m = { .id = i + 1, .name = "n", .roles = RAFT_VOTER };
+        if (i < w->count - w->joiners)
+            cr_assert_eq(membership_put(&w->initial, &m), MEMBERSHIP_OK);
+        node_wipe(w, i);
+    }
+}
+
 static void run(uint64_t seed, uint32_t count, uint32_t joiners, bool wipes, struct coverage *cover)
 {
     struct world *w = calloc(1, sizeof *w);
@@ -504,14 +527,7 @@ static void run(uint64_t seed, uint32_t count, uint32_t joiners, bool wipes, str
     w->prng = prng_seeded(seed);
     w->count = count;
     w->joiners = joiners;
-    membership_init(&w->initial);
-    membership_init(&w->no_members);
-    for (uint32_t i = 0; i < count; i++) {
-        struct membership_member m = { .id = i + 1, .name = "n", .roles = RAFT_VOTER };
-        if (i < count - joiners)
-            cr_assert_eq(membership_put(&w->initial, &m), MEMBERSHIP_OK);
-        node_wipe(w, i);
-    }
+    members_fill(w);
     uint32_t wiped_from = joiners > 0 ? count - joiners : 0;
     if (!wipes)
         wiped_from = count;
@@ -569,4 +585,30 @@ Test(bootstrap_sim, slow_added_members_have_one_disk_each)
         run(seed, 4 + (uint32_t)(seed % 2), 1 + (uint32_t)(seed / 2 % 2), true, &cover);
     cr_assert_gt(cover.fatal, 8, "%u wiped members were detected", cover.fatal);
     cr_assert_gt(cover.formed_runs, 100, "%u runs formed early", cover.formed_runs);
+}
+
+/* The log would record the disks of the absent members, so this does not wait for them. */
+Test(bootstrap_sim, slow_only_one_majority_forms_while_no_disk_is_lost)
+{
+    uint32_t partial_runs = 0;
+    for (uint64_t seed = 1; seed <= RUNS; seed++) {
+        struct world *w = calloc(1, sizeof *w);
+        w->seed = seed;
+        w->prng = prng_seeded(seed);
+        w->count = 3 + (uint32_t)(seed % 3);
+        w->allows_majority = true;
+        members_fill(w);
+        for (int step = 0; step < 4 * CHAOS_STEPS; step++) {
+            if (below(w, 40) == 0)
+                step_chaos(w, w->count);
+            else
+                step_quiet(w);
+            check_safety(w);
+        }
+        const struct node *first = &w->nodes[0];
+        partial_runs += first->formed && first->bootstrap.durable.count < w->count;
+        membership_done(&w->initial);
+        free(w);
+    }
+    cr_assert_gt(partial_runs, 100, "%u runs formed without some member", partial_runs);
 }

@@ -1,0 +1,129 @@
+#include "server/cluster/waiting.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "server/cluster/blank.h"
+#include "server/cluster/forming.h"
+#include "server/cluster/replace.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/state.h"
+
+enum { CHECK_INTERVAL_MS = 1000, REPEAT_MS = 60000 };
+
+struct node_waiting {
+    struct timer timer; /* runs while there is no leader */
+    struct error logged;
+    uint64_t logged_ms;
+};
+
+static bool is_missing(const struct node *node, const struct membership_member *member)
+{
+    return (member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) &&
+           member->id != node->identity.member_id && !peer_net_is_up(node->peers, member->id);
+}
+
+static void missing_append(const struct node *node, struct error *text)
+{
+    const struct membership *m = node_config_current(node);
+    const char *separator = "";
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        const struct membership_member *member = &m->members[i];
+        if (!is_missing(node, member))
+            continue;
+        error_append(text, "%s%.40s (%.80s%s)", separator, member->name, member->peer.urls[0],
+                     node_member_is_blank(node, member->id) ? ", which has a blank disk" : "");
+        separator = ", ";
+    }
+}
+
+bool node_waiting_describe(const struct node *node, struct error *ret_text)
+{
+    const struct membership *m = node_config_current(node);
+    uint32_t voters = 0;
+    uint32_t missing = 0;
+    if (node->status.leader != 0 || node_is_read_only(node))
+        return false;
+    if (node_is_blank(node) && node_blank_describe(node, ret_text))
+        return true;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        voters += (m->members[i].roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) != 0;
+        missing += is_missing(node, &m->members[i]);
+    }
+    if (missing > 0 && !node_is_bootstrapped(node)) {
+        error_set(ret_text, "the cluster forms once all initial members are running; waiting for ");
+        missing_append(node, ret_text);
+        return true;
+    }
+    if (missing == 0 || voters - missing > voters / 2)
+        return false;
+    error_set(ret_text, "no quorum: %" PRIu32 " of %" PRIu32 " voters are missing: ", missing,
+              voters);
+    missing_append(node, ret_text);
+    error_append(ret_text,
+                 ". Start them with their data; if that is lost, run `holdfastctl recover "
+                 "plan` on the surviving data directories");
+    return true;
+}
+
+static void schedule_check(struct node *node)
+{
+    if (node->status.leader != 0 || node->is_draining || node_is_read_only(node))
+        return;
+    if (!io_timer_set(node->io, &node->waiting->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
+        node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
+}
+
+static void on_timer(void *owner)
+{
+    struct node *node = owner;
+    struct node_waiting *w = node->waiting;
+    struct error text;
+    uint64_t now_ms = io_now_ms(node->io);
+    if (node_waiting_describe(node, &text) &&
+        (strcmp(text.message, w->logged.message) != 0 || now_ms - w->logged_ms >= REPEAT_MS)) {
+        LOG_WARNF("this member is waiting", log_text("why", text.message));
+        w->logged = text;
+        w->logged_ms = now_ms;
+    }
+    schedule_check(node);
+}
+
+/* ---- module hooks ---- */
+
+/* Failed elections change the status all the time, and must not postpone the check. */
+static void waiting_on_status(struct node *node, const struct raft_status *before)
+{
+    if (before->leader != 0)
+        schedule_check(node);
+}
+
+static bool waiting_open(struct node *node)
+{
+    node->waiting = calloc(1, sizeof *node->waiting);
+    if (!node->waiting)
+        return false;
+    timer_init(&node->waiting->timer, on_timer, node);
+    return true;
+}
+
+static void waiting_stop(struct node *node)
+{
+    io_timer_cancel(node->io, &node->waiting->timer);
+}
+
+static void waiting_done(struct node *node)
+{
+    if (node->waiting)
+        waiting_stop(node);
+    free(node->waiting);
+}
+
+const struct node_module node_waiting_module = {
+    .open = waiting_open,
+    .on_peers_open = schedule_check,
+    .on_status = waiting_on_status,
+    .stop = waiting_stop,
+    .done = waiting_done,
+};

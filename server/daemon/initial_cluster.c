@@ -1,0 +1,97 @@
+#include "server/daemon/initial_cluster.h"
+
+#include "base/buffer.h"
+#include "base/log.h"
+#include "server/daemon/discovery.h"
+#include "server/daemon/join.h"
+#include "server/daemon/role_options.h"
+
+void initial_cluster_init(struct initial_cluster *c)
+{
+    *c = (struct initial_cluster){ .members = &c->listed };
+    membership_init(&c->listed);
+    membership_init(&c->alone);
+}
+
+void initial_cluster_done(struct initial_cluster *c)
+{
+    membership_done(&c->listed);
+    membership_done(&c->alone);
+}
+
+static enum exit_code cluster_error(enum membership_err err, const struct error *cause,
+                                    struct error *error)
+{
+    if (err == MEMBERSHIP_OK)
+        return EXIT_CODE_OK;
+    error_set(error, "--initial-cluster: %s",
+              error_is_set(cause) ? cause->message : membership_strerror(err));
+    return EXIT_CODE_USAGE;
+}
+
+static enum exit_code read_alone(struct initial_cluster *c, const struct options *o,
+                                 struct error *error)
+{
+    struct error cause = { 0 };
+    struct buffer list = buffer_growable(BUFFER_UNCAPPED);
+    for (const char *url = o->initial_advertise_peer_urls; *url != '\0';) {
+        size_t size = strcspn(url, ",");
+        buffer_add_format(&list, "%s%s=%.*s", list.size > 0 ? "," : "", o->name, (int)size, url);
+        url += size + (url[size] == ',');
+    }
+    enum membership_err err = membership_parse_initial(
+        &c->alone, list.size > 0 ? (const char *)list.data : "", "provisional", &cause);
+    buffer_done(&list);
+    return cluster_error(err, &cause, error);
+}
+
+/* Leaves the list empty if DNS fails but the data directory has the members. */
+static enum exit_code read_listed(struct initial_cluster *c, const struct daemon_options *options,
+                                  const struct role *role, struct error *error)
+{
+    const struct options *o = options->flags;
+    struct error cause = { 0 };
+    char token[ROLE_OPTIONS_TOKEN_BYTES_MAX];
+    char found[DISCOVERY_TEXT_BYTES_MAX];
+    const char *text = o->initial_cluster;
+    if (o->discovery_srv[0] != '\0') {
+        if (!discovery_initial_cluster(o, found, error)) {
+            if (!options->join && !join_has_data(options->io, o->data_dir))
+                return EXIT_CODE_FAILURE;
+            LOG_WARNF("no initial cluster in DNS: using the members in the data directory",
+                      log_text("why", error->message));
+            return EXIT_CODE_OK;
+        }
+        LOG_INFOF("found the initial cluster in DNS", log_text("initial-cluster", found));
+        text = found;
+    }
+    role_options_token(role, o, token);
+    return cluster_error(membership_parse_initial(&c->listed, text, token, &cause), &cause, error);
+}
+
+enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daemon_options *options,
+                                    const struct role *role, struct error *error)
+{
+    const struct options *o = options->flags;
+    struct error cause = { 0 };
+    enum exit_code code = read_listed(c, options, role, error);
+    if (code == EXIT_CODE_OK)
+        code = read_alone(c, o, error);
+    if (code != EXIT_CODE_OK)
+        return code;
+    bool is_outsider = c->listed.member_count > 0 && !membership_by_name(&c->listed, o->name) &&
+                       (o->auto_join || join_has_endpoints(o));
+    bool is_existing = strcmp(o->initial_cluster_state, "existing") == 0;
+    c->only_joins = !options->join && (is_outsider || is_existing || join_has_endpoints(o)) &&
+                    !join_has_data(options->io, o->data_dir);
+    c->members = c->only_joins ? &c->alone : &c->listed;
+    if (options->join || is_outsider || c->listed.member_count == 0)
+        return EXIT_CODE_OK;
+    if (c->only_joins && !join_has_endpoints(o) && c->listed.member_count == 1) {
+        error_set(error, "cannot join the cluster: --initial-cluster lists no other member");
+        return EXIT_CODE_USAGE;
+    }
+    return cluster_error(
+        membership_check_own(&c->listed, o->name, o->initial_advertise_peer_urls, &cause), &cause,
+        error);
+}

@@ -1,0 +1,27 @@
+/* initial_cluster.h: reads the initial members from the flags or from DNS, and decides whether this
+ * node is one of them or has to join them.
+ *
+ * Owner:    the daemon (embedded). The struct points into itself, so it must not be moved.
+ * Thread:   before the event loop runs; blocking.
+ * Errors:   an exit code, with a message for the operator in `error`. */
+#ifndef SERVER_DAEMON_INITIAL_CLUSTER_H
+#define SERVER_DAEMON_INITIAL_CLUSTER_H
+
+#include "server/daemon/daemon.h"
+#include "storage/disk/role.h"
+
+struct initial_cluster {
+    struct membership listed; /* empty if DNS failed, and the data directory has the members */
+    struct membership alone;  /* just this node, with an ID that no cluster has */
+    bool only_joins;          /* the node is blank, and must not bootstrap */
+    /* The initial members, or a standby's group. `alone` if only_joins, else `listed`. */
+    const struct membership *members;
+};
+
+void initial_cluster_init(struct initial_cluster *c);
+void initial_cluster_done(struct initial_cluster *c);
+
+enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daemon_options *options,
+                                    const struct role *role, struct error *error) MUST_USE;
+
+#endif

@@ -1,0 +1,137 @@
+"""The same flags work for every start: members heal, join and bootstrap without an operator."""
+
+import glob
+import shutil
+import urllib.error
+import urllib.request
+
+import pytest
+
+from harness.backup import Backup
+from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, status, wait_until
+from harness.membership import get, members, put
+from harness.metrics import metric
+
+
+def wipe(node):
+    node.kill()
+    shutil.rmtree(node.data_dir)
+    return node
+
+
+def probe(node, path):
+    """Returns the status and the body."""
+    try:
+        with urllib.request.urlopen(node.client_url + path, timeout=WAIT_S) as response:
+            return response.status, response.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.code, error.read().decode()
+
+
+def wait_healthy(cluster):
+    count = len(cluster.nodes)
+    wait_until(lambda: f"{count} of {count} voters are healthy".encode() in holdfastctl(
+        cluster.endpoints, "survive", check=False).stdout, "not all nodes are healthy voters")
+    wait_until(lambda: sorted(members(cluster)) == sorted(node.name for node in cluster.nodes), "other members remain")
+
+
+def add_node(cluster, flags):
+    node = Node(f"n{len(cluster.nodes) + 1}", cluster.directory, *free_ports(2), list(flags))
+    cluster.nodes.append(node)
+    return node
+
+
+def test_every_member_in_turn_loses_its_disk_twice():
+    with Cluster(3) as cluster:
+        put(cluster.start(), "key", "kept")
+        for node in cluster.nodes * 2:
+            assert get(wipe(node).start().wait_ready(), "key") == "kept"
+            wait_healthy(cluster)
+        assert sum(metric(node, "holdfast_members_replaced_total") for node in cluster.nodes) > 0
+
+
+@pytest.mark.parametrize("how", ["--join", "--initial-cluster-state"])
+def test_a_member_that_joined_heals_with_the_flags_of_its_first_start(how):
+    with Cluster(2) as cluster:
+        put(cluster.start(), "key", "kept")
+        first = cluster.nodes[0]
+        node = add_node(cluster, ["--join", first.peer_url])
+        if how != "--join":
+            holdfastctl(first.endpoint, "member", "add", node.name, "--peer-urls", node.peer_url)
+            node.flags = [how, "existing", "--initial-cluster", f"{first.flags[1]},{node.name}={node.peer_url}"]
+        node.start().wait_ready()
+        wait_healthy(cluster)
+        assert get(wipe(node).start().wait_ready(), "key") == "kept"
+        wait_healthy(cluster)
+
+
+def test_a_cluster_grows_and_shrinks_by_its_replica_count():
+    with Cluster(3, flags=["--auto-join"]) as cluster:
+        put(cluster.start(), "key", "kept")
+        fourth, fifth = (add_node(cluster, cluster.nodes[0].flags).start() for _ in range(2))
+        assert get(fourth.wait_ready(), "key") == get(fifth.wait_ready(), "key") == "kept"
+        wait_healthy(cluster)
+        fourth.stop()
+        fourth.start().wait_ready()
+        for node, keeps_volume in (fifth, True), (cluster.nodes[2], False):
+            node.stop()
+            put(cluster, "key", "kept")  # wait until there is a leader again
+            holdfastctl(cluster.endpoints, "member", "remove", node.name)
+            if not keeps_volume:
+                wipe(node)
+            node.start().wait_for("joining the cluster")
+            wait_healthy(cluster)
+            assert bool(glob.glob(f"{node.data_dir}.removed-*")) == keeps_volume
+
+
+def test_without_a_quorum_every_node_says_what_is_missing():
+    with Cluster(3) as cluster:
+        survivor, away, blank = cluster.start().nodes
+        put(cluster, "key", "kept")
+        away.kill()
+        wipe(blank)
+        survivor.wait_for("no quorum: 2 of 3 voters are missing")
+        blank.start().wait_for("The cluster has no leader that could replace this member")
+        wait_until(lambda: f"{blank.peer_url}, which has a blank disk" in probe(survivor, "/readyz")[1])
+        code, text = probe(blank, "/readyz")
+        assert code == 503 and "holdfastctl recover plan" in text and probe(blank, "/livez")[0] == 200
+        away.start()
+        assert get(blank.wait_ready(), "key") == "kept"
+
+
+def test_a_spare_is_visible_and_answers_probes():
+    with Cluster(3, flags=["--replace-after=1h"]) as cluster:
+        endpoints, leader = cluster.start().endpoints, leader_of(cluster)
+        spare = add_node(cluster, ["--spare", leader.peer_url, "--zone", "b"]).start()
+        line = f"n4 is a spare at {spare.peer_url}, in zone b".encode()
+        wait_until(lambda: line in holdfastctl(endpoints, "survive", check=False).stdout, "survive omits the spare")
+        listed = holdfastctl(endpoints, "member", "list")
+        assert line in listed.stderr and listed.stdout.count(b"\n") == 3
+        assert sum(metric(node, "holdfast_spares") for node in cluster.nodes) == 1
+        wait_until(lambda: "waiting as a spare" in probe(spare, "/readyz")[1])
+        assert probe(spare, "/livez")[0] == 200
+        spare.stop()
+
+
+def test_a_majority_bootstraps_if_the_repository_confirms_that_there_is_no_history(tmp_path):
+    backup = Backup(tmp_path)
+    with Cluster(3, flags=["--backup-repository", backup.url]) as cluster:
+        *early, late = cluster.nodes
+        for node in early:
+            node.start()
+        early[0].wait_for(f"waiting for {late.name} ({late.peer_url})")  # the repository has no marker
+        holdfastctl("", "backup", "init", "--repository", backup.url)
+        for node in early:
+            node.stop()
+            node.start()
+        holdfastctl(early[0].wait_ready().endpoint, "put", "key", "kept")
+        assert get(late.start().wait_ready(), "key") == "kept"
+        wait_healthy(cluster)
+
+
+def test_the_leader_is_removed_by_its_successor():
+    with Cluster(3) as cluster:
+        leader = leader_of(cluster.start())
+        wait_healthy(cluster)
+        holdfastctl(leader.endpoint, "member", "remove", f"{status(leader)['header']['member_id']:x}")
+        leader.wait_for("transferring leadership before this member loses its vote")
