@@ -200,7 +200,7 @@ enum peer_join_kind {
     PEER_JOIN_SPARE,        /* a spare, to replace a failed member */
     PEER_JOIN_PROMOTE,      /* a standby being promoted together with the recipient */
     PEER_JOIN_PROMOTE_BUMP, /* the same, with a revision bump */
-    PEER_JOIN_POLL,         /* a standby of the same group, which asks for a report */
+    PEER_JOIN_POLL,         /* only wants the response; a standby of the group also reports */
     PEER_JOIN_REPORT,       /* the same, which reports its applied position as `point` */
 };
 
@@ -221,6 +221,8 @@ struct peer_join_response {
     uint64_t member_id;                       /* 0: none yet */
     char refusal[PEER_REFUSAL_BYTES_MAX + 1]; /* if not empty, retrying is pointless */
     struct peer_history history;
+    /* The responder's disk is blank or restored to the end of the archive, and has never formed. */
+    bool is_unformed;
 };
 
 struct peer_handlers {
