@@ -58,6 +58,9 @@ static bool store_make(const struct recovery_options *o, const struct directory 
     bool ok = redo_run(replay, &redo_options, &replayed, d->error) &&
               recovery_check_fence(o->catalog, &o->plan->recovery_target, replay_succession(replay),
                                    d->error);
+    if (ok && o->ret_archived &&
+        membership_copy(o->ret_archived, replay_membership(replay)) != MEMBERSHIP_OK)
+        ok = error_set(d->error, "out of memory");
     if (ok) {
         result->is_fenced = replay_succession(replay)->fence.index != 0;
         result->restored_revision = replay_state(replay)->revision;

@@ -22,6 +22,8 @@ struct recovery_options {
     size_t handle_count;
     const struct plan *plan;
     uint64_t bump_revisions;
+    /* Receives the old cluster's membership at the recovery target. Initialised, or NULL. */
+    struct membership *ret_archived;
     /* Reports the bytes of the base backup, and then those of the log. May be NULL. */
     void (*progress)(void *owner, bool is_log, uint64_t bytes, uint64_t total);
     void *owner;

@@ -331,6 +331,11 @@ const struct succession *replay_succession(const struct replay *r)
     return machine_succession(r->machine);
 }
 
+const struct membership *replay_membership(const struct replay *r)
+{
+    return &r->membership;
+}
+
 struct kv_view *replay_view(struct replay *r)
 {
     struct kv_view *view;

@@ -54,6 +54,7 @@ bool replay_check(struct replay *replay, uint64_t state_hash) MUST_USE;
 
 const struct machine_state *replay_state(const struct replay *replay);
 const struct succession *replay_succession(const struct replay *replay);
+const struct membership *replay_membership(const struct replay *replay);
 
 /* Opens a view of everything applied so far, which the caller must close before the next entry.
  * Returns NULL and sets the error on failure. */
