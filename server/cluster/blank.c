@@ -21,6 +21,7 @@ struct node_blank {
     bool peer_has_leader;
     char peer_url[PEER_URL_BYTES_MAX + 1];
     struct error join_outcome;
+    struct error restore_status; /* unset without --restore-if-empty */
 };
 
 /* ---- bootstrapping ---- */
@@ -131,7 +132,24 @@ void node_blank_on_join_attempt(struct node *node, const char *outcome)
     error_set(&node->blank->join_outcome, "%s", outcome);
 }
 
+/* ---- restoring instead ---- */
+
+bool node_blank_may_restore(const struct node *node)
+{
+    return node_is_blank(node) && is_archived(node);
+}
+
+void node_blank_on_restore_status(struct node *node, const char *status)
+{
+    error_set(&node->blank->restore_status, "%s", status);
+}
+
 /* ---- explaining ---- */
+
+static bool is_restoring(const struct node *node)
+{
+    return is_archived(node) && error_is_set(&node->blank->restore_status);
+}
 
 static void rejection_describe(const struct node *node, struct error *ret_text)
 {
@@ -150,6 +168,8 @@ static void rejection_describe(const struct node *node, struct error *ret_text)
     if (b->reported.id != 0 && !node->identity.joined)
         error_append(ret_text, ". To give up that cluster's data instead, start with %s",
                      start_over_format(b->reported.id, b->reported.timeline).text);
+    if (is_restoring(node))
+        error_append(ret_text, ". --restore-if-empty: %s", b->restore_status.message);
 }
 
 bool node_blank_describe(const struct node *node, struct error *ret_text)
@@ -166,12 +186,17 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
     else if (b->awaits_repository)
         error_set(ret_text, "the data directory is blank, and the backup repository has not yet "
                             "said whether it holds a history of this cluster");
+    else if (is_restoring(node))
+        error_set(ret_text,
+                  "the data directory is blank, but the backup repository holds a history of this "
+                  "cluster. --restore-if-empty: %s",
+                  b->restore_status.message);
     else if (is_archived(node))
         error_set(ret_text,
                   "the data directory is blank, but the backup repository holds history %016" PRIx64
                   " (timeline %" PRIu32 ") of this cluster. If other members still have their "
-                  "data, start them. Otherwise run `holdfastctl restore` for each member or, to "
-                  "give up that data, start each with %s",
+                  "data, start them. Otherwise start each member with --restore-if-empty, run "
+                  "`holdfastctl restore` for each or, to give up that data, start each with %s",
                   b->archived.id, b->archived.timeline,
                   start_over_format(b->archived.id, b->archived.timeline).text);
     else

@@ -44,6 +44,12 @@ const char *node_blank_peer_url(const struct node *node);
 /* Records the outcome of the last request for an ID, for node_blank_describe. Copied. */
 void node_blank_on_join_attempt(struct node *node, const char *outcome);
 
+/* Whether this is a blank initial member, and the repository has its cluster's history. */
+bool node_blank_may_restore(const struct node *node);
+
+/* Records what --restore-if-empty is doing, for node_blank_describe. Copied. */
+void node_blank_on_restore_status(struct node *node, const char *status);
+
 /* Says what a blank member is waiting for, and what would help. Returns false if that is only the
  * other initial members. */
 bool node_blank_describe(const struct node *node, struct error *ret_text);

@@ -1,5 +1,19 @@
 #include "server/daemon/backup_keys.h"
 
+/* Whether the keys decrypt what they encrypt. This needs no repository. */
+static bool can_decrypt(const struct backup_keys *keys)
+{
+    struct age_recipient own;
+    for (size_t i = 0; i < keys->identity_count; i++) {
+        if (!age_identity_recipient(&keys->identities[i], &own))
+            continue;
+        for (size_t k = 0; k < keys->recipient_count; k++)
+            if (memcmp(own.key, keys->recipients[k].key, sizeof own.key) == 0)
+                return true;
+    }
+    return false;
+}
+
 bool backup_keys_load(struct backup_keys *keys, const struct options *flags, struct error *error)
 {
     const char *path = flags->backup_keys;
@@ -12,7 +26,8 @@ bool backup_keys_load(struct backup_keys *keys, const struct options *flags, str
         error_wrap(error, "--backup-keys");
     else if (!writes && !reads)
         error_set(error, "--backup-keys requires --backup-repository");
-    else if (keys->identity_count > 0 && !reads && !flags->force_new_cluster)
+    else if (keys->identity_count > 0 && !reads && !flags->force_new_cluster &&
+             !flags->restore_if_empty)
         error_set(error,
                   "%.200s contains a key that decrypts the backup; members need only the file that "
                   "`holdfastctl backup init` creates for them",
@@ -33,6 +48,12 @@ bool backup_keys_load(struct backup_keys *keys, const struct options *flags, str
                   "%.200s lacks the keys that encrypt and sign the backup; use the file that "
                   "`holdfastctl backup init` creates for members",
                   path);
+    else if (flags->restore_if_empty && !can_decrypt(keys))
+        error_set(
+            error,
+            "%.200s lacks a key that decrypts the backup, which --restore-if-empty needs; use "
+            "the file from `holdfastctl backup init --standby-keys`",
+            path);
     else if (!keys_can_verify(keys))
         error_set(
             error,

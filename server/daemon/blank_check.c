@@ -60,8 +60,10 @@ static bool other_clusters_search(struct blank_check *c)
         dir = next;
         if (!timelines_head(r, dir.id, &head, &c->job.error))
             return false;
-        if (head.current.number > 0 && is_initial_url(c->initial, head.current.writer_url))
+        if (head.current.number > 0 && is_initial_url(c->initial, head.current.writer_url)) {
             c->current = (struct peer_history){ head.current.history, head.current.number };
+            c->current_cluster_id = dir.id;
+        }
     }
     return true;
 }
@@ -75,6 +77,7 @@ static bool look_run(struct repository_job *job)
     if (error_is_set(&head.unreadable)) /* it may be the record of any history */
         return error_set(&job->error, "%s", head.unreadable.message);
     c->current = (struct peer_history){ head.current.history, head.current.number };
+    c->current_cluster_id = c->cluster_id;
     if (!other_clusters_search(c))
         return false;
     return c->current.id != 0 || marker_find(job->repository, &c->has_marker, &job->error);

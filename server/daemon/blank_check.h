@@ -21,6 +21,7 @@ struct blank_check {
     uint64_t warn_ms;                 /* when to report again that it is still waiting */
     /* Owned by the job while it runs. */
     struct peer_history current;
+    uint64_t current_cluster_id; /* under which `current` is archived */
     bool has_marker;
 };
 

@@ -8,6 +8,7 @@
 #include "server/daemon/alarms.h"
 #include "server/daemon/auth_token.h"
 #include "server/daemon/auto_compaction.h"
+#include "server/daemon/auto_restore.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/blank_check.h"
 #include "server/daemon/disk_space.h"
@@ -45,6 +46,7 @@ enum component_id {
     COMPONENT_ARCHIVES,
     COMPONENT_BLANK_CHECK,
     COMPONENT_JOIN,
+    COMPONENT_AUTO_RESTORE,
     COMPONENT_LOG_SENDER,
     COMPONENT_ROLE_MANAGER,
     COMPONENT_ROLL_FORWARD,
@@ -385,6 +387,23 @@ static bool open_archive(struct daemon *d)
     return add(d, COMPONENT_LOG_SENDER, &log_sender_component, d->log_sender);
 }
 
+/* With --force-new-cluster, each restored member would become a cluster of its own. */
+static bool open_auto_restore(struct daemon *d)
+{
+    const struct options *flags = d->options.flags;
+    const struct auto_restore_options options = {
+        .daemon = &d->options,
+        .node = d->node,
+        .initial = d->cluster.members,
+        .self = &d->cluster.alone.members[0],
+        .cluster_id = &d->blank_check.current_cluster_id,
+        .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
+        .filter = tls_filter(d->tls_setup.members),
+    };
+    return !flags->restore_if_empty || flags->force_new_cluster ||
+           add(d, COMPONENT_AUTO_RESTORE, &auto_restore_component, auto_restore_open(&options));
+}
+
 static bool open_role_manager(struct daemon *d)
 {
     const struct options *flags = d->options.flags;
@@ -425,7 +444,7 @@ static bool open_roll_forward(struct daemon *d)
         .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .open = d->options.open_repository,
     };
-    if (d->start.rolls_forward && d->backup_keys.identity_count > 0)
+    if (d->start.rolls_forward && d->backup_keys.identity_count > 0 && !flags->restore_if_empty)
         LOG_WARNF("--backup-keys contains a key that decrypts the backup; return to the members' "
                   "keys once this member is the only one");
     return !d->start.rolls_forward || !node_status(d->node).new_cluster_due ||
@@ -543,8 +562,8 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         add(d, COMPONENT_JOIN, &join_component, &d->join);
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
-        if (open_archive(d) && open_role_manager(d) && open_roll_forward(d) &&
-            open_auto_compaction(d))
+        if (open_archive(d) && open_auto_restore(d) && open_role_manager(d) &&
+            open_roll_forward(d) && open_auto_compaction(d))
             return listeners_open(&d->listeners, flags, d->grpc, d->tls_setup.clients,
                                   d->options.control_socket, error);
     }
@@ -589,7 +608,8 @@ enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_optio
 static bool abandon(struct daemon *d, size_t id)
 {
     uint64_t now_ms = io_now_ms(d->options.io);
-    if (!d->options.on_abandoned || (id != COMPONENT_ARCHIVES && id != COMPONENT_ROLE_MANAGER))
+    if (!d->options.on_abandoned ||
+        (id != COMPONENT_ARCHIVES && id != COMPONENT_AUTO_RESTORE && id != COMPONENT_ROLE_MANAGER))
         return false;
     if (d->abandon_ms == 0)
         d->abandon_ms = now_ms + CANCEL_WAIT_MS;

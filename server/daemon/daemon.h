@@ -79,6 +79,8 @@ struct daemon_options {
     void (*on_serving)(void *owner);
     /* The blank node has obtained an identity, which is borrowed for the call (join.h). */
     void (*on_joined)(void *owner, const struct daemon_join *join);
+    /* --restore-if-empty has data that is ready to be installed (auto_restore.h). */
+    void (*on_restored)(void *owner);
     /* Must end the process. Runs instead of daemon_close's callback if all that remains is a hung
      * repository job. NULL: the job is waited for. */
     void (*on_abandoned)(void *owner);

@@ -29,6 +29,7 @@
 #include "server/daemon/old_data.h"
 #include "server/daemon/reexec.h"
 #include "server/daemon/sandbox.h"
+#include "server/daemon/staged_restore.h"
 #include "server/daemon/standby_copy.h"
 #include "server/daemon/standby_data.h"
 #include "server/daemon/timers.h"
@@ -64,6 +65,7 @@ struct main {
     struct loop *loop;
     struct daemon_join join; /* cluster_id 0: the flags or the data directory identify the node */
     bool must_reopen;        /* the daemon is closing in order to start again with `join` */
+    bool must_install;       /* or with the data that --restore-if-empty has staged */
     struct standby_copy copy;
     struct operator_keys encryption;
     struct daemon *daemon; /* NULL: not open yet, or closed */
@@ -175,6 +177,13 @@ static void on_joined(void *owner, const struct daemon_join *join)
               log_id("member", join->member_id));
     m->join = *join;
     m->must_reopen = true;
+    daemon_close(m->daemon, 0, on_closed, m);
+}
+
+static void on_restored(void *owner)
+{
+    struct main *m = owner;
+    m->must_reopen = m->must_install = true;
     daemon_close(m->daemon, 0, on_closed, m);
 }
 
@@ -486,6 +495,10 @@ static enum exit_code open_daemon(struct main *m)
 {
     struct error error = { 0 };
     disable_core_dumps(&m->options);
+    if (m->options.restore_if_empty && !staged_restore_check(m->options.data_dir, &error)) {
+        fail(error.message);
+        return EXIT_CODE_USAGE;
+    }
     enum exit_code code = join_prepare_directory(loop_io(m->loop), m->options.data_dir, &error);
     if (code == EXIT_CODE_OK)
         code = bootstrap_copy(m, &error);
@@ -514,6 +527,7 @@ static enum exit_code open_daemon(struct main *m)
         .on_fatal = on_fatal,
         .on_serving = on_serving,
         .on_joined = on_joined,
+        .on_restored = on_restored,
         .on_abandoned = on_abandoned,
         .owner = m,
     };
@@ -526,6 +540,8 @@ static enum exit_code open_daemon(struct main *m)
         return damaged_data_replace(m, error.message);
     if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
         standby_copy_discard(m->options.data_dir);
+    if (code == EXIT_CODE_OK)
+        staged_restore_discard(m->options.data_dir);
     if (code != EXIT_CODE_OK)
         fail(error.message);
     install_fault_handler(m);
@@ -583,6 +599,20 @@ static enum exit_code start(struct main *m)
     return code;
 }
 
+/* The fault handler's descriptor refers to the directory that is replaced. */
+static bool restored_data_install(struct main *m)
+{
+    struct error error;
+    store_fault_handler_uninstall();
+    if (m->data_dir_fd >= 0)
+        close(m->data_dir_fd);
+    m->data_dir_fd = -1;
+    if (staged_restore_install(loop_io(m->loop), m->options.data_dir, &error))
+        return true;
+    fail(error.message);
+    return false;
+}
+
 /* Runs until a signal, and replaces the daemon whenever a blank node obtains another identity. */
 static enum exit_code run(struct main *m)
 {
@@ -593,6 +623,9 @@ static enum exit_code run(struct main *m)
         directory_clear_if_blank(loop_io(m->loop), m->options.data_dir);
         if (join_has_data(loop_io(m->loop), m->options.data_dir))
             m->join = (struct daemon_join){ 0 }; /* it became a member while it was closing */
+        else if (m->must_install && !restored_data_install(m))
+            return EXIT_CODE_IO;
+        m->must_install = false;
         enum exit_code code = open_daemon(m);
         if (code != EXIT_CODE_OK || m->is_stopping)
             return code;

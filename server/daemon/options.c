@@ -282,6 +282,11 @@ static bool read_recovery(struct options *o, struct error *error)
         return error_set(error,
                          "--start-over takes HISTORY:TIMELINE, the history to give up and its "
                          "current timeline; start without the flag to see them");
+    if (o->restore_if_empty && o->backup_repositories.count == 0)
+        return error_set(error, "--restore-if-empty requires --backup-repository");
+    if (o->restore_if_empty && (o->standby_of[0] != '\0' || o->discovery_srv[0] != '\0'))
+        return error_set(
+            error, "--restore-if-empty cannot be combined with --standby-of or --discovery-srv");
     bool supersedes = o->supersede_number != 0 || o->supersede_name;
     return o->backup_repositories.count > 0 || (!o->backup_lease && !supersedes) ||
            error_set(error, "--backup-lease and --supersede-timeline require --backup-repository");

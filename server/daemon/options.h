@@ -107,6 +107,7 @@ struct options {
     const char *supersede_timeline;
     uint32_t supersede_number;  /* 0: none */
     const char *supersede_name; /* NULL: none */
+    bool restore_if_empty;
     const char *start_over_text;
     struct start_over start_over;
     uint64_t backup_shutdown_timeout_ms;

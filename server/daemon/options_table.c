@@ -223,6 +223,9 @@ static const struct flag *const flags[] = {
            "stop serving while heartbeats fail, so that a promotion can never cause split brain"),
     OPTION(supersede_timeline, "supersede-timeline", FLAG_TEXT, "",
            "let a restored or forced cluster supersede the timeline with this number or name"),
+    OPTION(
+        restore_if_empty, "restore-if-empty", FLAG_BOOL, "false",
+        "restore the latest state from the first repository if all members have lost their data"),
     OPTION(start_over_text, "start-over", FLAG_TEXT, "",
            "bootstrap an empty cluster although it had a history, given as HISTORY:TIMELINE"),
 

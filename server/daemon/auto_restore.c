@@ -1,0 +1,324 @@
+#include "server/daemon/auto_restore.h"
+
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "server/backup/format/heartbeat.h"
+#include "server/backup/format/timelines.h"
+#include "server/backup/restore/trust.h"
+#include "server/cluster/blank.h"
+#include "server/daemon/staged_restore.h"
+
+enum {
+    REQUEST_TIMEOUT_MS = 2000,
+    CHECK_INTERVAL_MS = 500,
+    BACKOFF_MS_MIN = 1000,
+    BACKOFF_MS_MAX = 60000,
+};
+
+/* What a running cluster would change in the repository. */
+struct observation {
+    struct timeline_record current; /* number 0: nothing has been observed */
+    struct heartbeat heartbeat;
+    struct timeline_end end;
+};
+
+struct auto_restore {
+    struct auto_restore_options options;
+    struct peer_join_query query;
+    struct observation last;
+    uint64_t quiet_ms; /* since when `last` is known to hold; UINT64_MAX: after a failure */
+    bool was_live;     /* the archive has changed under observation */
+    uint64_t began_ms; /* of the job */
+    uint64_t next_ms;
+    uint32_t backoff_ms;
+    bool is_running;
+    atomic_bool is_stopped;  /* the job reads it */
+    atomic_bool has_handles; /* set by the job; from then on, the loop may cancel them */
+    struct repository *handles[WORKER_POOL_HANDLES_MAX];
+    /* Owned by the job while it runs. */
+    struct io_job job;
+    char rejecter_url[PEER_URL_BYTES_MAX + 1];
+    bool is_staged; /* the staging directory has the state at `last` */
+    struct recovery_result restored;
+    struct membership archived; /* valid if is_staged */
+    bool are_all_blank;
+    bool has_observed;
+    struct observation observed;
+    struct error error;
+};
+
+static void job_begin(struct auto_restore *a, void (*run)(struct io_job *job),
+                      void (*done)(struct io_job *job))
+{
+    a->is_running = true;
+    a->began_ms = io_now_ms(a->options.daemon->io);
+    io_job_start(a->options.daemon->io, &a->job, IO_POOL_REMOTE, run, done);
+}
+
+/* Returns whether the job's result still matters. */
+static bool job_end(struct auto_restore *a)
+{
+    a->is_running = false;
+    a->next_ms = io_now_ms(a->options.daemon->io) + CHECK_INTERVAL_MS;
+    return !a->is_stopped && node_blank_may_restore(a->options.node);
+}
+
+/* ---- asking the members (in the job) ---- */
+
+static bool is_self(const struct auto_restore *a, const struct membership_urls *peer)
+{
+    const struct membership_urls *own = &a->options.self->peer;
+    for (uint32_t i = 0; i < peer->count; i++)
+        for (uint32_t k = 0; k < own->count; k++)
+            if (strcmp(peer->urls[i], own->urls[k]) == 0)
+                return true;
+    return false;
+}
+
+static bool member_is_blank(struct auto_restore *a, const char *name,
+                            const struct membership_urls *peer)
+{
+    struct peer_join_response response;
+    struct error why = { 0 };
+    bool has_response = false;
+    for (uint32_t i = 0; i < peer->count && !has_response && !a->is_stopped; i++)
+        has_response = a->options.daemon->send_request(peer->urls[i], a->options.filter, &a->query,
+                                                       REQUEST_TIMEOUT_MS, &response, &why);
+    if (!has_response || response.refusal[0] != '\0')
+        return error_set(&a->error, "waiting for %.60s (%.100s) to confirm that it is blank: %s",
+                         name, peer->urls[0], has_response ? response.refusal : why.message);
+    return response.is_unformed ||
+           error_set(&a->error, "not restoring while %.60s (%.100s) has data", name, peer->urls[0]);
+}
+
+static bool voters_are_blank(struct auto_restore *a, const struct membership *m)
+{
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        const struct membership_member *member = &m->members[i];
+        if ((member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) && !is_self(a, &member->peer) &&
+            !member_is_blank(a, member->name, &member->peer))
+            return false;
+    }
+    return true;
+}
+
+/* A member that has rejected this disk had data then, and may be newer than the archive. */
+static bool all_are_blank(struct auto_restore *a)
+{
+    const struct membership_urls rejecter = { .count = 1, .urls = { a->rejecter_url } };
+    return voters_are_blank(a, a->options.initial) &&
+           (!a->is_staged || voters_are_blank(a, &a->archived)) &&
+           (a->rejecter_url[0] == '\0' || member_is_blank(a, "another member", &rejecter));
+}
+
+/* ---- observing the archive (in the job) ---- */
+
+static bool handles_open(struct auto_restore *a)
+{
+    if (a->has_handles)
+        return true;
+    const char *url = a->options.daemon->flags->backup_repositories.texts[0];
+    a->has_handles = worker_pool_handles_open(a->handles, url, a->options.keys, &a->error);
+    if (!a->has_handles) {
+        worker_pool_handles_close(a->handles);
+        memset(a->handles, 0, sizeof a->handles);
+    }
+    return a->has_handles && !a->is_stopped;
+}
+
+static bool observe(struct auto_restore *a)
+{
+    struct observation *o = &a->observed;
+    if (!handles_open(a))
+        return false;
+    struct repository *r = a->handles[0];
+    if (!trust_check(r, &a->error) ||
+        !timelines_current(r, *a->options.cluster_id, &o->current, &a->error) ||
+        !heartbeat_find(r, &o->current.id, &o->heartbeat, &a->error) ||
+        !timelines_end_find(r, &o->current, &o->end, &a->error))
+        return error_wrap(&a->error, "cannot read the archive");
+    return !o->heartbeat.is_secondary ||
+           error_set(&a->error,
+                     "not restoring from a repository that was not the cluster's first, since it "
+                     "cannot fence that cluster; check the order of --backup-repository");
+}
+
+/* The archive is read last, so that it includes whatever the members wrote before they went blank.
+ */
+static void check_run(struct io_job *job)
+{
+    struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
+    if (!a->is_staged)
+        staged_restore_discard(a->options.daemon->flags->data_dir);
+    a->are_all_blank = all_are_blank(a);
+    a->has_observed = (a->are_all_blank || a->is_staged) && observe(a);
+}
+
+/* ---- restoring ---- */
+
+static void restore_run(struct io_job *job)
+{
+    struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
+    a->is_staged =
+        staged_restore_build(a->options.daemon->flags, a->handles, *a->options.cluster_id,
+                             &a->archived, &a->restored, &a->error);
+}
+
+/* An attempt may download a whole base backup, so retries back off exponentially. */
+static void restore_done(struct io_job *job)
+{
+    struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
+    if (!job_end(a) || a->is_staged)
+        return;
+    a->backoff_ms = a->backoff_ms == 0 ? BACKOFF_MS_MIN : 2 * a->backoff_ms;
+    if (a->backoff_ms > BACKOFF_MS_MAX)
+        a->backoff_ms = BACKOFF_MS_MAX;
+    a->next_ms += a->backoff_ms;
+    a->quiet_ms = UINT64_MAX;
+    LOG_WARNF("the automatic restore failed; retrying", log_text("why", a->error.message));
+    error_wrap(&a->error, "the restore failed, and will be retried");
+    node_blank_on_restore_status(a->options.node, a->error.message);
+}
+
+static void restore_begin(struct auto_restore *a)
+{
+    LOG_INFOF("the initial members are blank: restoring the latest state from the archive",
+              log_text("timeline", a->last.current.id.name));
+    node_blank_on_restore_status(a->options.node, "restoring the latest state");
+    job_begin(a, restore_run, restore_done);
+}
+
+static void restore_finish(struct auto_restore *a)
+{
+    LOG_WARNF("all members have lost their data: starting from the restored state",
+              log_text("timeline", a->last.current.id.name),
+              log_number("restored-revision", (uint64_t)a->restored.restored_revision),
+              log_number("revision", (uint64_t)a->restored.revision));
+    a->is_stopped = true;
+    a->options.daemon->on_restored(a->options.daemon->owner);
+}
+
+/* ---- deciding ---- */
+
+static bool observations_differ(const struct observation *x, const struct observation *y)
+{
+    return x->current.number != y->current.number ||
+           strcmp(x->current.id.name, y->current.id.name) != 0 ||
+           x->heartbeat.number != y->heartbeat.number || x->end.pos.index != y->end.pos.index ||
+           x->end.pos.term != y->end.pos.term;
+}
+
+/* As in the chain rule, time during which the repository cannot be read does not count. */
+static void observation_record(struct auto_restore *a)
+{
+    if (!a->has_observed) {
+        a->quiet_ms = UINT64_MAX;
+        return;
+    }
+    if (observations_differ(&a->last, &a->observed)) {
+        a->was_live = a->last.current.number > 0;
+        a->is_staged = false;
+        a->last = a->observed;
+        a->quiet_ms = UINT64_MAX;
+    }
+    if (a->quiet_ms == UINT64_MAX)
+        a->quiet_ms = io_now_ms(a->options.daemon->io);
+}
+
+static bool may_be_live(const struct auto_restore *a)
+{
+    uint64_t timeout_ms = a->last.heartbeat.number > 0
+                              ? a->last.heartbeat.timeout_ms
+                              : a->options.daemon->flags->backup_heartbeat_timeout_ms;
+    return a->began_ms < a->quiet_ms + timeout_ms;
+}
+
+static void liveness_report(const struct auto_restore *a)
+{
+    struct error text;
+    error_set(&text,
+              a->was_live ? "not restoring while a running cluster writes to %s"
+                          : "waiting until %s has missed its heartbeats",
+              timeline_summarize(&a->last.current).text);
+    node_blank_on_restore_status(a->options.node, text.message);
+}
+
+static void check_done(struct io_job *job)
+{
+    struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
+    if (!job_end(a))
+        return;
+    observation_record(a);
+    if (!a->are_all_blank || !a->has_observed)
+        node_blank_on_restore_status(a->options.node, a->error.message);
+    else if (may_be_live(a) && (a->is_staged || a->was_live))
+        liveness_report(a);
+    else if (a->is_staged)
+        restore_finish(a);
+    else
+        restore_begin(a);
+}
+
+/* ---- the component ---- */
+
+static void auto_restore_turn_end(void *self)
+{
+    struct auto_restore *a = self;
+    struct io *io = a->options.daemon->io;
+    if (a->is_stopped || a->is_running || !node_blank_may_restore(a->options.node))
+        return;
+    if (io_now_ms(io) < a->next_ms) {
+        io_wake_at(io, a->next_ms);
+        return;
+    }
+    snprintf(a->rejecter_url, sizeof a->rejecter_url, "%s", node_blank_peer_url(a->options.node));
+    job_begin(a, check_run, check_done);
+}
+
+struct auto_restore *auto_restore_open(const struct auto_restore_options *options)
+{
+    struct auto_restore *a = calloc(1, sizeof *a);
+    if (!a)
+        return NULL;
+    const struct membership_member *self = options->self;
+    a->options = *options;
+    a->query = (struct peer_join_query){
+        .name = self->name, .zone = "", .peer_url_count = self->peer.count, .kind = PEER_JOIN_POLL
+    };
+    for (uint32_t i = 0; i < self->peer.count; i++)
+        a->query.peer_urls[i] = self->peer.urls[i];
+    membership_init(&a->archived);
+    node_blank_on_restore_status(options->node, "asking whether the other members have data");
+    return a;
+}
+
+static void auto_restore_stop(void *self)
+{
+    struct auto_restore *a = self;
+    a->is_stopped = true;
+    for (size_t i = 0; a->has_handles && i < WORKER_POOL_HANDLES_MAX; i++)
+        repository_cancel(a->handles[i]);
+}
+
+static bool auto_restore_is_idle(const void *self)
+{
+    return !((const struct auto_restore *)self)->is_running;
+}
+
+static void auto_restore_free(void *self)
+{
+    struct auto_restore *a = self;
+    worker_pool_handles_close(a->handles);
+    membership_done(&a->archived);
+    free(a);
+}
+
+const struct component_ops auto_restore_component = {
+    .turn_end = auto_restore_turn_end,
+    .stop = auto_restore_stop,
+    .is_idle = auto_restore_is_idle,
+    .free = auto_restore_free,
+};

@@ -1,0 +1,44 @@
+/* auto_restore.h: --restore-if-empty, which restores a cluster that has lost all of its disks.
+ *
+ * Each blank initial member whose first repository has the cluster's history works on its own:
+ *   1. It waits until the other initial members, and any member that has rejected its disk, respond
+ *      that they have no data either.
+ *   2. It notes the end of the archive and the heartbeat, and restores the latest state into the
+ *      staging directory (staged_restore.h).
+ *   3. It waits until those members and every voter of the archived membership respond, in a single
+ *      round, that they have no data, and the archive has not changed for the heartbeat timeout.
+ *   4. The daemon's owner closes the daemon, installs the staging directory, and opens another.
+ * If the archive changes, the staging directory is discarded, and the next one is only built once
+ * the timeline is no longer live. Since no voter is left to extend the archive, all members restore
+ * the same point. They then form a cluster like any restored one, which has to append its timeline
+ * record before it serves (server/backup/archiver/chain_rule.h).
+ *
+ * Owner:    the daemon, which registers it as a component. The options are copied, and what they
+ *           point to is borrowed.
+ * Thread:   the event loop; requests and the restore run in one job at a time.
+ * Bounds:   those of recovery.h while it restores.
+ * Errors:   everything is retried, and reported through node_blank_on_restore_status. */
+#ifndef SERVER_DAEMON_AUTO_RESTORE_H
+#define SERVER_DAEMON_AUTO_RESTORE_H
+
+#include "base/component.h"
+#include "server/daemon/daemon.h"
+
+struct auto_restore_options {
+    const struct daemon_options *daemon;
+    struct node *node;
+    const struct membership *initial;
+    const struct membership_member *self;
+    const uint64_t *cluster_id;     /* of the archive; constant once node_blank_may_restore */
+    const struct backup_keys *keys; /* NULL: none */
+    struct wire_filter *filter;     /* for https peer URLs; may be NULL */
+};
+
+struct auto_restore;
+
+/* Returns NULL if out of memory. */
+struct auto_restore *auto_restore_open(const struct auto_restore_options *options);
+
+extern const struct component_ops auto_restore_component;
+
+#endif

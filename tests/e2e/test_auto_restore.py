@@ -1,0 +1,244 @@
+"""--restore-if-empty: a cluster that has lost all of its disks restores itself, and no other one does."""
+
+import os
+import pathlib
+import shutil
+
+from harness.backup import BUMP, RECIPIENT, records, restore_member, wait_archived
+from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, revision_of, wait_until
+from harness.membership import EXIT_USAGE, get, members, put
+
+FLAG = "--restore-if-empty"
+INSTALLED = "starting from the restored state"
+
+
+def flags_for(backup):
+    return ["--backup-repository", backup.url, "--backup-heartbeat-timeout", "2s", FLAG]
+
+
+def archive(cluster, backup, value):
+    put(cluster, "key", value)
+    wait_archived(cluster)
+    wait_until(lambda: list(backup.root.glob(f"*/{records(backup.root)[-1].name}-*/base/*/manifest")),
+               "no base backup")
+
+
+def wipe(*nodes):
+    for node in nodes:
+        node.kill()
+    for node in nodes:
+        shutil.rmtree(node.data_dir)
+
+
+def holds_back(node, reason):
+    """Asserts that the node gives this reason for waiting, instead of installing a restore."""
+    with node.log_grew:
+        node.log_grew.wait_for(lambda: reason in node.log or INSTALLED in node.log or node.log_ended, WAIT_S)
+    assert reason in node.log and INSTALLED not in node.log, node.log
+
+
+def leftovers(node):
+    return list(pathlib.Path(node.directory).glob(f"{node.name}.holdfast-restore*"))
+
+
+def wait_voters(cluster, count):
+    wait_until(lambda: len(members(cluster)) == count and
+               holdfastctl(cluster.endpoints, "survive", check=False).returncode == 0)
+
+
+def grow(cluster, count):
+    """Adds members beyond --initial-cluster."""
+    for _ in range(count):
+        node = Node(f"n{len(cluster.nodes) + 1}", cluster.directory, *free_ports(2),
+                    [*cluster.nodes[0].flags, "--auto-join"])
+        cluster.nodes.append(node)
+        node.start().wait_ready()
+    wait_voters(cluster, len(cluster.nodes))
+
+
+def test_a_cluster_that_loses_all_volumes_heals_each_time(backup, tmp_path):
+    keys = tmp_path / "standby.keys"
+    assert backup.init(flags=["--standby-keys", keys])[0] == 0
+    with Cluster(3, [*flags_for(backup), "--backup-keys", str(keys)]) as cluster:
+        cluster.start()
+        for losses, value in enumerate(("first", "second"), 1):
+            archive(cluster, backup, value)
+            wipe(*cluster.nodes)
+            cluster.start()
+            assert [get(node, "key") for node in cluster.nodes] == 3 * [value]
+            assert revision_of(cluster.endpoints) // BUMP == losses
+            assert not any(leftovers(node) for node in cluster.nodes)
+
+
+def test_without_the_flag_the_members_wait_and_name_it(backup):
+    with Cluster(1, ["--backup-repository", backup.url]) as cluster:
+        node, = cluster.start().nodes
+        archive(cluster, backup, "real")
+        wipe(node)
+        holds_back(node.start(), f"start each member with {FLAG}")
+
+
+def test_a_member_that_is_silent_or_has_data_prevents_the_restore(backup):
+    with Cluster(3, flags_for(backup)) as cluster:
+        *blank, survivor = cluster.start().nodes
+        archive(cluster, backup, "real")
+        survivor.kill()
+        wipe(*blank)
+        for node in blank:
+            node.start()
+        for node in blank:
+            holds_back(node, f"waiting for n3 ({survivor.peer_url}) to confirm that it is blank")
+        survivor.start()
+        for node in blank:
+            holds_back(node, f"not restoring while n3 ({survivor.peer_url}) has data")
+            assert "restoring the latest state" not in node.log
+
+        wipe(survivor)  # it has rejected the others, which must not stop them now
+        survivor.start()
+        assert [get(node.wait_ready(), "key") for node in cluster.nodes] == 3 * ["real"]
+
+
+def test_a_member_that_was_restored_to_an_earlier_point_prevents_the_restore(backup):
+    with Cluster(2, flags_for(backup)) as cluster:
+        blank, restored = cluster.start().nodes
+        archive(cluster, backup, "wanted")
+        revision = revision_of(cluster.endpoints)
+        archive(cluster, backup, "unwanted")
+        wipe(*cluster.nodes)
+        restore_member(restored, backup.url, "--revision", str(revision))
+        restored.start()
+        holds_back(blank.start(), f"not restoring while n2 ({restored.peer_url}) has data")
+
+
+def test_a_member_that_missed_the_restore_catches_up_with_the_restored_ones(backup):
+    with Cluster(2, flags_for(backup)) as cluster:
+        blank, restored = cluster.start().nodes
+        archive(cluster, backup, "real")
+        wipe(*cluster.nodes)
+        restore_member(restored, backup.url)
+        assert get(cluster.start().nodes[0], "key") == "real" and INSTALLED in blank.log
+
+
+def test_a_grown_cluster_waits_for_all_archived_voters_and_grows_again(backup):
+    with Cluster(1, flags_for(backup)) as cluster:
+        cluster.start()
+        grow(cluster, 2)
+        first, second, third = cluster.nodes
+        archive(cluster, backup, "early")
+        archive(cluster, backup, "late")
+        third.kill()
+        wipe(first, second)
+        late = backup.segments()[-1]
+        hidden = late.rename(backup.root.parent / "hidden")
+        second.start()
+        holds_back(first.start(), f"waiting for n3 ({third.peer_url}) to confirm that it is blank")
+
+        hidden.rename(late)  # an upload that completes after the restore has read the archive
+        wipe(third)
+        third.start()
+        assert [get(node.wait_ready(), "key") for node in cluster.nodes] == 3 * ["late"]
+        assert first.log.count("restoring the latest state from the archive") == 2
+        wait_voters(cluster, 3)
+
+
+def test_a_member_that_the_archive_lacks_prevents_the_restore(backup):
+    with Cluster(1, flags_for(backup)) as cluster:
+        first, = cluster.start().nodes
+        archive(cluster, backup, "real")
+        first.kill()
+        first.flags = first.flags[:4]
+        first.start().wait_ready()
+        grow(cluster, 2)
+        wipe(first, cluster.nodes[2])
+        first.flags += [*flags_for(backup)]
+        holds_back(first.start(), f"not restoring while another member ({cluster.nodes[1].peer_url}) has data")
+
+
+def test_a_live_timeline_is_not_superseded(backup, tmp_path):
+    """The original is cut off from a blank node that has the same flags."""
+    with Cluster(1, [*flags_for(backup), "--backup-heartbeat-timeout", "8s"]) as cluster:
+        original, = cluster.nodes
+        twin = Node(original.name, str(tmp_path), *free_ports(1), original.peer_port, original.flags)
+        original.flags = [*original.flags, "--listen-peer-urls", f"http://127.0.0.1:{free_ports(1)[0]}"]
+        archive(cluster.start(), backup, "early")
+        try:
+            holds_back(twin.start(), "not restoring while a running cluster writes to timeline 1")
+            wait_until(lambda: not leftovers(twin), "the outdated restore was not discarded")
+            archive(cluster, backup, "late")
+            assert len(records(backup.root)) == 1 and INSTALLED not in twin.log
+            original.kill()
+            assert get(twin.wait_ready(), "key") == "late"
+        finally:
+            twin.kill()
+
+
+def test_a_secondary_repository_is_not_restored(backup, tmp_path):
+    (tmp_path / "first").mkdir()
+    with Cluster(1, ["--backup-repository", f"file://{tmp_path}/first", *flags_for(backup)]) as cluster:
+        node, = cluster.start().nodes
+        wait_until(lambda: list(backup.root.glob("*/*/heartbeats/0*")) and
+                   list(backup.root.glob("*/*/base/*/manifest")), "nothing was archived")
+        wipe(node)
+        node.flags = [*node.flags[:4], *flags_for(backup)]
+        holds_back(node.start(), "was not the cluster's first")
+
+
+def test_a_history_under_an_inherited_cluster_id_is_restored(backup):
+    with Cluster(1, flags_for(backup)) as old, Cluster(1, flags_for(backup), token="new") as new:
+        archive(old.start(), backup, "old")
+        old.nodes[0].kill()
+        node, = new.nodes
+        restore_member(node, backup.url)
+        archive(new.start(), backup, "new")
+        wipe(node)
+        assert get(node.start().wait_ready(), "key") == "new"
+
+
+def test_a_member_that_is_killed_during_the_restore_starts_it_again(backup, tmp_path):
+    gate = tmp_path / "gate"
+    with Cluster(1, flags_for(backup)) as cluster:
+        node, = cluster.nodes
+        unfinished = f"{node.data_dir}.holdfast-restore.restoring"
+        node.flags += ["--encryption-key", f"command:exec 2>&-; while [ -e {gate} -a -e {unfinished} ]; "
+                                           f"do sleep 0.05; done; echo {32 * 'a5'}"]
+        archive(cluster.start(), backup, "real")
+        wipe(node)
+        gate.touch()
+        node.start()
+        wait_until(lambda: os.path.exists(unfinished), "the restore did not begin")
+        node.kill()
+        gate.unlink()
+
+        node.start()
+        wait_until(lambda: os.path.exists(f"{node.data_dir}.holdfast-restore") or INSTALLED in node.log)
+        node.kill()
+        assert get(node.start().wait_ready(), "key") == "real"
+        assert os.path.exists(f"{node.data_dir}/keys") and not leftovers(node)
+
+
+def test_the_key_is_checked_at_every_start_without_the_repository(backup):
+    assert backup.init()[0] == 0
+    keys = backup.all_keys()
+    with Cluster(1, [*flags_for(backup), "--backup-keys", str(keys)]) as cluster:
+        node, = cluster.start().nodes
+        archive(cluster, backup, "real")
+        node.stop()
+        backup.root.rename(backup.root.with_name("unmounted"))
+        node.start().wait_ready().kill()
+
+        unrelated = "".join(f"{RECIPIENT}\n" if line.startswith("age1") else line
+                            for line in keys.read_text().splitlines(keepends=True))
+        for text in (backup.members.read_text(), unrelated):
+            keys.write_text(text)
+            assert not node.start().serves_or_exits()
+            assert node.wait_exit() == EXIT_USAGE and "lacks a key that decrypts the backup" in node.log
+
+
+def test_flags_with_which_no_restore_could_succeed_are_refused(backup, tmp_path):
+    (tmp_path / "link").symlink_to(backup.root)
+    for flags, message in (([FLAG], "requires --backup-repository"),
+                           ([*flags_for(backup), "--standby-of", backup.url], "cannot be combined"),
+                           ([*flags_for(backup), "--data-dir", f"{tmp_path}/link/"], "use a subdirectory")):
+        with Cluster(1, flags) as cluster:
+            node, = cluster.nodes
+            assert node.start().wait_exit() == EXIT_USAGE and message in node.log
