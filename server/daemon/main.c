@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <openssl/crypto.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,10 +16,8 @@
 #include "rpc/loop/loop.h"
 #include "rpc/peer/join.h"
 #include "server/backup/restore/directory.h"
-#include "server/backup/restore/initial_copy.h"
 #include "server/cluster/conflict.h"
 #include "server/cluster/removal.h"
-#include "server/daemon/backup_keys.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/join.h"
 #include "server/daemon/machine_limits.h"
@@ -31,7 +28,7 @@
 #include "server/daemon/sandbox.h"
 #include "server/daemon/staged_restore.h"
 #include "server/daemon/standby_copy.h"
-#include "server/daemon/standby_data.h"
+#include "server/daemon/startup.h"
 #include "server/daemon/timers.h"
 #include "server/monitor/metrics.h"
 #include "server/node/flow/read_ahead_window.h"
@@ -54,7 +51,6 @@ enum {
     RECV_BUFFER_BYTES = 2048,
     NODE_OPERATIONS = 4096,
     CLOSE_GRACE_MS = 1000,
-    BOOTSTRAP_RETRY_MS = 1000,
     COPY_RETRY_MS = 5000,
 };
 
@@ -343,17 +339,6 @@ static void install_fault_handler(struct main *m)
                   "process instead of starting a repair");
 }
 
-/* Sleeps for `ms`. Returns false if a signal tells the process to exit. SIGUSR1 is ignored, since
- * there are no statistics to log yet. */
-static bool backoff(void *owner, uint32_t ms)
-{
-    struct main *m = owner;
-    struct pollfd signals = { .fd = m->signal_fd, .events = POLLIN };
-    struct signalfd_siginfo info;
-    return poll(&signals, 1, (int)ms) <= 0 ||
-           read(m->signal_fd, &info, sizeof info) != sizeof info || info.ssi_signo == SIGUSR1;
-}
-
 static int64_t disk_space(const char *path)
 {
     struct statvfs disk;
@@ -373,88 +358,6 @@ static void disable_core_dumps(const struct options *o)
         IGNORE(prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) != 0, "0 is always accepted");
 }
 
-static void on_stop_during_bootstrap(int signal_number)
-{
-    (void)signal_number;
-    _exit(EXIT_CODE_OK);
-}
-
-/* A copy can take arbitrarily long, and no event loop reads signals meanwhile, so they terminate
- * the process immediately. The next start removes the unfinished copy (directory.h). */
-static void bootstrap_signals_allow(bool is_allowed)
-{
-    static const int numbers[] = { SIGTERM, SIGINT };
-    sigset_t set;
-    sigemptyset(&set);
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        sigaddset(&set, numbers[i]);
-        IGNORE(signal(numbers[i], on_stop_during_bootstrap) == SIG_ERR, "the number is valid");
-    }
-    IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "the set is valid");
-}
-
-static bool fork_prepare(struct main *m, const struct initial_copy_options *bootstrap,
-                         struct error *error)
-{
-    struct io *io = loop_io(m->loop);
-    bootstrap_signals_allow(true);
-    bool ok = initial_copy_fork(bootstrap, m->options.fork_at, io->ops->wall_ms(io), error);
-    bootstrap_signals_allow(false);
-    return ok;
-}
-
-/* Bootstraps a standby, retrying until there is an archive to follow. */
-static bool standby_bootstrap_wait(struct main *m, const struct initial_copy_options *bootstrap,
-                                   struct error *error)
-{
-    bool ok = false;
-    bool can_retry = true;
-    struct lineage_pos copy_pos;
-    for (bool is_first = true; can_retry && !m->is_stopping; is_first = false) {
-        bootstrap_signals_allow(true);
-        ok = initial_copy_standby(bootstrap, &copy_pos, &can_retry, error);
-        bootstrap_signals_allow(false);
-        if (can_retry && is_first)
-            LOG_WARNF("there is nothing to follow yet; waiting", log_text("why", error->message));
-        m->is_stopping = can_retry && !backoff(m, BOOTSTRAP_RETRY_MS);
-    }
-    return ok || m->is_stopping;
-}
-
-static bool standby_prepare(struct main *m, const struct initial_copy_options *bootstrap,
-                            struct error *error)
-{
-    if (!join_has_data(loop_io(m->loop), bootstrap->data_dir) &&
-        !standby_bootstrap_wait(m, bootstrap, error))
-        return false;
-    return m->is_stopping ||
-           standby_data_attach(bootstrap->data_dir, bootstrap->keys != NULL, error);
-}
-
-/* Creates the initial data of a standby (a copy of its source cluster) or of a fork (the state at
- * its recovery target). */
-static enum exit_code bootstrap_copy(struct main *m, struct error *error)
-{
-    const struct options *flags = &m->options;
-    struct error cause = { 0 };
-    struct backup_keys keys = { 0 };
-    bool is_fork = flags->fork_of[0] != '\0';
-    bool has_keys = flags->backup_keys[0] != '\0';
-    if (!is_fork && flags->standby_of[0] == '\0')
-        return EXIT_CODE_OK;
-    const struct initial_copy_options bootstrap = { .url = is_fork ? flags->fork_of
-                                                                   : flags->standby_of,
-                                                    .keys = has_keys ? &keys : NULL,
-                                                    .cluster = flags->archive_cluster,
-                                                    .data_dir = flags->data_dir,
-                                                    .encryption_key = flags->encryption_key };
-    if (backup_keys_load(&keys, flags, &cause) &&
-        (is_fork ? fork_prepare(m, &bootstrap, &cause) : standby_prepare(m, &bootstrap, &cause)))
-        return EXIT_CODE_OK;
-    error_set(error, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of", cause.message);
-    return EXIT_CODE_USAGE;
-}
-
 /* A standby with damaged data has nothing to serve, so it waits for a new copy and restarts.
  * Returns only on failure or after a signal. */
 static enum exit_code damaged_data_replace(struct main *m, const char *why)
@@ -467,16 +370,16 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
         return EXIT_CODE_DIVERGED;
     }
     do {
-        bootstrap_signals_allow(true);
+        startup_signals_allow(true);
         bool ok = standby_copy_build(&m->options, cluster_id, &own, &copy_pos, &error);
-        bootstrap_signals_allow(false);
+        startup_signals_allow(false);
         if (ok) {
             restart_with_copy(&m->copy, why);
             return EXIT_CODE_DIVERGED;
         }
         LOG_WARNF("cannot replace the damaged data of this standby; retrying",
                   log_text("why", error.message));
-    } while (backoff(m, COPY_RETRY_MS));
+    } while (startup_backoff(m->signal_fd, COPY_RETRY_MS));
     m->is_stopping = true;
     return EXIT_CODE_OK;
 }
@@ -495,22 +398,18 @@ static enum exit_code open_daemon(struct main *m)
 {
     struct error error = { 0 };
     disable_core_dumps(&m->options);
-    if (m->options.restore_if_empty && !staged_restore_check(m->options.data_dir, &error)) {
-        fail(error.message);
-        return EXIT_CODE_USAGE;
-    }
-    enum exit_code code = join_prepare_directory(loop_io(m->loop), m->options.data_dir, &error);
-    if (code == EXIT_CODE_OK)
-        code = bootstrap_copy(m, &error);
+    struct startup startup = { .flags = &m->options,
+                               .io = loop_io(m->loop),
+                               .signal_fd = m->signal_fd,
+                               .has_member_id = m->join.cluster_id != 0,
+                               .encryption = &m->encryption };
+    enum exit_code code = startup_prepare(&startup, &error);
+    m->is_stopping = startup.is_stopping;
     if (code != EXIT_CODE_OK)
         fail(error.message);
     if (code != EXIT_CODE_OK || m->is_stopping)
         return code;
     const char *key = m->options.encryption_key;
-    if (key[0] != '\0' && !operator_keys_read(key, &m->encryption, &error)) {
-        fail(error.message);
-        return EXIT_CODE_USAGE;
-    }
     struct daemon_options options = {
         .io = loop_io(m->loop),
         .flags = &m->options,

@@ -13,6 +13,8 @@
 
 enum { DIGITS = 2 * CIPHER_KEY_BYTES, LINE_BYTES_MAX = 256 };
 
+#define COMMAND_PREFIX "command:"
+
 static bool refuse(struct error *error, const char *source, const char *why)
 {
     return error_set(error, "--encryption-key%s%.200s: %s", source[0] != '\0' ? " " : "", source,
@@ -113,7 +115,7 @@ static const struct {
                  struct error *error);
 } sources[] = {
     { "file:", file_read },
-    { "command:", command_read },
+    { COMMAND_PREFIX, command_read },
     { "credential:", credential_read },
 };
 
@@ -127,4 +129,10 @@ bool operator_keys_read(const char *source, struct operator_keys *ret_keks, stru
     }
     /* Do not echo the source: it may be the key itself. */
     return refuse(error, "", "expected file:PATH, command:COMMAND or credential:NAME");
+}
+
+/* Even invalid output may pass, since a pipeline hides the failure of all but its last command. */
+bool operator_keys_can_retry(const char *source)
+{
+    return strncmp(source, COMMAND_PREFIX, strlen(COMMAND_PREFIX)) == 0;
 }

@@ -18,4 +18,7 @@
 bool operator_keys_read(const char *source, struct operator_keys *ret_keks, struct error *error)
     MUST_USE;
 
+/* Whether a failure to read this source may pass without a change to the configuration. */
+bool operator_keys_can_retry(const char *source);
+
 #endif

@@ -91,11 +91,12 @@ def test_members_and_clients_find_the_cluster(node_class, suffix, flags):
             refused = run(with_resolver(cluster.directory, [
                 HOLDFASTCTL, "-d", DOMAIN, "--insecure-discovery=false", "endpoint", "health"]), check=False)
             assert b"none of the servers uses TLS" in refused.stderr
-            # Without DNS, an existing member uses its stored configuration, and a new one reports the error.
+            # Without DNS, an existing member uses its stored configuration, and a new one waits.
             node = cluster.nodes[0]
         node.stop()
         node.start().wait_ready()
         node.stop()
         node.data_dir += ".new"
-        assert node.start().wait_exit() == 2
-        assert f"--discovery-srv: cannot use the etcd-server SRV records of {DOMAIN}: " in node.log
+        node.start().wait_for(f"--discovery-srv: cannot use the etcd-server SRV records of {DOMAIN}: ")
+        with Dns({f"_etcd-server{suffix}": [n.peer_port for n in cluster.nodes]}):
+            node.wait_for("found the initial cluster in DNS")

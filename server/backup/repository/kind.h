@@ -19,6 +19,7 @@ struct repository {
     const struct backup_keys *keys;
     atomic_bool is_cancelled; /* a kind polls this while it waits */
     struct error error;
+    bool had_outage;
 };
 
 struct repository_put {

@@ -33,6 +33,8 @@ enum repository_err repository_fail(struct repository *repository, enum reposito
     error_vset(&repository->error, format, arguments);
     va_end(arguments);
     repository_text_sanitize(repository->error.message);
+    repository->had_outage |=
+        err == REPOSITORY_E_UNAVAILABLE || err == REPOSITORY_E_IO || err == REPOSITORY_E_DENIED;
     return err;
 }
 
@@ -124,6 +126,11 @@ const struct backup_keys *repository_keys(const struct repository *repository)
 const char *repository_error(const struct repository *repository)
 {
     return repository->error.message;
+}
+
+bool repository_had_outage(const struct repository *repository)
+{
+    return repository->had_outage;
 }
 
 void repository_cancel(struct repository *repository)

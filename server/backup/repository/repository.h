@@ -69,6 +69,10 @@ const struct backup_keys *repository_keys(const struct repository *repository);
 /* Returns the message of the last failed call, in printable ASCII. Valid until the next call. */
 const char *repository_error(const struct repository *repository);
 
+/* Whether any call has failed for a reason that may pass, such as a timeout or expired credentials,
+ * as opposed to what the repository holds. */
+bool repository_had_outage(const struct repository *repository);
+
 /* Makes the running call and all later ones fail with REPOSITORY_E_CANCELLED. Closing still
  * works. */
 void repository_cancel(struct repository *repository);

@@ -136,7 +136,9 @@ static bool keys_make(struct directory *d)
     const char *source = d->options->encryption_key;
     if (!source || source[0] == '\0')
         return true;
-    if (!operator_keys_read(source, &owner, d->error))
+    if (d->options->operator_keys)
+        owner = *d->options->operator_keys;
+    else if (!operator_keys_read(source, &owner, d->error))
         return false;
     d->keys = &d->made_keys;
     enum keyring_err err = keyring_create(d->io, d->dir_fd, &owner, &d->made_keys);

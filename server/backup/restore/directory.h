@@ -25,6 +25,7 @@
 enum { DIRECTORY_PATH_BYTES_MAX = 4096 };
 
 struct loop;
+struct operator_keys;
 
 struct directory_options {
     struct loop *loop;    /* borrowed, as are the strings */
@@ -34,6 +35,7 @@ struct directory_options {
     const char *initial_cluster_token;
     const char *initial_advertise_peer_urls;
     const char *encryption_key; /* as for operator_keys_read; NULL or "": not encrypted */
+    const struct operator_keys *operator_keys; /* if not NULL, encryption_key is not read again */
 };
 
 struct directory {

@@ -76,6 +76,7 @@ static bool directory_make(struct copy *s)
         .loop = s->loop,
         .data_dir = s->options->data_dir,
         .encryption_key = s->options->encryption_key,
+        .operator_keys = s->options->operator_keys,
     };
     struct directory d;
     struct raft_pos applied;
@@ -83,6 +84,14 @@ static bool directory_make(struct copy *s)
     bool ok = directory_begin(&d) && store_make(s, &d, &applied) && directory_finish(&d, applied);
     directory_done(&d);
     return ok;
+}
+
+static bool had_outage(const struct copy *s)
+{
+    for (size_t i = 0; i < WORKER_POOL_HANDLES_MAX; i++)
+        if (s->handles[i] && repository_had_outage(s->handles[i]))
+            return true;
+    return false;
 }
 
 static void copy_done(struct copy *s)
@@ -125,6 +134,7 @@ bool initial_copy_standby(const struct initial_copy_options *options, struct lin
         s.plan.base = &s.catalog.bases[s.catalog.base_count - 1];
         ok = base_check(&s, ret_made) && directory_make(&s);
     }
+    *ret_can_retry |= !ok && had_outage(&s);
     copy_done(&s);
     return ok;
 }
@@ -147,7 +157,7 @@ static bool recovery_target_find(struct copy *s, const char *text, uint64_t now_
 }
 
 bool initial_copy_fork(const struct initial_copy_options *options, const char *text,
-                       uint64_t now_ms, struct error *error)
+                       uint64_t now_ms, bool *ret_can_retry, struct error *error)
 {
     struct copy s = { .options = options, .is_fork = true, .error = error };
     struct recovery_target target;
@@ -155,6 +165,7 @@ bool initial_copy_fork(const struct initial_copy_options *options, const char *t
               recovery_target_find(&s, text, now_ms, &target) &&
               plan_make(&s.catalog, &target, &s.plan, error) &&
               plan_check_timeline(&s.catalog, &target, error) && directory_make(&s);
+    *ret_can_retry = !ok && had_outage(&s);
     copy_done(&s);
     return ok;
 }

@@ -8,12 +8,15 @@
 #include "base/error.h"
 #include "server/backup/restore/recovery_target.h"
 
+struct operator_keys;
+
 struct initial_copy_options {
     const char *url;
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     const char *cluster;            /* "": the only one in the repository */
     const char *data_dir;
-    const char *encryption_key;  /* of the data directory, as for operator_keys_read; "": none */
+    const char *encryption_key; /* of the data directory, as for operator_keys_read; "": none */
+    const struct operator_keys *operator_keys; /* as in directory.h */
     struct lineage_pos replaces; /* the copy must be later than this; zero: an initial copy */
 };
 
@@ -27,8 +30,9 @@ bool initial_copy_standby(const struct initial_copy_options *options, struct lin
                           bool *ret_can_retry, struct error *error) MUST_USE;
 
 /* `target` is a recovery target (recovery_target.h) or the name of a restore point. The fork also
- * has the epoch since the preceding base backup. */
+ * has the epoch since the preceding base backup. Sets *ret_can_retry if the repository is
+ * unreachable. */
 bool initial_copy_fork(const struct initial_copy_options *options, const char *target,
-                       uint64_t now_ms, struct error *error) MUST_USE;
+                       uint64_t now_ms, bool *ret_can_retry, struct error *error) MUST_USE;
 
 #endif

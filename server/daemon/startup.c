@@ -1,0 +1,179 @@
+#include "server/daemon/startup.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <sys/signalfd.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "server/backup/restore/initial_copy.h"
+#include "server/daemon/backup_keys.h"
+#include "server/daemon/discovery.h"
+#include "server/daemon/join.h"
+#include "server/daemon/listeners.h"
+#include "server/daemon/staged_restore.h"
+#include "server/daemon/standby_data.h"
+
+enum { RETRY_MS = 1000, ATTEMPTS_PER_WARNING = 60 };
+
+/* SIGUSR1 is ignored, since there are no statistics to log yet. */
+bool startup_backoff(int signal_fd, uint32_t ms)
+{
+    struct pollfd signals = { .fd = signal_fd, .events = POLLIN };
+    struct signalfd_siginfo info;
+    return poll(&signals, 1, (int)ms) <= 0 || read(signal_fd, &info, sizeof info) != sizeof info ||
+           info.ssi_signo == SIGUSR1;
+}
+
+static void on_stop_signal(int signal_number)
+{
+    (void)signal_number;
+    _exit(EXIT_CODE_OK);
+}
+
+void startup_signals_allow(bool is_allowed)
+{
+    static const int numbers[] = { SIGTERM, SIGINT };
+    sigset_t set;
+    sigemptyset(&set);
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        sigaddset(&set, numbers[i]);
+        IGNORE(signal(numbers[i], on_stop_signal) == SIG_ERR, "the number is valid");
+    }
+    IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "the set is valid");
+}
+
+/* A step of the start that depends on another service. */
+struct start_step {
+    bool (*run)(struct startup *s, const void *argument, bool *ret_can_retry, struct error *error);
+    const void *argument;
+    const char *waiting; /* the log message */
+};
+
+/* Repeats the step while its failure may pass, and logs each new reason. Also returns true if a
+ * signal has set is_stopping. */
+static bool step_retry(struct startup *s, const struct start_step *step, struct error *error)
+{
+    struct error logged = { 0 };
+    for (uint32_t attempt = 0; !s->is_stopping; attempt++) {
+        bool can_retry = false;
+        startup_signals_allow(true);
+        bool ok = step->run(s, step->argument, &can_retry, error);
+        startup_signals_allow(false);
+        if (ok || !can_retry)
+            return ok;
+        if (strcmp(error->message, logged.message) != 0 || attempt % ATTEMPTS_PER_WARNING == 0)
+            LOG_WARNF(step->waiting, log_text("why", error->message));
+        logged = *error;
+        s->is_stopping = !startup_backoff(s->signal_fd, RETRY_MS);
+    }
+    return true;
+}
+
+static bool key_step(struct startup *s, const void *source, bool *ret_can_retry,
+                     struct error *error)
+{
+    *ret_can_retry = operator_keys_can_retry(source);
+    return operator_keys_read(source, s->encryption, error);
+}
+
+/* Only waits for DNS. The daemon resolves the names again, and reports any other problem. */
+static bool dns_step(struct startup *s, const void *unused, bool *ret_can_retry,
+                     struct error *error)
+{
+    const struct options *flags = s->flags;
+    struct listeners listeners;
+    char found[DISCOVERY_TEXT_BYTES_MAX];
+    (void)unused;
+    *ret_can_retry = true;
+    if (listeners_resolve(&listeners, flags, error) == EXIT_CODE_ADDRESS)
+        return false;
+    return flags->discovery_srv[0] == '\0' || s->has_member_id ||
+           join_has_data(s->io, flags->data_dir) || discovery_initial_cluster(flags, found, error);
+}
+
+/* Returns false for a failure that retrying cannot fix. */
+static bool dependencies_wait(struct startup *s, struct error *error)
+{
+    const char *key = s->flags->encryption_key;
+    const struct start_step dns = { dns_step, NULL, "waiting for DNS" };
+    const struct start_step keys = { key_step, key, "waiting for the encryption key" };
+    return step_retry(s, &dns, error) && (key[0] == '\0' || step_retry(s, &keys, error));
+}
+
+struct fork_request {
+    const struct initial_copy_options *copy;
+    uint64_t now_ms; /* a relative recovery target must not move while the start waits */
+};
+
+static bool fork_step(struct startup *s, const void *argument, bool *ret_can_retry,
+                      struct error *error)
+{
+    const struct fork_request *request = argument;
+    return initial_copy_fork(request->copy, s->flags->fork_at, request->now_ms, ret_can_retry,
+                             error);
+}
+
+static bool fork_prepare(struct startup *s, const struct initial_copy_options *bootstrap,
+                         struct error *error)
+{
+    const struct fork_request request = { bootstrap, s->io->ops->wall_ms(s->io) };
+    const struct start_step step = { fork_step, &request, "waiting for the backup repository" };
+    return step_retry(s, &step, error);
+}
+
+static bool standby_step(struct startup *s, const void *bootstrap, bool *ret_can_retry,
+                         struct error *error)
+{
+    struct lineage_pos copy_pos;
+    (void)s;
+    return initial_copy_standby(bootstrap, &copy_pos, ret_can_retry, error);
+}
+
+static bool standby_prepare(struct startup *s, const struct initial_copy_options *bootstrap,
+                            struct error *error)
+{
+    const struct start_step step = { standby_step, bootstrap,
+                                     "there is nothing to follow yet; waiting" };
+    if (!join_has_data(s->io, bootstrap->data_dir) && !step_retry(s, &step, error))
+        return false;
+    return s->is_stopping ||
+           standby_data_attach(bootstrap->data_dir, bootstrap->keys != NULL, error);
+}
+
+/* Creates the initial data of a standby (a copy of its source cluster) or of a fork (the state at
+ * its recovery target). */
+static enum exit_code bootstrap_copy(struct startup *s, struct error *error)
+{
+    const struct options *flags = s->flags;
+    struct error cause = { 0 };
+    struct backup_keys keys = { 0 };
+    bool is_fork = flags->fork_of[0] != '\0';
+    bool has_keys = flags->backup_keys[0] != '\0';
+    if (!is_fork && flags->standby_of[0] == '\0')
+        return EXIT_CODE_OK;
+    const struct initial_copy_options bootstrap = { .url = is_fork ? flags->fork_of
+                                                                   : flags->standby_of,
+                                                    .keys = has_keys ? &keys : NULL,
+                                                    .cluster = flags->archive_cluster,
+                                                    .data_dir = flags->data_dir,
+                                                    .encryption_key = flags->encryption_key,
+                                                    .operator_keys = s->encryption };
+    if (backup_keys_load(&keys, flags, &cause) &&
+        (is_fork ? fork_prepare(s, &bootstrap, &cause) : standby_prepare(s, &bootstrap, &cause)))
+        return EXIT_CODE_OK;
+    error_set(error, "%s: %.480s", is_fork ? "--fork-of" : "--standby-of", cause.message);
+    return EXIT_CODE_USAGE;
+}
+
+enum exit_code startup_prepare(struct startup *s, struct error *error)
+{
+    if (s->flags->restore_if_empty && !staged_restore_check(s->flags->data_dir, error))
+        return EXIT_CODE_USAGE;
+    enum exit_code code = join_prepare_directory(s->io, s->flags->data_dir, error);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (!dependencies_wait(s, error))
+        return EXIT_CODE_USAGE;
+    return s->is_stopping ? EXIT_CODE_OK : bootstrap_copy(s, error);
+}

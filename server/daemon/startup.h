@@ -1,0 +1,39 @@
+/* startup.h: what a process needs before it can open a daemon: its names in DNS, the key of its
+ * data directory and, for a standby or fork, a copy of the data.
+ *
+ * Each depends on another service, whose outage must not look like a mistake in the flags, because
+ * the systemd unit does not restart the process after EXIT_CODE_USAGE. Such failures are logged and
+ * retried every second, until a signal arrives.
+ *
+ * Owner:    the caller (embedded). The pointers are borrowed.
+ * Thread:   the main thread, while the event loop is not running; blocking.
+ * Errors:   an exit code, with a one-line message for the operator in `error`. */
+#ifndef SERVER_DAEMON_STARTUP_H
+#define SERVER_DAEMON_STARTUP_H
+
+#include "base/io.h"
+#include "server/daemon/options.h"
+#include "server/node/exit_code.h"
+#include "storage/disk/operator_keys.h"
+
+struct startup {
+    const struct options *flags;
+    struct io *io;
+    int signal_fd;
+    bool has_member_id;               /* a cluster has admitted this blank node (join.h) */
+    struct operator_keys *encryption; /* receives the keys of --encryption-key */
+    bool is_stopping;                 /* set if a signal has ended the wait */
+};
+
+/* After EXIT_CODE_OK, the daemon may be opened, unless is_stopping is set. */
+enum exit_code startup_prepare(struct startup *s, struct error *error) MUST_USE;
+
+/* A step can take arbitrarily long, and no event loop reads signals meanwhile, so while they are
+ * allowed, they terminate the process immediately. The next start removes an unfinished copy
+ * (directory.h). */
+void startup_signals_allow(bool is_allowed);
+
+/* Sleeps for `ms`. Returns false if a signal tells the process to exit. */
+bool startup_backoff(int signal_fd, uint32_t ms);
+
+#endif
