@@ -38,6 +38,7 @@ nav:
       - Compatibility with etcd: docs/compatibility.md
       - Operations: docs/operations.md
       - Disaster recovery: docs/recovery.md
+      - Automatic restore: docs/automatic-restore.md
       - Backups: docs/backup.md
       - Monitoring: docs/monitoring.md
       - Runbook: docs/runbook.md
