@@ -50,12 +50,12 @@ struct auto_restore {
     struct error error;
 };
 
-static void job_begin(struct auto_restore *a, void (*run)(struct io_job *job),
+static void job_begin(struct auto_restore *a, enum io_pool pool, void (*run)(struct io_job *job),
                       void (*done)(struct io_job *job))
 {
     a->is_running = true;
     a->began_ms = io_now_ms(a->options.daemon->io);
-    io_job_start(a->options.daemon->io, &a->job, IO_POOL_REMOTE, run, done);
+    io_job_start(a->options.daemon->io, &a->job, pool, run, done);
 }
 
 /* Returns whether the job's result still matters. */
@@ -183,12 +183,14 @@ static void restore_done(struct io_job *job)
     node_blank_on_restore_status(a->options.node, a->error.message);
 }
 
+/* IO_POOL_REMOTE has a low priority, which the restore's own threads would inherit. A blank node
+ * has no clients to yield to, and no other use for IO_POOL_DISK. */
 static void restore_begin(struct auto_restore *a)
 {
     LOG_INFOF("the initial members are blank: restoring the latest state from the archive",
               log_text("timeline", a->last.current.id.name));
     node_blank_on_restore_status(a->options.node, "restoring the latest state");
-    job_begin(a, restore_run, restore_done);
+    job_begin(a, IO_POOL_DISK, restore_run, restore_done);
 }
 
 static void restore_finish(struct auto_restore *a)
@@ -275,7 +277,7 @@ static void auto_restore_turn_end(void *self)
         return;
     }
     snprintf(a->rejecter_url, sizeof a->rejecter_url, "%s", node_blank_peer_url(a->options.node));
-    job_begin(a, check_run, check_done);
+    job_begin(a, IO_POOL_REMOTE, check_run, check_done);
 }
 
 struct auto_restore *auto_restore_open(const struct auto_restore_options *options)
