@@ -188,7 +188,10 @@ static void become_pre_candidate(struct raft *r)
 {
     /* Retries can be faster than the round trip to distant members, so keep the pre-votes already
      * granted for this term. */
-    clear_ballots(r, r->role == RAFT_PRE_CANDIDATE && leader_is_dead(r));
+    bool is_retry = r->role == RAFT_PRE_CANDIDATE && leader_is_dead(r);
+    clear_ballots(r, is_retry);
+    if (!is_retry || r->witness.ballot == RAFT_BALLOT_REJECTED)
+        raft_witness_on_pre_vote(r);
     r->role = RAFT_PRE_CANDIDATE;
     set_leader(r, 0);
     reset_for_retry(r);
@@ -208,6 +211,7 @@ static void become_candidate(struct raft *r)
         return;
     enter_term(r, r->term + 1);
     raft_set_hard(r, r->term, r->options.id);
+    raft_witness_on_campaign(r);
     r->role = RAFT_CANDIDATE;
     set_leader(r, 0);
     clear_ballots(r, false);
@@ -247,6 +251,7 @@ static void become_leader(struct raft *r)
     r->timeout_now_to = 0;
     set_leader(r, r->options.id);
     raft_reads_on_elected(r);
+    raft_witness_on_elected(r);
 }
 
 void raft_tally_votes(struct raft *r)
@@ -289,7 +294,8 @@ void raft_on_election_tick(struct raft *r)
         raft_become_follower(r, r->term, 0);
 }
 
-/* Skips the pre-vote: the leader requested this election, and the others still hear from it. */
+/* Skips the pre-vote: the leader requested this election, and the others still hear from it. The
+ * leader may also be this node (witness.c). */
 void raft_campaign_for_transfer(struct raft *r)
 {
     become_candidate(r);

@@ -52,8 +52,10 @@ uint64_t raft_quorum_contact_ms(const struct raft *r)
 void raft_on_leader_tick(struct raft *r)
 {
     if (r->role == RAFT_LEADER &&
-        r->now_ms >= raft_quorum_contact_ms(r) + r->options.election_timeout_ms)
+        r->now_ms >= raft_quorum_contact_ms(r) + r->options.election_timeout_ms) {
         raft_become_follower(r, r->term, 0);
+        raft_witness_on_quorum_lost(r);
+    }
 }
 
 void raft_on_heartbeat(struct raft *r, const struct raft_msg *msg)

@@ -182,6 +182,22 @@ static void check_repair(const struct raft *r)
     ASSERT(!r->repair_has_target || r->term_leader != 0);
 }
 
+/* W1: the witness's vote counts only in the term, and for the half, that its record names. */
+static void check_witness(const struct raft *r)
+{
+    const struct raft_witness_ask *ask = &r->witness.ask;
+    if (r->witness.asks_now) {
+        ASSERT(ask->witness != 0 && ask->witness == r->config.config.witness.id);
+        ASSERT(ask->last_term == r->log.last.term && ask->last_term < ask->vote.term);
+        ASSERT(ask->vote.half.count > 0 && ask->vote.half.ids[0] == r->options.id);
+        ASSERT(ask->pre_vote || (r->vote == r->options.id && r->hard_seq <= r->seq_durable));
+    }
+    if (r->role == RAFT_CANDIDATE)
+        ASSERT(r->witness.ballot != RAFT_BALLOT_GRANTED); /* it lacked only that vote */
+    if (r->role == RAFT_LEADER && r->witness.ballot == RAFT_BALLOT_GRANTED)
+        ASSERT(!ask->pre_vote && ask->vote.term == r->term);
+}
+
 static void check_reads(const struct raft *r)
 {
     ASSERT(r->read_count <= RAFT_READS_WAITING_MAX);
@@ -212,5 +228,6 @@ void raft_check_invariants(const struct raft *r)
     check_config(r);
     check_transfer(r);
     check_repair(r);
+    check_witness(r);
     check_reads(r);
 }

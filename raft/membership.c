@@ -27,14 +27,36 @@
  *      and 4 all reject 1, or 1 has that entry and has truncated {1,2,3,4,5}.
  *   c. Either it differs by at most one voter, or it is joint and its old half is the current
  *      voters.
- *   d. A joint configuration can only be followed by its new half. */
+ *   d. A joint configuration can only be followed by its new half.
+ * The witness counts as a voter in all of them. */
 #include "raft/raft_internal.h"
 
 /* ---- configurations ---- */
 
+/* The members must be a quorum without the witness, which takes at least two of them. Otherwise:
+ *   1. in {1,2,W}, leader 1 wins the witness with the half {1}, commits {2,W} and exits
+ *   2. 2 needs the witness, which requires a vote from that half. No member can ever be elected. */
+static bool has_two_voters_beside_witness(const struct raft_config *config, unsigned role)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < config->member_count; i++)
+        count += (config->members[i].roles & role) != 0;
+    return count >= 2 || !(config->witness.roles & role);
+}
+
+static bool is_witness_valid(const struct raft_config *config)
+{
+    unsigned roles = config->witness.roles;
+    unsigned known = RAFT_VOTER | RAFT_VOTER_OUTGOING;
+    if ((config->witness.id == 0) != (roles == 0) || (roles & ~known) != 0)
+        return false;
+    return has_two_voters_beside_witness(config, RAFT_VOTER) &&
+           has_two_voters_beside_witness(config, RAFT_VOTER_OUTGOING);
+}
+
 bool raft_config_is_valid(const struct raft_config *config)
 {
-    if (config->member_count > RAFT_MEMBERS_MAX)
+    if (config->member_count > RAFT_MEMBERS_MAX || !is_witness_valid(config))
         return false;
     uint64_t before = 0;
     unsigned all_roles = 0;
@@ -80,6 +102,8 @@ struct raft_config raft_config_leave_joint(const struct raft_config *joint)
         if (roles != 0)
             left.members[left.member_count++] = (struct raft_member){ joint->members[i].id, roles };
     }
+    if (joint->witness.roles & RAFT_VOTER)
+        left.witness = (struct raft_member){ joint->witness.id, RAFT_VOTER };
     return left;
 }
 
@@ -87,7 +111,8 @@ struct raft_config raft_config_leave_joint(const struct raft_config *joint)
 
 static bool are_equal(const struct raft_config *a, const struct raft_config *b)
 {
-    if (a->member_count != b->member_count)
+    if (a->member_count != b->member_count || a->witness.id != b->witness.id ||
+        a->witness.roles != b->witness.roles)
         return false;
     for (uint32_t i = 0; i < a->member_count; i++)
         if (a->members[i].id != b->members[i].id || a->members[i].roles != b->members[i].roles)
@@ -95,11 +120,12 @@ static bool are_equal(const struct raft_config *a, const struct raft_config *b)
     return true;
 }
 
-/* Counts the members that have role_a in a but not role_b in b. */
+/* Counts the members, and the witness, that have role_a in a but not role_b in b. */
 static uint32_t count_only_in(const struct raft_config *a, unsigned role_a,
                               const struct raft_config *b, unsigned role_b)
 {
-    uint32_t count = 0;
+    bool keeps_witness = a->witness.id == b->witness.id && (b->witness.roles & role_b);
+    uint32_t count = (a->witness.roles & role_a) && !keeps_witness;
     for (uint32_t i = 0; i < a->member_count; i++)
         count += (a->members[i].roles & role_a) && !(roles_of(b, a->members[i].id) & role_b);
     return count;

@@ -95,6 +95,7 @@ void raft_progress_reset(struct raft *r, struct raft_progress *p, uint64_t next)
     p->snapshot_retry_ms = 0;
     p->snapshot_backoff_ms = 0;
     p->ballot = RAFT_BALLOT_NONE;
+    p->is_absent = false;
 }
 
 void raft_progress_probe(struct raft_progress *p, uint64_t next)

@@ -82,6 +82,8 @@ static enum raft_err check(const struct raft *r, const struct raft_event *event)
     case RAFT_EV_LEADER_DEAD:
     case RAFT_EV_REPAIRED:
     case RAFT_EV_SNAPSHOT_SENT:
+    case RAFT_EV_WITNESS:
+    case RAFT_EV_MEMBER_DEAD:
         return RAFT_OK;
     }
     ASSERT(false && "a known event type");
@@ -137,7 +139,7 @@ static void dispatch(struct raft *r, const struct raft_event *event)
         on_tick(r);
         return;
     case RAFT_EV_MESSAGE:
-        if (r->may_vote)
+        if (r->may_vote && !raft_witness_mutes(r))
             raft_on_message(r, &event->message);
         return;
     case RAFT_EV_PROPOSE:
@@ -188,6 +190,12 @@ static void dispatch(struct raft *r, const struct raft_event *event)
                                    &event->snapshot_installed.config,
                                    event->snapshot_installed.hash);
         return;
+    case RAFT_EV_WITNESS:
+        raft_on_witness(r, event->witness.term, event->witness.pre_vote, event->witness.granted);
+        return;
+    case RAFT_EV_MEMBER_DEAD:
+        raft_on_member_dead(r, event->link.member);
+        return;
     }
 }
 
@@ -204,6 +212,7 @@ static void begin(struct raft *r, uint64_t now_ms)
     r->fetch_count = 0;
     r->snapshot_count = 0;
     r->repair_caught_up_now = false;
+    r->witness.asks_now = false;
     if (!r->may_vote && (r->role != RAFT_FOLLOWER || r->leader != 0))
         raft_become_follower(r, r->term, 0);
     if (r->election_restart)
@@ -225,7 +234,8 @@ static void leader_step(struct raft *r)
 static uint64_t deadline_ms(const struct raft *r)
 {
     if (r->role != RAFT_LEADER)
-        return min_u64(raft_election_deadline_ms(r), raft_reads_deadline_ms(r));
+        return min_u64(min_u64(raft_election_deadline_ms(r), raft_reads_deadline_ms(r)),
+                       raft_witness_deadline_ms(r));
     uint64_t contact_ms = raft_quorum_contact_ms(r);
     uint64_t lost_ms = contact_ms + r->options.election_timeout_ms;
     return min_u64(min_u64(r->heartbeat_due_ms, lost_ms), raft_transfer_deadline_ms(r));
@@ -290,6 +300,7 @@ static void gather(struct raft *r, struct raft_ready *out)
     out->fetch_count = r->fetch_count;
     out->snapshots = r->snapshots;
     out->snapshot_count = r->snapshot_count;
+    out->witness_ask = r->witness.asks_now ? &r->witness.ask : NULL;
     out->repair_caught_up = r->repair_caught_up_now;
     out->status = raft_status(r);
     out->status_changed = status_differs(out->status, r->reported);
@@ -311,6 +322,7 @@ enum raft_err raft_step(struct raft *r, const struct raft_event *event,
     dispatch(r, event);
     if (r->role == RAFT_LEADER)
         leader_step(r);
+    raft_witness_advance(r);
     raft_repair_advance(r);
     gather(r, ret_ready);
     return RAFT_OK;

@@ -25,6 +25,9 @@ struct raft;
 /* The limit on pending reads at one node, both local and forwarded. Further reads are refused. */
 enum { RAFT_READS_WAITING_MAX = 1024 };
 
+/* A candidate waits this many election timeouts for the witness's vote. */
+enum { RAFT_WITNESS_TIMEOUTS = 5 };
+
 #define RAFT_ERRORS(X)                                                                     \
     X(RAFT_OK, "ok")                                                                       \
     X(RAFT_E_NOT_LEADER, "not the leader")                                                 \
@@ -187,6 +190,11 @@ enum raft_event_type {
      * RAFT_EV_DURABLE. A leader steps down. Does nothing if pos is already applied. For
      * RAFT_E_STATE, see raft_snapshot_check. */
     RAFT_EV_SNAPSHOT_INSTALLED,
+    /* Completes a ready.witness_ask. Ignored if that election is over. */
+    RAFT_EV_WITNESS,
+    /* The process of link.member has died, by the same evidence as for RAFT_EV_LEADER_DEAD. A
+     * leader that cannot do without it turns to the witness immediately. */
+    RAFT_EV_MEMBER_DEAD,
 };
 
 struct raft_event {
@@ -230,6 +238,11 @@ struct raft_event {
             struct raft_config_at config; /* the configuration in force at pos */
             uint64_t hash;                /* state hash at pos (I5) */
         } snapshot_installed;
+        struct {
+            uint64_t term; /* vote.term of the request */
+            bool pre_vote; /* as in the request */
+            bool granted;  /* false: refused, or the outcome is unknown */
+        } witness;
     };
 };
 
@@ -268,6 +281,17 @@ struct raft_snapshot_req {
     uint64_t member;
 };
 
+/* A request for the witness's vote. Read its newest vote and apply raft_witness_grants. If that
+ * allows it, store `vote` as the next one, unless this is a pre-vote. The write must fail if
+ * another vote was stored since the read. Then feed RAFT_EV_WITNESS. A request supersedes earlier
+ * ones, and it is safe to lose, repeat or delay any of them. */
+struct raft_witness_ask {
+    uint64_t witness; /* its ID */
+    bool pre_vote;
+    uint64_t last_term; /* of the candidate's last entry */
+    struct raft_witness_vote vote;
+};
+
 struct raft_ready {
     /* If nonzero, write the state below to the journal in a single write, then feed RAFT_EV_DURABLE
      * with this number. An entry at an existing index replaces that entry and all later ones. */
@@ -289,6 +313,8 @@ struct raft_ready {
 
     const struct raft_snapshot_req *snapshots;
     uint32_t snapshot_count;
+
+    const struct raft_witness_ask *witness_ask; /* NULL: none */
 
     /* The configuration in force has changed: an entry was appended or truncated, a snapshot was
      * installed, or (in the first ready) raft_restore_entry restored one. */
@@ -435,6 +461,21 @@ enum raft_err raft_snapshot_check(const struct raft *r, struct raft_pos pos,
                                   const struct raft_config_at *config);
 
 bool raft_awaits_repair(const struct raft *r);
+
+/* Returns whether a witness whose newest vote is `newest` grants the request. Needs no core, so any
+ * thread may call it. */
+bool raft_witness_grants(const struct raft_witness_vote *newest,
+                         const struct raft_witness_ask *ask);
+
+bool raft_half_contains(const struct raft_half *half, uint64_t id);
+
+/* Returns the half with which this leader has won the witness, or NULL if it was elected without.
+ * The pointer is valid until the next raft_step. */
+const struct raft_half *raft_witness_half(const struct raft *r);
+
+/* Returns whether this leader has asked the witness in its term, whatever the outcome. Until its
+ * next term, the cluster may not survive the loss of the leader's site. */
+bool raft_witness_is_in_use(const struct raft *r);
 
 /* A member's replication progress, for status and metrics. raft_member_progress returns false if
  * this node is not the leader or the member is unknown. */

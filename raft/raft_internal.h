@@ -68,6 +68,7 @@ struct raft_progress {
     uint64_t fetch_first;
 
     enum raft_ballot ballot; /* its vote in our election */
+    bool is_absent;          /* in our election: not waited for before the witness is asked */
 
     struct raft_inflight *inflights; /* ring of options.inflight_max */
     uint32_t inflight_head;
@@ -86,6 +87,18 @@ struct raft_read {
     uint64_t arrived_ms;
     uint64_t index; /* leader: the commit index when the read arrived */
     uint64_t round; /* leader: the first round started after the read arrived */
+};
+
+/* ---- witness.c ---- */
+
+struct raft_witness {
+    struct raft_witness_ask ask; /* the last request */
+    bool asks_now;               /* it was made in this step */
+    enum raft_ballot ballot;     /* in our election, or in the one that made us leader */
+    uint64_t wait_until_ms;      /* for members that have not responded */
+    uint64_t pre_vote_retry_ms;
+    uint64_t round_index; /* leader: the end of the round in which the members are catching up */
+    uint64_t round_began_ms;
 };
 
 struct raft {
@@ -157,6 +170,8 @@ struct raft {
     bool repair_has_target; /* a target was set in this term */
     uint64_t repair_target;
     bool repair_is_caught_up; /* reported to the caller; waiting for RAFT_EV_REPAIRED */
+
+    struct raft_witness witness;
 
     /* read_index.c */
     struct raft_read *reads; /* RAFT_READS_WAITING_MAX; oldest first */
@@ -307,10 +322,25 @@ void raft_repair_advance(struct raft *r);
 void raft_on_repaired(struct raft *r);
 bool raft_repair_on_response(struct raft *r, struct raft_progress *p, uint64_t repair_id);
 
+/* witness.c */
+void raft_witness_on_pre_vote(struct raft *r);
+void raft_witness_on_campaign(struct raft *r); /* before the pre-votes are cleared */
+void raft_witness_on_elected(struct raft *r);
+void raft_witness_on_quorum_lost(struct raft *r); /* after this leader has stepped down */
+void raft_on_witness(struct raft *r, uint64_t term, bool is_pre, bool granted);
+void raft_on_member_dead(struct raft *r, uint64_t id);
+void raft_witness_advance(struct raft *r);               /* at the end of each step */
+uint64_t raft_witness_deadline_ms(const struct raft *r); /* when to ask the witness */
+bool raft_witness_mutes(const struct raft *r);           /* this node must ignore all messages */
+
 /* quorum.c */
 /* Returns the highest value that a majority of each half has reached. values[i] belongs to
  * members[i]. */
 uint64_t raft_quorum_value(const struct raft *r, const uint64_t values[RAFT_MEMBERS_MAX]);
+/* The same, with a given value for the witness. */
+uint64_t raft_quorum_value_with(const struct raft *r, const uint64_t values[RAFT_MEMBERS_MAX],
+                                uint64_t witness_value);
+bool raft_quorum_needs_witness(const struct raft *r); /* its vote would decide our election */
 enum raft_quorum_vote { RAFT_QUORUM_PENDING, RAFT_QUORUM_WON, RAFT_QUORUM_LOST };
 enum raft_quorum_vote raft_quorum_vote(const struct raft *r);
 bool raft_quorum_is_self(const struct raft *r); /* this node alone is a quorum */

@@ -15,6 +15,8 @@ void raft_commit_advance(struct raft *r)
         values[i] = raft_progress_quorum_index(&r->members[i]);
     }
     uint64_t reached = raft_quorum_value(r, values);
+    if (reached > r->log.durable && raft_witness_half(r))
+        reached = r->log.durable; /* the leader is in the half, even if it is not a member */
     if (reached >= r->term_first_index && reached > r->log.commit) {
         ASSERT(reached <= r->log.last.index);
         r->log.commit = reached;

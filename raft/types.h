@@ -69,6 +69,22 @@ struct raft_member {
 struct raft_config {
     uint32_t member_count;
     struct raft_member members[RAFT_MEMBERS_MAX]; /* sorted by ID */
+    /* A voter without a log (raft/witness.c), never a learner; all zero: none. Each half of the
+     * configuration in which it votes has at least two other voters. An ID is never reused. */
+    struct raft_member witness;
+};
+
+/* The members that a vote of the witness names: the candidate first, and then its voters. Unrelated
+ * to the halves of a joint configuration. */
+struct raft_half {
+    uint32_t count;
+    uint64_t ids[RAFT_MEMBERS_MAX];
+};
+
+/* A vote of the witness. Before its first vote, the term is 0 and the half is empty. */
+struct raft_witness_vote {
+    uint64_t term;
+    struct raft_half half;
 };
 
 /* A configuration and the index of its entry. It takes effect when that is appended (Raft §6). */

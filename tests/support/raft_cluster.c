@@ -262,6 +262,8 @@ static void execute_ready(struct cluster *c, struct cluster_node *n, const struc
     }
     for (uint32_t i = 0; i < ready->snapshot_count; i++)
         cluster_snapshot_begin(c, n, ready->snapshots[i].member);
+    if (ready->witness_ask)
+        cluster_witness_ask(c, n, ready->witness_ask);
     if (ready->repair_caught_up)
         cluster_schedule(c, (struct cluster_event){ .due_ms = c->now_ms + 3,
                                                     .kind = CLUSTER_REPAIRED,
@@ -357,6 +359,13 @@ static void deliver(struct cluster *c, struct cluster_event *event)
     case CLUSTER_SNAPSHOT_SENT:
         if (is_current)
             cluster_on_snapshot_sent(c, n, &event->snapshot);
+        return;
+    case CLUSTER_WITNESS_REQUEST:
+        cluster_on_witness_request(c, *event);
+        return;
+    case CLUSTER_WITNESS_RESPONSE:
+        if (is_current)
+            cluster_on_witness_response(c, event);
         return;
     case CLUSTER_REPAIRED:
         if (is_current) {

@@ -18,6 +18,8 @@ enum {
     CLUSTER_LOG_MAX = 8192,
     CLUSTER_TERMS_MAX = 8192,
     CLUSTER_READS_MAX = 16384,
+    CLUSTER_WITNESSES_MAX = 256,                  /* their IDs start at 1 */
+    CLUSTER_WITNESS_BIT = 1 << CLUSTER_NODES_MAX, /* in a set of nodes */
 };
 
 struct cluster_options {
@@ -36,7 +38,9 @@ struct cluster_options {
     uint32_t flush_permille; /* readies with applied entries that trigger a flush */
     uint32_t trim_permille;  /* flushes that discard all flushed entries, even needed ones */
     uint32_t snapshot_fail_permille;
-    bool stays_joint; /* leaders do not leave a joint configuration automatically */
+    bool has_witness;        /* in the initial configuration */
+    uint32_t witness_max_ms; /* each way */
+    bool stays_joint;        /* leaders do not leave a joint configuration automatically */
     bool traces_heartbeats;
     struct raft_options core; /* id and seed are filled in */
 };
@@ -92,6 +96,8 @@ struct cluster_node {
     uint64_t repair_count;
     uint64_t config_count; /* configurations proposed here and accepted */
     uint64_t timeout_now_count;
+    uint64_t witness_ask_count;
+    bool is_cut_from_witness;
 };
 
 enum cluster_event_kind {
@@ -101,6 +107,8 @@ enum cluster_event_kind {
     CLUSTER_SNAPSHOT,      /* arrives in full at the receiver */
     CLUSTER_SNAPSHOT_SENT, /* its sender learns the outcome */
     CLUSTER_REPAIRED,      /* the repair marker has been removed from the disk */
+    CLUSTER_WITNESS_REQUEST,
+    CLUSTER_WITNESS_RESPONSE,
 };
 
 struct cluster_snapshot {
@@ -123,6 +131,8 @@ struct cluster_event {
     uint64_t seq;
     struct raft_fetch fetch;
     struct cluster_snapshot snapshot;
+    struct raft_witness_ask ask;
+    bool is_granted;
 };
 
 struct cluster_read {
@@ -154,6 +164,10 @@ struct cluster {
     size_t event_capacity;
     uint64_t order_last;
 
+    struct raft_witness_vote witnesses[CLUSTER_WITNESSES_MAX]; /* the newest votes, by ID */
+    uint64_t witnesses_added;
+    uint64_t witness_vote_count;
+
     uint64_t value_last;
     uint64_t steps;
     char *trace;
@@ -166,6 +180,8 @@ struct cluster {
     uint64_t committed_count;
     uint64_t commit_max;
     uint64_t leader_of_term[CLUSTER_TERMS_MAX];
+    unsigned half_of_term[CLUSTER_TERMS_MAX];  /* the nodes that a witness's vote names; 0: none */
+    uint64_t applied_in_term[CLUSTER_LOG_MAX]; /* the term of the first node to apply each entry */
     uint64_t elections;
     struct cluster_read reads[CLUSTER_READS_MAX];
     uint64_t read_count;
@@ -213,6 +229,7 @@ void cluster_isolate(struct cluster *c, uint64_t id, bool is_cut); /* from all n
 void cluster_link(struct cluster *c, uint64_t at, uint64_t member, bool is_up);
 void cluster_set_may_vote(struct cluster *c, uint64_t at, bool may_vote);
 void cluster_leader_dead(struct cluster *c, uint64_t at);
+void cluster_member_dead(struct cluster *c, uint64_t at, uint64_t member);
 
 /* Returns the running leader with the highest term, or 0. */
 uint64_t cluster_leader(struct cluster *c);
@@ -224,7 +241,8 @@ void cluster_trace_begin(struct cluster *c);
 /* ---- raft_cluster_members.c ---- */
 
 /* Parses a configuration such as "123 L4 O5". Plain digits are voters. The prefix L marks learners,
- * O outgoing voters, B voters in both halves, and D outgoing voters that become learners. */
+ * O outgoing voters, B voters in both halves, and D outgoing voters that become learners. W
+ * adds witness 1 as a voter. */
 struct raft_config cluster_config(const char *text);
 enum raft_err cluster_propose_config(struct cluster *c, uint64_t id,
                                      const struct raft_config *config);

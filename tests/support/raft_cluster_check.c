@@ -86,9 +86,13 @@ static void check_leader(struct cluster *c, struct cluster_node *n,
         return;
     *leader = n->id;
     c->elections++;
-    for (uint64_t i = n->disk.log_start + 1; i <= c->committed_count; i++)
+    for (uint64_t i = n->disk.log_start + 1; i <= c->committed_count; i++) {
+        /* The witness may respond so late that a later term has committed entries. */
+        if (raft_witness_half(n->raft) && c->applied_in_term[i] > status->term)
+            break;
         if (raft_term_at(n->raft, i) != c->committed_log[i].pos.term)
             cluster_fail(c, n, "a leader lacks a committed entry");
+    }
 }
 
 /* I7: a node that is awaiting repair must not vote or count toward quorums. */
@@ -138,6 +142,9 @@ static void check_quorum_holds(struct cluster *c, struct cluster_node *n)
     unsigned holders = 0;
     for (uint32_t i = 0; i < c->options.node_count; i++)
         holders |= (unsigned)did_hold(&c->nodes[i].disk, pos) << i;
+    unsigned half = c->half_of_term[pos.term];
+    if (half != 0 && (half & ~holders) == 0)
+        holders |= CLUSTER_WITNESS_BIT;
     if (!cluster_is_quorum(&config.config, holders))
         cluster_fail(c, n, "commits an entry that is not durable on a quorum");
 }
@@ -160,6 +167,7 @@ static void check_committed(struct cluster *c, struct cluster_node *n,
             c->committed_log[i] = *e;
             block_ref(e->block);
             c->committed_count = i;
+            c->applied_in_term[i] = ready->status.term;
         }
         if (c->committed_log[i].pos.term != e->pos.term)
             cluster_fail(c, n, "applies a different entry than other nodes did");

@@ -49,13 +49,17 @@ struct raft_config cluster_config(const char *text)
 {
     unsigned roles[CLUSTER_NODES_MAX] = { 0 };
     char letter = ' ';
+    bool has_witness = strchr(text, 'W');
     for (; *text; text++) {
         if (*text < '1' || *text > '9')
             letter = *text;
         else
             roles[*text - '1'] = roles_of_letter(letter);
     }
-    return config_of_roles(roles);
+    struct raft_config config = config_of_roles(roles);
+    if (has_witness)
+        config.witness = (struct raft_member){ 1, RAFT_VOTER };
+    return config;
 }
 
 struct raft_config cluster_config_towards(const struct raft_config *current,
@@ -63,7 +67,7 @@ struct raft_config cluster_config_towards(const struct raft_config *current,
 {
     unsigned old[CLUSTER_NODES_MAX];
     unsigned roles[CLUSTER_NODES_MAX];
-    uint32_t differ = 0;
+    uint32_t differ = current->witness.id != to->witness.id;
     roles_of_config(current, old);
     roles_of_config(to, roles);
     for (uint32_t i = 0; i < CLUSTER_NODES_MAX; i++)
@@ -71,7 +75,13 @@ struct raft_config cluster_config_towards(const struct raft_config *current,
     for (uint32_t i = 0; i < CLUSTER_NODES_MAX; i++)
         if (differ > 1 && (old[i] & RAFT_VOTER))
             roles[i] |= RAFT_VOTER_OUTGOING;
-    return config_of_roles(roles);
+    struct raft_config next = config_of_roles(roles);
+    next.witness = to->witness;
+    if (differ > 1 && current->witness.id != 0) {
+        next.witness.id = current->witness.id;
+        next.witness.roles |= RAFT_VOTER_OUTGOING;
+    }
+    return next;
 }
 
 /* ---- in the log ---- */
@@ -92,6 +102,8 @@ static struct raft_config initial_config(const struct cluster *c)
         config.members[i] =
             (struct raft_member){ .id = i + 1, .roles = is_learner ? RAFT_LEARNER : RAFT_VOTER };
     }
+    if (c->options.has_witness)
+        config.witness = (struct raft_member){ 1, RAFT_VOTER };
     return config;
 }
 
@@ -126,8 +138,8 @@ enum raft_err cluster_propose_config(struct cluster *c, uint64_t id,
 
 static bool is_majority(const struct raft_config *config, unsigned half, unsigned nodes)
 {
-    uint32_t all = 0;
-    uint32_t have = 0;
+    uint32_t all = (config->witness.roles & half) != 0;
+    uint32_t have = all && (nodes & CLUSTER_WITNESS_BIT);
     for (uint32_t i = 0; i < config->member_count; i++) {
         if (!(config->members[i].roles & half))
             continue;
@@ -147,7 +159,7 @@ bool cluster_is_quorum(const struct raft_config *config, unsigned nodes)
  * intersects every quorum of the other. */
 static bool quorums_intersect(const struct raft_config *a, const struct raft_config *b)
 {
-    enum { ALL = (1 << CLUSTER_NODES_MAX) - 1 };
+    enum { ALL = 2 * CLUSTER_WITNESS_BIT - 1 };
     for (unsigned nodes = 0; nodes <= ALL; nodes++)
         if (cluster_is_quorum(a, nodes) && cluster_is_quorum(b, ALL & ~nodes))
             return false;
@@ -164,7 +176,8 @@ static struct raft_config_at newest_in_memory(const struct raft *r)
 
 static bool are_equal(const struct raft_config *a, const struct raft_config *b)
 {
-    return a->member_count == b->member_count &&
+    return a->member_count == b->member_count && a->witness.id == b->witness.id &&
+           a->witness.roles == b->witness.roles &&
            memcmp(a->members, b->members, a->member_count * sizeof a->members[0]) == 0;
 }
 

@@ -28,6 +28,13 @@ void cluster_disk_truncate(struct cluster_disk *disk, uint64_t last);
 void cluster_disk_forget_overwritten(struct cluster_disk *disk);
 void cluster_disk_free(struct cluster_disk *disk);
 
+/* ---- raft_cluster_witness.c ---- */
+
+void cluster_witness_ask(struct cluster *c, struct cluster_node *n,
+                         const struct raft_witness_ask *ask);
+void cluster_on_witness_request(struct cluster *c, struct cluster_event event);
+void cluster_on_witness_response(struct cluster *c, const struct cluster_event *event);
+
 /* ---- raft_cluster_snapshot.c ---- */
 
 void cluster_snapshot_begin(struct cluster *c, struct cluster_node *n, uint64_t to);

@@ -9,7 +9,10 @@
 #include "base/assert.h"
 #include "tests/support/raft_cluster.h"
 
-enum { STEPS = 2000 };
+enum {
+    STEPS = 2000,
+    WITNESS_SEED_MIN = 2000001, /* runs with these seeds have two sites and a witness */
+};
 
 static uint64_t pick_node(struct cluster *c)
 {
@@ -24,7 +27,7 @@ static bool has_faulty_disks(uint64_t seed)
 
 static uint32_t voters_min(const struct cluster *c)
 {
-    return has_faulty_disks(c->options.seed) ? 3 : 1;
+    return has_faulty_disks(c->options.seed) ? 3u + c->options.has_witness : 1;
 }
 
 static struct cluster_options options_of(uint64_t seed)
@@ -37,6 +40,13 @@ static struct cluster_options options_of(uint64_t seed)
     if (prng_below(&p, 2) == 0) { /* some are only added later */
         o.node_count = o.node_count < 7 ? o.node_count + 2 : 7;
         o.spare_count = 2;
+    }
+    if (seed >= WITNESS_SEED_MIN) {
+        o.spare_count = (uint32_t)prng_below(&p, 2);
+        o.node_count = (has_faulty_disks(seed) || prng_below(&p, 2) == 0 ? 4 : 2) + o.spare_count;
+        o.learner_count = 0;
+        o.has_witness = true;
+        o.witness_max_ms = (uint32_t)prng_below(&p, 40);
     }
     o.trim_permille = prng_below(&p, 2) == 0 ? 0 : (uint32_t)prng_below(&p, 400);
     o.snapshot_fail_permille = (uint32_t)prng_below(&p, 300);
@@ -63,6 +73,8 @@ static void crash_one(struct cluster *c, uint64_t id)
 {
     bool was_leader = id == cluster_leader(c);
     cluster_crash(c, id);
+    if (c->options.has_witness && cluster_leader(c) != 0 && prng_below(&c->prng, 2) == 0)
+        cluster_member_dead(c, cluster_leader(c), id);
     if (!was_leader || prng_below(&c->prng, 2) == 0)
         return;
     for (uint64_t other = 1; other <= c->options.node_count; other++)
@@ -70,8 +82,22 @@ static void crash_one(struct cluster *c, uint64_t id)
             cluster_leader_dead(c, other);
 }
 
+/* Odd and even IDs are the two sites. */
+static void cut_sites(struct cluster *c)
+{
+    for (uint64_t a = 1; a <= c->options.node_count; a++) {
+        cluster_node(c, a)->is_cut_from_witness = prng_below(&c->prng, 6) == 0;
+        for (uint64_t b = 1; b <= c->options.node_count; b++)
+            cluster_cut(c, a, b, a % 2 != b % 2);
+    }
+}
+
 static void random_partition(struct cluster *c)
 {
+    if (c->options.has_witness && prng_below(&c->prng, 2) == 0) {
+        cut_sites(c);
+        return;
+    }
     uint64_t a = pick_node(c);
     switch (prng_below(&c->prng, 4)) {
     case 0:
@@ -135,6 +161,15 @@ static uint32_t voter_count(const struct raft_config *config)
     return count;
 }
 
+/* Usually keeps the witness, or adds a new one if there is none. */
+static struct raft_member random_witness(struct cluster *c, const struct raft_config *current)
+{
+    if (prng_below(&c->prng, 4) == 0 || c->witnesses_added + 2 == CLUSTER_WITNESSES_MAX)
+        return (struct raft_member){ 0 };
+    uint64_t id = current->witness.id != 0 ? current->witness.id : 2 + c->witnesses_added++;
+    return (struct raft_member){ id, RAFT_VOTER };
+}
+
 static void change_members(struct cluster *c)
 {
     uint64_t leader = cluster_leader(c);
@@ -142,6 +177,11 @@ static void change_members(struct cluster *c)
         return;
     struct raft_config_at current = raft_config_in_force(cluster_node(c, leader)->raft);
     struct raft_config to = nearby_config(c, &current.config);
+    if (c->options.has_witness) {
+        if (prng_below(&c->prng, 2) == 0)
+            to = raft_config_leave_joint(&current.config);
+        to.witness = random_witness(c, &current.config);
+    }
     if (voter_count(&to) < voters_min(c))
         return;
     if (raft_config_is_joint(&current.config))
@@ -291,8 +331,10 @@ static void heal_and_demand_progress(struct cluster *c)
     c->options.flush_permille = 1000;
     c->options.snapshot_fail_permille = 0;
     c->options.stays_joint = false;
-    for (uint32_t i = 0; i < c->options.node_count; i++)
+    for (uint32_t i = 0; i < c->options.node_count; i++) {
         c->nodes[i].stalled_until_ms = 0;
+        c->nodes[i].is_cut_from_witness = false;
+    }
     cluster_start_all(c);
     for (uint64_t id = 1; id <= c->options.node_count; id++)
         cluster_flush(c, id);
@@ -322,7 +364,7 @@ static void heal_and_demand_progress(struct cluster *c)
 
 struct totals {
     uint64_t steps, elections, committed, reads, served, window_full, fetches;
-    uint64_t snapshots, repairs, configs, transfers;
+    uint64_t snapshots, repairs, configs, transfers, witness_votes;
 };
 
 static void run_seed(uint64_t seed, struct totals *t)
@@ -342,6 +384,7 @@ static void run_seed(uint64_t seed, struct totals *t)
     t->steps += c->steps;
     t->elections += c->elections;
     t->committed += c->committed_count;
+    t->witness_votes += c->witness_vote_count;
     t->reads += c->read_count;
     for (uint64_t i = 0; i < c->read_count; i++)
         t->served += c->reads[i].done && !c->reads[i].refused;
@@ -386,6 +429,7 @@ static void run_seeds(uint64_t first, uint64_t count)
     cr_assert_gt(t.repairs, count / 8);
     cr_assert_gt(t.configs, 2 * count);
     cr_assert_gt(t.transfers, count / 4);
+    cr_assert(first < WITNESS_SEED_MIN || t.witness_votes > count);
 }
 
 Test(raft_random, slow_safety_and_liveness_a)
@@ -396,4 +440,9 @@ Test(raft_random, slow_safety_and_liveness_a)
 Test(raft_random, slow_safety_and_liveness_b)
 {
     run_seeds(1000001, 300);
+}
+
+Test(raft_random, slow_safety_and_liveness_with_a_witness)
+{
+    run_seeds(WITNESS_SEED_MIN, 600);
 }

@@ -6,7 +6,7 @@
 
 enum { V = RAFT_VOTER, O = RAFT_VOTER_OUTGOING, L = RAFT_LEARNER };
 
-static const struct raft_config_at three = { 0, { 3, { { 1, V }, { 2, V }, { 3, V } } } };
+static const struct raft_config_at three = { 0, { 3, { { 1, V }, { 2, V }, { 3, V } }, { 0 } } };
 static struct demotion_records records;
 
 static void add(uint64_t member_id, uint64_t term, uint64_t index, struct raft_config_at config)
@@ -37,7 +37,7 @@ Test(demotion_record, a_deposed_leader_proves_nothing_and_loses_to_a_later_term)
 Test(demotion_record, the_quorum_is_that_of_the_newest_configuration)
 {
     const struct raft_config_at joint = {
-        10, { 5, { { 1, V | O }, { 2, O }, { 3, V | O }, { 4, V }, { 5, L } } }
+        10, { 5, { { 1, V | O }, { 2, O }, { 3, V | O }, { 4, V }, { 5, L } }, { 0 } }
     };
     add(2, 2, 9, three);
     add(1, 2, 10, joint);
