@@ -3,174 +3,9 @@
 #include <inttypes.h>
 
 #include "base/log.h"
-#include "rpc/http/grpc.h"
-#include "rpc/loop/loop.h"
 #include "rpc/wire/tls.h"
-#include "server/backup/archiver/archives.h"
-#include "server/backup/standby/log_sender.h"
-#include "server/backup/standby/standby.h"
-#include "server/cluster/spare.h"
 #include "server/monitor/metrics_internal.h"
-#include "server/monitor/process.h"
-
-/* ---- a consistent snapshot of all values ---- */
-
-struct values {
-    struct node_status status;
-    uint64_t spares;
-    struct node_counters node;
-    struct grpc_counters grpc;
-    struct grpc_usage usage;
-    struct loop_counters loop;
-    uint64_t has_leader;
-    uint64_t is_leader;
-    uint64_t is_learner;
-    uint64_t alarm_nospace;
-    uint64_t alarm_moved;
-    uint64_t state_differs;
-    uint64_t alarm_corrupt;
-    uint64_t disk_low;
-    uint64_t disk_free_bytes;
-    uint64_t old_data_bytes;
-    uint64_t revision;
-    uint64_t compact_revision;
-    uint64_t writes_waiting;
-    uint64_t reads_waiting;
-    uint64_t waiting_max;
-    uint64_t cold_reads;
-    uint64_t jobs_running;
-    uint64_t jobs_refused;
-    uint64_t slow_calls;
-    uint64_t read_waits;
-    uint64_t views_open;
-    uint64_t views_refused;
-    uint64_t snapshots_refused;
-    uint64_t lock_cleanups_refused;
-    uint64_t auth_revision;
-    uint64_t auth_is_known;
-    uint64_t auth_unknown_refused;
-    uint64_t low_disk_aborts;
-    uint64_t sessions;
-    uint64_t logins_failed;
-    uint64_t logins_refused;
-    uint64_t logins_waiting;
-    uint64_t password_guesses;
-    uint64_t passwords_refused;
-    struct hub_counters hub;
-    uint64_t memtable_bytes;
-    uint64_t health_passed;
-    uint64_t health_failed;
-    struct audit_counters audit;
-    uint64_t peer_failures;
-    struct archive_status archive;
-    uint64_t archive_behind_us;
-    uint64_t is_standby;
-    uint64_t standby_behind_us;
-    uint64_t standby_silent_us;
-    uint64_t standby_follows_member;
-    struct log_sender_counters log_sender;
-    uint64_t archive_base_age_us;
-    uint64_t archive_verification_age_us;
-    uint64_t archive_alarm;
-    uint64_t archive_seen_s;
-    struct process_usage process;
-    uint64_t started_s;
-};
-
-static void read_alarms(struct values *v, const struct machine_alarms *alarms)
-{
-    uint64_t self = v->status.member_id;
-    v->state_differs = v->status.is_corrupt;
-    v->alarm_nospace = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_NOSPACE);
-    v->alarm_moved = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_MOVED) ||
-                     machine_alarm_is_on(alarms, 0, MACHINE_ALARM_READONLY);
-    v->alarm_corrupt = machine_alarm_is_on(alarms, self, MACHINE_ALARM_CORRUPT);
-    v->disk_low = machine_alarm_is_on(alarms, self, MACHINE_ALARM_DISK);
-}
-
-static void read_standby(struct values *v, const struct standby *standby)
-{
-    if (!standby)
-        return;
-    struct standby_status status = standby_status(standby);
-    v->is_standby = true;
-    v->standby_behind_us = status.behind_ms * 1000;
-    v->standby_silent_us = status.silent_ms * 1000;
-    v->standby_follows_member = status.member[0] != '\0';
-}
-
-static void read_archive(struct values *v, const struct archives *archive)
-{
-    if (!archive)
-        return;
-    v->archive = archives_status(archive);
-    v->archive_alarm = v->archive.has_alarm;
-    v->archive_seen_s = v->archive.seen_ms / 1000;
-    v->archive_behind_us = v->archive.behind_ms * 1000;
-    v->archive_base_age_us = v->archive.base_age_ms * 1000;
-    v->archive_verification_age_us = v->archive.verification_age_ms * 1000;
-}
-
-static void read_values(const struct monitor *p, struct values *v)
-{
-    struct node *node = p->api->options.node;
-    const struct machine_state *state = node_machine_state(node);
-    const struct membership_member *self;
-    struct node_pending waiting = node_pending(node);
-    *v = (struct values){
-        .status = node_status(node),
-        .spares = node_spares(node)->member_count,
-        .node = node_counters(node),
-        .grpc = *grpc_server_counters(p->gateway.grpc),
-        .usage = grpc_server_usage(p->gateway.grpc),
-        .revision = (uint64_t)state->revision,
-        .compact_revision = (uint64_t)state->compact_revision,
-        .writes_waiting = waiting.writes,
-        .reads_waiting = waiting.reads,
-        .waiting_max = waiting.max,
-        .cold_reads = p->api->cold_reads,
-        .jobs_running = p->api->jobs_running,
-        .jobs_refused = p->api->jobs_refused,
-        .slow_calls = p->api->slow_calls,
-        .read_waits = p->api->read_wait_count,
-        .views_open = kv_reader_count(node_kv(node)),
-        .views_refused = p->api->views_refused,
-        .snapshots_refused = p->services->snapshots_refused,
-        .lock_cleanups_refused = p->services->lock_cleanups_refused,
-        .auth_revision = api_auth(p->api)->revision,
-        .auth_is_known = node_auth_refusal(p->api->options.node) == ETCD_OK,
-        .auth_unknown_refused = p->api->auth_unknown_refused,
-        .low_disk_aborts = p->api->low_disk_aborts,
-        .sessions = p->api->sessions.by_token.count,
-        .logins_failed = p->services->logins_failed,
-        .logins_refused = p->services->logins_refused,
-        .logins_waiting = verifier_waiting(&p->api->verifier),
-        .password_guesses = p->api->verifier.guesses,
-        .passwords_refused = p->services->passwords_refused,
-        .hub = hub_counters(p->services->watches.hub),
-        .memtable_bytes = kv_memtable_bytes(node_kv(node)),
-        .health_passed = p->probes.health_passed,
-        .health_failed = p->probes.health_failed,
-        .started_s = p->started_s,
-    };
-    read_alarms(v, node_alarms(node));
-    if (p->loop)
-        v->loop = *p->loop;
-    if (p->api->options.audit)
-        v->audit = *audit_counters(p->api->options.audit);
-    self = membership_by_id(node_membership(node), v->status.member_id);
-    v->has_leader = v->status.raft.leader != 0;
-    v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
-    v->is_learner = self && (self->roles & RAFT_LEARNER);
-    v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;
-    if (p->disk_free_bytes && *p->disk_free_bytes > 0)
-        v->disk_free_bytes = (uint64_t)*p->disk_free_bytes;
-    v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
-    read_archive(v, p->archive);
-    read_standby(v, p->standby);
-    v->log_sender = log_sender_counters(p->log_sender);
-    v->process = process_usage();
-}
+#include "server/monitor/metrics_values.h"
 
 enum metric_type {
     COUNTER,
@@ -597,7 +432,7 @@ static void write_tls(FILE *out, const struct monitor *p)
 void metrics_write(const struct monitor *p, FILE *out)
 {
     struct values v;
-    read_values(p, &v);
+    metrics_values_read(p, &v);
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++)
         write_metric(out, &metrics[i], &v);
     write_identity(out, p, &v);
@@ -615,7 +450,7 @@ void metrics_write_json(const struct monitor *p, FILE *out)
                                          [RAFT_CANDIDATE] = "StateCandidate",
                                          [RAFT_LEADER] = "StateLeader" };
     struct values v;
-    read_values(p, &v);
+    metrics_values_read(p, &v);
     fprintf(out, "{\n\"metrics\": {");
     const char *comma = "";
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
@@ -644,7 +479,7 @@ bool metrics_fill(const struct monitor *p, struct arena *a, Holdfastpb__MemberSt
     to->times = arena_alloc(a, ROWS * sizeof *to->times);
     if (!v || !stats || !times || !to->stats || !to->times)
         return false;
-    read_values(p, v);
+    metrics_values_read(p, v);
     for (size_t i = 0; i < ROWS; i++) {
         char *name = (char *)(uintptr_t)metrics[i].name; /* packing only reads it */
         if (metrics[i].type == HISTOGRAM) {
@@ -681,7 +516,7 @@ void metrics_log(const struct monitor *p)
     struct values v;
     if (!log_is_on(LOG_INFO))
         return;
-    read_values(p, &v);
+    metrics_values_read(p, &v);
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++) {
         uint64_t value = metrics[i].type == HISTOGRAM ? 0 : value_of(&v, &metrics[i]);
         if (is_time(&metrics[i]))
