@@ -66,6 +66,7 @@ enum io_pool {
     IO_POOL_DISK,      /* short but disk-bound; many run concurrently */
     IO_POOL_HANDSHAKE, /* short but CPU-bound */
     IO_POOL_REMOTE,    /* waits for a remote service, possibly for minutes */
+    IO_POOL_WITNESS,   /* likewise, but an election may be waiting for it */
     IO_POOL_PASSWORD,  /* tens of milliseconds of CPU time each */
     IO_POOL_COUNT
 };

@@ -39,6 +39,7 @@ nav:
       - Operations: docs/operations.md
       - Disaster recovery: docs/recovery.md
       - Automatic restore: docs/automatic-restore.md
+      - Choosing a topology: docs/topologies.md
       - Backups: docs/backup.md
       - Monitoring: docs/monitoring.md
       - Runbook: docs/runbook.md

@@ -11,11 +11,20 @@ static bool are_roles_known(uint32_t roles)
     return roles != 0 && (roles & ~known) == 0 && !is_both;
 }
 
+bool config_witness_is_valid(uint64_t id, uint32_t roles)
+{
+    uint32_t known = RAFT_VOTER | RAFT_VOTER_OUTGOING;
+    return (id == 0) == (roles == 0) && (roles & ~known) == 0;
+}
+
 static bool config_of_pb(const Holdfastpb__Membership *pb, struct raft_config *ret_config)
 {
     if (pb->n_members > RAFT_MEMBERS_MAX)
         return false;
-    struct raft_config config = { .member_count = (uint32_t)pb->n_members };
+    if (!config_witness_is_valid(pb->witness_id, pb->witness_roles))
+        return false;
+    struct raft_config config = { .member_count = (uint32_t)pb->n_members,
+                                  .witness = { pb->witness_id, pb->witness_roles } };
     uint64_t before = 0;
     bool has_voter = false;
     for (size_t i = 0; i < pb->n_members; i++) {

@@ -18,4 +18,7 @@ bool config_of_payload(struct slice payload, struct raft_config *ret_config) MUS
 /* Like config_of_payload, but takes a whole entry (proto/entry.h). */
 bool config_of_entry(struct slice bytes, struct raft_config *ret_config) MUST_USE;
 
+/* Whether the witness fields of an encoded membership are well-formed. */
+bool config_witness_is_valid(uint64_t id, uint32_t roles);
+
 #endif

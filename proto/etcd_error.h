@@ -76,6 +76,10 @@
       "holdfast: this is a fork at a past point in time: it serves only reads and watches")       \
     X(ETCD_E_OLD_MEMBERS, GRPC_FAILED_PRECONDITION,                                               \
       "holdfast: a member is down or of an older version: see `holdfastctl upgrade`")             \
+    X(ETCD_E_WITNESS_VOTERS, GRPC_FAILED_PRECONDITION,                                            \
+      "holdfast: a witness needs an even number of voting members")                               \
+    X(ETCD_E_WITNESS_UNWANTED, GRPC_FAILED_PRECONDITION,                                          \
+      "holdfast: the cluster does not need another witness")                                      \
     X(ETCD_E_NOT_NEXT_REVISION, GRPC_FAILED_PRECONDITION,                                         \
       "holdfast: the replayed change does not have the next revision")                            \
     X(ETCD_E_MIGRATION_FENCED, GRPC_ABORTED,                                                      \

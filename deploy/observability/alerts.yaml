@@ -12,7 +12,9 @@ groups:
           runbook: docs/runbook.md#holdfastnoleader
 
       - alert: HoldfastQuorumLost
-        expr: sum by (job) (up{job="holdfast"}) <= count by (job) (up{job="holdfast"}) / 2
+        expr: >-
+          sum by (job) (up{job="holdfast"}) <= count by (job) (up{job="holdfast"}) / 2
+          unless max by (job) (holdfast_witness_in_use{job="holdfast"}) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -220,6 +222,22 @@ groups:
         annotations:
           summary: "the backup has not been verified for a week: check that the recovery key is still available"
           runbook: docs/runbook.md#holdfastarchiveunverified
+
+      - alert: HoldfastWitnessUnusable
+        expr: holdfast_witness_wanted{job="holdfast"} == 1 and holdfast_witness_usable{job="holdfast"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the witness: losing a site may lose quorum"
+          runbook: docs/runbook.md#holdfastwitnessunusable
+
+      - alert: HoldfastOneSite
+        expr: max by (job) (holdfast_witness_in_use{job="holdfast"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "the cluster is running on one site, which alone has the latest writes"
+          runbook: docs/runbook.md#holdfastonesite
 
       # Matches any job. Scrape standbys in a separate job, or HoldfastQuorumLost counts them as members.
       - alert: HoldfastStandbyBehind

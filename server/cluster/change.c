@@ -74,6 +74,8 @@ static bool is_active(void *owner, uint64_t id)
     struct raft_member_progress progress;
     if (id == node->identity.member_id)
         return true;
+    if (node_witness_is_usable(node, id))
+        return true;
     return peer_net_is_up(node->peers, id) && raft_member_progress(node->raft, id, &progress) &&
            progress.active && !progress.repairing &&
            (node->change->state != CHANGE_WAITS || has_responded(node, &progress));

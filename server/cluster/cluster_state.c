@@ -56,6 +56,18 @@ static bool member_to_pb(const struct node *node, const struct membership_member
     return true;
 }
 
+static void witness_to_pb(const struct node_witness_status *status, Holdfastpb__WitnessState *pb)
+{
+    pb->id = status->id;
+    pb->is_usable = status->is_usable;
+    pb->problem = (char *)(uintptr_t)status->problem;
+    pb->is_in_use = status->is_in_use;
+    if (!status->half)
+        return;
+    pb->half = (uint64_t *)(uintptr_t)status->half->ids;
+    pb->n_half = status->half->count;
+}
+
 bool node_cluster_state_pack(const struct node *node, struct arena *a, struct slice *ret_bytes)
 {
     Holdfastpb__MemberState members[RAFT_MEMBERS_MAX];
@@ -64,6 +76,10 @@ bool node_cluster_state_pack(const struct node *node, struct arena *a, struct sl
     const struct membership *m = &node->membership;
     response.leader = node->status.leader;
     response.level = machine_state(node->machine)->feature_level;
+    Holdfastpb__WitnessState witness = HOLDFASTPB__WITNESS_STATE__INIT;
+    struct node_witness_status status = node_witness_status(node);
+    witness_to_pb(&status, &witness);
+    response.witness = status.is_wanted ? &witness : NULL;
     response.members = pointers;
     response.n_members = m->member_count;
     for (uint32_t i = 0; i < m->member_count; i++) {

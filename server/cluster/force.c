@@ -255,6 +255,7 @@ static bool sole_member_of(const struct node *node, struct membership *next)
         err = self_add(node, next);
     next->begins_cluster = !is_listed && !membership_is_removed(m, node->identity.member_id);
     membership_forget_removed(next, node->identity.member_id);
+    membership_inherit_witness(next, m);
     return err == MEMBERSHIP_OK && next->member_count == 1;
 }
 
@@ -272,6 +273,7 @@ static bool initial_members_of(const struct node *node, struct membership *next)
         err = membership_put(next, &member);
     }
     next->begins_cluster = true;
+    membership_inherit_witness(next, &node->membership);
     return err == MEMBERSHIP_OK;
 }
 

@@ -258,8 +258,8 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
 
 static bool change_of_pb(const Holdfastpb__MemberChange *pb, struct member_change *ret_change)
 {
-    if (pb->type > MEMBER_SET_MAINTENANCE || pb->auto_promote > AUTO_PROMOTE_HIDDEN ||
-        pb->id == 0 || pb->n_peer_urls > MEMBERSHIP_URLS_MAX)
+    if (pb->type > MEMBER_REMOVE_WITNESS || pb->auto_promote > AUTO_PROMOTE_HIDDEN || pb->id == 0 ||
+        pb->n_peer_urls > MEMBERSHIP_URLS_MAX)
         return false;
     *ret_change = (struct member_change){
         .type = (enum member_change_type)pb->type,

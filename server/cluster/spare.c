@@ -161,8 +161,8 @@ static struct overdue overdue_find(struct node *node, uint64_t now_ms)
 static bool keeps_fault_tolerance(const struct node *node, const struct membership_member *lost,
                                   const struct membership_member *spare)
 {
-    struct quorum_member before[RAFT_MEMBERS_MAX];
-    struct quorum_member after[RAFT_MEMBERS_MAX];
+    struct quorum_member before[RAFT_MEMBERS_MAX + 1];
+    struct quorum_member after[RAFT_MEMBERS_MAX + 1];
     size_t count = node->membership.member_count;
     for (size_t i = 0; i < count; i++) {
         const struct membership_member *member = &node->membership.members[i];
@@ -171,6 +171,8 @@ static bool keeps_fault_tolerance(const struct node *node, const struct membersh
         if (member == lost)
             after[i].zone = spare->zone;
     }
+    before[count] = after[count] = (struct quorum_member){ "", true, true };
+    count += node->membership.witness.id != 0;
     return quorum_is_as_safe(before, count, after, count);
 }
 

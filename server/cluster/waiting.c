@@ -61,6 +61,8 @@ bool node_waiting_describe(const struct node *node, struct error *ret_text)
     error_set(ret_text, "no quorum: %" PRIu32 " of %" PRIu32 " voters are missing: ", missing,
               voters);
     missing_append(node, ret_text);
+    if (m->witness.id != 0 && 2 * missing == voters)
+        error_append(ret_text, "; the witness is unusable, or has voted for them");
     error_append(ret_text,
                  ". Start them with their data; if that is lost, run `holdfastctl recover "
                  "plan` on the surviving data directories");

@@ -19,13 +19,13 @@ bool backup_keys_load(struct backup_keys *keys, const struct options *flags, str
     const char *path = flags->backup_keys;
     bool is_standby = flags->standby_of[0] != '\0';
     bool reads = is_standby || flags->fork_of[0] != '\0';
-    bool writes = flags->backup_repositories.count > 0;
+    bool writes = flags->backup_repositories.count > 0 || flags->witness[0] != '\0';
     if (path[0] == '\0')
         return true;
     if (!keys_read(keys, path, error))
         error_wrap(error, "--backup-keys");
     else if (!writes && !reads)
-        error_set(error, "--backup-keys requires --backup-repository");
+        error_set(error, "--backup-keys requires --backup-repository or --witness");
     else if (keys->identity_count > 0 && !reads && !flags->force_new_cluster &&
              !flags->restore_if_empty)
         error_set(error,

@@ -5,6 +5,7 @@
 #include "server/backup/standby/log_sender.h"
 #include "server/backup/standby/role_manager.h"
 #include "server/backup/standby/roll_forward.h"
+#include "server/backup/witness/witness.h"
 #include "server/daemon/alarms.h"
 #include "server/daemon/auth_token.h"
 #include "server/daemon/auto_compaction.h"
@@ -44,6 +45,7 @@ enum component_id {
     COMPONENT_ARCHIVE_DRAIN,
     COMPONENT_NODE,
     COMPONENT_ARCHIVES,
+    COMPONENT_WITNESS,
     COMPONENT_BLANK_CHECK,
     COMPONENT_JOIN,
     COMPONENT_AUTO_RESTORE,
@@ -404,6 +406,19 @@ static bool open_auto_restore(struct daemon *d)
            add(d, COMPONENT_AUTO_RESTORE, &auto_restore_component, auto_restore_open(&options));
 }
 
+static bool open_witness(struct daemon *d)
+{
+    const struct options *flags = d->options.flags;
+    const struct repository_job_options options = {
+        .io = d->options.io,
+        .url = flags->witness[0] != '\0' ? flags->witness : NULL,
+        .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
+        .open = d->options.open_repository,
+    };
+    return add(d, COMPONENT_WITNESS, &witness_component,
+               witness_open(d->node, &options, (uint32_t)flags->election_timeout_ms));
+}
+
 static bool open_role_manager(struct daemon *d)
 {
     const struct options *flags = d->options.flags;
@@ -562,7 +577,7 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         add(d, COMPONENT_JOIN, &join_component, &d->join);
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
-        if (open_archive(d) && open_auto_restore(d) && open_role_manager(d) &&
+        if (open_archive(d) && open_witness(d) && open_auto_restore(d) && open_role_manager(d) &&
             open_roll_forward(d) && open_auto_compaction(d))
             return listeners_open(&d->listeners, flags, d->grpc, d->tls_setup.clients,
                                   d->options.control_socket, error);
@@ -608,8 +623,8 @@ enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_optio
 static bool abandon(struct daemon *d, size_t id)
 {
     uint64_t now_ms = io_now_ms(d->options.io);
-    if (!d->options.on_abandoned ||
-        (id != COMPONENT_ARCHIVES && id != COMPONENT_AUTO_RESTORE && id != COMPONENT_ROLE_MANAGER))
+    if (!d->options.on_abandoned || (id != COMPONENT_ARCHIVES && id != COMPONENT_WITNESS &&
+                                     id != COMPONENT_AUTO_RESTORE && id != COMPONENT_ROLE_MANAGER))
         return false;
     if (d->abandon_ms == 0)
         d->abandon_ms = now_ms + CANCEL_WAIT_MS;

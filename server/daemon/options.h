@@ -99,6 +99,7 @@ struct options {
     const char *fork_of;         /* a URL; "": none */
     const char *fork_at;         /* a time, or the name of a restore point */
     const char *archive_cluster; /* "": the only one */
+    const char *witness;         /* a repository URL; "": none */
     struct options_urls backup_repositories;
     const char *backup_keys; /* a file; "": nothing is encrypted or signed */
     uint64_t backup_base_interval_ms;

@@ -207,6 +207,8 @@ static const struct flag *const flags[] = {
     OPTION(fork_at, "time", FLAG_TEXT, "latest", "alias for --fork-at"),
     OPTION(archive_cluster, "archive-cluster", FLAG_TEXT, "",
            "cluster ID for --standby-of or --fork-of, if the repository holds several archives"),
+    OPTION(witness, "witness", FLAG_TEXT, "",
+           "repository URL of the tie-breaker between two sites; see `holdfastctl witness add`"),
     OPTION(backup_repositories, "backup-repository", FLAG_TEXT, "",
            "repository URL for continuous backup, such as file:///backups; may be repeated",
            .max = ARCHIVES_MAX, .tag = OPTIONS_REPEATED),

@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "proto/config.h"
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"
 #include "state.pb-c.h"
@@ -101,6 +102,9 @@ static struct membership without_members(const struct membership *m)
     struct membership result;
     membership_init(&result);
     result.config_index = m->config_index;
+    result.witness = m->witness;
+    result.wants_witness = m->wants_witness;
+    result.former_witness = m->former_witness;
     result.removed_count = m->removed_count;
     memcpy(result.removed_ids, m->removed_ids, sizeof result.removed_ids);
     return result;
@@ -208,6 +212,27 @@ bool membership_is_joint(const struct membership *m)
     return false;
 }
 
+bool membership_can_tie(const struct membership *m)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        voters += (m->members[i].roles & RAFT_VOTER) != 0;
+    return voters > 0 && voters % 2 == 0;
+}
+
+bool membership_needs_witness(const struct membership *m)
+{
+    return m->wants_witness && m->witness.id == 0 && membership_can_tie(m) &&
+           !membership_is_joint(m);
+}
+
+void membership_inherit_witness(struct membership *m, const struct membership *before)
+{
+    m->wants_witness = before->wants_witness;
+    m->former_witness = before->witness.id != 0 ? before->witness.id : before->former_witness;
+    m->witness = (struct raft_member){ 0 };
+}
+
 bool membership_is_shown_as_learner(const struct membership_member *member)
 {
     return (member->roles & RAFT_LEARNER) && member->auto_promote != AUTO_PROMOTE_HIDDEN;
@@ -215,7 +240,7 @@ bool membership_is_shown_as_learner(const struct membership_member *member)
 
 struct raft_config membership_to_raft_config(const struct membership *m)
 {
-    struct raft_config config = { .member_count = m->member_count };
+    struct raft_config config = { .member_count = m->member_count, .witness = m->witness };
     for (uint32_t i = 0; i < m->member_count; i++)
         config.members[i] = (struct raft_member){ m->members[i].id, m->members[i].roles };
     return config;
@@ -295,6 +320,10 @@ bool membership_encode(const struct membership *m, struct arena *a, struct slice
     Holdfastpb__Membership pb = HOLDFASTPB__MEMBERSHIP__INIT;
     pb.config_index = m->config_index;
     pb.begins_cluster = m->begins_cluster;
+    pb.witness_id = m->witness.id;
+    pb.witness_roles = m->witness.roles;
+    pb.wants_witness = m->wants_witness;
+    pb.former_witness = m->former_witness;
     pb.n_removed_ids = m->removed_count;
     pb.removed_ids = removed;
     pb.n_members = m->member_count;
@@ -359,8 +388,12 @@ static bool removed_of_pb(struct membership *m, const Holdfastpb__Membership *pb
 
 static enum membership_err members_of_pb(struct membership *m, const Holdfastpb__Membership *pb)
 {
-    if (pb->n_members > RAFT_MEMBERS_MAX || !removed_of_pb(m, pb))
+    if (pb->n_members > RAFT_MEMBERS_MAX || !removed_of_pb(m, pb) ||
+        !config_witness_is_valid(pb->witness_id, pb->witness_roles))
         return MEMBERSHIP_E_MALFORMED;
+    m->witness = (struct raft_member){ pb->witness_id, pb->witness_roles };
+    m->wants_witness = pb->wants_witness;
+    m->former_witness = pb->former_witness;
     m->config_index = pb->config_index;
     m->begins_cluster = pb->begins_cluster;
     uint64_t id_before = 0;

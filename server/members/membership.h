@@ -74,6 +74,9 @@ struct membership {
     struct membership_member members[RAFT_MEMBERS_MAX]; /* sorted by id, ascending */
     uint32_t removed_count;
     uint64_t removed_ids[MEMBERSHIP_REMOVED_MAX]; /* oldest first; none of them is a member */
+    struct raft_member witness; /* as in raft_config; clients never see it as a member */
+    bool wants_witness;         /* the leader adds one whenever membership_needs_witness */
+    uint64_t former_witness;    /* of the cluster's predecessor, to be closed; 0: none */
     struct arena texts;
 };
 
@@ -100,6 +103,16 @@ const struct membership_member *membership_by_id(const struct membership *m, uin
 const struct membership_member *membership_by_name(const struct membership *m, const char *name);
 
 bool membership_is_joint(const struct membership *m);
+
+/* Whether the number of voters is even, which is when a witness adds fault tolerance. */
+bool membership_can_tie(const struct membership *m);
+
+/* Whether a witness should be added now. */
+bool membership_needs_witness(const struct membership *m);
+
+/* For a cluster that succeeds the one of `before`, which may be `m` itself. It must not share the
+ * witness with the old members, so its leader closes that one and adds another. */
+void membership_inherit_witness(struct membership *m, const struct membership *before);
 
 /* Whether clients see the member as a learner. A learner that was added as a voter is shown as a
  * voter, although it votes only once it has caught up. */

@@ -110,6 +110,31 @@ static enum etcd_error maintenance_set(struct membership *m, const struct member
     return error_of(membership_put(m, &member));
 }
 
+static enum etcd_error witness_want(struct membership *m)
+{
+    if (!m->wants_witness && !membership_can_tie(m))
+        return ETCD_E_WITNESS_VOTERS;
+    m->wants_witness = true;
+    return ETCD_OK;
+}
+
+static enum etcd_error witness_remove(struct membership *m)
+{
+    m->witness = (struct raft_member){ 0 };
+    m->wants_witness = false;
+    m->former_witness = 0;
+    return ETCD_OK;
+}
+
+static enum etcd_error witness_add(struct membership *m, uint64_t id)
+{
+    if (!membership_needs_witness(m))
+        return ETCD_E_WITNESS_UNWANTED;
+    m->witness = (struct raft_member){ id, RAFT_VOTER };
+    m->former_witness = 0;
+    return ETCD_OK;
+}
+
 static enum etcd_error change_one(struct membership *m, const struct member_change *change)
 {
     switch (change->type) {
@@ -127,6 +152,12 @@ static enum etcd_error change_one(struct membership *m, const struct member_chan
         return urls_set(m, change);
     case MEMBER_SET_MAINTENANCE:
         return maintenance_set(m, change);
+    case MEMBER_WANT_WITNESS:
+        return witness_want(m);
+    case MEMBER_REMOVE_WITNESS:
+        return witness_remove(m);
+    case MEMBER_ADD_WITNESS:
+        return witness_add(m, change->id);
     }
     return ETCD_E_MEMBER_NOT_FOUND;
 }
@@ -139,10 +170,11 @@ static unsigned roles_of(const struct membership *m, uint64_t id)
     return member ? member->roles : 0;
 }
 
-/* Counts the voters of `a` that are not voters in `b`. */
+/* Counts the voters of `a`, including its witness, that are not voters in `b`. */
 static uint32_t voters_not_in(const struct membership *a, const struct membership *b)
 {
-    uint32_t count = 0;
+    bool has_same_witness = a->witness.id == b->witness.id && (b->witness.roles & RAFT_VOTER);
+    uint32_t count = (a->witness.roles & RAFT_VOTER) && !has_same_witness;
     for (uint32_t i = 0; i < a->member_count; i++)
         count +=
             (a->members[i].roles & RAFT_VOTER) && !(roles_of(b, a->members[i].id) & RAFT_VOTER);
@@ -175,6 +207,12 @@ static uint32_t learners_shown(const struct membership *m)
  * joint membership is left. */
 static enum etcd_error make_joint(const struct membership *current, struct membership *target)
 {
+    if (current->witness.id != 0) {
+        if (target->witness.id != 0 && target->witness.id != current->witness.id)
+            return ETCD_E_WITNESS_UNWANTED;
+        target->witness.id = current->witness.id;
+        target->witness.roles |= RAFT_VOTER_OUTGOING;
+    }
     for (uint32_t i = 0; i < current->member_count; i++) {
         const struct membership_member *old = &current->members[i];
         if (!(old->roles & RAFT_VOTER))
@@ -204,6 +242,8 @@ static enum etcd_error change_all(const struct membership *current,
         return ETCD_E_TOO_MANY_LEARNERS;
     if (count_of(target, RAFT_VOTER) == 0)
         return ETCD_E_NOT_ENOUGH_STARTED;
+    if (count_of(target, RAFT_VOTER) == 1)
+        target->witness = (struct raft_member){ 0 };
     if (voters_not_in(current, target) + voters_not_in(target, current) <= 1)
         return ETCD_OK;
     return make_joint(current, target);
@@ -234,6 +274,9 @@ enum membership_err membership_leave_joint(const struct membership *joint,
     struct membership result;
     membership_init(&result);
     enum membership_err err = membership_copy(&result, joint);
+    result.witness.roles &= RAFT_VOTER;
+    if (result.witness.roles == 0)
+        result.witness.id = 0;
     for (uint32_t i = 0; err == MEMBERSHIP_OK && i < joint->member_count; i++) {
         unsigned roles = joint->members[i].roles & ~(unsigned)RAFT_VOTER_OUTGOING;
         struct membership_member member = joint->members[i];
@@ -282,9 +325,9 @@ static enum etcd_error majority_check(const struct membership *m,
                                       bool (*counts)(const struct membership_member *),
                                       bool (*is_active)(void *owner, uint64_t id), void *owner)
 {
-    uint32_t voters = 0;
-    uint32_t started = 0;
-    uint32_t active = 0;
+    uint32_t voters = (m->witness.roles & RAFT_VOTER) != 0;
+    uint32_t started = voters;
+    uint32_t active = voters > 0 && is_active(owner, m->witness.id);
     for (uint32_t i = 0; i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
         if (!counts(member))
@@ -306,7 +349,9 @@ enum etcd_error membership_change_is_safe(const struct membership *current,
     /* etcd allows a single-member cluster to add a second voter. Here that is safe, because the new
      * member votes only once it has caught up. */
     bool is_second = voters_shown(current) == 1 && voters_shown(next) == 2;
-    if (!is_second && shown_not_in(next, current) + shown_not_in(current, next) > 0)
+    /* etcd has no witness, so there is no result to match. */
+    if (!is_second && !current->wants_witness &&
+        shown_not_in(next, current) + shown_not_in(current, next) > 0)
         error = majority_check(next, is_voter_shown, is_active, owner);
     if (error == ETCD_OK && voters_not_in(next, current) + voters_not_in(current, next) > 0)
         error = majority_check(next, is_voter, is_active, owner);

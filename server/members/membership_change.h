@@ -5,6 +5,9 @@
  * membership, which needs a quorum in both sets of voters, and then the final membership (Raft §6,
  * thesis §4.3).
  *
+ * The witness counts as a voter. It needs two other voters (raft/types.h), so a change that leaves
+ * only one also removes the witness, which is still wanted afterwards.
+ *
  * Pure functions.
  *
  * Owner:    the caller, who initialises the memberships that receive results.
@@ -26,6 +29,9 @@ enum member_change_type {
     MEMBER_REMOVE,
     MEMBER_SET_PEER_URLS,
     MEMBER_SET_MAINTENANCE,
+    MEMBER_WANT_WITNESS,   /* ignores `id`; the leader then creates and adds one */
+    MEMBER_REMOVE_WITNESS, /* ignores `id`; it is no longer wanted either */
+    MEMBER_ADD_WITNESS,    /* only by the leader itself, which has stored its record 0 */
 };
 
 struct member_change {

@@ -25,6 +25,15 @@ static void read_standby(struct values *v, const struct standby *standby)
     v->standby_follows_member = status.member[0] != '\0';
 }
 
+static void read_witness(struct values *v, const struct node *node)
+{
+    struct node_witness_status status = node_witness_status(node);
+    v->witness_wanted = status.is_wanted;
+    v->witness_usable = status.is_usable;
+    v->witness_in_use = status.is_in_use;
+    v->witness = status.counters;
+}
+
 static void read_archive(struct values *v, const struct archives *archive)
 {
     if (!archive)
@@ -94,6 +103,7 @@ void metrics_values_read(const struct monitor *p, struct values *v)
     v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
     read_archive(v, p->archive);
     read_standby(v, p->standby);
+    read_witness(v, node);
     v->log_sender = log_sender_counters(p->log_sender);
     v->process = process_usage();
 }

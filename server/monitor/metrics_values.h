@@ -10,6 +10,7 @@
 #include "server/backup/standby/log_sender.h"
 #include "server/monitor/endpoints.h"
 #include "server/monitor/process.h"
+#include "server/node/witness.h"
 
 struct values {
     struct node_status status;
@@ -65,6 +66,10 @@ struct values {
     uint64_t standby_silent_us;
     uint64_t standby_follows_member;
     struct log_sender_counters log_sender;
+    uint64_t witness_wanted;
+    uint64_t witness_usable;
+    uint64_t witness_in_use;
+    struct node_witness_counters witness;
     uint64_t archive_base_age_us;
     uint64_t archive_verification_age_us;
     uint64_t archive_alarm;

@@ -32,6 +32,7 @@ static const struct core_effects effects = {
     .on_repair_caught_up = node_repair_on_caught_up,
     .fetch = node_fetch_begin,
     .send_snapshot = node_snapshot_send,
+    .ask_witness = node_witness_ask,
     .on_status = node_modules_on_status,
 };
 

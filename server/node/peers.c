@@ -25,7 +25,7 @@ enum {
 /* With a repository, a forced member may yet turn out to have left a healthy majority behind. Even
  * if it serves clients, only a timeline record that is still current gives it the right to stop the
  * members that it has removed. */
-static bool is_succession_undecided(const struct node *node)
+bool node_succession_is_undecided(const struct node *node)
 {
     const struct succession *own = node_succession(node);
     return node->suspension.fn && (own->lineage.unrecorded > 0 || own->fence.index != 0);
@@ -37,7 +37,7 @@ static const char *check_hello(struct node *node, const struct peer_hello *hello
     if (membership_is_removed(&node->membership, hello->member_id)) {
         node->counters.removed_refused++;
         bool is_fenced = hello->epoch < epoch_of(node->status.term);
-        if (hello->epoch != epoch_of(node->status.term) && is_succession_undecided(node)) {
+        if (hello->epoch != epoch_of(node->status.term) && node_succession_is_undecided(node)) {
             *ret_why = PEER_REJECTION_TEMPORARY;
             return "it was restarted with --force-new-cluster, but has not superseded this cluster";
         }
@@ -84,6 +84,8 @@ static void on_link(void *owner, uint64_t member, bool up)
 static void on_process_dead(void *owner, uint64_t member)
 {
     struct node *node = owner;
+    if (node->status.role == RAFT_LEADER && node->membership.witness.id != 0)
+        node_step(node, &(struct raft_event){ .type = RAFT_EV_MEMBER_DEAD, .link.member = member });
     if (member != node->status.leader)
         return;
     LOG_WARNF("the leader's process has died", log_id("member", member));

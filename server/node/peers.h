@@ -14,4 +14,7 @@ enum exit_code node_peers_begin(struct node *node, struct error *error);
 /* Like peer_net_observe; valid until the node is closed. */
 void node_peers_observe(struct node *node, peer_observer_fn *fn, void *owner);
 
+/* Whether the repository has yet to confirm, or has denied, that this is the current cluster. */
+bool node_succession_is_undecided(const struct node *node);
+
 #endif

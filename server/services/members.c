@@ -278,6 +278,28 @@ void service_operations_maintenance(struct api_call *call, const ProtobufCMessag
     change(c, &set);
 }
 
+static void reply_witness(struct change_call *c, Etcdserverpb__ResponseHeader *header,
+                          Etcdserverpb__Member **members, size_t count)
+{
+    Holdfastpb__WitnessResponse response = HOLDFASTPB__WITNESS_RESPONSE__INIT;
+    (void)members, (void)count;
+    response.header = header;
+    api_call_reply(c->call, &response.base);
+}
+
+void service_operations_witness(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Holdfastpb__WitnessRequest *r = (const Holdfastpb__WitnessRequest *)request;
+    struct change_call *c = change_call_new(call);
+    if (!c)
+        return;
+    c->reply = reply_witness;
+    Holdfastpb__MemberChange set = HOLDFASTPB__MEMBER_CHANGE__INIT;
+    set.type = r->is_wanted ? MEMBER_WANT_WITNESS : MEMBER_REMOVE_WITNESS;
+    set.id = UINT64_MAX; /* ignored, but must not be 0 */
+    change(c, &set);
+}
+
 static void on_state(struct node_rpc *rpc, enum etcd_error error, struct slice result)
 {
     struct change_call *c = LIST_ENTRY(rpc, struct change_call, rpc);

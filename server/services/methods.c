@@ -167,6 +167,8 @@ static const struct api_method methods[] = {
       HOLDFAST(standby_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_standby },
     { "/holdfastpb.Operations/Unfence", "/v3/holdfast/cluster/unfence",
       HOLDFAST(unfence_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_unfence },
+    { "/holdfastpb.Operations/Witness", "/v3/holdfast/cluster/witness",
+      HOLDFAST(witness_), API_ADMIN, API_IGNORES_FENCE, .handle = service_operations_witness },
 
     { "/v3electionpb.Election/Campaign", "/v3/election/campaign",
       ELECTION(campaign_), API_WRITES_KEYS, API_HANDLER_AUTH,

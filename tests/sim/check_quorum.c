@@ -1,6 +1,7 @@
 /* Verifies quorums independently of the Raft core. Every applied entry must have been durable on a
  * majority of voters while they were intact, and every leader must have won a majority of the
- * votes. A member that awaits repair (I7) does not count.
+ * votes. A member that awaits repair (I7) does not count. The witness counts if its repository
+ * holds a vote whose whole half does.
  *
  * Past promises remain valid: an entry that a member later lost to damage may already have been
  * counted. */
@@ -10,6 +11,7 @@
 #include "base/assert.h"
 #include "raft/raft_internal.h"
 #include "tests/sim/check_internal.h"
+#include "tests/sim/fake_witness.h"
 
 static struct check_member *member_of(struct sim_check *check, uint64_t id)
 {
@@ -83,11 +85,41 @@ bool sim_check_was_removed(const struct sim *sim, uint64_t id)
 
 typedef bool promised_fn(const struct check_member *m, uint64_t a, uint64_t b);
 
+static bool has_held(const struct check_member *m, uint64_t index, uint64_t term)
+{
+    return index <= m->base || (index <= m->terms_capacity && m->terms[index - 1] == term);
+}
+
+static bool half_has(struct sim_check *check, const struct raft_half *half, promised_fn *promised,
+                     uint64_t a, uint64_t b)
+{
+    for (uint32_t i = 0; i < half->count; i++) {
+        const struct check_member *m = member_of(check, half->ids[i]);
+        if (!m || !promised(m, a, b))
+            return false;
+    }
+    return half->count > 0;
+}
+
+/* An entry may be committed in a later term than its own. */
+static bool witness_has(struct sim_check *check, uint64_t id, promised_fn *promised, uint64_t a,
+                        uint64_t b)
+{
+    const struct witness_record *record;
+    for (size_t i = 0; (record = fake_witness_record(check->sim->fake_witness, i)) != NULL; i++) {
+        bool is_in_term = promised == has_held ? record->vote.term >= b : record->vote.term == a;
+        if (record->witness == id && is_in_term &&
+            half_has(check, &record->vote.half, promised, a, b))
+            return true;
+    }
+    return false;
+}
+
 static bool voter_set_has(struct sim_check *check, const struct raft_config *config, unsigned role,
                           promised_fn *promised, uint64_t a, uint64_t b)
 {
-    uint32_t voters = 0;
-    uint32_t count = 0;
+    uint32_t voters = (config->witness.roles & role) != 0;
+    uint32_t count = voters > 0 && witness_has(check, config->witness.id, promised, a, b);
     for (uint32_t i = 0; i < config->member_count; i++) {
         if (!(config->members[i].roles & role))
             continue;
@@ -103,11 +135,6 @@ static bool majority_has(struct sim_check *check, const struct raft_config *conf
 {
     return voter_set_has(check, config, RAFT_VOTER, promised, a, b) &&
            voter_set_has(check, config, RAFT_VOTER_OUTGOING, promised, a, b);
-}
-
-static bool has_held(const struct check_member *m, uint64_t index, uint64_t term)
-{
-    return index <= m->base || (index <= m->terms_capacity && m->terms[index - 1] == term);
 }
 
 static bool has_voted(const struct check_member *m, uint64_t term, uint64_t vote)

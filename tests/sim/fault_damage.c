@@ -38,8 +38,9 @@ static bool is_damaged(const struct fault_state *p, uint64_t id)
 static bool voter_set_survives(const struct fault_state *p, const struct sim_host *more,
                                const struct raft_config *config, unsigned role)
 {
-    uint32_t voters = 0;
-    uint32_t damaged = 0;
+    /* The witness cannot replace a damaged member, which may belong to its half. */
+    uint32_t voters = (config->witness.roles & role) != 0;
+    uint32_t damaged = voters;
     for (uint32_t i = 0; i < config->member_count; i++) {
         uint64_t id = config->members[i].id;
         if (!(config->members[i].roles & role))

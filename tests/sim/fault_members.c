@@ -155,6 +155,12 @@ static bool part_make(struct fault_state *p, size_t at, enum member_change_type 
         else
             c->id = 0;
         break;
+    case MEMBER_REMOVE_WITNESS:
+        c->id = p->nemesis->sim->fake_witness != NULL;
+        break;
+    case MEMBER_WANT_WITNESS: /* fake_witness_want */
+    case MEMBER_ADD_WITNESS:
+        break;
     }
     return c->id != 0;
 }
@@ -171,6 +177,8 @@ static void joint_make(struct fault_state *p)
                                                          MEMBER_PROMOTE,     MEMBER_REMOVE };
         count += part_make(p, count, types[prng_below(&p->rng, 8)]);
     }
+    if (count < FAULT_CHANGES_MAX && p->fault->size % 4 == 0)
+        count += part_make(p, count, MEMBER_REMOVE_WITNESS);
     c->request.change_count = count;
 }
 

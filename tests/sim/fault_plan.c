@@ -236,6 +236,31 @@ static const struct sim_profile profiles[] = {
                    [FAULT_KILL_LEADER] = 2,
                    [FAULT_TRANSFER] = 1,
                    [FAULT_RESET] = 1 } },
+    { .name = "sites",
+      .about = "two sites and an unreliable witness, for an even number of nodes",
+      .has_witness = true,
+      .faults_per_minute = 40,
+      .drift_ppm = 200,
+      .spare_count = 2,
+      .log_entries = 200,
+      .weights = { [FAULT_ZONE_POWER] = 6,
+                   [FAULT_ZONE_CUT] = 8,
+                   [FAULT_KILL] = 3,
+                   [FAULT_KILL_WITHIN] = 2,
+                   [FAULT_KILL_LEADER] = 3,
+                   [FAULT_TERMINATE] = 2,
+                   [FAULT_POWER_ALL] = 1,
+                   [FAULT_PAUSE_LEADER] = 2,
+                   [FAULT_ONE_WAY] = 2,
+                   [FAULT_OLD_ECHOES] = 1,
+                   [FAULT_DISK_STALL] = 2,
+                   [FAULT_ROT] = 1,
+                   [FAULT_ROW] = 1,
+                   [FAULT_TRANSFER] = 1,
+                   [FAULT_MEMBER_ADD] = 1,
+                   [FAULT_MEMBER_REMOVE] = 1,
+                   [FAULT_MEMBER_JOINT] = 2,
+                   [FAULT_MEMBER_REPLACE] = 1 } },
     { .name = "wan",
       .about = "WAN latencies, with a lower rate of mixed faults",
       .is_wan = true,
@@ -328,6 +353,8 @@ static void fault_make(struct sim_fault *f, const struct sim_profile *profile, u
     f->for_us = between_skewed(&rng, rule->for_ms_min, rule->for_ms_max) * MS;
     f->size = between_skewed(&rng, rule->size_min, rule->size_max);
     f->nodes = nodes_pick(rule, &rng, node_count);
+    if (profile->has_witness && rule->nodes == RULE_MINORITY)
+        f->nodes = (prng_below(&rng, 2) ? 0x55u : 0xaau) & ((1u << node_count) - 1);
 }
 
 void sim_plan_make(struct sim_plan *plan, const struct sim_profile *profile, uint64_t seed,

@@ -13,7 +13,7 @@
 #include "storage/disk/keyring.h"
 #include "storage/disk/role.h"
 #include "tests/sim/check.h"
-#include "tests/sim/fake_repository.h"
+#include "tests/sim/fake_witness.h"
 
 enum {
     START_US_MIN = 5000, /* the time for exec, reading the journal and opening LMDB */
@@ -459,7 +459,7 @@ bool sim_host_start(struct sim_host *h)
         .encryption = sim_host_encryption(h),
         .sizes = h->sim->options.uses_defaults ? sizes_default() : sizes_small(h),
         .disk_space = h->disk_space_bytes != 0 ? disk_space : NULL,
-        .open_repository = fake_repository_open,
+        .open_repository = fake_witness_open_any,
         .send_request = sim_join_request,
         .on_fatal = on_fatal,
         .on_serving = on_serving,

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "tests/sim/fake_witness.h"
 #include "tests/sim/host.h"
 
 enum { ARGS_MAX = 40, ARG_BYTES = 1024 };
@@ -75,6 +76,8 @@ static void args_fill(struct args *a, const struct sim_host *h)
     uint32_t log_entries = o->log_entries ? o->log_entries : 500;
     arg_add(a, "--snapshot-count=%u", log_entries);
     arg_add(a, "--snapshot-catchup-entries=%u", log_entries);
+    if (o->has_witness)
+        arg_add(a, "--witness=" FAKE_WITNESS_URL);
     if (h->sim->fake_repository) {
         arg_add(a, "--backup-repository=inmem:");
         arg_add(a, "--backup-base-interval=1h");

@@ -7,6 +7,7 @@
 #include "server/backup/archiver/repository_job.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
+#include "tests/sim/fake_witness.h"
 #include "tests/sim/host.h"
 
 enum {
@@ -365,7 +366,8 @@ static void job_on_due(void *owner)
     sim_trace(p->sim, TRACE_JOB, p->host->index, (uint64_t)(j - p->jobs), j->has_run);
     if (!j->has_run) {
         job_run(j);
-        uint64_t delay_us = fake_repository_delay_take(p->sim->fake_repository);
+        uint64_t delay_us = fake_repository_delay_take(p->sim->fake_repository) +
+                            fake_witness_delay_take(p->sim->fake_witness);
         if (!p->is_dead)
             event_set(&p->sim->events, &j->due,
                       p->sim->now_us + delay_us + job_us(p, JOB_DONE_MIN_US, JOB_DONE_MAX_US));

@@ -16,6 +16,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/failover.h"
 #include "tests/sim/fake_repository.h"
+#include "tests/sim/fake_witness.h"
 #include "tests/sim/history.h"
 #include "tests/sim/lease_clients.h"
 #include "tests/sim/operator/random.h"
@@ -131,6 +132,11 @@ static bool has_no_lease(struct run *r)
 static bool is_archived(struct run *r)
 {
     return fake_repository_is_caught_up(r->sim);
+}
+
+static bool is_witness_idle(struct run *r)
+{
+    return fake_witness_is_idle(r->sim->fake_witness);
 }
 
 static bool is_followed(struct run *r)
@@ -298,6 +304,7 @@ static void clients_end(struct run *r)
 static void phase_faults(struct run *r)
 {
     r->nemesis = sim_nemesis_new(r->sim, &r->plan);
+    fake_witness_set_faults(r->sim->fake_witness, true);
     uint64_t end_us = r->sim->now_us + (uint64_t)r->options->seconds * 1000000;
     uint64_t middle_us = r->sim->now_us + (uint64_t)r->options->seconds * 500000;
     uint64_t steps = r->options->steps;
@@ -306,6 +313,7 @@ static void phase_faults(struct run *r)
         bool was_before = r->sim->now_us < middle_us;
         sim_run_until(r->sim, r->sim->now_us + STEP_US);
         region_turn(r->region);
+        fake_witness_want(r->sim->fake_witness);
         fake_repository_merge(r->sim->fake_repository);
         if (was_before && r->sim->now_us >= middle_us)
             fake_repository_roll_back(r->sim->fake_repository);
@@ -313,6 +321,7 @@ static void phase_faults(struct run *r)
     if (!r->sim->has_failed)
         sim_nemesis_heal(r->nemesis);
     fake_repository_heal(r->sim->fake_repository);
+    fake_witness_set_faults(r->sim->fake_witness, false);
     region_heal(r->region);
 }
 
@@ -332,6 +341,8 @@ static void phase_liveness(struct run *r)
     if (r->clients && ops_done(r) < ops + OPS_AFTER_FAULTS)
         sim_fail(sim, "liveness: nothing was committed for clients, %d s after the last fault",
                  CONVERGE_US / 1000000);
+    if (!wait_until(r, is_witness_idle, CONVERGE_US))
+        sim_fail(sim, "liveness: the witness is missing, or the leader still depends on it");
     clients_stop(r);
     if (!wait_until(r, has_no_lease, CONVERGE_US))
         sim_fail(sim, "liveness: leases have not expired %d s after the last renewal",
@@ -454,6 +465,7 @@ static void open_sim(struct run *r)
         .is_wan = o->profile->is_wan,
         .clock_drift_ppm = o->profile->drift_ppm,
         .may_archive = true,
+        .has_witness = o->profile->has_witness,
         .is_traced = o->is_traced,
         .is_logged = o->is_logged,
         .scratch = ".",

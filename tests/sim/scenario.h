@@ -45,6 +45,7 @@ extern const struct scenario scenarios_of_operators[];   /* with an archive (ope
 
 /* Submits a membership change directly to a node, and waits for the outcome. */
 enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what);
+extern const struct scenario scenarios_of_sites[]; /* with a witness */
 
 /* Adds the users root and guest, and enables authentication. */
 void scenario_enable_auth(struct scenario_run *s);

@@ -33,6 +33,7 @@ void scenario_run_open(struct scenario_run *s, const struct scenario_run_options
         .standby_count = options->standby_count,
         .follows_members = options->follows_members,
         .must_archive = options->is_archived,
+        .has_witness = options->has_witness,
         .is_traced = options->is_traced,
         .is_logged = options->is_logged,
         .uses_defaults = options->uses_defaults,
@@ -223,7 +224,9 @@ static uint32_t leader_now(struct scenario_run *s)
         followers += node && node->status.term == term && node->status.leader != 0;
         used += scenario_host(s, i)->is_used;
     }
-    return 2 * followers > used ? leader : SCENARIO_NO_NODE;
+    bool has_witness = leader != SCENARIO_NO_NODE &&
+                       raft_witness_half(sim_host_inspect(scenario_host(s, leader))->raft);
+    return 2 * followers + has_witness > used ? leader : SCENARIO_NO_NODE;
 }
 
 uint32_t scenario_leader_except(struct scenario_run *s, uint32_t but)

@@ -40,6 +40,7 @@ struct scenario_run_options {
     uint32_t standby_count;
     bool follows_members; /* as in sim_options */
     bool is_archived;
+    bool has_witness;
     bool is_traced;
     bool is_logged;
     bool uses_defaults; /* as in sim_options */

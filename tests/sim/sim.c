@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
+#include "tests/sim/fake_witness.h"
 #include "tests/sim/host.h"
 #include "tests/sim/lease_clients.h"
 
@@ -57,6 +58,7 @@ struct sim *sim_new(const struct sim_options *options)
     sim->check = sim_check_new(sim);
     bool may_archive = options->may_archive || options->must_archive || options->standby_count > 0;
     sim->fake_repository = may_archive ? fake_repository_new(sim) : NULL;
+    sim->fake_witness = options->has_witness ? fake_witness_new(sim) : NULL;
     for (uint32_t i = 0; i < sim->host_count; i++)
         sim_host_init(&sim->hosts[i], sim, i,
                       i < options->node_count ? SIM_HOST_NODE
@@ -78,6 +80,7 @@ void sim_free(struct sim *sim)
     sim_net_done(&sim->net);
     sim_check_free(sim->check);
     fake_repository_free(sim->fake_repository);
+    fake_witness_free(sim->fake_witness);
     events_done(&sim->events);
     free(sim->hosts);
     free(sim);

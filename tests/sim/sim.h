@@ -39,6 +39,7 @@ enum sim_rng {
     SIM_RNG_FAKE_REPOSITORY, /* whether there is an archive, and its faults */
     SIM_RNG_USERS,           /* whether authentication is enabled */
     SIM_RNG_REGION,          /* the second region's faults and failover */
+    SIM_RNG_FAKE_WITNESS,    /* its faults */
 };
 
 struct sim_options {
@@ -59,6 +60,7 @@ struct sim_options {
     uint32_t clock_drift_ppm; /* at most, in either direction */
     bool may_archive;         /* half of the seeds have an archive */
     bool must_archive;        /* all seeds have one, and members may become standbys */
+    bool has_witness;         /* all nodes have --witness */
     bool uses_defaults;       /* use the default sizes, and no disk encryption */
 };
 
@@ -68,6 +70,7 @@ enum { SIM_TOKEN_BYTES = 1024 };
 
 struct lease_clients;
 struct fake_repository;
+struct fake_witness;
 
 struct sim {
     struct sim_options options;
@@ -81,6 +84,7 @@ struct sim {
     struct sim_check *check;
     struct lease_clients *lease_clients;     /* NULL: none */
     struct fake_repository *fake_repository; /* the archive's repository; NULL: none */
+    struct fake_witness *fake_witness;       /* the witness's repository; NULL: none */
     char token[SIM_TOKEN_BYTES];             /* root's token; "": authentication is disabled */
     bool is_ending;                          /* members are no longer restarted */
     bool expects_hash_mismatch;              /* a scenario makes members report a wrong hash */

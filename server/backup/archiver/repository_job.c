@@ -61,7 +61,8 @@ void repository_job_begin(struct repository_job *job, repository_job_run_fn *run
     error_clear(&job->error);
     job->is_running = true;
     job->began_ms = io_now_ms(job->options.io);
-    io_job_start(job->options.io, &job->io_job, IO_POOL_REMOTE, job_run, job_done);
+    enum io_pool pool = job->options.is_witness ? IO_POOL_WITNESS : IO_POOL_REMOTE;
+    io_job_start(job->options.io, &job->io_job, pool, job_run, job_done);
 }
 
 bool repository_job_is(const struct io_job *io_job)

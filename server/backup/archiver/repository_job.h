@@ -26,6 +26,7 @@ struct repository_job_options {
     const char *url;                /* borrowed */
     const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
     archive_open_fn *open;
+    bool is_witness; /* jobs run in IO_POOL_WITNESS */
     /* Optional. Every job fails without running until the repository has passed this check once. */
     bool (*check)(struct repository *repository, struct error *error);
     /* Optional. Precedes each `done`, and is also called after repository_job_stop. */

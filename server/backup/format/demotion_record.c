@@ -32,6 +32,7 @@ static bool record_pack(const struct backup_keys *keys, const struct timeline_id
     m.n_member_ids = m.n_member_roles = config->member_count;
     m.member_ids = ids;
     m.member_roles = roles;
+    m.witness_roles = config->witness.roles;
     head.object_case = HOLDFASTPB__ARCHIVE_OBJECT__OBJECT_DEMOTION;
     head.demotion = &m;
     return object_pack(keys, &head, NULL, 0, ret_bytes, ret_size);
@@ -50,6 +51,7 @@ static bool record_parse(const Holdfastpb__ArchiveDemotion *m, const struct time
         .last = { .term = m->last_term, .index = m->last_index },
         .config = { .index = m->config_index, .config.member_count = (uint32_t)m->n_member_ids },
     };
+    ret_record->config.config.witness.roles = m->witness_roles;
     for (size_t i = 0; i < m->n_member_ids; i++)
         ret_record->config.config.members[i] =
             (struct raft_member){ m->member_ids[i], m->member_roles[i] };
@@ -150,9 +152,11 @@ const struct demotion_record *demotion_records_newest(const struct demotion_reco
 }
 
 /* `counts` has an element for each member of the configuration. */
-static bool is_majority(const struct raft_config *config, const bool *counts, unsigned role)
+static bool is_majority(const struct raft_config *config, const bool *counts, bool counts_witness,
+                        unsigned role)
 {
-    uint32_t voters = 0, counted = 0;
+    uint32_t voters = (config->witness.roles & role) != 0;
+    uint32_t counted = voters > 0 && counts_witness;
     for (uint32_t i = 0; i < config->member_count; i++) {
         bool is_voter = (config->members[i].roles & role) != 0;
         voters += is_voter;
@@ -163,8 +167,15 @@ static bool is_majority(const struct raft_config *config, const bool *counts, un
 
 static bool is_quorum(const struct raft_config *config, const bool *counts)
 {
-    return is_majority(config, counts, RAFT_VOTER) &&
-           is_majority(config, counts, RAFT_VOTER_OUTGOING);
+    return is_majority(config, counts, false, RAFT_VOTER) &&
+           is_majority(config, counts, false, RAFT_VOTER_OUTGOING);
+}
+
+/* One site may have committed an entry with the witness, which leaves no demotion record. */
+static bool may_be_quorum(const struct raft_config *config, const bool *counts)
+{
+    return is_majority(config, counts, true, RAFT_VOTER) &&
+           is_majority(config, counts, true, RAFT_VOTER_OUTGOING);
 }
 
 bool demotion_records_have_quorum(const struct demotion_records *records)
@@ -196,6 +207,6 @@ enum entry_fate demotion_records_fate(const struct demotion_records *records, st
     if (is_quorum(config, has))
         return ENTRY_FATE_COMMITTED;
     /* An entry before the configuration may have been committed by the previous one. */
-    return is_quorum(config, may_have) || pos.index < newest->config.index ? ENTRY_FATE_IN_DOUBT
-                                                                           : ENTRY_FATE_ABORTED;
+    return may_be_quorum(config, may_have) || pos.index < newest->config.index ? ENTRY_FATE_IN_DOUBT
+                                                                               : ENTRY_FATE_ABORTED;
 }

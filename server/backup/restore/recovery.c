@@ -30,7 +30,7 @@ bool recovery_check_fence(const struct catalog *c, const struct recovery_target 
 }
 
 /* Builds the store, and returns its position. */
-static bool store_make(const struct recovery_options *o, const struct directory *d,
+static bool store_make(const struct recovery_options *o, struct directory *d,
                        struct recovery_result *result, struct raft_pos *ret_applied)
 {
     const struct replay_options replay_options = {

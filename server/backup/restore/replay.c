@@ -391,14 +391,14 @@ bool replay_export(struct replay *r, uint64_t id,
                   error_set(r->error, "cannot read the state: %s", snapshot_strerror(err)));
 }
 
-bool replay_create_cluster(struct replay *r, const struct membership *members,
-                           uint64_t bump_revisions)
+bool replay_create_cluster(struct replay *r, struct membership *members, uint64_t bump_revisions)
 {
     batch_end(r);
     if (r->is_flushing && !flush_await(r))
         return false;
     if (!batch_begin(r))
         return false;
+    membership_inherit_witness(members, &r->membership);
     enum machine_err err = machine_reset(r->machine, bump_revisions);
     if (err != MACHINE_OK)
         return apply_failed(r, replay_state(r)->applied.index, err);

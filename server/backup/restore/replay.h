@@ -70,8 +70,8 @@ bool replay_export(struct replay *replay, uint64_t id,
                    struct snapshot_progress *ret_progress) MUST_USE;
 
 /* Converts the store to that of a new cluster (machine_reset), and flushes it. Nothing can be
- * applied afterwards. */
-bool replay_create_cluster(struct replay *replay, const struct membership *members,
+ * applied afterwards. `members` inherits the witness (membership_inherit_witness). */
+bool replay_create_cluster(struct replay *replay, struct membership *members,
                            uint64_t bump_revisions) MUST_USE;
 
 #endif

@@ -165,6 +165,8 @@ async function refreshState() {
     cluster.self = state.header.member_id;
     cluster.term = Number(state.header.raft_term);
     cluster.leader = state.leader ?? "0";
+    cluster.witness = state.witness?.id
+      ? { name: "the witness", zone: "", healthy: Boolean(state.witness.is_usable || state.witness.half) } : null;
     cluster.members = (state.members ?? []).map(updateMember)
       .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
     cluster.spares = (state.spares ?? []).map((spare) => spare.name);
@@ -226,7 +228,7 @@ export function begin() {
 export const nameOf = (id) => cluster.members.find((m) => m.id === id)?.name ?? `member ${BigInt(id).toString(16)}`;
 
 export function faultTolerance() {
-  const voters = cluster.members.filter((m) => m.votes);
+  const voters = [...cluster.members.filter((m) => m.votes), ...cluster.witness ? [cluster.witness] : []];
   const needed = Math.floor(voters.length / 2) + 1;
   const healthy = voters.filter((m) => m.healthy);
   const hasQuorumWithout = (isLost) => healthy.filter((m) => !isLost(m)).length >= needed;

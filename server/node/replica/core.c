@@ -199,6 +199,8 @@ static void on_ready(struct node *node, const struct raft_ready *ready)
         effects->fetch(node, &ready->fetches[i]);
     for (uint32_t i = 0; i < ready->snapshot_count; i++)
         effects->send_snapshot(node, ready->snapshots[i].member);
+    if (ready->witness_ask)
+        effects->ask_witness(node, ready->witness_ask);
     if (ready->deadline_ms == UINT64_MAX)
         io_timer_cancel(node->io, &node->core->timer);
     else if (!io_timer_set(node->io, &node->core->timer, ready->deadline_ms))

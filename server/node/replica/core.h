@@ -21,6 +21,7 @@ struct core_effects {
     void (*on_repair_caught_up)(struct node *node);
     void (*fetch)(struct node *node, const struct raft_fetch *wanted);
     void (*send_snapshot)(struct node *node, uint64_t member);
+    void (*ask_witness)(struct node *node, const struct raft_witness_ask *ask);
     void (*on_status)(struct node *node, const struct raft_status *before);
 };
 

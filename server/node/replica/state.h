@@ -10,6 +10,7 @@
 #include "server/node/flow/work.h"
 #include "server/node/node.h"
 #include "server/node/suspend.h"
+#include "server/node/witness.h"
 #include "storage/disk/cipher.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/repair_marker.h"
@@ -62,6 +63,7 @@ struct node {
     struct requests requests;
     struct reads reads;
     struct suspension suspension;
+    struct node_witness witness;
 
     struct work_tracker work;
     const struct core_effects *effects; /* callbacks for the core's effects */

@@ -78,6 +78,23 @@ tests:
               summary: n1 is using 90% of its quota
               runbook: docs/runbook.md#holdfaststorefillsup
 
+  - name: one of two members continues with the witness
+    interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast",instance="n1"}', values: '1x10'}
+      - {series: 'up{job="holdfast",instance="n2"}', values: '0x10'}
+      - {series: 'holdfast_witness_in_use{job="holdfast",instance="n1"}', values: '1x10'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: HoldfastQuorumLost
+      - eval_time: 5m
+        alertname: HoldfastOneSite
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast}
+            exp_annotations:
+              summary: the cluster is running on one site, which alone has the latest writes
+              runbook: docs/runbook.md#holdfastonesite
+
   - name: one of two standbys keeps lagging
     interval: 1m
     input_series:

@@ -21,5 +21,10 @@ struct restart_check restart_check_of(const Holdfastpb__ClusterStateResponse *st
             snprintf(restart_check.text, sizeof restart_check.text, "%s is down",
                      ctl_state_name(m));
     }
+    if (restart_check.type == RESTART_CHECK_OK && state->witness && state->witness->is_in_use) {
+        restart_check.type = RESTART_CHECK_BEHIND;
+        snprintf(restart_check.text, sizeof restart_check.text,
+                 "the cluster still depends on one site");
+    }
     return restart_check;
 }

@@ -119,7 +119,8 @@ uint64_t ctl_state_statistic(const Holdfastpb__MemberStatsResponse *r, const cha
     return 0;
 }
 
-uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id)
+/* Returns 0 if the member does not respond. */
+static uint64_t statistic_fetch(const struct ctl *ctl, uint64_t id, const char *name)
 {
     Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
@@ -128,10 +129,19 @@ uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id)
     request.after_ms = UINT64_MAX;
     if (!ctl_call(ctl, &ctl_member_stats, &request.base, &response, &ignored))
         return 0;
-    uint64_t start_s = ctl_state_statistic((const Holdfastpb__MemberStatsResponse *)response,
-                                           "process_start_time_seconds");
+    uint64_t value = ctl_state_statistic((const Holdfastpb__MemberStatsResponse *)response, name);
     protobuf_c_message_free_unpacked(response, NULL);
-    return start_s;
+    return value;
+}
+
+uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id)
+{
+    return statistic_fetch(ctl, id, "process_start_time_seconds");
+}
+
+bool ctl_state_reaches_witness(const struct ctl *ctl, uint64_t id)
+{
+    return statistic_fetch(ctl, id, "holdfast_witness_usable") != 0;
 }
 
 bool ctl_maintenance_set(const struct ctl *ctl, uint64_t id, bool is_on,

@@ -37,6 +37,8 @@ extern const struct client_method ctl_member_stats;
 uint64_t ctl_state_statistic(const Holdfastpb__MemberStatsResponse *r, const char *name);
 /* Returns the start time of the member's process in Unix seconds, or 0 if it is unknown. */
 uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id);
+/* Returns true if the member responds, and its last request to the witness succeeded. */
+bool ctl_state_reaches_witness(const struct ctl *ctl, uint64_t id);
 
 bool ctl_maintenance_set(const struct ctl *ctl, uint64_t id, bool is_on,
                          struct ctl_error *ret_error) MUST_USE;

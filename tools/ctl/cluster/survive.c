@@ -10,12 +10,29 @@ struct cluster {
     const Holdfastpb__ClusterStateResponse *state;
     struct quorum_member members[QUORUM_MEMBERS_MAX];
     size_t count;
+    bool has_witness;          /* in a set of members, it is the bit after theirs */
+    uint32_t reaching_witness; /* one bit per member, like the next */
+    uint32_t half;             /* with which the leader has won the witness */
     bool tolerates_any_member;
 };
 
+/* A half that has the witness's vote needs its repository no longer. Otherwise any survivor may
+ * have to ask, and after a vote one of them must belong to the half. */
+static bool witness_counts(const struct cluster *c, uint32_t lost)
+{
+    uint32_t survivors = 0;
+    for (size_t i = 0; i < c->count; i++)
+        survivors |= (uint32_t)(c->members[i].votes && c->members[i].is_healthy) << i;
+    survivors &= ~lost;
+    if (c->half != 0 && (c->half & ~survivors) == 0)
+        return true;
+    return !(lost >> c->count & 1) && (survivors & ~c->reaching_witness) == 0 &&
+           (!c->state->witness->is_in_use || (c->half & survivors) != 0);
+}
+
 static size_t voters_left(const struct cluster *c, uint32_t lost)
 {
-    size_t left = 0;
+    size_t left = c->has_witness && witness_counts(c, lost);
     for (size_t i = 0; i < c->count; i++)
         left += c->members[i].votes && c->members[i].is_healthy && !(lost >> i & 1);
     return left;
@@ -23,7 +40,7 @@ static size_t voters_left(const struct cluster *c, uint32_t lost)
 
 static size_t voter_count(const struct cluster *c)
 {
-    size_t count = 0;
+    size_t count = c->has_witness;
     for (size_t i = 0; i < c->count; i++)
         count += c->members[i].votes;
     return count;
@@ -31,8 +48,8 @@ static size_t voter_count(const struct cluster *c)
 
 static bool print_loss(const struct cluster *c, const char *what, uint32_t lost)
 {
-    bool holds = quorum_remains(c->members, c->count, lost);
     size_t voters = voter_count(c);
+    bool holds = voters_left(c, lost) > voters / 2;
     printf("%-32s ", what);
     if (holds)
         puts("available");
@@ -47,6 +64,8 @@ static void print_members(struct cluster *c)
     c->tolerates_any_member = true;
     for (size_t i = 0; i < c->count; i++)
         c->tolerates_any_member &= print_loss(c, ctl_state_name(c->state->members[i]), 1u << i);
+    if (c->has_witness)
+        c->tolerates_any_member &= print_loss(c, "the witness", 1u << c->count);
 }
 
 static void print_zones(const struct cluster *c)
@@ -90,7 +109,11 @@ static void print_member_notes(const struct cluster *c)
                    m->auto_promote ? ", and will be promoted once it has caught up" : "");
         if (m->is_in_maintenance)
             printf("%s is in maintenance\n", ctl_state_name(m));
+        if (c->has_witness && m->is_up && !(c->reaching_witness >> i & 1))
+            printf("%s cannot use the witness\n", ctl_state_name(m));
     }
+    if (c->has_witness && c->state->witness->is_in_use)
+        puts("the cluster is running on one site, which alone has the latest writes");
 }
 
 /* ---- correlated failures across zones ---- */
@@ -146,6 +169,18 @@ static void print_correlation(const struct ctl *ctl, const struct cluster *c)
         print_correlated(c, &signals[signal]);
 }
 
+static void witness_read(const struct ctl *ctl, struct cluster *c)
+{
+    const Holdfastpb__WitnessState *w = c->state->witness;
+    c->has_witness = w && w->id != 0 && c->count < QUORUM_MEMBERS_MAX;
+    for (size_t i = 0; c->has_witness && i < c->count; i++) {
+        const Holdfastpb__MemberState *m = c->state->members[i];
+        c->reaching_witness |= (uint32_t)(m->is_up && ctl_state_reaches_witness(ctl, m->id)) << i;
+        for (size_t k = 0; k < w->n_half; k++)
+            c->half |= (uint32_t)(w->half[k] == m->id) << i;
+    }
+}
+
 static enum ctl_exit survive_run(struct ctl *ctl)
 {
     struct ctl_error error;
@@ -157,8 +192,9 @@ static enum ctl_exit survive_run(struct ctl *ctl)
         const Holdfastpb__MemberState *m = state->members[c.count];
         c.members[c.count] = (struct quorum_member){ m->zone, m->votes, ctl_state_is_healthy(m) };
     }
-    printf("%zu of %zu voters are healthy; quorum is %zu\n", voters_left(&c, 0), voter_count(&c),
-           voter_count(&c) / 2 + 1);
+    witness_read(ctl, &c);
+    printf("%zu of %zu voters%s are healthy; quorum is %zu\n", voters_left(&c, 0), voter_count(&c),
+           c.has_witness ? ", counting the witness," : "", voter_count(&c) / 2 + 1);
     print_member_notes(&c);
     ctl_state_print_spares(stdout, state);
     printf("\n%-32s %s\n", "IF THIS FAILS", "SERVICE");

@@ -35,6 +35,8 @@ struct top {
     struct top_member members[QUORUM_MEMBERS_MAX]; /* sorted by name */
     size_t count;
     uint64_t leader; /* 0: no known leader */
+    bool has_witness;
+    bool is_witness_healthy; /* according to the leader */
     uint64_t term;
     uint64_t revision;
 };

@@ -67,6 +67,9 @@ static void update_state(struct top *t, const Holdfastpb__ClusterStateResponse *
 {
     size_t count = 0;
     t->leader = state->leader;
+    t->has_witness = state->witness && state->witness->id != 0;
+    t->is_witness_healthy =
+        t->has_witness && (state->witness->is_usable || state->witness->n_half > 0);
     for (; count < state->n_members && count < QUORUM_MEMBERS_MAX; count++) {
         const Holdfastpb__MemberState *from = state->members[count];
         if (t->count == QUORUM_MEMBERS_MAX)

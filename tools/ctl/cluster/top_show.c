@@ -159,7 +159,7 @@ static const char *method_name(const char *path)
 
 static size_t voters_of(const struct top *t, bool only_healthy)
 {
-    size_t count = 0;
+    size_t count = only_healthy ? t->is_witness_healthy : t->has_witness;
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
         count += m->votes && (!only_healthy || (m->is_up && m->is_caught_up));
@@ -174,10 +174,13 @@ static void print_zones(FILE *out, const struct top *t)
         const struct top_member *m = &t->members[i];
         members[i] = (struct quorum_member){ m->zone, m->votes, m->is_up && m->is_caught_up };
     }
+    size_t count = t->count;
+    if (t->has_witness && count < QUORUM_MEMBERS_MAX)
+        members[count++] = (struct quorum_member){ "", true, t->is_witness_healthy };
     for (size_t i = 0; i < t->count; i++) {
         uint32_t zone = quorum_zone_mask(members, t->count, i);
         bool is_first = (zone & ((1u << i) - 1)) == 0;
-        if (members[i].zone[0] != '\0' && is_first && !quorum_remains(members, t->count, zone))
+        if (members[i].zone[0] != '\0' && is_first && !quorum_remains(members, count, zone))
             fprintf(out, " Losing zone %s loses quorum.", members[i].zone);
     }
 }

@@ -386,3 +386,65 @@ Test(membership_change, applying_a_config_keeps_published_member_attributes)
     membership_done(&proposed);
     arena_done(&a);
 }
+
+/* ---- the witness ---- */
+
+enum { WITNESS = 99 };
+
+static enum etcd_error change_in_place(struct membership *m, enum member_change_type type,
+                                       uint64_t id)
+{
+    struct membership next;
+    membership_init(&next);
+    const struct member_change change = { .type = type, .id = id };
+    enum etcd_error error = membership_change(m, &change, 1, 1, &next);
+    if (error == ETCD_OK)
+        cr_assert_eq(membership_copy(m, &next), MEMBERSHIP_OK);
+    membership_done(&next);
+    return error;
+}
+
+static void fill_with_witness(struct membership *m, struct roles roles)
+{
+    fill(m, roles);
+    cr_assert_eq(change_in_place(m, MEMBER_ADD_WITNESS, WITNESS), ETCD_E_WITNESS_UNWANTED);
+    cr_assert_eq(change_in_place(m, MEMBER_WANT_WITNESS, 1), ETCD_OK);
+    cr_assert_eq(change_in_place(m, MEMBER_ADD_WITNESS, WITNESS), ETCD_OK);
+    cr_assert_eq(change_in_place(m, MEMBER_ADD_WITNESS, WITNESS + 1), ETCD_E_WITNESS_UNWANTED);
+    cr_assert(!membership_is_joint(m) && m->witness.roles == V);
+}
+
+Test(membership_change, the_witness_leaves_with_the_second_voter_and_is_still_wanted)
+{
+    struct membership m, left;
+    membership_init(&left);
+    fill_with_witness(&m, (struct roles){ { V, V, L } });
+    cr_assert_eq(change_in_place(&m, MEMBER_REMOVE, 2), ETCD_OK);
+    cr_assert(membership_is_joint(&m) && m.witness.id == WITNESS && m.witness.roles == OUT);
+    cr_assert_eq(membership_leave_joint(&m, &left), MEMBERSHIP_OK);
+    cr_assert(left.witness.id == 0 && !membership_needs_witness(&left));
+    cr_assert_eq(change_in_place(&left, MEMBER_PROMOTE, 3), ETCD_OK);
+    cr_assert(membership_needs_witness(&left));
+    membership_done(&left);
+    membership_done(&m);
+}
+
+static bool is_first_or_second(void *has_witness, uint64_t id)
+{
+    return id <= 2 || (id == WITNESS && has_witness);
+}
+
+Test(membership_change, the_witness_counts_towards_a_safe_change_only_if_it_is_usable)
+{
+    struct membership m, next;
+    fill_with_witness(&m, (struct roles){ { V, V, V, V } });
+    fill_with_witness(&next, (struct roles){ { V, V, V, V } });
+    cr_assert_eq(change_in_place(&next, MEMBER_REMOVE, 4), ETCD_OK);
+    cr_assert_eq(membership_change_is_safe(&m, &next, is_first_or_second, &m), ETCD_OK);
+    cr_assert_eq(membership_change_is_safe(&m, &next, is_first_or_second, NULL), ETCD_E_UNHEALTHY);
+    cr_assert_eq(membership_copy(&next, &m), MEMBERSHIP_OK);
+    cr_assert_eq(change_in_place(&next, MEMBER_REMOVE_WITNESS, 1), ETCD_OK);
+    cr_assert_eq(membership_change_is_safe(&m, &next, is_first_or_second, &m), ETCD_E_UNHEALTHY);
+    membership_done(&next);
+    membership_done(&m);
+}

@@ -73,3 +73,12 @@ Test(demotion_record, is_valid_only_under_its_own_name)
     cr_assert(strstr(records.damaged.message, "does not match the file name"));
     archive_rig_end(&rig);
 }
+
+Test(demotion_record, one_site_may_have_committed_an_entry_with_the_witness)
+{
+    const struct raft_config_at pair = { 0, { 2, { { 1, V }, { 2, V } }, { 9, V } } };
+    add(1, 3, 12, pair);
+    add(2, 2, 10, pair);
+    cr_assert_eq(fate(2, 10), ENTRY_FATE_COMMITTED);
+    cr_assert_eq(fate(3, 12), ENTRY_FATE_IN_DOUBT);
+}

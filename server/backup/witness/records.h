@@ -1,0 +1,48 @@
+/* records.h: a witness's state, as numbered records in a repository (docs/formats.md).
+ *
+ * Record 0 creates the witness, each later one is a vote, and a closing record ends it. A record is
+ * stored only if its number is free, which makes reading the newest and appending the next one
+ * atomic. Records are signed with the repository's keys, if any, and are never removed.
+ *
+ * Owner:    the caller, which keeps a `struct witness_record` between calls as a cache. Zero it,
+ * and set `witness`, before the first call. Thread:   that of the repository handle; blocking.
+ * Bounds:   a call makes a few requests, and lists only the records since the cached one.
+ * Errors:   false, with a message in `error`. A vote or a closing record may still be stored. */
+#ifndef SERVER_BACKUP_WITNESS_RECORDS_H
+#define SERVER_BACKUP_WITNESS_RECORDS_H
+
+#include "raft/raft.h"
+#include "server/backup/repository/repository.h"
+
+struct witness_record {
+    uint64_t witness; /* its ID */
+    uint64_t number;
+    struct raft_witness_vote vote;
+    bool is_closing;
+    bool is_loaded; /* false: nothing has been read yet */
+};
+
+/* Decodes and verifies a stored record. `keys` may be NULL. */
+bool witness_record_unpack(const struct backup_keys *keys, struct slice bytes,
+                           struct witness_record *ret_record, struct error *error) MUST_USE;
+
+/* Checks that the repository supports conditional writes, and stores record 0. */
+bool witness_records_create(struct repository *r, struct witness_record *newest,
+                            struct error *error) MUST_USE;
+
+/* Updates *newest, and checks that a vote could be stored. Fails if the witness is closed. */
+bool witness_records_probe(struct repository *r, struct witness_record *newest, struct error *error)
+    MUST_USE;
+
+/* Carries out the request, and updates *newest. Fails if the witness is closed, or if its records
+ * are missing: like a blank disk, a witness that has lost its votes must not vote (I7a). */
+bool witness_records_vote(struct repository *r, struct witness_record *newest,
+                          const struct raft_witness_ask *ask, bool *ret_is_granted,
+                          struct error *error) MUST_USE;
+
+/* Stores a closing record unless there is one. Succeeds without doing so, and leaves
+ * newest->is_closing false, if this repository does not hold the witness. */
+bool witness_records_close(struct repository *r, struct witness_record *newest, struct error *error)
+    MUST_USE;
+
+#endif

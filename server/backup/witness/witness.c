@@ -1,0 +1,300 @@
+#include "server/backup/witness/witness.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "base/number.h"
+#include "server/backup/witness/records.h"
+#include "server/cluster/change.h"
+#include "server/node/witness.h"
+
+enum {
+    PROBE_INTERVAL_MS = 30000,
+    /* After a failure, and while the leader depends on the witness and must notice its closing. */
+    RETRY_MS = 3000,
+    JOB_TIMEOUT_MIN_MS = 5000,
+};
+
+struct witness {
+    struct node *node;
+    struct repository_job job;
+    uint32_t election_timeout_ms;
+    bool is_voting;          /* the job carries out `ask` */
+    bool is_cancelled;       /* the job has run out of time */
+    uint64_t ended_ms;       /* of the last job; 0: none yet */
+    uint64_t closed_id;      /* the predecessor's witness, once that needs no more closing */
+    uint64_t refusal_number; /* the record whose refusal was logged */
+    bool is_adding;
+    struct member_change change;
+    struct member_change_request request;
+    /* Owned by the job while it runs. */
+    struct witness_record newest;
+    struct raft_witness_ask ask;
+    bool is_granted;
+};
+
+static struct witness *witness_of(struct repository_job *job)
+{
+    return LIST_ENTRY(job, struct witness, job);
+}
+
+/* ---- jobs ---- */
+
+static void job_begin(struct witness *w, uint64_t id, repository_job_run_fn *run,
+                      repository_job_done_fn *done)
+{
+    if (w->newest.witness != id) {
+        w->newest = (struct witness_record){ .witness = id };
+        w->refusal_number = 0;
+    }
+    repository_job_begin(&w->job, run, done);
+}
+
+/* A cancelled handle stays cancelled, so the next job opens another. */
+static void job_end(struct witness *w, bool ok)
+{
+    struct repository_job *job = &w->job;
+    w->ended_ms = io_now_ms(job->options.io);
+    if (w->is_cancelled) {
+        repository_job_close(job);
+        error_set(&job->error, "the repository did not respond in time");
+    }
+    w->is_cancelled = w->is_voting = false;
+    node_witness_report(w->node, w->newest.witness, ok ? NULL : job->error.message);
+    if (!ok && repository_job_defer(job, 0, job->error.message))
+        LOG_WARNF("cannot use the witness", log_text("why", job->error.message));
+    if (ok && job->failures > 0) {
+        LOG_INFOF("the witness is usable again");
+        job->failures = 0;
+    }
+}
+
+/* A vote does not wait long for a probe that hangs. */
+static void job_watch(struct witness *w, uint64_t now_ms)
+{
+    uint64_t timeout_ms =
+        max_u64(RAFT_WITNESS_TIMEOUTS * (uint64_t)w->election_timeout_ms, JOB_TIMEOUT_MIN_MS);
+    if (node_witness_has_ask(w->node) && !w->is_voting)
+        timeout_ms = w->election_timeout_ms;
+    if (now_ms < w->job.began_ms + timeout_ms) {
+        io_wake_at(w->job.options.io, w->job.began_ms + timeout_ms);
+        return;
+    }
+    struct repository *repository = w->job.repository;
+    if (!repository) { /* it is still being opened */
+        io_wake_at(w->job.options.io, now_ms + w->election_timeout_ms);
+        return;
+    }
+    repository_cancel(repository);
+    w->is_cancelled = true;
+}
+
+static enum repository_err open_without_flag(struct repository **ret_repository, const char *url,
+                                             struct error *error)
+{
+    (void)ret_repository, (void)url;
+    return FAIL(error, REPOSITORY_E_URL, "this member was started without --witness");
+}
+
+/* ---- voting ---- */
+
+static bool vote_run(struct repository_job *job)
+{
+    struct witness *w = witness_of(job);
+    return witness_records_vote(job->repository, &w->newest, &w->ask, &w->is_granted, &job->error);
+}
+
+static void refusal_log(struct witness *w)
+{
+    if (w->refusal_number == w->newest.number)
+        return;
+    w->refusal_number = w->newest.number;
+    LOG_WARNF("the witness refused its vote: the other site has continued without this member, "
+              "which may lack acknowledged writes. Reconnect or restart that site. If it is lost "
+              "for good, run `holdfastctl recover plan`",
+              log_id("leader", w->newest.vote.half.ids[0]),
+              log_number("term", w->newest.vote.term));
+}
+
+static void vote_done(struct repository_job *job, bool ok)
+{
+    struct witness *w = witness_of(job);
+    enum witness_verdict verdict = w->is_granted ? WITNESS_GRANTED : WITNESS_REFUSED;
+    job_end(w, ok);
+    if (ok && !w->is_granted)
+        refusal_log(w);
+    if (ok && w->is_granted && !w->ask.pre_vote)
+        LOG_WARNF("won the witness's vote: continuing without the other site",
+                  log_number("term", w->ask.vote.term),
+                  log_number("members", w->ask.vote.half.count));
+    node_witness_respond(w->node, &w->ask, ok ? verdict : WITNESS_UNKNOWN);
+}
+
+/* ---- probing ---- */
+
+static bool probe_run(struct repository_job *job)
+{
+    return witness_records_probe(job->repository, &witness_of(job)->newest, &job->error);
+}
+
+/* A leader that depends on a closed witness steps down, and cannot be elected again. */
+static void probe_done(struct repository_job *job, bool ok)
+{
+    struct witness *w = witness_of(job);
+    job_end(w, ok);
+    struct node_witness_status status = node_witness_status(w->node);
+    if (w->newest.is_closing && status.id == w->newest.witness && status.half)
+        node_raise_term(w->node, node_status(w->node).raft.term + 1);
+}
+
+static void probe_if_due(struct witness *w, uint64_t now_ms)
+{
+    struct node_witness_status status = node_witness_status(w->node);
+    if (status.id == 0)
+        return;
+    bool is_calm = status.is_usable && !status.is_in_use;
+    uint64_t due_ms = w->ended_ms + (is_calm ? PROBE_INTERVAL_MS : RETRY_MS);
+    if (now_ms >= due_ms || w->newest.witness != status.id)
+        job_begin(w, status.id, probe_run, probe_done);
+    else
+        io_wake_at(w->job.options.io, due_ms);
+}
+
+/* ---- replacing the witness ---- */
+
+static bool close_run(struct repository_job *job)
+{
+    return witness_records_close(job->repository, &witness_of(job)->newest, &job->error);
+}
+
+static void close_done(struct repository_job *job, bool ok)
+{
+    struct witness *w = witness_of(job);
+    job_end(w, ok);
+    if (!ok)
+        return;
+    w->closed_id = w->newest.witness;
+    w->ended_ms = 0; /* add the new one immediately */
+    if (w->newest.is_closing)
+        LOG_INFOF("closed the previous cluster's witness", log_id("witness", w->closed_id));
+    else
+        LOG_WARNF("cannot close the previous cluster's witness, which is not in the repository of "
+                  "--witness; make sure that its members stay stopped",
+                  log_id("witness", w->closed_id));
+}
+
+static bool create_run(struct repository_job *job)
+{
+    return witness_records_create(job->repository, &witness_of(job)->newest, &job->error);
+}
+
+static void on_added(struct member_change_request *request, enum etcd_error error)
+{
+    struct witness *w = LIST_ENTRY(request, struct witness, request);
+    w->is_adding = false;
+    if (error == ETCD_OK)
+        LOG_INFOF("added the witness", log_id("witness", w->change.id));
+    else
+        LOG_WARNF("cannot add the witness yet", log_text("why", etcd_error_text(error)));
+}
+
+static void create_done(struct repository_job *job, bool ok)
+{
+    struct witness *w = witness_of(job);
+    job_end(w, ok);
+    if (!ok)
+        return;
+    w->is_adding = true;
+    w->change = (struct member_change){ .type = MEMBER_ADD_WITNESS, .id = w->newest.witness };
+    w->request = (struct member_change_request){ .changes = &w->change,
+                                                 .change_count = 1,
+                                                 .done = on_added };
+    node_change_members(w->node, &w->request);
+}
+
+/* Each attempt has a new ID, because an earlier one may have been added and removed since. */
+static void replace_if_due(struct witness *w, const struct membership *m, uint64_t now_ms)
+{
+    struct io *io = w->job.options.io;
+    bool must_close = m->former_witness != 0 && m->former_witness != w->closed_id;
+    if (w->is_adding || (!must_close && !membership_needs_witness(m)) ||
+        !node_witness_may_replace(w->node))
+        return;
+    if (w->ended_ms != 0 && now_ms < w->ended_ms + RETRY_MS)
+        io_wake_at(io, w->ended_ms + RETRY_MS);
+    else if (must_close)
+        job_begin(w, m->former_witness, close_run, close_done);
+    else
+        job_begin(w, io->ops->random(io) | 1, create_run, create_done);
+}
+
+/* ---- the component ---- */
+
+static void job_choose(struct witness *w, uint64_t now_ms)
+{
+    const struct membership *m = node_membership(w->node);
+    if (node_witness_take_ask(w->node, &w->ask)) {
+        w->is_voting = true;
+        job_begin(w, w->ask.witness, vote_run, vote_done);
+    } else if (m->witness.id != 0) {
+        probe_if_due(w, now_ms);
+    } else if (m->wants_witness) {
+        replace_if_due(w, m, now_ms);
+    }
+}
+
+static void witness_turn_end(void *self)
+{
+    struct witness *w = self;
+    if (w->job.is_stopped)
+        return;
+    uint64_t now_ms = io_now_ms(w->job.options.io);
+    if (!w->job.is_running)
+        job_choose(w, now_ms);
+    if (w->job.is_running && !w->is_cancelled)
+        job_watch(w, now_ms);
+}
+
+struct witness *witness_open(struct node *node, const struct repository_job_options *repository,
+                             uint32_t election_timeout_ms)
+{
+    struct witness *w = calloc(1, sizeof *w);
+    if (!w)
+        return NULL;
+    struct repository_job_options options = *repository;
+    options.is_witness = true;
+    if (!options.url)
+        options.open = open_without_flag;
+    w->node = node;
+    w->election_timeout_ms = election_timeout_ms;
+    repository_job_init(&w->job, &options);
+    return w;
+}
+
+static void witness_stop(void *self)
+{
+    struct witness *w = self;
+    repository_job_stop(&w->job);
+    if (w->is_adding)
+        node_cancel_change(w->node, &w->request);
+    w->is_adding = false;
+}
+
+static bool witness_is_idle(const void *self)
+{
+    return !((const struct witness *)self)->job.is_running;
+}
+
+static void witness_free(void *self)
+{
+    struct witness *w = self;
+    repository_job_close(&w->job);
+    free(w);
+}
+
+const struct component_ops witness_component = {
+    .turn_end = witness_turn_end,
+    .stop = witness_stop,
+    .is_idle = witness_is_idle,
+    .free = witness_free,
+};

@@ -1,0 +1,83 @@
+#include "server/node/witness.h"
+
+#include "server/node/peers.h"
+#include "server/node/replica/core.h"
+#include "server/node/replica/state.h"
+
+void node_witness_ask(struct node *node, const struct raft_witness_ask *ask)
+{
+    node->witness.ask = *ask;
+    node->witness.has_ask = true;
+    node_want_turn(node);
+}
+
+bool node_witness_has_ask(const struct node *node)
+{
+    return node->witness.has_ask;
+}
+
+/* A vote that is stored for an election that is over makes the cluster depend on one half for
+ * nothing, so a request that had to wait is checked again. */
+bool node_witness_take_ask(struct node *node, struct raft_witness_ask *ret_ask)
+{
+    struct node_witness *w = &node->witness;
+    if (!w->has_ask)
+        return false;
+    w->has_ask = false;
+    *ret_ask = w->ask;
+    return !node->has_failed && w->ask.vote.term == node->status.term + w->ask.pre_vote &&
+           node->status.role == (w->ask.pre_vote ? RAFT_PRE_CANDIDATE : RAFT_CANDIDATE);
+}
+
+void node_witness_respond(struct node *node, const struct raft_witness_ask *ask,
+                          enum witness_verdict verdict)
+{
+    struct raft_event event = {
+        .type = RAFT_EV_WITNESS,
+        .witness = { .term = ask->vote.term,
+                     .pre_vote = ask->pre_vote,
+                     .granted = verdict == WITNESS_GRANTED },
+    };
+    node->witness.counters.votes += verdict == WITNESS_GRANTED && !ask->pre_vote;
+    node->witness.counters.refusals += verdict == WITNESS_REFUSED;
+    node_step(node, &event);
+}
+
+void node_witness_report(struct node *node, uint64_t id, const char *problem)
+{
+    struct node_witness *w = &node->witness;
+    w->usable_id = problem ? 0 : id;
+    w->counters.failures += problem != NULL;
+    if (problem)
+        error_set(&w->problem, "%s", problem);
+    else
+        error_clear(&w->problem);
+}
+
+bool node_witness_is_usable(const struct node *node, uint64_t id)
+{
+    return id != 0 && node->witness.usable_id == id;
+}
+
+bool node_witness_may_replace(const struct node *node)
+{
+    return node->membership.witness.id == 0 && !node->has_failed && !node->new_cluster_due &&
+           node_leads(node) && !node_succession_is_undecided(node);
+}
+
+struct node_witness_status node_witness_status(const struct node *node)
+{
+    const struct membership *m = &node->membership;
+    bool is_relevant = m->witness.id != 0 || m->wants_witness;
+    if (node_is_read_only(node)) /* the membership is that of the cluster that it copies */
+        return (struct node_witness_status){ .problem = "" };
+    return (struct node_witness_status){
+        .id = m->witness.id,
+        .is_wanted = m->wants_witness,
+        .is_usable = node_witness_is_usable(node, m->witness.id),
+        .is_in_use = raft_witness_is_in_use(node->raft),
+        .half = raft_witness_half(node->raft),
+        .problem = is_relevant ? node->witness.problem.message : "",
+        .counters = node->witness.counters,
+    };
+}

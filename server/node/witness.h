@@ -1,0 +1,63 @@
+/* witness.h: the node's side of the witness (raft/witness.c): its pending request, and what it
+ * knows about the witness. server/backup/witness does the I/O, and calls these functions.
+ *
+ * Owner:    the node (embedded). Returned pointers are valid until the node next runs.
+ * Thread:   the event loop.
+ * Bounds:   one pending request; a newer one replaces it. */
+#ifndef SERVER_NODE_WITNESS_H
+#define SERVER_NODE_WITNESS_H
+
+#include "base/error.h"
+#include "raft/raft.h"
+
+struct node;
+
+struct node_witness_counters {
+    uint64_t votes;    /* won by this member */
+    uint64_t refusals; /* including pre-votes */
+    uint64_t failures; /* repository operations */
+};
+
+struct node_witness {
+    bool has_ask;
+    struct raft_witness_ask ask;
+    uint64_t usable_id; /* the witness with which the last operation succeeded; 0: it failed */
+    struct error problem;
+    struct node_witness_counters counters;
+};
+
+/* For the Raft core's effects. */
+void node_witness_ask(struct node *node, const struct raft_witness_ask *ask);
+
+bool node_witness_has_ask(const struct node *node);
+
+/* Takes the pending request, which the caller completes with node_witness_respond. Returns false if
+ * there is none. */
+bool node_witness_take_ask(struct node *node, struct raft_witness_ask *ret_ask) MUST_USE;
+
+enum witness_verdict { WITNESS_GRANTED, WITNESS_REFUSED, WITNESS_UNKNOWN };
+void node_witness_respond(struct node *node, const struct raft_witness_ask *ask,
+                          enum witness_verdict verdict);
+
+/* Records the outcome of an operation on this witness. `problem` is NULL after a success. */
+void node_witness_report(struct node *node, uint64_t id, const char *problem);
+
+/* Whether this member could read and write the records of this witness when it last tried. */
+bool node_witness_is_usable(const struct node *node, uint64_t id);
+
+/* Whether this member leads a cluster that has no witness, and may now close a predecessor's or add
+ * its own. A restored, promoted or forced cluster may not until it has superseded the old one. */
+bool node_witness_may_replace(const struct node *node);
+
+struct node_witness_status {
+    uint64_t id; /* 0: none */
+    bool is_wanted;
+    bool is_usable;
+    bool is_in_use;               /* raft_witness_is_in_use */
+    const struct raft_half *half; /* raft_witness_half */
+    const char *problem;          /* why it is not usable, or cannot be added; "": none */
+    struct node_witness_counters counters;
+};
+struct node_witness_status node_witness_status(const struct node *node);
+
+#endif

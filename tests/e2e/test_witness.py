@@ -1,0 +1,127 @@
+"""Two members and a witness in a directory (docs/topologies.md)."""
+
+import shutil
+
+import pytest
+
+from harness.backup import restore_member, wait_archived
+from harness.cluster import Cluster, holdfastctl, leader_of, wait_until
+from harness.metrics import metric
+
+
+def output(node, *words):
+    result = holdfastctl(node.endpoint, *words, check=False)
+    return result.stdout.decode() + result.stderr.decode()
+
+
+def wait_healthy(node):
+    wait_until(lambda: holdfastctl(node.endpoint, "witness", "status", check=False).returncode == 0,
+               "the witness did not become healthy")
+
+
+def put(node, value):
+    wait_until(lambda: holdfastctl(node.endpoint, "put", "key", value, check=False).returncode == 0,
+               "the member accepts no writes")
+
+
+def value_at(node):
+    return holdfastctl(node.endpoint, "get", "key", "--print-value-only").stdout.decode().strip()
+
+
+def pair_of(directory, *flags):
+    directory.mkdir()
+    return Cluster(2, flags=["--witness", f"file://{directory}", *flags])
+
+
+def witness_add(cluster):
+    holdfastctl(cluster.endpoints, "witness", "add", check=False)
+    wait_healthy(cluster.nodes[0])
+
+
+@pytest.fixture
+def pair(tmp_path):
+    with pair_of(tmp_path / "witness") as cluster:
+        witness_add(cluster.start())
+        yield cluster
+
+
+def test_either_member_continues_alone(pair):
+    a, b = pair.nodes
+    assert len(output(a, "member", "list").splitlines()) == 2
+    assert "3 of 3 voters, counting the witness, are healthy" in output(a, "survive")
+    holdfastctl(a.endpoint, "survive")
+    put(a, "both")
+    for lost, survivor in (a, b), (b, a):
+        lost.kill()
+        put(survivor, survivor.name)
+        assert metric(survivor, "holdfast_witness_in_use") == 1
+        assert "running on one site" in output(survivor, "witness", "status")
+        assert holdfastctl(survivor.endpoint, "survive", check=False).returncode == 1
+        lost.start().wait_ready()
+        wait_healthy(lost)
+        assert value_at(lost) == survivor.name
+
+
+def test_a_member_that_missed_writes_is_refused_until_it_is_forced(pair):
+    a, b = pair.nodes
+    put(a, "both")
+    b.kill()
+    put(a, "alone")
+    a.kill()
+    b.start().wait_for("the witness refused its vote")
+    b.kill()
+    b.flags = [*b.flags, "--force-new-cluster"]
+    b.start().wait_for("closed the previous cluster's witness")
+    assert value_at(b) == "both"
+    b.kill()
+    a.start().wait_for("this cluster has a successor")
+    assert metric(a, "etcd_server_has_leader") == 0
+
+
+def test_a_lost_disk_is_replaced_along_with_the_witness(pair):
+    a, b = pair.nodes
+    b.kill()
+    put(a, "alone")
+    shutil.rmtree(b.data_dir)
+    b.start().wait_ready()
+    wait_healthy(a)
+    a.kill()
+    put(b, "replaced")
+
+
+def test_a_witness_that_lost_its_records_can_be_replaced(pair, tmp_path):
+    leader = leader_of(pair)
+    follower, = [n for n in pair.nodes if n is not leader]
+    shutil.rmtree(tmp_path / "witness" / "witness")
+    follower.kill()
+    leader.wait_for("has lost records")
+    follower.start().wait_ready()
+    put(leader, "both")
+    assert "UNUSABLE" in output(leader, "witness", "status")
+    holdfastctl(pair.endpoints, "witness", "remove")
+    witness_add(pair)
+    follower.kill()
+    put(leader, "alone")
+
+
+def test_a_restored_cluster_closes_the_witness_and_adds_another(tmp_path):
+    (tmp_path / "backup").mkdir()
+    repository = f"file://{tmp_path}/backup"
+    with pair_of(tmp_path / "witness", "--backup-repository", repository,
+                 "--backup-heartbeat-timeout=2s") as cluster:
+        witness_add(cluster.start())
+        put(cluster.nodes[0], "archived")
+        wait_archived(cluster)
+        for n in cluster.nodes:
+            n.kill()
+        for n in cluster.nodes:
+            shutil.rmtree(n.data_dir)
+            restore_member(n, repository)
+        wait_healthy(cluster.start().nodes[0])
+        assert any("closed the previous cluster's witness" in n.log for n in cluster.nodes)
+        assert len(list((tmp_path / "witness" / "witness").iterdir())) == 2
+
+
+def test_an_odd_number_of_voters_is_refused():
+    with Cluster(1) as cluster:
+        assert "an even number of voting members" in output(cluster.start().nodes[0], "witness", "add")

@@ -1,0 +1,318 @@
+/* Two sites and a witness: one scenario for each failure in docs/topologies.md. The nodes with even
+ * numbers are one site, and those with odd numbers the other, 20 ms apart. */
+#include <inttypes.h>
+
+#include "server/node/witness.h"
+#include "tests/sim/check.h"
+#include "tests/sim/fake_witness.h"
+#include "tests/sim/scenario.h"
+
+enum {
+    TIMEOUT_MS = 60000,
+    STEP_MS = 5,
+    ONE_WAY_US = 10000,
+    SITE_LOST_MS = 2500, /* the limits on the time without writes */
+    KILLED_MS = 500,
+    REJOIN_MS = 100,
+    LONG_MS = 20000,
+};
+
+static uint32_t node_count(const struct scenario_run *s)
+{
+    return s->sim->options.node_count;
+}
+
+static uint64_t now_ms(const struct scenario_run *s)
+{
+    return s->sim->now_us / 1000;
+}
+
+static struct node_witness_status status_of(struct scenario_run *s, uint32_t node)
+{
+    const struct node *running = sim_host_node(scenario_host(s, node));
+    return running ? node_witness_status(running) : (struct node_witness_status){ .problem = "" };
+}
+
+static bool has_both_sites(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < node_count(s); i++)
+        if (!status_of(s, i).is_usable)
+            return false;
+    return fake_witness_is_idle(s->sim->fake_witness);
+}
+
+/* Waits until either site may be lost. */
+static void wait_tolerant(struct scenario_run *s)
+{
+    for (uint32_t ms = 0; !scenario_has_failed(s) && !has_both_sites(s); ms += STEP_MS) {
+        scenario_expect(s, ms < TIMEOUT_MS, "the cluster did not become fault tolerant");
+        fake_witness_want(s->sim->fake_witness);
+        scenario_advance(s, STEP_MS);
+    }
+    scenario_heal(s);
+    scenario_advance(s, SCENARIO_HEARTBEAT_MS + prng_below(&s->rng, SCENARIO_ELECTION_MS));
+    scenario_reconnect(s);
+}
+
+/* Returns the leader. */
+static uint32_t begin_empty(struct scenario_run *s)
+{
+    for (uint32_t a = 0; a < node_count(s); a++)
+        for (uint32_t b = 1 - a % 2; b < node_count(s); b += 2)
+            sim_net_link(&s->sim->net, a, b)->slow_us = ONE_WAY_US;
+    scenario_start(s);
+    wait_tolerant(s);
+    return scenario_leader(s);
+}
+
+static uint32_t begin(struct scenario_run *s)
+{
+    uint32_t leader = begin_empty(s);
+    scenario_put(s, leader, "key", "before");
+    return leader;
+}
+
+static void site_power_off(struct scenario_run *s, uint32_t node)
+{
+    for (uint32_t i = node % 2; i < node_count(s) && !scenario_has_failed(s); i += 2)
+        sim_host_cut_power(scenario_host(s, i));
+}
+
+static void site_start(struct scenario_run *s, uint32_t node)
+{
+    for (uint32_t i = node % 2; i < node_count(s); i += 2)
+        scenario_start_node(s, i);
+}
+
+static void sites_cut(struct scenario_run *s)
+{
+    for (uint32_t a = 0; a < node_count(s); a++)
+        for (uint32_t b = 1 - a % 2; b < node_count(s); b += 2)
+            scenario_block(s, a, b);
+}
+
+static void witness_cut(struct scenario_run *s, bool is_cut)
+{
+    for (uint32_t i = 0; i < node_count(s); i++)
+        scenario_host(s, i)->is_cut_off_from_witness = is_cut;
+}
+
+/* Returns a node of this site that leads and has committed an entry of its term, if any. */
+static uint32_t serving_leader(struct scenario_run *s, uint32_t site, uint64_t after_term)
+{
+    for (uint32_t i = site % 2; i < node_count(s); i += 2) {
+        const struct sim_host *h = scenario_host(s, i);
+        const struct node_debug_state *node = sim_host_is_up(h) ? sim_host_inspect(h) : NULL;
+        if (node && node->status.term > after_term && node_leads(sim_host_node(h)))
+            return i;
+    }
+    return SCENARIO_NO_NODE;
+}
+
+/* Waits until the site of `node` accepts writes in a new term, and returns its leader. */
+static uint32_t expect_continues(struct scenario_run *s, uint32_t node, uint64_t within_ms)
+{
+    uint64_t began_ms = now_ms(s);
+    uint64_t term = scenario_term(s);
+    while (!scenario_has_failed(s) && serving_leader(s, node, term) == SCENARIO_NO_NODE) {
+        scenario_expect(s, now_ms(s) - began_ms <= within_ms, "no writes for %" PRIu64 " ms",
+                        within_ms);
+        scenario_advance(s, STEP_MS);
+    }
+    sim_trace_line(s->sim, "writes resumed after %" PRIu64 " ms", now_ms(s) - began_ms);
+    return scenario_has_failed(s) ? 0 : serving_leader(s, node, term);
+}
+
+static void expect_stopped(struct scenario_run *s, uint32_t node)
+{
+    scenario_advance(s, LONG_MS);
+    scenario_expect(s, serving_leader(s, node, 0) == SCENARIO_NO_NODE, "the site has a leader");
+}
+
+static void expect_value(struct scenario_run *s, uint32_t node, const char *value)
+{
+    struct scenario_response response = scenario_get(s, node, "key");
+    scenario_expect(s, strcmp(response.value, value) == 0, "the key is \"%s\" instead of \"%s\"",
+                    response.value, value);
+}
+
+/* The leader's site is lost, then the other one, then that one again, when it does not lead. */
+static void test_site_lost(struct scenario_run *s)
+{
+    static const char *const values[] = { "before", "first", "second", "third" };
+    uint32_t lost = begin(s);
+    for (uint32_t i = 0; i < 3; i++) {
+        site_power_off(s, lost);
+        uint32_t leader = expect_continues(s, lost + 1, SITE_LOST_MS);
+        expect_value(s, leader, values[i]);
+        scenario_put(s, leader, "key", values[i + 1]);
+        site_start(s, lost);
+        wait_tolerant(s);
+        lost += i == 0;
+    }
+}
+
+static void test_member_killed(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    for (uint32_t i = 0; i < 2 && !scenario_has_failed(s); i++) {
+        uint32_t killed = (leader + i) % 2;
+        sim_host_kill(scenario_host(s, killed));
+        leader = expect_continues(s, killed + 1, KILLED_MS);
+        expect_value(s, leader, "before");
+        scenario_start_node(s, killed);
+        wait_tolerant(s);
+    }
+}
+
+static void test_link_broken(struct scenario_run *s)
+{
+    uint32_t leader = begin_empty(s);
+    scenario_load(s);
+    scenario_advance(s, 500);
+    sites_cut(s);
+    scenario_expect(s, expect_continues(s, leader, SITE_LOST_MS) == leader, "the leader moved");
+    expect_stopped(s, leader + 1);
+    scenario_expect(s, status_of(s, (leader + 1) % 2).counters.refusals > 0, "it never asked");
+    scenario_unblock_all(s);
+    for (uint32_t ms = 0; !scenario_has_failed(s) && status_of(s, leader).is_in_use; ms++) {
+        scenario_expect(s, ms < TIMEOUT_MS, "the other site never counts again");
+        scenario_advance(s, 1);
+    }
+    scenario_advance(s, REJOIN_MS);
+    scenario_expect(s, serving_leader(s, leader, 0) == leader, "writes paused for too long");
+    scenario_load_end(s);
+}
+
+static void test_healthy(struct scenario_run *s)
+{
+    begin_empty(s);
+    uint64_t requests = fake_witness_requests(s->sim->fake_witness);
+    scenario_load(s);
+    scenario_advance(s, 5000);
+    scenario_load_end(s);
+    scenario_expect(s, fake_witness_requests(s->sim->fake_witness) == requests,
+                    "client requests involved the witness");
+}
+
+static void test_witness_away(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    uint64_t term = scenario_term(s);
+    witness_cut(s, true);
+    scenario_advance(s, 2 * LONG_MS);
+    scenario_put(s, leader, "key", "without");
+    scenario_expect(s, scenario_term(s) == term, "losing the witness caused an election");
+    scenario_expect(s, !status_of(s, 0).is_usable && !status_of(s, 1).is_usable,
+                    "a member has not noticed");
+    uint32_t lost = (uint32_t)prng_below(&s->rng, 2);
+    site_power_off(s, lost);
+    expect_stopped(s, lost + 1);
+    witness_cut(s, false);
+    expect_value(s, expect_continues(s, lost + 1, 2 * SITE_LOST_MS), "without");
+}
+
+/* The put lands before the half tries again, while it does, or after it has succeeded. */
+static void test_late_put(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    fake_witness_delay_next_put(s->sim->fake_witness, 1 + prng_below(&s->rng, 3000));
+    site_power_off(s, leader + 1);
+    scenario_put(s, expect_continues(s, leader, 3 * SITE_LOST_MS), "key", "alone");
+    site_start(s, leader + 1);
+    wait_tolerant(s);
+    site_power_off(s, leader);
+    expect_value(s, expect_continues(s, leader + 1, SITE_LOST_MS), "alone");
+}
+
+/* One site continues alone, and is then lost too. Returns a node of the other, which is running. */
+static uint32_t lose_half(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    uint32_t other = (leader + 1) % 2;
+    scenario_wait_caught_up(s, other);
+    sim_check_may_lose(s->sim, sim_check_applied(s->sim));
+    site_power_off(s, other);
+    scenario_put(s, expect_continues(s, leader, SITE_LOST_MS), "key", "alone");
+    site_power_off(s, leader);
+    site_start(s, other);
+    expect_stopped(s, other);
+    scenario_expect(s, status_of(s, other).counters.refusals > 0, "it was not refused");
+    return other;
+}
+
+static void test_half_lost(struct scenario_run *s)
+{
+    uint32_t other = lose_half(s);
+    site_start(s, other + 1);
+    wait_tolerant(s);
+    expect_value(s, other, "alone");
+}
+
+/* Without the closing record, the old half would win the witness again. */
+static void test_half_forced(struct scenario_run *s)
+{
+    uint32_t other = lose_half(s);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(scenario_host(s, other));
+    scenario_advance(s, 100);
+    scenario_host(s, other)->flags.force_new_cluster = true;
+    scenario_start_node(s, other);
+    scenario_advance(s, LONG_MS);
+    scenario_expect(s, serving_leader(s, other, 0) == other, "the forced member does not lead");
+    sites_cut(s);
+    site_start(s, other + 1);
+    expect_stopped(s, other + 1);
+    scenario_expect(s, strstr(status_of(s, 1 - other).problem, "closed"), "it does not say why");
+}
+
+static void test_records_lost(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    fake_witness_wipe(s->sim->fake_witness);
+    site_power_off(s, leader + 1);
+    expect_stopped(s, leader);
+    scenario_expect(s, strstr(status_of(s, leader).problem, "missing"), "it does not say why");
+    site_start(s, leader + 1);
+    scenario_heal(s);
+}
+
+/* The survivor cannot be alone with the witness, so the witness is replaced as well. */
+static void test_disk_lost(struct scenario_run *s)
+{
+    begin(s);
+    uint32_t lost = (uint32_t)prng_below(&s->rng, 2);
+    struct sim_host *h = scenario_host(s, lost);
+    uint64_t old_id = h->member_id;
+    site_power_off(s, lost);
+    scenario_put(s, expect_continues(s, lost + 1, SITE_LOST_MS), "key", "alone");
+    if (scenario_has_failed(s))
+        return;
+    sim_host_wipe(h);
+    h->damage = DAMAGE_BLANK;
+    site_start(s, lost);
+    wait_tolerant(s);
+    scenario_expect(s, h->member_id != old_id, "the blank member has kept its ID");
+    site_power_off(s, lost + 1);
+    expect_value(s, expect_continues(s, lost, SITE_LOST_MS), "alone");
+}
+
+const struct scenario scenarios_of_sites[] = {
+    { "site-lost", "either of two members continues without the other", test_site_lost, 2 },
+    { "site-lost-4", "either pair of four members continues alone", test_site_lost, 4 },
+    { "site-killed", "a member quickly notices that the other was killed", test_member_killed, 2 },
+    { "site-link", "the leader's site wins when the link breaks", test_link_broken, 2 },
+    { "site-link-4", "the same with two members per site", test_link_broken, 4 },
+    { "site-half-lost", "a site that has missed writes is refused", test_half_lost, 2 },
+    { "site-half-lost-4", "the same with two members per site", test_half_lost, 4 },
+    { "site-forced", "--force-new-cluster closes the witness", test_half_forced, 2 },
+    { "site-blank", "one of two members is replaced after losing its disk", test_disk_lost, 2 },
+    { "site-blank-4", "the same with two members per site", test_disk_lost, 4 },
+    { "witness-idle", "client requests do not involve the witness", test_healthy, 2 },
+    { "witness-away", "losing the witness matters only if a site is lost", test_witness_away, 2 },
+    { "witness-late", "a put that times out and lands later is harmless", test_late_put, 2 },
+    { "witness-late-4", "the same with two members per site", test_late_put, 4 },
+    { "witness-blank", "a witness that has lost its records does not vote", test_records_lost, 2 },
+    { 0 },
+};

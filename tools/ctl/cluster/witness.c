@@ -1,0 +1,134 @@
+/* witness add, remove and status: manage the tie-breaker between two sites. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tools/ctl/cluster/state.h"
+#include "tools/ctl/commands.h"
+
+enum { POLL_MS = 100, TIMEOUT_MS = 10000 };
+
+static const struct client_method witness_method = {
+    .path = "/holdfastpb.Operations/Witness",
+    .response = &holdfastpb__witness_response__descriptor,
+    .reads_only = true, /* idempotent */
+};
+
+static bool wanted_set(const struct ctl *ctl, bool is_wanted, struct ctl_error *ret_error)
+{
+    Holdfastpb__WitnessRequest request = HOLDFASTPB__WITNESS_REQUEST__INIT;
+    request.is_wanted = is_wanted;
+    return ctl_call(ctl, &witness_method, &request.base, NULL, ret_error);
+}
+
+/* ---- status ---- */
+
+static bool member_is_ready(const struct ctl *ctl, const Holdfastpb__MemberState *m)
+{
+    return !m->votes || (ctl_state_is_healthy(m) && ctl_state_reaches_witness(ctl, m->id));
+}
+
+static bool is_ready(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state)
+{
+    bool holds = state->witness && state->witness->id != 0 && !state->witness->is_in_use;
+    for (size_t i = 0; i < state->n_members && holds; i++)
+        holds = member_is_ready(ctl, state->members[i]);
+    return holds;
+}
+
+static const char *member_text(const struct ctl *ctl, const Holdfastpb__MemberState *m)
+{
+    if (!m->is_up)
+        return "unknown: the member is down";
+    return ctl_state_reaches_witness(ctl, m->id) ? "usable"
+                                                 : "UNUSABLE: see --witness and the member's log";
+}
+
+/* Returns whether either site may be lost now. */
+static bool status_print(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state)
+{
+    const Holdfastpb__WitnessState *w = state->witness;
+    if (!w) {
+        puts("The cluster has no witness. Add one with `holdfastctl witness add`.");
+        return false;
+    }
+    if (w->id == 0) {
+        printf("The leader has not added the witness yet: %s\n",
+               w->problem[0] != '\0' ? w->problem : "it needs an even number of voting members");
+        return false;
+    }
+    printf("Witness %" PRIx64 "\n\n%-32s %-16s %s\n", w->id, "MEMBER", "ZONE", "WITNESS");
+    for (size_t i = 0; i < state->n_members; i++) {
+        const Holdfastpb__MemberState *m = state->members[i];
+        printf("%-32s %-16s %s\n", ctl_state_name(m), m->zone, member_text(ctl, m));
+    }
+    if (w->problem[0] != '\0')
+        printf("\nThe leader reports: %s\n", w->problem);
+    bool is_healthy = is_ready(ctl, state);
+    puts(is_healthy     ? "\nHealthy: the witness can break a tie"
+         : w->is_in_use ? "\nDegraded: running on one site, which alone has the latest writes"
+                        : "\nDegraded: losing a site may lose quorum");
+    return is_healthy;
+}
+
+static enum ctl_exit status_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    Holdfastpb__ClusterStateResponse *state = NULL;
+    if (!ctl_state_get(ctl, &state, &error))
+        return ctl_report(ctl, &error);
+    bool is_healthy = status_print(ctl, state);
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    return is_healthy ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
+}
+
+const struct ctl_command ctl_witness_status_command = {
+    .name = "witness status",
+    .summary = "Shows whether each member can use the witness",
+    .details = "Exits with status 1 unless every voter is healthy and can use the witness.",
+    .run = status_run,
+};
+
+/* ---- add and remove ---- */
+
+static enum ctl_exit add_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    if (!wanted_set(ctl, true, &error))
+        return ctl_report(ctl, &error);
+    uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
+    for (bool is_done = false; !is_done && clock_now_ms() < end_ms;) {
+        Holdfastpb__ClusterStateResponse *state = NULL;
+        clock_sleep_ms(POLL_MS);
+        if (!ctl_state_get(ctl, &state, &error))
+            return ctl_report(ctl, &error);
+        is_done = is_ready(ctl, state);
+        protobuf_c_message_free_unpacked(&state->base, NULL);
+    }
+    return status_run(ctl);
+}
+
+const struct ctl_command ctl_witness_add_command = {
+    .name = "witness add",
+    .summary = "Adds a witness, so that either of two sites can continue alone",
+    .details =
+        "Start every member with the same --witness URL first. The cluster must have an even\n"
+        "number of voters. If the witness cannot be created, the leader keeps trying until\n"
+        "you run `holdfastctl witness remove`.",
+    .run = add_run,
+};
+
+static enum ctl_exit remove_run(struct ctl *ctl)
+{
+    struct ctl_error error;
+    if (!wanted_set(ctl, false, &error))
+        return ctl_report(ctl, &error);
+    puts("The cluster has no witness now, and needs a majority of its members.");
+    return CTL_EXIT_SUCCESS;
+}
+
+const struct ctl_command ctl_witness_remove_command = {
+    .name = "witness remove",
+    .summary = "Removes the witness",
+    .details = "Needs a healthy majority of the members, but not the witness's repository.",
+    .run = remove_run,
+};
