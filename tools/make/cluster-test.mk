@@ -15,7 +15,7 @@ disaster: e2e-tools ## lose all disks under load, and restore from the archive
 	@HOLDFAST_BUILD=$(B) tests/e2e/disaster.py
 
 netns: ZONES := aabbc
-netns: e2e-tools ## measure failover when a zone, a host or a link fails: ZONES=aabbc T=NAME
+netns: e2e-tools ## measure failover when a zone, a host or a link fails: ZONES=aabbc (or ab) T=NAME
 	@HOLDFAST_BUILD=$(B) jepsen/scenarios --zones $(ZONES) $(T)
 
 small: e2e-tools ## end-to-end tests on one core with little memory and disk: T=test_watch.py
