@@ -379,3 +379,21 @@ def test_a_cluster_without_its_first_repository_is_live_in_the_second(root, tmp_
         with unreachable(root):
             holdfastctl(standby.endpoint, "standby", "promote", "--without-archive")
             wait_until(lambda: list(second.glob("*/00000002-*/heartbeats/0*")), "the promoted cluster looks lost")
+
+
+def test_verify_skips_an_earlier_timeline_only_if_it_was_removed(root):
+    repository = f"file://{root}"
+    with Cluster(1, flags=["--backup-repository", repository]) as cluster:
+        node, = cluster.start().nodes
+        wait_archived(cluster)
+        node.stop()
+        shutil.rmtree(node.data_dir)
+        restore_member(node, repository)
+        supersede(node, root).start().wait_ready()
+        wait_until(lambda: len(list(root.glob("*/*/base/*/manifest"))) == 2, "no second base backup")
+        wait_archived(cluster)
+    earlier, = root.glob("*/00000001-*")
+    shutil.rmtree(earlier)
+    assert "Skipped   earlier timelines" in ctl("backup", "verify", "--repository", repository)
+    earlier.symlink_to(earlier)  # it can no longer be listed
+    assert holdfastctl("", "backup", "verify", "--repository", repository, check=False).returncode != 0

@@ -121,6 +121,23 @@ static bool restore_points_check(struct source *s, struct catalog *c, size_t *pr
     return true;
 }
 
+/* Whether the repository confirms that nothing can be restored from the timeline's parent. */
+static bool is_parent_removed(struct repository *repository, const struct timeline_id *id)
+{
+    struct timeline_record timeline;
+    struct timeline_id parent;
+    struct catalog c;
+    struct error ignored;
+    if (fetch_timeline(repository, id, &timeline, &ignored) != FETCH_OK ||
+        !timeline_id_parse(timeline.parent.text, &parent))
+        return false;
+    bool is_removed =
+        catalog_open_timeline(&c, repository, &parent, catalog_window_from(UINT64_MAX), &ignored) &&
+        c.base_count == 0;
+    catalog_done(&c);
+    return is_removed;
+}
+
 /* The recovery window ends at the current timeline, and the operator may remove earlier ones. Their
  * restore points remain valid until then. */
 static bool earlier_timelines_check(struct source *s, size_t *problems, struct ctl_error *ret_error)
@@ -131,8 +148,11 @@ static bool earlier_timelines_check(struct source *s, size_t *problems, struct c
                                     catalog_window_from(UINT64_MAX), &s->error);
     c.is_chosen = false;
     while (ok && found) {
+        const struct timeline_id id = c.timeline.id;
         if (!recovery_target_timeline_previous(&c, &found)) {
-            fprintf(s->ctl->out, "Skipped   earlier timelines: %s\n", s->error.message);
+            ok = is_parent_removed(s->repository, &id);
+            if (ok)
+                fprintf(s->ctl->out, "Skipped   earlier timelines: %s\n", s->error.message);
             break;
         }
         if (found)
