@@ -131,7 +131,7 @@ static bool repository_check(const struct switchover *s, struct ctl_error *ret_e
         clock_sleep_ms(STANDBY_POLL_MS);
         if (!dry_run(s, &latest, ret_error))
             return false;
-        if (latest.number != first.number)
+        if (latest.number > first.number)
             return true;
     }
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
