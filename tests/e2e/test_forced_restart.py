@@ -99,6 +99,7 @@ def test_recover_plan_does_not_compare_terms_across_epochs():
 def test_recover_plan_does_not_advise_forcing_a_restored_directory(archived, repository):
     """holdfastd would ignore the flag."""
     node = archived.nodes[0]
+    wait_archived(archived)
     node.kill()
     shutil.rmtree(node.data_dir)
     restore_member(node, repository)

@@ -120,6 +120,7 @@ def test_a_first_cluster_with_certificates(tmp_path):
         run([HOLDFASTCTL, "certs", certs, "localhost"])
         intruder = SafeNode("intruder", cluster.directory, *free_ports(2), [
             "--join", cluster.nodes[0].peer_url, "--peer-trusted-ca-file", f"{certs}/ca.crt",
+            "--cert-file", f"{certs}/localhost.crt", "--key-file", f"{certs}/localhost.key",
             "--peer-cert-file", f"{certs}/localhost.crt", "--peer-key-file", f"{certs}/localhost.key"])
         intruder.address = "localhost"
         cluster.nodes.append(intruder)
