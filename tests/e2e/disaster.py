@@ -1,5 +1,5 @@
 #!/usr/bin/env -S PYTHONPATH=tests /usr/bin/python3 -B
-"""`make disaster`: a walkthrough of disaster recovery. Three members under load lose all their disks and are
+"""`make disaster`, second part: recovery by an operator. Three members under load lose all their disks and are
 restored, and so is a prefix that was deleted by accident. Finally their region is lost: the cluster fails
 over to a second region, and switches back when the first one returns."""
 

@@ -7,16 +7,12 @@ import pytest
 from harness.backup import restore_member, wait_archived
 from harness.cluster import Cluster, holdfastctl, leader_of, wait_until
 from harness.metrics import metric
+from harness.witness import wait_healthy, witness_add
 
 
 def output(node, *words):
     result = holdfastctl(node.endpoint, *words, check=False)
     return result.stdout.decode() + result.stderr.decode()
-
-
-def wait_healthy(node):
-    wait_until(lambda: holdfastctl(node.endpoint, "witness", "status", check=False).returncode == 0,
-               "the witness did not become healthy")
 
 
 def put(node, value):
@@ -31,11 +27,6 @@ def value_at(node):
 def pair_of(directory, *flags):
     directory.mkdir()
     return Cluster(2, flags=["--witness", f"file://{directory}", *flags])
-
-
-def witness_add(cluster):
-    holdfastctl(cluster.endpoints, "witness", "add", check=False)
-    wait_healthy(cluster.nodes[0])
 
 
 @pytest.fixture

@@ -11,7 +11,8 @@ crash-loop: SEED   := 1
 crash-loop: e2e-tools ## kill all members at once under load: ROUNDS=100 NODES=3
 	@HOLDFAST_BUILD=$(B) tests/e2e/crash_loop.py $(ROUNDS) $(NODES) $(SEED)
 
-disaster: e2e-tools ## lose all disks under load, and restore from the archive
+disaster: e2e-tools ## lose a disk, a site and all disks under load, and recover: MEGABYTES=10
+	@HOLDFAST_BUILD=$(B) tests/e2e/healing.py $(MEGABYTES)
 	@HOLDFAST_BUILD=$(B) tests/e2e/disaster.py
 
 netns: ZONES := aabbc
