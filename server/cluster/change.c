@@ -46,7 +46,8 @@ struct node_change {
  *
  * A change that relies on a member that has just died could lose quorum permanently, and the kernel
  * may take a while to close a dead process's connections. Every member that the change relies on
- * must therefore respond after the change was requested, which takes one heartbeat. Otherwise:
+ * must therefore respond after the change was requested, which takes one heartbeat, or one probe
+ * for the witness. Otherwise:
  *   1. member 3 of three is killed;
  *   2. member 2 is removed while member 3 still looks healthy;
  *   3. a quorum now needs members 1 and 3, but member 3 is dead.
@@ -74,8 +75,8 @@ static bool is_active(void *owner, uint64_t id)
     struct raft_member_progress progress;
     if (id == node->identity.member_id)
         return true;
-    if (node_witness_is_usable(node, id))
-        return true;
+    if (id == node->membership.witness.id)
+        return node_witness_check(node, node->change->requested_ms);
     return peer_net_is_up(node->peers, id) && raft_member_progress(node->raft, id, &progress) &&
            progress.active && !progress.repairing &&
            (node->change->state != CHANGE_WAITS || has_responded(node, &progress));

@@ -1,7 +1,8 @@
 /* A member that is added as a voter or as a replacement starts as a learner (enum auto_promote in
  * membership.h). It has no vote while it receives the data, so adding it never weakens the quorum.
  * Once it has caught up, the leader promotes it and removes any member that it replaces in a single
- * joint change. */
+ * joint change. If the new voter makes a tie possible, that change also adds the witness, or else a
+ * cluster that has just healed would briefly depend on each of its two members. */
 #include "server/cluster/promote.h"
 
 #include <stdlib.h>
@@ -19,6 +20,7 @@ struct node_promote {
     struct node *node;
     struct timer timer; /* runs while there is a learner to promote */
     bool is_changing;
+    uint64_t witness_deadline_ms; /* until when a promotion waits for a new witness; 0: none does */
     struct member_change changes[2];
     struct member_change_request request;
 };
@@ -63,22 +65,45 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
     schedule_check(p->node);
 }
 
+/* Chooses the change that accompanies the promotion, with ID 0 for none. Returns false to wait. */
+static bool companion_choose(struct node *node, const struct membership_member *learner,
+                             struct member_change *ret_change)
+{
+    const struct membership *m = &node->membership;
+    struct node_promote *p = node->promote;
+    *ret_change = (struct member_change){ .type = MEMBER_REMOVE };
+    if (membership_by_id(m, learner->replaces))
+        ret_change->id = learner->replaces;
+    if (ret_change->id != 0 || !m->wants_witness || m->witness.id != 0 || membership_can_tie(m))
+        return true;
+    uint64_t now_ms = io_now_ms(node->io);
+    if (p->witness_deadline_ms == 0)
+        p->witness_deadline_ms =
+            now_ms + RAFT_WITNESS_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
+    *ret_change =
+        (struct member_change){ .type = MEMBER_ADD_WITNESS, .id = node_witness_take_new(node) };
+    /* A second copy of each write matters more than a witness that is unreachable. */
+    return ret_change->id != 0 || now_ms >= p->witness_deadline_ms;
+}
+
 static void on_timer(void *owner)
 {
     struct node *node = owner;
     struct node_promote *p = node->promote;
     const struct membership_member *ready =
         node->status.role == RAFT_LEADER && !node->is_draining ? first_candidate(node, true) : NULL;
-    if (!ready) {
+    if (!ready)
+        p->witness_deadline_ms = 0;
+    if (!ready || !companion_choose(node, ready, &p->changes[1])) {
         schedule_check(node);
         return;
     }
+    p->witness_deadline_ms = 0;
     p->is_changing = true;
     p->changes[0] = (struct member_change){ .type = MEMBER_PROMOTE, .id = ready->id };
-    p->changes[1] = (struct member_change){ .type = MEMBER_REMOVE, .id = ready->replaces };
     p->request = (struct member_change_request){
         .changes = p->changes,
-        .change_count = membership_by_id(&node->membership, ready->replaces) ? 2 : 1,
+        .change_count = p->changes[1].id != 0 ? 2 : 1,
         .done = on_changed,
     };
     node_change_members(node, &p->request);

@@ -95,7 +95,7 @@ static bool voters_agree(const struct node *node, uint64_t now_ms)
         others += m->members[i].id != node->identity.member_id;
         reports += has_reported(node->removal, m->members[i].id, now_ms);
     }
-    return reports > others / 2 && (reports >= 2 || voters == 1);
+    return reports > others / 2 && (reports >= 2 || voters == 1 || m->witness.id != 0);
 }
 
 /* A member repeats its rejection each time we connect. The node stops one heartbeat interval later,

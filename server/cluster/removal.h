@@ -5,8 +5,9 @@
  * discard its data:
  *
  * - Confirmed: the removal is applied locally; or a majority of the other voters report it (at
- *   least two, unless the cluster has a single voter); or one member reports a removal that is in
- *   our own log, or that a client has just requested through us.
+ *   least two, unless the cluster has a single voter, or a witness with which the only other voter
+ *   can act alone); or one member reports a removal that is in our own log, or that a client has
+ *   just requested through us.
  * - Unconfirmed: one member keeps reporting it while we have had no leader for
  *   REMOVAL_LEADERLESS_TIMEOUTS election timeouts, since the other members that we know may be
  *   gone. Or one member reports it from a later epoch, which is how --force-new-cluster fences the

@@ -1,5 +1,6 @@
 #include "server/node/witness.h"
 
+#include "server/members/epoch.h"
 #include "server/node/peers.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
@@ -43,10 +44,11 @@ void node_witness_respond(struct node *node, const struct raft_witness_ask *ask,
     node_step(node, &event);
 }
 
-void node_witness_report(struct node *node, uint64_t id, const char *problem)
+void node_witness_report(struct node *node, uint64_t id, uint64_t began_ms, const char *problem)
 {
     struct node_witness *w = &node->witness;
     w->usable_id = problem ? 0 : id;
+    w->checked_ms = began_ms;
     w->counters.failures += problem != NULL;
     if (problem)
         error_set(&w->problem, "%s", problem);
@@ -54,15 +56,53 @@ void node_witness_report(struct node *node, uint64_t id, const char *problem)
         error_clear(&w->problem);
 }
 
-bool node_witness_is_usable(const struct node *node, uint64_t id)
+static bool is_usable(const struct node *node)
 {
-    return id != 0 && node->witness.usable_id == id;
+    return node->witness.usable_id != 0 && node->witness.usable_id == node->membership.witness.id;
+}
+
+bool node_witness_check(struct node *node, uint64_t since_ms)
+{
+    node->witness.check_wanted_ms = since_ms;
+    return is_usable(node) && !node_witness_wants_check(node);
+}
+
+bool node_witness_wants_check(const struct node *node)
+{
+    return node->witness.checked_ms < node->witness.check_wanted_ms;
+}
+
+uint64_t node_witness_take_new(struct node *node)
+{
+    uint64_t id = node->witness.new_id;
+    node->witness.new_id = 0;
+    node->witness.is_new_wanted = id == 0;
+    return id;
+}
+
+bool node_witness_wants_new(const struct node *node)
+{
+    return node->witness.is_new_wanted;
+}
+
+void node_witness_offer_new(struct node *node, uint64_t id)
+{
+    node->witness.new_id = id;
+    node->witness.is_new_wanted = false;
 }
 
 bool node_witness_may_replace(const struct node *node)
 {
     return node->membership.witness.id == 0 && !node->has_failed && !node->new_cluster_due &&
            node_leads(node) && !node_succession_is_undecided(node);
+}
+
+bool node_witness_may_close(const struct node *node)
+{
+    const struct succession *own = node_succession(node);
+    return own->reason != EPOCH_RESTORE ||
+           (own->lineage.unrecorded == 0 &&
+            epoch_set_has(&own->chain, own->lineage.history, epoch_of(own->departure.term)));
 }
 
 struct node_witness_status node_witness_status(const struct node *node)
@@ -74,7 +114,7 @@ struct node_witness_status node_witness_status(const struct node *node)
     return (struct node_witness_status){
         .id = m->witness.id,
         .is_wanted = m->wants_witness,
-        .is_usable = node_witness_is_usable(node, m->witness.id),
+        .is_usable = is_usable(node),
         .is_in_use = raft_witness_is_in_use(node->raft),
         .half = raft_witness_half(node->raft),
         .problem = is_relevant ? node->witness.problem.message : "",

@@ -21,7 +21,11 @@ struct node_witness_counters {
 struct node_witness {
     bool has_ask;
     struct raft_witness_ask ask;
-    uint64_t usable_id; /* the witness with which the last operation succeeded; 0: it failed */
+    uint64_t usable_id;  /* the witness with which the last operation succeeded; 0: it failed */
+    uint64_t checked_ms; /* when that operation began */
+    uint64_t check_wanted_ms;
+    bool is_new_wanted;
+    uint64_t new_id; /* created for node_witness_take_new, and never proposed; 0: none */
     struct error problem;
     struct node_witness_counters counters;
 };
@@ -40,14 +44,31 @@ void node_witness_respond(struct node *node, const struct raft_witness_ask *ask,
                           enum witness_verdict verdict);
 
 /* Records the outcome of an operation on this witness. `problem` is NULL after a success. */
-void node_witness_report(struct node *node, uint64_t id, const char *problem);
+void node_witness_report(struct node *node, uint64_t id, uint64_t began_ms, const char *problem);
 
-/* Whether this member could read and write the records of this witness when it last tried. */
-bool node_witness_is_usable(const struct node *node, uint64_t id);
+/* Whether this member could read and write the records of the membership's witness, in an
+ * operation that began no earlier than `since_ms`. If there has been none, it requests one. */
+bool node_witness_check(struct node *node, uint64_t since_ms);
+
+/* Whether node_witness_check is waiting for an operation. */
+bool node_witness_wants_check(const struct node *node);
+
+/* Returns the ID of a new witness for MEMBER_ADD_WITNESS, or else requests one and returns 0. Each
+ * ID is returned once, because a change that seems to have failed may still take effect. */
+uint64_t node_witness_take_new(struct node *node);
+
+bool node_witness_wants_new(const struct node *node);
+
+/* Completes that request, with 0 if no witness could be created. */
+void node_witness_offer_new(struct node *node, uint64_t id);
 
 /* Whether this member leads a cluster that has no witness, and may now close a predecessor's or add
  * its own. A restored, promoted or forced cluster may not until it has superseded the old one. */
 bool node_witness_may_replace(const struct node *node);
+
+/* Whether the predecessor's witness is this cluster's to close. A cluster that was restored without
+ * superseding its predecessor in the first repository may be a clone of a running one. */
+bool node_witness_may_close(const struct node *node);
 
 struct node_witness_status {
     uint64_t id; /* 0: none */

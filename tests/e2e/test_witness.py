@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from harness.backup import restore_member, wait_archived
-from harness.cluster import Cluster, holdfastctl, leader_of, wait_until
+from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
 from harness.metrics import metric
 from harness.witness import wait_healthy, witness_add
 
@@ -111,6 +111,37 @@ def test_a_restored_cluster_closes_the_witness_and_adds_another(tmp_path):
         wait_healthy(cluster.start().nodes[0])
         assert any("closed the previous cluster's witness" in n.log for n in cluster.nodes)
         assert len(list((tmp_path / "witness" / "witness").iterdir())) == 2
+
+
+@pytest.mark.parametrize("has_repository", [False, True])
+def test_a_clone_leaves_the_witness_of_the_original_alone(tmp_path, has_repository):
+    for name in "backup", "own":
+        (tmp_path / name).mkdir()
+    repository = f"file://{tmp_path}/backup"
+    flags = ["--witness", f"file://{tmp_path}/witness"]
+    if has_repository:
+        flags += ["--backup-repository", f"file://{tmp_path}/own"]
+        holdfastctl("", "backup", "init", "--repository", flags[-1])
+    with pair_of(tmp_path / "witness", "--backup-repository", repository) as cluster, Cluster(1, flags) as clone:
+        witness_add(cluster.start())
+        put(cluster.nodes[0], "archived")
+        wait_archived(cluster)
+        restore_member(clone.nodes[0], repository)
+        clone.start().nodes[0].wait_for("leaves the original's witness alone")
+        cluster.nodes[1].kill()
+        put(cluster.nodes[0], "alone")
+
+
+def test_a_member_that_a_spare_replaced_returns_as_a_spare(tmp_path):
+    with pair_of(tmp_path / "witness", "--replace-after=2s") as cluster:
+        witness_add(cluster.start())
+        a, b = cluster.nodes
+        flags = [*a.flags[4:], "--spare", a.peer_url]
+        b.kill()
+        cluster.nodes.append(Node("n3", cluster.directory, *free_ports(2), flags).start())
+        a.wait_for("promoted a learner")
+        b.flags = [*b.flags[:4], *flags]
+        b.start().wait_for("waiting as a spare")
 
 
 def test_an_odd_number_of_voters_is_refused():

@@ -298,6 +298,53 @@ static void test_disk_lost(struct scenario_run *s)
     expect_value(s, expect_continues(s, lost, SITE_LOST_MS), "alone");
 }
 
+static uint32_t voter_count(struct scenario_run *s, uint32_t node)
+{
+    const struct membership *m = node_membership(sim_host_node(scenario_host(s, node)));
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        count += (m->members[i].roles & RAFT_VOTER) != 0;
+    return count;
+}
+
+static void test_promoted_with_witness(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    struct sim_host *h = scenario_host(s, 1 - leader);
+    site_power_off(s, leader + 1);
+    expect_continues(s, leader, SITE_LOST_MS);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_wipe(h);
+    h->damage = DAMAGE_BLANK;
+    site_start(s, leader + 1);
+    for (uint32_t voters = 2, ms = 0; voters > 0 && !scenario_has_failed(s); ms++) {
+        scenario_expect(s, ms < TIMEOUT_MS, "the member was not replaced");
+        scenario_advance(s, 1);
+        voters -= voter_count(s, leader) == (voters == 2 ? 1 : 2);
+    }
+    scenario_expect(s, status_of(s, leader).id != 0, "there are two voters without a witness");
+    wait_tolerant(s);
+}
+
+/* The last probe still says that the witness is usable. */
+static void test_removal_needs_witness(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    uint32_t dead = scenario_other(s, leader, leader);
+    const struct member_change removal = {
+        .type = MEMBER_REMOVE, .id = scenario_host(s, scenario_other(s, leader, dead))->member_id
+    };
+    sim_host_cut_power(scenario_host(s, dead));
+    scenario_advance_us(s, 4 * ONE_WAY_US); /* for its last messages */
+    witness_cut(s, true);
+    scenario_expect(s, scenario_change(s, leader, removal) == ETCD_E_UNHEALTHY,
+                    "the removal was not refused");
+    scenario_put(s, leader, "key", "after");
+    witness_cut(s, false);
+    scenario_heal(s);
+}
+
 const struct scenario scenarios_of_sites[] = {
     { "site-lost", "either of two members continues without the other", test_site_lost, 2 },
     { "site-lost-4", "either pair of four members continues alone", test_site_lost, 4 },
@@ -309,6 +356,8 @@ const struct scenario scenarios_of_sites[] = {
     { "site-forced", "--force-new-cluster closes the witness", test_half_forced, 2 },
     { "site-blank", "one of two members is replaced after losing its disk", test_disk_lost, 2 },
     { "site-blank-4", "the same with two members per site", test_disk_lost, 4 },
+    { "site-promoted", "the second voter comes with a witness", test_promoted_with_witness, 2 },
+    { "witness-stale", "a removal relies only on a fresh probe", test_removal_needs_witness, 4 },
     { "witness-idle", "client requests do not involve the witness", test_healthy, 2 },
     { "witness-away", "losing the witness matters only if a site is lost", test_witness_away, 2 },
     { "witness-late", "a put that times out and lands later is harmless", test_late_put, 2 },

@@ -24,7 +24,8 @@ struct witness {
     uint64_t ended_ms;       /* of the last job; 0: none yet */
     uint64_t closed_id;      /* the predecessor's witness, once that needs no more closing */
     uint64_t refusal_number; /* the record whose refusal was logged */
-    bool is_adding;
+    uint64_t replace_ms;     /* the earliest time for the next step of replacing the witness */
+    bool is_changing;
     struct member_change change;
     struct member_change_request request;
     /* Owned by the job while it runs. */
@@ -60,7 +61,7 @@ static void job_end(struct witness *w, bool ok)
         error_set(&job->error, "the repository did not respond in time");
     }
     w->is_cancelled = w->is_voting = false;
-    node_witness_report(w->node, w->newest.witness, ok ? NULL : job->error.message);
+    node_witness_report(w->node, w->newest.witness, job->began_ms, ok ? NULL : job->error.message);
     if (!ok && repository_job_defer(job, 0, job->error.message))
         LOG_WARNF("cannot use the witness", log_text("why", job->error.message));
     if (ok && job->failures > 0) {
@@ -154,7 +155,7 @@ static void probe_if_due(struct witness *w, uint64_t now_ms)
         return;
     bool is_calm = status.is_usable && !status.is_in_use;
     uint64_t due_ms = w->ended_ms + (is_calm ? PROBE_INTERVAL_MS : RETRY_MS);
-    if (now_ms >= due_ms || w->newest.witness != status.id)
+    if (now_ms >= due_ms || w->newest.witness != status.id || node_witness_wants_check(w->node))
         job_begin(w, status.id, probe_run, probe_done);
     else
         io_wake_at(w->job.options.io, due_ms);
@@ -174,7 +175,7 @@ static void close_done(struct repository_job *job, bool ok)
     if (!ok)
         return;
     w->closed_id = w->newest.witness;
-    w->ended_ms = 0; /* add the new one immediately */
+    w->replace_ms = 0;
     if (w->newest.is_closing)
         LOG_INFOF("closed the previous cluster's witness", log_id("witness", w->closed_id));
     else
@@ -188,28 +189,41 @@ static bool create_run(struct repository_job *job)
     return witness_records_create(job->repository, &witness_of(job)->newest, &job->error);
 }
 
-static void on_added(struct member_change_request *request, enum etcd_error error)
+static void on_changed(struct member_change_request *request, enum etcd_error error)
 {
     struct witness *w = LIST_ENTRY(request, struct witness, request);
-    w->is_adding = false;
-    if (error == ETCD_OK)
+    w->is_changing = false;
+    if (error != ETCD_OK) {
+        LOG_WARNF("cannot replace the witness yet", log_text("why", etcd_error_text(error)));
+        return;
+    }
+    w->replace_ms = 0;
+    if (w->change.type == MEMBER_ADD_WITNESS)
         LOG_INFOF("added the witness", log_id("witness", w->change.id));
     else
-        LOG_WARNF("cannot add the witness yet", log_text("why", etcd_error_text(error)));
+        LOG_WARNF("this restored cluster has not superseded the original in its backup repository, "
+                  "so it leaves the original's witness alone; for one of its own, run "
+                  "`holdfastctl witness add`");
+}
+
+static void change_begin(struct witness *w, enum member_change_type type, uint64_t id)
+{
+    w->is_changing = true;
+    w->change = (struct member_change){ .type = type, .id = id };
+    w->request = (struct member_change_request){ .changes = &w->change,
+                                                 .change_count = 1,
+                                                 .done = on_changed };
+    node_change_members(w->node, &w->request);
 }
 
 static void create_done(struct repository_job *job, bool ok)
 {
     struct witness *w = witness_of(job);
     job_end(w, ok);
-    if (!ok)
-        return;
-    w->is_adding = true;
-    w->change = (struct member_change){ .type = MEMBER_ADD_WITNESS, .id = w->newest.witness };
-    w->request = (struct member_change_request){ .changes = &w->change,
-                                                 .change_count = 1,
-                                                 .done = on_added };
-    node_change_members(w->node, &w->request);
+    if (ok && membership_needs_witness(node_membership(w->node)))
+        change_begin(w, MEMBER_ADD_WITNESS, w->newest.witness);
+    else
+        node_witness_offer_new(w->node, ok ? w->newest.witness : 0);
 }
 
 /* Each attempt has a new ID, because an earlier one may have been added and removed since. */
@@ -217,11 +231,16 @@ static void replace_if_due(struct witness *w, const struct membership *m, uint64
 {
     struct io *io = w->job.options.io;
     bool must_close = m->former_witness != 0 && m->former_witness != w->closed_id;
-    if (w->is_adding || (!must_close && !membership_needs_witness(m)) ||
-        !node_witness_may_replace(w->node))
+    bool must_create = membership_needs_witness(m) || node_witness_wants_new(w->node);
+    if (w->is_changing || (!must_close && !must_create) || !node_witness_may_replace(w->node))
         return;
-    if (w->ended_ms != 0 && now_ms < w->ended_ms + RETRY_MS)
-        io_wake_at(io, w->ended_ms + RETRY_MS);
+    if (now_ms < w->replace_ms) {
+        io_wake_at(io, w->replace_ms);
+        return;
+    }
+    w->replace_ms = now_ms + RETRY_MS;
+    if (must_close && !node_witness_may_close(w->node))
+        change_begin(w, MEMBER_REMOVE_WITNESS, m->former_witness);
     else if (must_close)
         job_begin(w, m->former_witness, close_run, close_done);
     else
@@ -275,9 +294,9 @@ static void witness_stop(void *self)
 {
     struct witness *w = self;
     repository_job_stop(&w->job);
-    if (w->is_adding)
+    if (w->is_changing)
         node_cancel_change(w->node, &w->request);
-    w->is_adding = false;
+    w->is_changing = false;
 }
 
 static bool witness_is_idle(const void *self)
