@@ -69,6 +69,9 @@ static enum etcd_error member_add(struct membership *m, const struct member_chan
         .auto_promote = change->auto_promote,
         .replaces = change->replaces,
     };
+    for (uint32_t i = 0; i < m->member_count && change->succeeds != 0; i++)
+        if (m->members[i].replaces == change->succeeds)
+            m->members[i].replaces = change->id;
     return error_of(membership_put(m, &member));
 }
 

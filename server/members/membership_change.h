@@ -40,7 +40,8 @@ struct member_change {
     struct membership_urls peer;    /* for adds and MEMBER_SET_PEER_URLS */
     enum auto_promote auto_promote; /* for MEMBER_ADD_LEARNER */
     uint64_t replaces;              /* for a learner with auto_promote; 0: none */
-    bool is_in_maintenance;         /* for MEMBER_SET_MAINTENANCE */
+    uint64_t succeeds; /* for adds: a removed member whose pending replacement now replaces this */
+    bool is_in_maintenance; /* for MEMBER_SET_MAINTENANCE */
 };
 
 /* Applies the changes in order to `current`, which must not be joint. *ret_next must be

@@ -65,6 +65,21 @@ def test_a_member_that_joined_heals_with_the_flags_of_its_first_start(how):
         wait_healthy(cluster)
 
 
+def test_a_pending_replacement_survives_the_loss_of_the_disk_that_it_replaces():
+    with Cluster(3) as cluster:
+        leader = leader_of(cluster.start())
+        old = next(node for node in cluster.nodes if node is not leader)
+        new = add_node(cluster, ["--join", leader.peer_url])
+        holdfastctl(leader.endpoint, "member", "replace", old.name, new.peer_url)
+        wipe(old).start().wait_ready()
+        new.start().wait_ready()
+        cluster.nodes.remove(old)
+        try:
+            wait_healthy(cluster)
+        finally:
+            old.kill()
+
+
 def test_a_cluster_grows_and_shrinks_by_its_replica_count():
     with Cluster(3, flags=["--auto-join"]) as cluster:
         put(cluster.start(), "key", "kept")
