@@ -57,6 +57,8 @@ enum ctl_exit ctl_call_run(struct ctl *ctl)
         return code;
     ctl_show(ctl, call->printer, response);
     protobuf_c_message_free_unpacked(response, NULL);
+    if (call->annotate != NULL)
+        call->annotate(ctl);
     return CTL_EXIT_SUCCESS;
 }
 

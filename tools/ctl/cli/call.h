@@ -19,6 +19,9 @@ struct ctl_call {
     /* Prints a hint after the error of a failed call. NULL: none. */
     void (*explain)(const struct ctl *ctl, const void *request, const struct ctl_error *error);
 
+    /* Prints more after the response of a successful call. NULL: nothing. */
+    void (*annotate)(struct ctl *ctl);
+
     const char *success_text;   /* for the printers below; %1 and %2 are the arguments */
     const char *failure;        /* prefix for a failed call's error; NULL: none */
     enum ctl_exit failure_code; /* 0: CTL_EXIT_ERROR */

@@ -90,23 +90,14 @@ static bool list_fill(const struct ctl *ctl, void *request, struct ctl_error *re
     return true;
 }
 
-static const struct ctl_call list = {
-    .method = &client_cluster_member_list,
-    .printer = &list_printer,
-    .argument_max = CTL_ARGUMENT_COUNT_MAX,
-    .fill = list_fill,
-};
-
 /* Spares are not members, and scripts parse the list, so they go to stderr. Only the leader knows
  * them, which a serializable request must not need. */
-static enum ctl_exit list_run(struct ctl *ctl)
+static void spares_print(struct ctl *ctl)
 {
     struct ctl_error ignored;
     Holdfastpb__ClusterStateResponse *state;
     bool is_serializable = true;
-    enum ctl_exit code = ctl_call_run(ctl);
-    if (code == CTL_EXIT_SUCCESS && !ctl->alias &&
-        (ctl->format == CTL_SIMPLE || ctl->format == CTL_TABLE) &&
+    if (!ctl->alias && (ctl->format == CTL_SIMPLE || ctl->format == CTL_TABLE) &&
         ctl_consistency_parse(ctl_flag_slice(&ctl->args, &consistency_flag), &is_serializable,
                               &ignored) &&
         !is_serializable && ctl_state_get(ctl, &state, &ignored)) {
@@ -114,8 +105,15 @@ static enum ctl_exit list_run(struct ctl *ctl)
         ctl_state_print_spares(ctl->errors, state);
         protobuf_c_message_free_unpacked(&state->base, NULL);
     }
-    return code;
 }
+
+static const struct ctl_call list = {
+    .method = &client_cluster_member_list,
+    .printer = &list_printer,
+    .argument_max = CTL_ARGUMENT_COUNT_MAX,
+    .fill = list_fill,
+    .annotate = spares_print,
+};
 
 /* ---- changes ---- */
 
@@ -315,7 +313,6 @@ const struct ctl_command ctl_member_list_command = {
     .details = "The columns are: ID, status, name, peer addresses, client addresses, is learner.",
     .flags = CTL_COMMAND_FLAGS(&consistency_flag),
     .call = &list,
-    .run = list_run,
 };
 
 const struct ctl_command ctl_member_add_command = {

@@ -39,6 +39,7 @@ Test(backup_keys, must_match_the_role_of_the_node)
         const struct options flags = { .backup_keys = path,
                                        .standby_of = rows[i].is_standby ? "file:///srv" : "",
                                        .fork_of = "",
+                                       .witness = "",
                                        .backup_repositories.count = rows[i].archives };
         FILE *file = fopen(path, "we");
         cr_assert(file &&
