@@ -366,6 +366,7 @@ struct peer_out *peer_encode_join_response(const struct peer_join_response *resp
     pb.cluster_id = response->cluster_id;
     pb.member_id = response->member_id;
     pb.is_unformed = response->is_unformed;
+    pb.listed_id = response->listed_id;
     Holdfastpb__History history;
     pb.history = history_encode(response->history, &history);
     return out_of_head(&PEER_MESSAGE(JOIN_RESPONSE, join_response, &pb));
@@ -374,8 +375,11 @@ struct peer_out *peer_encode_join_response(const struct peer_join_response *resp
 bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
                                struct peer_join_response *ret_response)
 {
-    *ret_response = (struct peer_join_response){ pb->cluster_id, pb->member_id, "",
-                                                 history_decode(pb->history), pb->is_unformed };
+    *ret_response = (struct peer_join_response){ .cluster_id = pb->cluster_id,
+                                                 .member_id = pb->member_id,
+                                                 .history = history_decode(pb->history),
+                                                 .is_unformed = pb->is_unformed,
+                                                 .listed_id = pb->listed_id };
     text_copy(ret_response->refusal, PEER_REFUSAL_BYTES_MAX, slice_of_text(pb->refusal));
     return true;
 }

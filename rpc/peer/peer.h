@@ -221,8 +221,9 @@ struct peer_join_response {
     uint64_t member_id;                       /* 0: none yet */
     char refusal[PEER_REFUSAL_BYTES_MAX + 1]; /* if not empty, retrying is pointless */
     struct peer_history history;
-    /* The responder's disk is blank or restored to the end of the archive, and has never formed. */
+    /* The responder's disk is empty, or restored to the end of the archive and not yet in use. */
     bool is_unformed;
+    uint64_t listed_id; /* the cluster ID that its --initial-cluster implies; 0: unknown */
 };
 
 struct peer_handlers {

@@ -232,22 +232,16 @@ const struct node_group_contact *node_group_contact(const struct node *node, uin
     return &node->admit->contacts[position];
 }
 
-/* A disk that was restored to an earlier point does not count: the operator has chosen that point,
- * and the other members must not restore a different one. */
-static bool is_unformed(const struct node *node)
-{
-    return node_is_blank(node) ||
-           (node->options.start.kind == START_MEMBER && node->identity.was_restored_to_latest &&
-            !node_bootstrap(node)->wanted.formed);
-}
-
 void node_on_join(void *owner, const struct peer_join_query *query,
                   struct peer_join_response *ret_response)
 {
     struct node *node = owner;
     ret_response->cluster_id = node->identity.cluster_id;
     ret_response->history = node_history(node);
-    ret_response->is_unformed = is_unformed(node);
+    /* A disk that was restored to an earlier point does not count: the operator has chosen that
+     * point, and the other members must not restore a different one. */
+    ret_response->is_unformed = node_is_empty(node) || node_is_unused_restore(node);
+    ret_response->listed_id = node->options.listed_id;
     const char *conflict = node_conflict_refusal(node, query->history);
     if (conflict) {
         refuse(ret_response, "%s%s", conflict, "");

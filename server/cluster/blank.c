@@ -9,6 +9,7 @@
 #include "server/node/replica/state.h"
 
 struct node_blank {
+    bool may_bootstrap;
     bool awaits_repository;
     struct peer_history archived; /* the repository's answer */
     uint64_t listening_ms;        /* since when peers can reach this node */
@@ -75,15 +76,22 @@ static void decide(void *owner)
 
 bool node_blank_awaits_repository(const struct node *node)
 {
-    return node->blank->awaits_repository && node_is_blank(node);
+    return node->blank->awaits_repository && node_is_empty(node);
+}
+
+bool node_blank_may_bootstrap(const struct node *node)
+{
+    return node->blank->may_bootstrap;
 }
 
 void node_blank_on_repository(struct node *node, struct peer_history current, bool has_marker)
 {
-    if (current.id == 0 && has_marker)
-        majority_allow_soon(node);
     node->blank->awaits_repository = false;
     node->blank->archived = current;
+    if (!node->blank->may_bootstrap)
+        return;
+    if (current.id == 0 && has_marker)
+        majority_allow_soon(node);
     decide(node);
 }
 
@@ -136,7 +144,7 @@ void node_blank_on_join_attempt(struct node *node, const char *outcome)
 
 bool node_blank_may_restore(const struct node *node)
 {
-    return node_is_blank(node) && is_archived(node);
+    return node_is_empty(node) && is_archived(node);
 }
 
 void node_blank_on_restore_status(struct node *node, const char *status)
@@ -168,8 +176,6 @@ static void rejection_describe(const struct node *node, struct error *ret_text)
     if (b->reported.id != 0 && !node->identity.joined)
         error_append(ret_text, ". To give up that cluster's data instead, start with %s",
                      start_over_format(b->reported.id, b->reported.timeline).text);
-    if (is_restoring(node))
-        error_append(ret_text, ". --restore-if-empty: %s", b->restore_status.message);
 }
 
 bool node_blank_describe(const struct node *node, struct error *ret_text)
@@ -189,8 +195,7 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
     else if (is_restoring(node))
         error_set(ret_text,
                   "the data directory is blank, but the backup repository holds a history of this "
-                  "cluster. --restore-if-empty: %s",
-                  b->restore_status.message);
+                  "cluster");
     else if (is_archived(node))
         error_set(ret_text,
                   "the data directory is blank, but the backup repository holds history %016" PRIx64
@@ -201,6 +206,8 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
                   start_over_format(b->archived.id, b->archived.timeline).text);
     else
         return false;
+    if (is_restoring(node))
+        error_append(ret_text, ". --restore-if-empty: %s", b->restore_status.message);
     return true;
 }
 
@@ -208,13 +215,15 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
 
 static void blank_on_peers_open(struct node *node)
 {
-    node->blank->listening_ms = io_now_ms(node->io);
+    struct node_blank *b = node->blank;
+    b->listening_ms = io_now_ms(node->io);
     if (node->options.bootstraps_with_majority && node_is_blank(node))
         majority_allow_soon(node);
-    if (!node_bootstrap(node)->is_held || node->options.only_joins)
-        return;
-    node->blank->awaits_repository = node->options.has_repository;
-    decide(node);
+    b->may_bootstrap = node_bootstrap(node)->is_held && !node->options.only_joins;
+    b->awaits_repository =
+        b->may_bootstrap ? node->options.has_repository : node->options.may_restore;
+    if (b->may_bootstrap)
+        decide(node);
 }
 
 static void blank_on_hello(struct node *node, const struct peer_hello *hello)

@@ -22,7 +22,9 @@
 
 #include "server/node/replica/module.h"
 
+/* A node that only joins also asks the repository if it may have to restore the cluster. */
 bool node_blank_awaits_repository(const struct node *node);
+bool node_blank_may_bootstrap(const struct node *node);
 
 /* Reports the cluster's current history in the repository; its ID is 0 if there is none.
  * Only a repository with the marker of `backup init` can confirm that. */
@@ -44,7 +46,7 @@ const char *node_blank_peer_url(const struct node *node);
 /* Records the outcome of the last request for an ID, for node_blank_describe. Copied. */
 void node_blank_on_join_attempt(struct node *node, const char *outcome);
 
-/* Whether this is a blank initial member, and the repository has its cluster's history. */
+/* Whether this node is empty, and the repository has its cluster's history. */
 bool node_blank_may_restore(const struct node *node);
 
 /* Records what --restore-if-empty is doing, for node_blank_describe. Copied. */

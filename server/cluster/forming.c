@@ -194,6 +194,19 @@ bool node_is_blank(const struct node *node)
            !node_bootstrap(node)->wanted.formed;
 }
 
+bool node_is_empty(const struct node *node)
+{
+    bool is_added = node->identity.joined && node->identity.was_created_empty;
+    return node_is_blank(node) ||
+           (is_added && !raft_awaits_repair(node->raft) && raft_last_pos(node->raft).index == 0);
+}
+
+bool node_is_unused_restore(const struct node *node)
+{
+    return node->options.start.kind == START_MEMBER && node->identity.was_restored_to_latest &&
+           !node_bootstrap(node)->wanted.formed;
+}
+
 const struct bootstrap *node_bootstrap(const struct node *node)
 {
     return &node->forming->bootstrap;

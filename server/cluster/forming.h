@@ -15,6 +15,12 @@ bool node_is_blank(const struct node *node);
 /* The state of the protocol. Borrowed; valid from the end of recovery until the node is freed. */
 const struct bootstrap *node_bootstrap(const struct node *node);
 
+/* Whether the node is blank, or has been added to a cluster but has received nothing from it. */
+bool node_is_empty(const struct node *node);
+
+/* Whether the disk was restored to the end of the archive, and has not been used since. */
+bool node_is_unused_restore(const struct node *node);
+
 /* Let a blank member take part in the bootstrap, or keep it from doing so (blank.h). */
 void node_bootstrap_release(struct node *node);
 void node_bootstrap_hold(struct node *node);

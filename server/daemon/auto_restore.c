@@ -5,7 +5,9 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "server/backup/archiver/archives.h"
 #include "server/backup/format/heartbeat.h"
+#include "server/backup/format/marker.h"
 #include "server/backup/format/timelines.h"
 #include "server/backup/restore/trust.h"
 #include "server/cluster/blank.h"
@@ -23,6 +25,7 @@ struct observation {
     struct timeline_record current; /* number 0: nothing has been observed */
     struct heartbeat heartbeat;
     struct timeline_end end;
+    size_t source; /* the repository in which the log goes furthest, and ends at `end` */
 };
 
 struct auto_restore {
@@ -37,7 +40,7 @@ struct auto_restore {
     bool is_running;
     atomic_bool is_stopped;  /* the job reads it */
     atomic_bool has_handles; /* set by the job; from then on, the loop may cancel them */
-    struct repository *handles[WORKER_POOL_HANDLES_MAX];
+    struct repository *handles[ARCHIVES_MAX][WORKER_POOL_HANDLES_MAX];
     /* Owned by the job while it runs. */
     struct io_job job;
     char rejecter_url[PEER_URL_BYTES_MAX + 1];
@@ -78,8 +81,10 @@ static bool is_self(const struct auto_restore *a, const struct membership_urls *
     return false;
 }
 
+/* Members that were added one by one each list their predecessors. Only the first of them then
+ * restores, and the others join it. */
 static bool member_is_blank(struct auto_restore *a, const char *name,
-                            const struct membership_urls *peer)
+                            const struct membership_urls *peer, bool is_initial)
 {
     struct peer_join_response response;
     struct error why = { 0 };
@@ -90,8 +95,13 @@ static bool member_is_blank(struct auto_restore *a, const char *name,
     if (!has_response || response.refusal[0] != '\0')
         return error_set(&a->error, "waiting for %.60s (%.100s) to confirm that it is blank: %s",
                          name, peer->urls[0], has_response ? response.refusal : why.message);
-    return response.is_unformed ||
-           error_set(&a->error, "not restoring while %.60s (%.100s) has data", name, peer->urls[0]);
+    if (!response.is_unformed)
+        return error_set(&a->error, "not restoring while %.60s (%.100s) has data", name,
+                         peer->urls[0]);
+    return !is_initial || response.listed_id == membership_cluster_id(a->options.initial) ||
+           error_set(&a->error,
+                     "not restoring while %.60s (%.100s) has another --initial-cluster or token",
+                     name, peer->urls[0]);
 }
 
 static bool voters_are_blank(struct auto_restore *a, const struct membership *m)
@@ -99,7 +109,7 @@ static bool voters_are_blank(struct auto_restore *a, const struct membership *m)
     for (uint32_t i = 0; i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
         if ((member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) && !is_self(a, &member->peer) &&
-            !member_is_blank(a, member->name, &member->peer))
+            !member_is_blank(a, member->name, &member->peer, m == a->options.initial))
             return false;
     }
     return true;
@@ -111,22 +121,63 @@ static bool all_are_blank(struct auto_restore *a)
     const struct membership_urls rejecter = { .count = 1, .urls = { a->rejecter_url } };
     return voters_are_blank(a, a->options.initial) &&
            (!a->is_staged || voters_are_blank(a, &a->archived)) &&
-           (a->rejecter_url[0] == '\0' || member_is_blank(a, "another member", &rejecter));
+           (a->rejecter_url[0] == '\0' || member_is_blank(a, "another member", &rejecter, false));
 }
 
 /* ---- observing the archive (in the job) ---- */
 
+static const struct options_urls *repositories(const struct auto_restore *a)
+{
+    return &a->options.daemon->flags->backup_repositories;
+}
+
+static void handles_close(struct auto_restore *a)
+{
+    for (size_t i = 0; i < ARCHIVES_MAX; i++)
+        worker_pool_handles_close(a->handles[i]);
+    memset(a->handles, 0, sizeof a->handles);
+}
+
 static bool handles_open(struct auto_restore *a)
 {
-    if (a->has_handles)
-        return true;
-    const char *url = a->options.daemon->flags->backup_repositories.texts[0];
-    a->has_handles = worker_pool_handles_open(a->handles, url, a->options.keys, &a->error);
-    if (!a->has_handles) {
-        worker_pool_handles_close(a->handles);
-        memset(a->handles, 0, sizeof a->handles);
+    for (size_t i = 0; !a->has_handles && i < repositories(a)->count; i++) {
+        if (!worker_pool_handles_open(a->handles[i], repositories(a)->texts[i], a->options.keys,
+                                      &a->error)) {
+            handles_close(a);
+            return false;
+        }
     }
-    return a->has_handles && !a->is_stopped;
+    a->has_handles = true;
+    return !a->is_stopped;
+}
+
+/* The cluster may have outlived its access to the first repository, so another can have writes that
+ * the first lacks. One that cannot be read is waited for, since restoring would give those up. */
+static bool secondary_observe(struct auto_restore *a, size_t position)
+{
+    struct observation *o = &a->observed;
+    struct repository *r = a->handles[position][0];
+    struct timeline_head head;
+    struct timeline_end end;
+    bool has_marker;
+    if (!trust_check(r, &a->error) || !timelines_head(r, *a->options.cluster_id, &head, &a->error))
+        return false;
+    if (error_is_set(&head.unreadable))
+        return error_set(&a->error, "%s", head.unreadable.message);
+    if (head.current.number == 0)
+        return marker_find(r, &has_marker, &a->error) &&
+               (has_marker || error_set(&a->error, "it is empty, and may not be mounted"));
+    if (head.current.history != o->current.history || head.current.epoch != o->current.epoch)
+        return epoch_set_has(&o->current.chain, head.current.history, head.current.epoch) ||
+               error_set(&a->error, "%s is current there, but unknown to the first repository",
+                         timeline_summarize(&head.current).text);
+    if (!timelines_end_find(r, &head.current, &end, &a->error))
+        return false;
+    if (!end.is_empty && end.pos.index > o->end.pos.index) {
+        o->end = end;
+        o->source = position;
+    }
+    return true;
 }
 
 static bool observe(struct auto_restore *a)
@@ -134,12 +185,17 @@ static bool observe(struct auto_restore *a)
     struct observation *o = &a->observed;
     if (!handles_open(a))
         return false;
-    struct repository *r = a->handles[0];
+    struct repository *r = a->handles[0][0];
     if (!trust_check(r, &a->error) ||
         !timelines_current(r, *a->options.cluster_id, &o->current, &a->error) ||
         !heartbeat_find(r, &o->current.id, &o->heartbeat, &a->error) ||
         !timelines_end_find(r, &o->current, &o->end, &a->error))
         return error_wrap(&a->error, "cannot read the archive");
+    o->source = 0;
+    for (size_t i = 1; i < repositories(a)->count; i++)
+        if (!secondary_observe(a, i))
+            return error_wrap(&a->error, "cannot tell whether repository %zu has later writes",
+                              i + 1);
     return !o->heartbeat.is_secondary ||
            error_set(&a->error,
                      "not restoring from a repository that was not the cluster's first, since it "
@@ -163,8 +219,8 @@ static void restore_run(struct io_job *job)
 {
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
     a->is_staged =
-        staged_restore_build(a->options.daemon->flags, a->handles, *a->options.cluster_id,
-                             &a->archived, &a->restored, &a->error);
+        staged_restore_build(a->options.daemon->flags, a->handles[a->last.source],
+                             *a->options.cluster_id, &a->archived, &a->restored, &a->error);
 }
 
 /* An attempt may download a whole base backup, so retries back off exponentially. */
@@ -188,7 +244,8 @@ static void restore_done(struct io_job *job)
 static void restore_begin(struct auto_restore *a)
 {
     LOG_INFOF("the initial members are blank: restoring the latest state from the archive",
-              log_text("timeline", a->last.current.id.name));
+              log_text("timeline", a->last.current.id.name),
+              log_number("repository", a->last.source + 1));
     node_blank_on_restore_status(a->options.node, "restoring the latest state");
     job_begin(a, IO_POOL_DISK, restore_run, restore_done);
 }
@@ -301,8 +358,9 @@ static void auto_restore_stop(void *self)
 {
     struct auto_restore *a = self;
     a->is_stopped = true;
-    for (size_t i = 0; a->has_handles && i < WORKER_POOL_HANDLES_MAX; i++)
-        repository_cancel(a->handles[i]);
+    for (size_t i = 0; a->has_handles && i < repositories(a)->count; i++)
+        for (size_t k = 0; k < WORKER_POOL_HANDLES_MAX; k++)
+            repository_cancel(a->handles[i][k]);
 }
 
 static bool auto_restore_is_idle(const void *self)
@@ -313,7 +371,7 @@ static bool auto_restore_is_idle(const void *self)
 static void auto_restore_free(void *self)
 {
     struct auto_restore *a = self;
-    worker_pool_handles_close(a->handles);
+    handles_close(a);
     membership_done(&a->archived);
     free(a);
 }

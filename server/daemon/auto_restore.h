@@ -1,10 +1,11 @@
 /* auto_restore.h: --restore-if-empty, which restores a cluster that has lost all of its disks.
  *
- * Each blank initial member whose first repository has the cluster's history works on its own:
+ * Each member of --initial-cluster that is empty, and whose first repository has the cluster's
+ * history, works on its own, even if it has been told to join or has begun to:
  *   1. It waits until the other initial members, and any member that has rejected its disk, respond
  *      that they have no data either.
- *   2. It notes the end of the archive and the heartbeat, and restores the latest state into the
- *      staging directory (staged_restore.h).
+ *   2. It notes the heartbeat and the end of the archive, in the repository where that is furthest,
+ *      and restores the latest state into the staging directory (staged_restore.h).
  *   3. It waits until those members and every voter of the archived membership respond, in a single
  *      round, that they have no data, and the archive has not changed for the heartbeat timeout.
  *   4. The daemon's owner closes the daemon, installs the staging directory, and opens another.

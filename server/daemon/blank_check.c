@@ -12,10 +12,12 @@ enum { RETRY_MS = 500, FIRST_WARNING_MS = 3000, WARNING_INTERVAL_MS = 60000 };
 
 static void warn(struct blank_check *c, const char *why)
 {
-    LOG_WARNF(
-        "waiting for the backup repository: a blank member cannot bootstrap the cluster until "
-        "it knows that the repository has no history of it",
-        log_text("why", why));
+    LOG_WARNF(node_blank_may_bootstrap(c->node)
+                  ? "waiting for the backup repository: a blank member cannot bootstrap the "
+                    "cluster until "
+                    "it knows that the repository has no history of it"
+                  : "--restore-if-empty cannot read the backup repository yet",
+              log_text("why", why));
     c->warn_ms = io_now_ms(c->job.options.io) + WARNING_INTERVAL_MS;
 }
 
@@ -91,7 +93,7 @@ static void look_done(struct repository_job *job, bool ok)
             warn(c, job->error.message);
         return;
     }
-    if (c->current.id == 0 && !c->has_marker)
+    if (c->current.id == 0 && !c->has_marker && node_blank_may_bootstrap(c->node))
         LOG_WARNF(
             "the backup repository has no history of this cluster, but it lacks the marker of "
             "`holdfastctl backup init`, so it may be unmounted or mistyped; bootstrapping an "
@@ -118,7 +120,9 @@ void blank_check_open(struct blank_check *c, struct node *node, const struct mem
                       const struct repository_job_options *options)
 {
     *c = (struct blank_check){ .node = node,
-                               .cluster_id = node_status(node).cluster_id,
+                               .cluster_id = node_blank_only_joins(node)
+                                                 ? membership_cluster_id(initial)
+                                                 : node_status(node).cluster_id,
                                .initial = initial,
                                .warn_ms = io_now_ms(options->io) + FIRST_WARNING_MS };
     repository_job_init(&c->job, options);

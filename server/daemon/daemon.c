@@ -208,6 +208,8 @@ static struct node_options node_options_of(const struct daemon *d)
         .start = d->start,
         .start_over = o->start_over,
         .has_repository = o->backup_repositories.count > 0,
+        .listed_id = membership_cluster_id(&d->cluster.listed),
+        .may_restore = d->cluster.may_restore,
         .only_joins = d->cluster.only_joins,
         .bootstraps_with_majority = o->bootstrap_with_majority,
         .auto_replace = o->auto_replace,
@@ -373,7 +375,7 @@ static bool open_archive(struct daemon *d)
     if (urls->count == 0)
         return true;
     blank_check_open(
-        &d->blank_check, d->node, d->cluster.members,
+        &d->blank_check, d->node, &d->cluster.listed,
         &(struct repository_job_options){
             .io = options.io, .url = urls->texts[0], .keys = options.keys, .open = options.open });
     add(d, COMPONENT_BLANK_CHECK, &blank_check_component, &d->blank_check);
@@ -389,20 +391,19 @@ static bool open_archive(struct daemon *d)
     return add(d, COMPONENT_LOG_SENDER, &log_sender_component, d->log_sender);
 }
 
-/* With --force-new-cluster, each restored member would become a cluster of its own. */
 static bool open_auto_restore(struct daemon *d)
 {
     const struct options *flags = d->options.flags;
     const struct auto_restore_options options = {
         .daemon = &d->options,
         .node = d->node,
-        .initial = d->cluster.members,
+        .initial = &d->cluster.listed,
         .self = &d->cluster.alone.members[0],
         .cluster_id = &d->blank_check.current_cluster_id,
         .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,
         .filter = tls_filter(d->tls_setup.members),
     };
-    return !flags->restore_if_empty || flags->force_new_cluster ||
+    return !d->cluster.may_restore ||
            add(d, COMPONENT_AUTO_RESTORE, &auto_restore_component, auto_restore_open(&options));
 }
 

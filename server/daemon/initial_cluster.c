@@ -85,6 +85,11 @@ enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daem
     c->only_joins = !options->join && (is_outsider || is_existing || join_has_endpoints(o)) &&
                     !join_has_data(options->io, o->data_dir);
     c->members = c->only_joins ? &c->alone : &c->listed;
+    /* The list of a node with --join or --spare defaults to the node itself. With
+     * --force-new-cluster, each restored member would become a cluster of its own. */
+    c->may_restore = o->restore_if_empty && !o->force_new_cluster &&
+                     membership_by_name(&c->listed, o->name) &&
+                     (c->listed.member_count > 1 || !join_has_endpoints(o));
     if (options->join || is_outsider || c->listed.member_count == 0)
         return EXIT_CODE_OK;
     if (c->only_joins && !join_has_endpoints(o) && c->listed.member_count == 1) {

@@ -17,6 +17,7 @@
 #include "rpc/peer/join.h"
 #include "server/backup/restore/directory.h"
 #include "server/cluster/conflict.h"
+#include "server/cluster/forming.h"
 #include "server/cluster/removal.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/join.h"
@@ -122,6 +123,11 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
     if (code == EXIT_CODE_REMOVED && rejoins_if_removed(&m->options) && node &&
         node_removal_is_confirmed(node))
         restart_blank(&m->options);
+    if (code == EXIT_CODE_BLANK_DISK && m->options.restore_if_empty && node &&
+        node_is_unused_restore(node) && old_data_keep(m->options.data_dir, "unused")) {
+        LOG_WARNF("the cluster is running without the restored data: restarting to rejoin it");
+        reexec();
+    }
     if (node && node_has_yielded(node))
         IGNORE(!old_data_keep(m->options.data_dir, "yielded"), "no start will use it");
     if (code == EXIT_CODE_REPAIR) {
@@ -521,10 +527,10 @@ static enum exit_code run(struct main *m)
             return EXIT_CODE_OK;
         m->must_reopen = false;
         directory_clear_if_blank(loop_io(m->loop), m->options.data_dir);
-        if (join_has_data(loop_io(m->loop), m->options.data_dir))
-            m->join = (struct daemon_join){ 0 }; /* it became a member while it was closing */
-        else if (m->must_install && !restored_data_install(m))
+        if (m->must_install && !restored_data_install(m))
             return EXIT_CODE_IO;
+        if (join_has_data(loop_io(m->loop), m->options.data_dir))
+            m->join = (struct daemon_join){ 0 }; /* restored, or it became a member meanwhile */
         m->must_install = false;
         enum exit_code code = open_daemon(m);
         if (code != EXIT_CODE_OK || m->is_stopping)

@@ -99,7 +99,7 @@ void old_data_prune(const char *data_dir)
 
 uint64_t old_data_bytes(const char *data_dir)
 {
-    static const char *const kinds[] = { ".diverged-*", ".removed-*", ".yielded-*" };
+    static const char *const kinds[] = { ".diverged-*", ".removed-*", ".yielded-*", ".unused-*" };
     uint64_t bytes = 0;
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         glob_t found;

@@ -10,6 +10,7 @@
 
 #include "base/log.h"
 #include "rpc/loop/loop.h"
+#include "server/daemon/old_data.h"
 #include "storage/disk/identity.h"
 
 enum { SUFFIX_BYTES_MAX = 64 };
@@ -110,6 +111,8 @@ bool staged_restore_install(struct io *io, const char *data_dir, struct error *e
     if (!paths_make(&p, data_dir, error))
         return false;
     int err = io->ops->file_rename(io, AT_FDCWD, p.staged, p.data);
+    if ((err == -ENOTEMPTY || err == -EEXIST) && old_data_keep(p.data, "unused"))
+        err = io->ops->file_rename(io, AT_FDCWD, p.staged, p.data);
     int fd = err < 0 ? err : identity_dir_open(io, p.data); /* syncs the directory entry */
     if (fd < 0)
         return error_set(error, "cannot rename the restored data %.300s to %.300s: %s", p.staged,

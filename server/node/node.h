@@ -48,6 +48,8 @@ struct node_options {
     size_t peer_url_count;
     const char *zone; /* "": none */
     uint32_t leader_priority;
+    uint64_t listed_id;             /* the cluster ID that --initial-cluster implies */
+    bool may_restore;               /* --restore-if-empty applies to this node */
     bool only_joins;                /* blank, under a provisional identity; it never bootstraps */
     bool bootstraps_with_majority;  /* of the initial members, instead of all */
     bool auto_replace;              /* the leader replaces a member that has lost its disk */

@@ -183,6 +183,81 @@ def test_a_secondary_repository_is_not_restored(backup, tmp_path):
         holds_back(node.start(), "was not the cluster's first")
 
 
+def test_the_repository_that_goes_furthest_is_restored(backup, tmp_path):
+    second, away = tmp_path / "second", tmp_path / "away"
+    second.mkdir()
+    with Cluster(1, [*flags_for(backup), "--backup-repository", f"file://{second}"]) as cluster:
+        node, = cluster.start().nodes
+        archive(cluster, backup, "early")
+        wait_until(lambda: list(second.glob("*/*/base/*/manifest")), "no base backup")
+        backup.root.rename(away)
+        put(cluster, "key", "late")
+        wait_until(lambda: b"4 bytes" in holdfastctl("", "history", "key", "--repository", f"file://{second}",
+                                                     check=False).stdout, "the write was not archived")
+        wipe(node)
+        away.rename(backup.root)
+        second.rename(away)
+        second.mkdir()
+        holds_back(node.start(), "cannot tell whether repository 2 has later writes")
+        node.kill()
+        away.rename(second)
+        assert get(node.start().wait_ready(), "key") == "late"
+
+
+def test_members_that_are_told_to_join_restore_too_and_keep_stray_files(backup):
+    with Cluster(2, flags_for(backup)) as cluster:
+        archive(cluster.start(), backup, "real")
+        wipe(*cluster.nodes)
+        for node in cluster.nodes:
+            node.flags = [*node.flags, "--initial-cluster-state", "existing"]
+        stray = pathlib.Path(cluster.nodes[0].data_dir, "notes")
+        stray.parent.mkdir()
+        stray.touch()
+        assert get(cluster.start().nodes[0], "key") == "real"
+        assert list(pathlib.Path(cluster.directory).glob("n1.unused-*/notes"))
+
+
+def test_members_that_were_added_one_by_one_join_the_first(backup):
+    with Cluster(1, flags_for(backup)) as cluster:
+        first, = cluster.start().nodes
+        second = Node("n2", cluster.directory, *free_ports(2), [])
+        second.flags = [*first.flags, "--auto-join", "--initial-cluster-state", "existing",
+                        "--initial-cluster", f"{first.flags[1]},n2={second.peer_url}"]
+        cluster.nodes.append(second.start().wait_ready())
+        wait_until(lambda: "promoted a learner" in first.log)
+        archive(cluster, backup, "real")
+        wipe(first, second)
+        assert get(cluster.start().nodes[1], "key") == "real" and INSTALLED not in second.log
+
+
+def test_the_other_volumes_are_lost_while_a_member_rejoins(backup):
+    with Cluster(3, flags_for(backup)) as cluster:
+        first, *others = cluster.start().nodes
+        archive(cluster, backup, "real")
+        wipe(first)
+        wait_until(lambda: holdfastctl(others[0].endpoint, "member", "replace", "n1", check=False).returncode == 0)
+        flags = first.flags
+        first.flags = [*flags, "--auto-join", "--listen-peer-urls", f"http://127.0.0.1:{free_ports(1)[0]}"]
+        first.start()  # the leader cannot dial it, so it gets an ID but no entries
+        wait_until(lambda: "joining the cluster" in first.log.rpartition("listening for peers")[0])
+        first.kill()
+        first.flags = flags
+        wipe(*others)
+        assert get(cluster.start().nodes[0], "key") == "real"
+
+
+def test_a_restored_member_rejoins_if_the_other_volumes_return(backup):
+    with Cluster(3, flags_for(backup)) as cluster:
+        first, *others = cluster.start().nodes
+        archive(cluster, backup, "real")
+        for node in cluster.nodes:
+            node.kill()
+        wipe(first)
+        restore_member(first, backup.url)
+        assert get(cluster.start().nodes[0], "key") == "real" and revision_of(cluster.endpoints) < BUMP
+        assert list(pathlib.Path(cluster.directory).glob("n1.unused-*"))
+
+
 def test_a_history_under_an_inherited_cluster_id_is_restored(backup):
     with Cluster(1, flags_for(backup)) as old, Cluster(1, flags_for(backup), token="new") as new:
         archive(old.start(), backup, "old")
