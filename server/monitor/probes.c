@@ -9,6 +9,7 @@
 #include "server/backup/archiver/archives.h"
 #include "server/cluster/waiting.h"
 #include "server/node/suspend.h"
+#include "server/node/witness.h"
 
 enum { REPORT_BYTES_MAX = 4096 };
 
@@ -92,7 +93,12 @@ static const char *check_run(const struct probe *p, enum probe_check check, cons
     case PROBE_LINEARIZABLE_READ:
         return read_error;
     case PROBE_NON_LEARNER:
-        return is_learner(api) ? "not supported for learner" : NULL;
+        if (is_learner(api))
+            return "not supported for learner";
+        /* Otherwise a rolling restart could stop the only site that can win the witness. */
+        return node_witness_status(api->options.node).is_excluded
+                   ? "the witness does not count this member yet"
+                   : NULL;
     case PROBE_CHECK_COUNT:
         break;
     }

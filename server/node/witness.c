@@ -44,11 +44,13 @@ void node_witness_respond(struct node *node, const struct raft_witness_ask *ask,
     node_step(node, &event);
 }
 
-void node_witness_report(struct node *node, uint64_t id, uint64_t began_ms, const char *problem)
+void node_witness_report(struct node *node, uint64_t id, uint64_t began_ms,
+                         const struct raft_witness_vote *newest, const char *problem)
 {
     struct node_witness *w = &node->witness;
     w->usable_id = problem ? 0 : id;
     w->checked_ms = began_ms;
+    w->newest = *newest;
     w->counters.failures += problem != NULL;
     if (problem)
         error_set(&w->problem, "%s", problem);
@@ -105,6 +107,16 @@ bool node_witness_may_close(const struct node *node)
             epoch_set_has(&own->chain, own->lineage.history, epoch_of(own->departure.term)));
 }
 
+/* A member that has returned cannot win the witness until it has an entry of a later term. */
+static bool is_excluded(const struct node *node)
+{
+    const struct node_witness *w = &node->witness;
+    if (!is_usable(node))
+        return node->membership.witness.id != 0 && w->usable_id == 0 && !error_is_set(&w->problem);
+    return w->newest.term >= raft_last_pos(node->raft).term &&
+           !raft_half_contains(&w->newest.half, node->identity.member_id);
+}
+
 struct node_witness_status node_witness_status(const struct node *node)
 {
     const struct membership *m = &node->membership;
@@ -116,6 +128,7 @@ struct node_witness_status node_witness_status(const struct node *node)
         .is_wanted = m->wants_witness,
         .is_usable = is_usable(node),
         .is_in_use = raft_witness_is_in_use(node->raft),
+        .is_excluded = is_excluded(node),
         .half = raft_witness_half(node->raft),
         .problem = is_relevant ? node->witness.problem.message : "",
         .counters = node->witness.counters,

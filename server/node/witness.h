@@ -23,6 +23,7 @@ struct node_witness {
     struct raft_witness_ask ask;
     uint64_t usable_id;  /* the witness with which the last operation succeeded; 0: it failed */
     uint64_t checked_ms; /* when that operation began */
+    struct raft_witness_vote newest; /* the last that was read */
     uint64_t check_wanted_ms;
     bool is_new_wanted;
     uint64_t new_id; /* created for node_witness_take_new, and never proposed; 0: none */
@@ -44,7 +45,8 @@ void node_witness_respond(struct node *node, const struct raft_witness_ask *ask,
                           enum witness_verdict verdict);
 
 /* Records the outcome of an operation on this witness. `problem` is NULL after a success. */
-void node_witness_report(struct node *node, uint64_t id, uint64_t began_ms, const char *problem);
+void node_witness_report(struct node *node, uint64_t id, uint64_t began_ms,
+                         const struct raft_witness_vote *newest, const char *problem);
 
 /* Whether this member could read and write the records of the membership's witness, in an
  * operation that began no earlier than `since_ms`. If there has been none, it requests one. */
@@ -74,7 +76,8 @@ struct node_witness_status {
     uint64_t id; /* 0: none */
     bool is_wanted;
     bool is_usable;
-    bool is_in_use;               /* raft_witness_is_in_use */
+    bool is_in_use;   /* raft_witness_is_in_use */
+    bool is_excluded; /* the newest vote leaves this member out, or has not been read yet */
     const struct raft_half *half; /* raft_witness_half */
     const char *problem;          /* why it is not usable, or cannot be added; "": none */
     struct node_witness_counters counters;

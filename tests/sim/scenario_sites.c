@@ -327,6 +327,26 @@ static void test_promoted_with_witness(struct scenario_run *s)
     wait_tolerant(s);
 }
 
+/* As in a rolling restart, one member is stopped as soon as the other is ready. */
+static void test_ready_means_tolerant(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    uint32_t other = 1 - leader;
+    site_power_off(s, other);
+    scenario_put(s, expect_continues(s, leader, SITE_LOST_MS), "key", "alone");
+    site_start(s, other);
+    scenario_wait_serving(s, other);
+    for (uint32_t ms = 0; !scenario_has_failed(s) && status_of(s, other).is_excluded; ms++) {
+        scenario_expect(s, ms < TIMEOUT_MS, "the member never becomes ready");
+        scenario_advance(s, 1);
+    }
+    site_power_off(s, leader);
+    expect_continues(s, other, SITE_LOST_MS);
+    site_start(s, leader);
+    wait_tolerant(s);
+    expect_value(s, other, "alone");
+}
+
 /* The last probe still says that the witness is usable. */
 static void test_removal_needs_witness(struct scenario_run *s)
 {
@@ -357,6 +377,7 @@ const struct scenario scenarios_of_sites[] = {
     { "site-blank", "one of two members is replaced after losing its disk", test_disk_lost, 2 },
     { "site-blank-4", "the same with two members per site", test_disk_lost, 4 },
     { "site-promoted", "the second voter comes with a witness", test_promoted_with_witness, 2 },
+    { "site-ready", "a member that is ready can continue alone", test_ready_means_tolerant, 2 },
     { "witness-stale", "a removal relies only on a fresh probe", test_removal_needs_witness, 4 },
     { "witness-idle", "client requests do not involve the witness", test_healthy, 2 },
     { "witness-away", "losing the witness matters only if a site is lost", test_witness_away, 2 },

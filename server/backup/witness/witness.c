@@ -61,7 +61,8 @@ static void job_end(struct witness *w, bool ok)
         error_set(&job->error, "the repository did not respond in time");
     }
     w->is_cancelled = w->is_voting = false;
-    node_witness_report(w->node, w->newest.witness, job->began_ms, ok ? NULL : job->error.message);
+    node_witness_report(w->node, w->newest.witness, job->began_ms, &w->newest.vote,
+                        ok ? NULL : job->error.message);
     if (!ok && repository_job_defer(job, 0, job->error.message))
         LOG_WARNF("cannot use the witness", log_text("why", job->error.message));
     if (ok && job->failures > 0) {

@@ -122,3 +122,29 @@ tests:
             exp_annotations:
               summary: the cluster has not written to the repository of standby s1 for 300 seconds
               runbook: docs/runbook.md#holdfaststandbyarchivesilent
+
+  - name: one of two sites continues with the witness, which then becomes unreachable
+    interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast",instance="n1"}', values: '1x10'}
+      - {series: 'up{job="holdfast",instance="n2"}', values: '0x10'}
+      - {series: 'holdfast_witness_in_use{job="holdfast",instance="n1"}', values: '1x10'}
+      - {series: 'holdfast_witness_wanted{job="holdfast",instance="n1"}', values: '1x10'}
+      - {series: 'holdfast_witness_usable{job="holdfast",instance="n1"}', values: '1x5 0x4'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: HoldfastOneSite
+        exp_alerts:
+          - exp_labels: {severity: critical, job: holdfast}
+            exp_annotations:
+              summary: the cluster is running on one site, which alone has the latest writes
+              runbook: docs/runbook.md#holdfastonesite
+      - {eval_time: 5m, alertname: HoldfastQuorumLost}
+      - {eval_time: 5m, alertname: HoldfastWitnessUnusable}
+      - eval_time: 9m
+        alertname: HoldfastWitnessUnusable
+        exp_alerts:
+          - exp_labels: {severity: warning, job: holdfast, instance: n1}
+            exp_annotations:
+              summary: 'n1 cannot use the witness: losing a site may lose quorum'
+              runbook: docs/runbook.md#holdfastwitnessunusable
