@@ -18,6 +18,7 @@ static const char temp_name[] = "yielded.new";
 struct node_conflict {
     struct error refusal;
     bool has_yielded;
+    struct node_dial dial;
 };
 
 /* Both sides log this text, so it says neither "we" nor "you". */
@@ -60,6 +61,26 @@ static void yield(struct node *node, const struct peer_hello *hello)
               why.message);
 }
 
+const struct node_dial *node_last_dial(const struct node *node)
+{
+    return &node->conflict->dial;
+}
+
+static void dial_record(struct node *node, const struct peer_hello *hello)
+{
+    struct slice own = slice_of(node->identity.incarnation, INCARNATION_BYTES);
+    if (!hello->has_leader)
+        return;
+    node->conflict->dial = (struct node_dial){
+        .at_ms = io_now_ms(node->io),
+        .history = hello->history.id,
+        .epoch = hello->epoch,
+        .to_member_id = hello->to_member_id,
+        .names_other_disk =
+            hello->to_incarnation.size > 0 && !slice_equal(hello->to_incarnation, own),
+    };
+}
+
 /* ---- module hooks ---- */
 
 static const char *conflict_check_hello(struct node *node, const struct peer_hello *hello,
@@ -75,6 +96,7 @@ static const char *conflict_check_hello(struct node *node, const struct peer_hel
         .has_leader = node->status.leader != 0,
     };
     self.origin.history = node_history(node).id;
+    dial_record(node, hello);
     switch (history_conflict_of(&self, hello)) {
     case HISTORY_CONFLICT_NONE:
         return NULL;
@@ -99,6 +121,7 @@ static const char *conflict_check_hello(struct node *node, const struct peer_hel
 static void on_misaddressed(void *owner, const struct peer_hello *hello)
 {
     struct node *node = owner;
+    dial_record(node, hello);
     if (node_is_blank(node) && hello->history.id != 0 &&
         !start_over_covers(node->options.start_over, hello->history.id, hello->history.timeline))
         node_blank_on_rejected(node, hello);

@@ -16,6 +16,17 @@ const char *node_conflict_refusal(struct node *node, struct peer_history theirs)
 
 bool node_has_yielded(const struct node *node);
 
+/* What a member that has a leader said in its Hello, whether or not that was accepted. */
+struct node_dial {
+    uint64_t at_ms; /* 0: there has been none */
+    uint64_t history;
+    uint64_t epoch;
+    uint64_t to_member_id;
+    bool names_other_disk; /* its cluster has recorded another disk for that member */
+};
+
+const struct node_dial *node_last_dial(const struct node *node);
+
 extern const struct node_module node_conflict_module;
 
 #endif

@@ -439,6 +439,7 @@ static bool open_role_manager(struct daemon *d)
         .open = d->options.open_repository,
         .restart = d->options.on_fatal,
         .copy = d->options.copy,
+        .rejoin = d->options.rejoin,
         .owner = d->options.owner,
     };
     struct role_manager *manager = role_manager_open(&config, d->start.kind, &d->role);

@@ -75,6 +75,7 @@ struct daemon_options {
     archive_open_fn *open_repository;           /* for --backup-repository */
     promotion_request_fn *send_request;         /* sends a join query */
     standby_copy_fn *copy;                      /* rebuilds a standby's data; may be NULL */
+    standby_rejoin_fn *rejoin; /* turns a standby into a blank member; may be NULL */
     void (*on_fatal)(void *owner, enum exit_code code, const char *text);
     void (*on_serving)(void *owner);
     /* The blank node has obtained an identity, which is borrowed for the call (join.h). */

@@ -63,6 +63,7 @@ struct main {
     struct daemon_join join; /* cluster_id 0: the flags or the data directory identify the node */
     bool must_reopen;        /* the daemon is closing in order to start again with `join` */
     bool must_install;       /* or with the data that --restore-if-empty has staged */
+    bool must_set_aside;     /* the directory has a standby's copy, which `join` replaces */
     struct standby_copy copy;
     struct operator_keys encryption;
     struct daemon *daemon; /* NULL: not open yet, or closed */
@@ -180,6 +181,13 @@ static void on_joined(void *owner, const struct daemon_join *join)
     m->join = *join;
     m->must_reopen = true;
     daemon_close(m->daemon, 0, on_closed, m);
+}
+
+static void on_rejoin(void *owner, uint64_t cluster_id, uint64_t member_id, uint64_t history)
+{
+    struct main *m = owner;
+    m->must_set_aside = true;
+    on_joined(m, &(struct daemon_join){ cluster_id, member_id, history });
 }
 
 static void on_restored(void *owner)
@@ -430,6 +438,7 @@ static enum exit_code open_daemon(struct main *m)
         .open_repository = repository_open,
         .send_request = peer_join_request,
         .copy = on_copy_wanted,
+        .rejoin = on_rejoin,
         .on_fatal = on_fatal,
         .on_serving = on_serving,
         .on_joined = on_joined,
@@ -506,13 +515,25 @@ static enum exit_code start(struct main *m)
 }
 
 /* The fault handler's descriptor refers to the directory that is replaced. */
-static bool restored_data_install(struct main *m)
+static void uninstall_fault_handler(struct main *m)
 {
-    struct error error;
     store_fault_handler_uninstall();
     if (m->data_dir_fd >= 0)
         close(m->data_dir_fd);
     m->data_dir_fd = -1;
+}
+
+static bool standby_data_set_aside(struct main *m)
+{
+    m->must_set_aside = false;
+    uninstall_fault_handler(m);
+    return old_data_keep(m->options.data_dir, "unused");
+}
+
+static bool restored_data_install(struct main *m)
+{
+    struct error error;
+    uninstall_fault_handler(m);
     if (staged_restore_install(loop_io(m->loop), m->options.data_dir, &error))
         return true;
     fail(error.message);
@@ -526,6 +547,8 @@ static enum exit_code run(struct main *m)
         if (m->is_stopping)
             return EXIT_CODE_OK;
         m->must_reopen = false;
+        if (m->must_set_aside && !standby_data_set_aside(m))
+            return EXIT_CODE_IO;
         directory_clear_if_blank(loop_io(m->loop), m->options.data_dir);
         if (m->must_install && !restored_data_install(m))
             return EXIT_CODE_IO;

@@ -3,8 +3,8 @@
  * A standby that has diverged restarts with a new copy, a removed member restarts as an empty
  * spare, and a member that bootstrapped a second cluster yields to the first. The old data is kept
  * as DATA_DIR.diverged-TIME, DATA_DIR.removed-TIME or DATA_DIR.yielded-TIME, in case it is needed.
- * --restore-if-empty keeps whatever is in its way, or a restore that came too late, as
- * DATA_DIR.unused-TIME.
+ * DATA_DIR.unused-TIME has what an empty member obtained from the archive but did not need, because
+ * its cluster was still running, or whatever was in the way of such a copy.
  * Apart from old_data_prune, only the operator deletes it.
  *
  * Thread: any. Blocks, so use it in a job. */

@@ -6,13 +6,16 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "server/backup/restore/directory.h"
 #include "server/backup/restore/initial_copy.h"
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/discovery.h"
 #include "server/daemon/join.h"
 #include "server/daemon/listeners.h"
+#include "server/daemon/old_data.h"
 #include "server/daemon/staged_restore.h"
 #include "server/daemon/standby_data.h"
+#include "storage/disk/role.h"
 
 enum { RETRY_MS = 1000, ATTEMPTS_PER_WARNING = 60 };
 
@@ -135,6 +138,13 @@ static bool standby_prepare(struct startup *s, const struct initial_copy_options
 {
     const struct start_step step = { standby_step, bootstrap,
                                      "there is nothing to follow yet; waiting" };
+    if (s->has_member_id)
+        return true;
+    /* A member that was still blank starts over as a standby, since its cluster may be gone
+     * (server/backup/standby/rejoin.h). */
+    if (role_load(s->io, bootstrap->data_dir).kind == ROLE_MEMBER &&
+        directory_has_never_formed(s->io, bootstrap->data_dir))
+        IGNORE(!old_data_keep(bootstrap->data_dir, "unused"), "it then remains a blank member");
     if (!join_has_data(s->io, bootstrap->data_dir) && !step_retry(s, &step, error))
         return false;
     return s->is_stopping ||

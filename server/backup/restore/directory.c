@@ -88,6 +88,24 @@ void directory_remove(const char *path)
            "either it does not exist, or creating it again reports the error");
 }
 
+/* Returns the descriptor of the directory's lock if its identity satisfies `holds`, or else -1. */
+static int lock_if(struct io *io, const char *data_dir, bool (*holds)(const struct identity *))
+{
+    struct identity *identity = malloc(sizeof *identity);
+    int dir_fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
+    int lock_fd = -1;
+    /* The first load keeps the lock file out of other directories; the second is the valid one. */
+    bool ok = identity && dir_fd >= 0 && identity_load(io, dir_fd, identity) == IDENTITY_OK &&
+              identity_lock(io, dir_fd, &lock_fd) == IDENTITY_OK &&
+              identity_load(io, dir_fd, identity) == IDENTITY_OK && holds(identity);
+    if (!ok && lock_fd >= 0)
+        io->ops->file_close(io, lock_fd);
+    if (dir_fd >= 0)
+        io->ops->file_close(io, dir_fd);
+    free(identity);
+    return ok ? lock_fd : -1;
+}
+
 /* Anything but these files is not ours to delete. The identity goes last, so that this can be
  * repeated. */
 static void clear_if(struct io *io, const char *data_dir, bool (*holds)(const struct identity *))
@@ -96,23 +114,14 @@ static void clear_if(struct io *io, const char *data_dir, bool (*holds)(const st
                                          "reserve",      "control.sock", "forced",   "forced.new",
                                          "identity.new", "identity",     "lock" };
     char path[DIRECTORY_PATH_BYTES_MAX];
-    struct identity *identity = malloc(sizeof *identity);
-    int dir_fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
-    int lock_fd = -1;
-    /* The first load keeps the lock file out of other directories; the second is the valid one. */
-    bool is_unused = identity && dir_fd >= 0 &&
-                     identity_load(io, dir_fd, identity) == IDENTITY_OK &&
-                     identity_lock(io, dir_fd, &lock_fd) == IDENTITY_OK &&
-                     identity_load(io, dir_fd, identity) == IDENTITY_OK && holds(identity);
-    for (size_t i = 0; is_unused && i < sizeof names / sizeof names[0]; i++) {
+    int lock_fd = lock_if(io, data_dir, holds);
+    if (lock_fd < 0)
+        return;
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if ((size_t)snprintf(path, sizeof path, "%s/%s", data_dir, names[i]) < sizeof path)
             directory_remove(path);
     }
-    if (lock_fd >= 0)
-        io->ops->file_close(io, lock_fd);
-    if (dir_fd >= 0)
-        io->ops->file_close(io, dir_fd);
-    free(identity);
+    io->ops->file_close(io, lock_fd);
 }
 
 void directory_clear_if_unused(struct io *io, const char *data_dir)
@@ -123,6 +132,14 @@ void directory_clear_if_unused(struct io *io, const char *data_dir)
 static bool has_never_formed(const struct identity *identity)
 {
     return identity->was_created_empty && !identity->formed;
+}
+
+bool directory_has_never_formed(struct io *io, const char *data_dir)
+{
+    int lock_fd = lock_if(io, data_dir, has_never_formed);
+    if (lock_fd >= 0)
+        io->ops->file_close(io, lock_fd);
+    return lock_fd >= 0;
 }
 
 void directory_clear_if_blank(struct io *io, const char *data_dir)

@@ -82,4 +82,7 @@ void directory_clear_if_unused(struct io *io, const char *data_dir);
  * for one that node_is_blank has just accepted, since a former standby's looks the same. */
 void directory_clear_if_blank(struct io *io, const char *data_dir);
 
+/* Whether directory_clear_if_blank would clear it. */
+bool directory_has_never_formed(struct io *io, const char *data_dir);
+
 #endif

@@ -24,6 +24,10 @@ typedef bool promotion_request_fn(const char *url, struct wire_filter *filter,
 typedef bool standby_copy_fn(void *owner, uint64_t cluster_id, const struct lineage_pos *own,
                              struct raft_pos last);
 
+/* Closes the daemon, sets the standby's data aside, and opens a blank member with this identity. */
+typedef void standby_rejoin_fn(void *owner, uint64_t cluster_id, uint64_t member_id,
+                               uint64_t history);
+
 /* All pointers are borrowed. */
 struct role_config {
     struct io *io;
@@ -40,7 +44,8 @@ struct role_config {
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
     archive_open_fn *open;
     void (*restart)(void *owner, enum exit_code code, const char *text);
-    standby_copy_fn *copy; /* NULL: the owner builds the copy after the restart */
+    standby_copy_fn *copy;     /* NULL: the owner builds the copy after the restart */
+    standby_rejoin_fn *rejoin; /* NULL: the standby never rejoins (rejoin.h) */
     void *owner;
 };
 

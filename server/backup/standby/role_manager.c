@@ -6,12 +6,14 @@
 #include "server/backup/standby/demotion.h"
 #include "server/backup/standby/initial_member.h"
 #include "server/backup/standby/internal.h"
+#include "server/backup/standby/rejoin.h"
 #include "server/node/follow.h"
 
 enum manager_role {
     MANAGER_NONE, /* a member without --standby-of */
     MANAGER_STANDBY,
     MANAGER_INITIAL_MEMBER,
+    MANAGER_REJOINING,
     MANAGER_MEMBER,
     MANAGER_FORK,
 };
@@ -27,6 +29,7 @@ struct role_manager {
     union {
         struct standby standby;
         struct initial_member initial_member;
+        struct rejoin_wait rejoining;
         struct demotion member;
         struct fork fork;
     };
@@ -57,6 +60,17 @@ static void on_cluster_formed(struct role_manager *d, uint64_t now_ms)
     io_wake_at(d->config.io, now_ms);
 }
 
+/* With --standby-of, only a former standby is opened as an added member. */
+static void join_begin(struct role_manager *d)
+{
+    if (!d->config.url || !d->config.rejoin) {
+        become_member(d, DEMOTION_WATCHING);
+        return;
+    }
+    d->role = MANAGER_REJOINING;
+    d->rejoining = (struct rejoin_wait){ .leader_ms = io_now_ms(d->config.io) };
+}
+
 struct role_manager *role_manager_open(const struct role_config *config, enum start_kind start,
                                        const struct role *role)
 {
@@ -76,8 +90,10 @@ struct role_manager *role_manager_open(const struct role_config *config, enum st
     case START_FORK:
         d->role = MANAGER_FORK;
         break;
-    case START_MEMBER:
     case START_JOIN:
+        join_begin(d);
+        break;
+    case START_MEMBER:
     case START_LATE_JOIN:
         become_member(d, DEMOTION_WATCHING);
         break;
@@ -97,6 +113,8 @@ static void role_manager_turn_end(void *self)
     if (d->is_stopped)
         return;
     uint64_t now_ms = io_now_ms(d->config.io);
+    if (d->role == MANAGER_REJOINING && rejoin_wait_turn_end(&d->rejoining, &d->config, now_ms))
+        become_member(d, DEMOTION_WATCHING);
     if (d->role == MANAGER_STANDBY)
         standby_turn_end(&d->standby, now_ms);
     else if (d->role == MANAGER_MEMBER)

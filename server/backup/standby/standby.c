@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/backup/standby/internal.h"
+#include "server/backup/standby/rejoin.h"
 #include "server/cluster/admit.h"
 #include "server/members/epoch.h"
 #include "server/node/follow.h"
@@ -233,6 +234,8 @@ static void follow_step(struct standby *s, uint64_t now_ms)
     if (is_revocable(s) && node_auth_refusal(s->config->node) == ETCD_E_AUTH_UNKNOWN &&
         !promotion_is_authorised(s))
         return; /* the end of the archive may never come, but members can be followed again */
+    if (rejoin_turn(s, now_ms))
+        return;
     if (standby_read_is_idle(s, now_ms))
         s->job.not_before_ms = now_ms + ROLE_POLL_MS;
     else if (standby_backfill_turn(s, now_ms) || late_join_turn(s, now_ms))
