@@ -154,9 +154,9 @@ const char *peer_hello_check(const struct peer_conn *c, const struct peer_hello 
     if (hello->cluster_id != self->cluster_id)
         return "the peer belongs to another cluster";
     if (hello->to_member_id != self->member_id) {
-        if (h->on_misaddressed)
-            h->on_misaddressed(h->owner, hello);
-        return "the peer expected a different member; do two members have the same peer URL?";
+        const char *why = h->on_misaddressed ? h->on_misaddressed(h->owner, hello, ret_why) : NULL;
+        return why ? why
+                   : "the peer expected a different member; do two members have the same peer URL?";
     }
     if (hello->member_id == self->member_id)
         return "the peer has the same ID as this member";
@@ -185,13 +185,15 @@ enum peer_rejection peer_refusal_kind(const struct peer_conn *c, const Holdfastp
     const struct peer_hello *self = &c->net->options.self;
     if (!is_tls(c) && has_tls_url(c->member))
         return PEER_REJECTION_TEMPORARY;
-    if (pb->cluster_id != self->cluster_id || pb->member_id != c->member->id ||
-        pb->to_member_id != self->member_id)
+    if (pb->cluster_id != self->cluster_id || pb->to_member_id != self->member_id)
+        return PEER_REJECTION_TEMPORARY;
+    /* The member that we dialled may have been replaced since our removal. */
+    if (pb->refusal_is_removal)
+        return pb->refusal_is_fence ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
+    if (pb->member_id != c->member->id)
         return PEER_REJECTION_TEMPORARY; /* the response is from a different process */
     if (pb->refusal_is_blank)
         return PEER_REJECTION_BLANK;
-    if (pb->refusal_is_removal)
-        return pb->refusal_is_fence ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
     return pb->refusal_is_final ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;
 }
 

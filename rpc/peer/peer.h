@@ -236,8 +236,9 @@ struct peer_handlers {
     const char *(*on_hello)(void *owner, const struct peer_hello *hello,
                             enum peer_rejection *ret_why);
     /* Optional. Reports an authenticated Hello from our cluster that is refused because it is
-     * addressed to another member. */
-    void (*on_misaddressed)(void *owner, const struct peer_hello *hello);
+     * addressed to another member. May return a better reason than that, like on_hello. */
+    const char *(*on_misaddressed)(void *owner, const struct peer_hello *hello,
+                                   enum peer_rejection *ret_why);
     /* The member refused our Hello. The link redials after a backoff. A permanent rejection is
      * reported only if it came from the member that we dialled, and
      * over TLS if that member has an https URL. */

@@ -8,11 +8,16 @@
 #include "server/cluster/forming.h"
 #include "server/node/replica/state.h"
 
+/* In election timeouts. Restores end further apart, and a late one has to be done over. */
+enum { BOOTSTRAP_GRACE_TIMEOUTS = 2, RESTORE_GRACE_TIMEOUTS = 10 };
+
 struct node_blank {
     bool may_bootstrap;
     bool awaits_repository;
     struct peer_history archived; /* the repository's answer */
-    uint64_t listening_ms;        /* since when peers can reach this node */
+    bool awaits_witness;
+    struct peer_history witnessed; /* the witness's answer */
+    uint64_t listening_ms;         /* since when peers can reach this node */
     struct timer timer;
     struct timer majority_timer;
     bool is_rejected; /* node_blank_on_rejected; for an added member, more recently than accepted */
@@ -27,17 +32,24 @@ struct node_blank {
 
 /* ---- bootstrapping ---- */
 
+static bool must_be_kept(const struct node *node, struct peer_history history)
+{
+    return history.id != 0 &&
+           !start_over_covers(node->options.start_over, history.id, history.timeline);
+}
+
 static bool is_archived(const struct node *node)
 {
-    const struct peer_history *archived = &node->blank->archived;
-    return archived->id != 0 &&
-           !start_over_covers(node->options.start_over, archived->id, archived->timeline);
+    return must_be_kept(node, node->blank->archived);
+}
+
+static bool is_witnessed(const struct node *node)
+{
+    return must_be_kept(node, node->blank->witnessed);
 }
 
 static uint64_t listen_ms(const struct node *node)
 {
-    if (node->options.initial->member_count > 1)
-        return 0;
     /* One redial and a handshake. A heartbeat interval is at least a round trip. */
     return PEER_REFUSED_BACKOFF_MS + 2 * (uint64_t)node->options.heartbeat_ms;
 }
@@ -50,7 +62,8 @@ static void on_majority_timer(void *owner)
 /* Members that start at about the same time should still form the cluster together. */
 static void majority_allow_soon(struct node *node)
 {
-    uint64_t due_ms = io_now_ms(node->io) + 2ull * node->options.election_timeout_ms;
+    uint64_t timeouts = node_is_blank(node) ? BOOTSTRAP_GRACE_TIMEOUTS : RESTORE_GRACE_TIMEOUTS;
+    uint64_t due_ms = io_now_ms(node->io) + timeouts * node->options.election_timeout_ms;
     if (!io_timer_set(node->io, &node->blank->majority_timer, due_ms))
         node_fail(node, EXIT_CODE_FAILURE, "cannot bootstrap", "no timer is available");
 }
@@ -59,8 +72,8 @@ static void decide(void *owner)
 {
     struct node *node = owner;
     struct node_blank *b = node->blank;
-    if (b->awaits_repository || b->is_rejected || is_archived(node) || node->is_draining ||
-        node->has_failed)
+    if (b->awaits_repository || b->awaits_witness || b->is_rejected || is_archived(node) ||
+        is_witnessed(node) || node->is_draining || node->has_failed)
         return;
     uint64_t due_ms = b->listening_ms + listen_ms(node);
     if (io_now_ms(node->io) < due_ms) {
@@ -88,10 +101,24 @@ void node_blank_on_repository(struct node *node, struct peer_history current, bo
 {
     node->blank->awaits_repository = false;
     node->blank->archived = current;
+    node->blank->awaits_witness &= current.id == 0; /* --start-over can only name one history */
     if (!node->blank->may_bootstrap)
         return;
     if (current.id == 0 && has_marker)
         majority_allow_soon(node);
+    decide(node);
+}
+
+bool node_blank_awaits_witness(const struct node *node)
+{
+    const struct node_blank *b = node->blank;
+    return b->awaits_witness && !b->awaits_repository && !b->is_rejected && node_is_blank(node);
+}
+
+void node_blank_on_witness(struct node *node, struct peer_history registered)
+{
+    node->blank->awaits_witness = false;
+    node->blank->witnessed = registered;
     decide(node);
 }
 
@@ -127,7 +154,7 @@ uint64_t node_blank_seeks_id_ms(const struct node *node)
     if (node->identity.joined)
         return b->is_accepted ? UINT64_MAX
                               : b->listening_ms + 2ull * node->options.election_timeout_ms;
-    return is_archived(node) || node->options.only_joins ? 0 : UINT64_MAX;
+    return is_archived(node) || is_witnessed(node) || node->options.only_joins ? 0 : UINT64_MAX;
 }
 
 const char *node_blank_peer_url(const struct node *node)
@@ -204,6 +231,16 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
                   "`holdfastctl restore` for each or, to give up that data, start each with %s",
                   b->archived.id, b->archived.timeline,
                   start_over_format(b->archived.id, b->archived.timeline).text);
+    else if (b->awaits_witness)
+        error_set(ret_text, "the data directory is blank, and the repository of --witness has not "
+                            "yet said whether this cluster has run before");
+    else if (is_witnessed(node))
+        error_set(ret_text,
+                  "the data directory is blank, but according to the repository of --witness, this "
+                  "cluster has run before. If other members still have their data, start or "
+                  "reconnect them. Otherwise restore a backup or, to give up that data, start each "
+                  "member with %s",
+                  start_over_format(b->witnessed.id, b->witnessed.timeline).text);
     else
         return false;
     if (is_restoring(node))
@@ -217,11 +254,13 @@ static void blank_on_peers_open(struct node *node)
 {
     struct node_blank *b = node->blank;
     b->listening_ms = io_now_ms(node->io);
-    if (node->options.bootstraps_with_majority && node_is_blank(node))
+    if ((node->options.bootstraps_with_majority && node_is_blank(node)) ||
+        (node->options.may_restore && node_is_unused_restore(node)))
         majority_allow_soon(node);
     b->may_bootstrap = node_bootstrap(node)->is_held && !node->options.only_joins;
     b->awaits_repository =
         b->may_bootstrap ? node->options.has_repository : node->options.may_restore;
+    b->awaits_witness = b->may_bootstrap && node->options.has_witness;
     if (b->may_bootstrap)
         decide(node);
 }

@@ -1,16 +1,16 @@
 /* blank.h: what a member with an empty data directory does (I7a).
  *
  * A blank initial member looks for an earlier history of its cluster before it bootstraps one. It
- * asks the first repository, if it has one. If it is the only initial member, it also listens for
+ * asks the first backup repository and then the witness's, if it has them. It also listens for
  * members that were added later, whose addresses it cannot know. Until then it announces no disks
  * (server/members/bootstrap.h), so no cluster can form with it, and any history that it finds is
  * one that this disk does not belong to.
  *
  * It then waits for all initial members, because two that were wiped must not form an empty cluster
  * while the third is away. A majority is enough if the repository has confirmed that there is no
- * history, or with --bootstrap-with-majority.
+ * history, with --bootstrap-with-majority, or after --restore-if-empty has restored their disks.
  *
- * If a peer or the repository has a history that --start-over does not name, the member never
+ * If a peer or a repository has a history that --start-over does not name, the member never
  * bootstraps. It keeps running, tells the members that dial it that it is blank, so that their
  * leader replaces it (replace.h), and seeks the ID under which it may join. The daemon asks for
  * that ID, and restarts the node with it (server/daemon/join.h).
@@ -29,6 +29,11 @@ bool node_blank_may_bootstrap(const struct node *node);
 /* Reports the cluster's current history in the repository; its ID is 0 if there is none.
  * Only a repository with the marker of `backup init` can confirm that. */
 void node_blank_on_repository(struct node *node, struct peer_history current, bool has_marker);
+
+bool node_blank_awaits_witness(const struct node *node);
+
+/* Reports the history that is registered with the witness; its ID is 0 if there is none. */
+void node_blank_on_witness(struct node *node, struct peer_history registered);
 
 /* Reports that the cluster exists, and will not accept this disk under its current member ID.
  * `hello` is from the member that says so, or NULL if that has only rejected a connection. */

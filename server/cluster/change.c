@@ -104,7 +104,8 @@ static enum etcd_error next_membership(struct node *node,
             error = ETCD_E_LEARNER_NOT_READY;
     }
     if (error == ETCD_OK)
-        error = membership_change_is_safe(&node->membership, ret_next, is_active, node);
+        error = membership_change_is_safe(&node->membership, ret_next, request->change_count,
+                                          is_active, node);
     return error;
 }
 

@@ -9,6 +9,7 @@
 #include "server/cluster/forming.h"
 #include "server/members/epoch.h"
 #include "server/members/history_conflict.h"
+#include "server/node/peers.h"
 #include "server/node/replica/state.h"
 #include "storage/disk/whole_file.h"
 
@@ -54,7 +55,7 @@ static void yield(struct node *node, const struct peer_hello *hello)
               "it began history %016" PRIx64 " on a blank disk, but member %" PRIx64
               " reports that the cluster is still running with the older history %016" PRIx64
               ". That cluster lacks all writes that this member accepted (up to revision %" PRId64
-              "). Start this member again to rejoin it",
+              ")",
               node_history(node).id, hello->member_id, hello->history.id,
               machine_state(node->machine)->revision);
     node_fail(node, EXIT_CODE_BLANK_DISK, "this member yields to its original cluster",
@@ -83,8 +84,7 @@ static void dial_record(struct node *node, const struct peer_hello *hello)
 
 /* ---- module hooks ---- */
 
-static const char *conflict_check_hello(struct node *node, const struct peer_hello *hello,
-                                        enum peer_rejection *ret_why)
+static enum history_conflict conflict_of(const struct node *node, const struct peer_hello *hello)
 {
     const struct bootstrap_record *record = &node_bootstrap(node)->wanted;
     struct history_conflict_self self = {
@@ -93,11 +93,16 @@ static const char *conflict_check_hello(struct node *node, const struct peer_hel
         .incarnation = slice_of(node->identity.incarnation, INCARNATION_BYTES),
         .is_formed = record->formed,
         .began_empty = epoch_of(node->status.term) == 0 && !node->new_cluster_due,
-        .has_leader = node->status.leader != 0,
     };
     self.origin.history = node_history(node).id;
+    return history_conflict_of(&self, hello);
+}
+
+static const char *conflict_check_hello(struct node *node, const struct peer_hello *hello,
+                                        enum peer_rejection *ret_why)
+{
     dial_record(node, hello);
-    switch (history_conflict_of(&self, hello)) {
+    switch (conflict_of(node, hello)) {
     case HISTORY_CONFLICT_NONE:
         return NULL;
     case HISTORY_CONFLICT_BLANK:
@@ -110,21 +115,26 @@ static const char *conflict_check_hello(struct node *node, const struct peer_hel
     case HISTORY_CONFLICT_REFUSE:
         break;
     }
-    *ret_why = self.is_formed ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;
+    *ret_why =
+        node_bootstrap(node)->wanted.formed ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;
     const char *refusal = node_conflict_refusal(node, hello->history);
     return refusal ? refusal
                    : "two clusters have formed under one cluster ID, with different data "
                      "directories for this member; stop the node whose data you do not want";
 }
 
-/* After a replacement, the cluster expects a new member ID at the address of the blank one. */
-static void on_misaddressed(void *owner, const struct peer_hello *hello)
+/* Every replacement changes the member ID at an address, in the sender's cluster or in ours. */
+static const char *on_misaddressed(void *owner, const struct peer_hello *hello,
+                                   enum peer_rejection *ret_why)
 {
     struct node *node = owner;
     dial_record(node, hello);
     if (node_is_blank(node) && hello->history.id != 0 &&
         !start_over_covers(node->options.start_over, hello->history.id, hello->history.timeline))
         node_blank_on_rejected(node, hello);
+    if (conflict_of(node, hello) == HISTORY_CONFLICT_YIELD)
+        yield(node, hello);
+    return node_refusal_if_removed(node, hello, ret_why);
 }
 
 static void fill_hello(void *owner, struct peer_hello *hello)

@@ -2,7 +2,8 @@
  * server/members/history_conflict.h.
  *
  * A member that yields writes the file "yielded", which prevents any later start from its data
- * directory, and fails with EXIT_CODE_BLANK_DISK. Its owner should then set the directory aside.
+ * directory, and fails with EXIT_CODE_BLANK_DISK. Its owner should then set the directory aside,
+ * and start again.
  *
  * Thread: the event loop. */
 #ifndef SERVER_CLUSTER_CONFLICT_H

@@ -1,8 +1,9 @@
-/* When a voter has been silent for --replace-after, the leader replaces it with a spare. It
- * replaces one member at a time, and never one in maintenance. The spare starts as a learner, and
- * the failed member is removed in the same change that promotes it (promote.c), so the cluster
- * keeps its quorum throughout. A replacement that is itself silent for that long is removed again,
- * which frees the place for another spare. */
+/* When a voter has been silent for --replace-after, the leader replaces it with a spare. So it does
+ * with a member that is to become one, such as one that died while rejoining. It replaces one
+ * member at a time, and never one in maintenance. The spare starts as a learner, and the failed
+ * member is removed in the same change that promotes it (promote.c), so the cluster keeps its
+ * quorum throughout. A replacement that is itself silent for that long is removed again, which
+ * frees the place for another spare. */
 #include "server/cluster/spare.h"
 
 #include <stdlib.h>
@@ -148,7 +149,7 @@ static struct overdue overdue_find(struct node *node, uint64_t now_ms)
             continue;
         if (member->replaces != 0)
             found.replacement = member;
-        else if ((member->roles & RAFT_VOTER) && !found.voter)
+        else if (membership_shows_as_voter(member) && !found.voter)
             found.voter = member;
     }
     if (is_adding)
@@ -166,7 +167,7 @@ static bool keeps_fault_tolerance(const struct node *node, const struct membersh
     size_t count = node->membership.member_count;
     for (size_t i = 0; i < count; i++) {
         const struct membership_member *member = &node->membership.members[i];
-        before[i] = (struct quorum_member){ member->zone, member->roles & RAFT_VOTER, true };
+        before[i] = (struct quorum_member){ member->zone, membership_shows_as_voter(member), true };
         after[i] = before[i];
         if (member == lost)
             after[i].zone = spare->zone;

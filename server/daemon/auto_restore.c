@@ -71,45 +71,81 @@ static bool job_end(struct auto_restore *a)
 
 /* ---- asking the members (in the job) ---- */
 
-static bool is_self(const struct auto_restore *a, const struct membership_urls *peer)
+static bool urls_overlap(const struct membership_urls *x, const struct membership_urls *y)
 {
-    const struct membership_urls *own = &a->options.self->peer;
-    for (uint32_t i = 0; i < peer->count; i++)
-        for (uint32_t k = 0; k < own->count; k++)
-            if (strcmp(peer->urls[i], own->urls[k]) == 0)
+    for (uint32_t i = 0; i < x->count; i++)
+        for (uint32_t k = 0; k < y->count; k++)
+            if (strcmp(x->urls[i], y->urls[k]) == 0)
                 return true;
     return false;
 }
 
+enum answer { ANSWER_BLANK, ANSWER_NONE, ANSWER_OBJECTS };
+
 /* Members that were added one by one each list their predecessors. Only the first of them then
- * restores, and the others join it. */
-static bool member_is_blank(struct auto_restore *a, const char *name,
-                            const struct membership_urls *peer, bool is_initial)
+ * restores, and the others join it. Sets the error unless the member is blank. */
+static enum answer member_ask(struct auto_restore *a, const char *name,
+                              const struct membership_urls *peer, bool is_initial)
 {
     struct peer_join_response response;
     struct error why = { 0 };
     bool has_response = false;
+    if (urls_overlap(&a->options.self->peer, peer))
+        return ANSWER_BLANK;
     for (uint32_t i = 0; i < peer->count && !has_response && !a->is_stopped; i++)
         has_response = a->options.daemon->send_request(peer->urls[i], a->options.filter, &a->query,
                                                        REQUEST_TIMEOUT_MS, &response, &why);
     if (!has_response || response.refusal[0] != '\0')
-        return error_set(&a->error, "waiting for %.60s (%.100s) to confirm that it is blank: %s",
-                         name, peer->urls[0], has_response ? response.refusal : why.message);
+        return FAIL(&a->error, has_response ? ANSWER_OBJECTS : ANSWER_NONE,
+                    "waiting for %.60s (%.100s) to confirm that it is blank: %s", name,
+                    peer->urls[0], has_response ? response.refusal : why.message);
     if (!response.is_unformed)
-        return error_set(&a->error, "not restoring while %.60s (%.100s) has data", name,
-                         peer->urls[0]);
-    return !is_initial || response.listed_id == membership_cluster_id(a->options.initial) ||
-           error_set(&a->error,
-                     "not restoring while %.60s (%.100s) has another --initial-cluster or token",
-                     name, peer->urls[0]);
+        return FAIL(&a->error, ANSWER_OBJECTS, "not restoring while %.60s (%.100s) has data", name,
+                    peer->urls[0]);
+    if (is_initial && response.listed_id != membership_cluster_id(a->options.initial))
+        return FAIL(&a->error, ANSWER_OBJECTS,
+                    "not restoring while %.60s (%.100s) has another --initial-cluster or token",
+                    name, peer->urls[0]);
+    return ANSWER_BLANK;
 }
 
-static bool voters_are_blank(struct auto_restore *a, const struct membership *m)
+/* The archive may show that a silent one has left the cluster for good. The others must be a
+ * majority, because the restored cluster has the members of --initial-cluster. */
+static bool initial_members_are_blank(struct auto_restore *a)
 {
+    const struct membership *m = a->options.initial;
+    uint32_t blank = 0;
     for (uint32_t i = 0; i < m->member_count; i++) {
         const struct membership_member *member = &m->members[i];
-        if ((member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) && !is_self(a, &member->peer) &&
-            !member_is_blank(a, member->name, &member->peer, m == a->options.initial))
+        enum answer answer = member_ask(a, member->name, &member->peer, true);
+        if (answer == ANSWER_OBJECTS)
+            return false;
+        blank += answer == ANSWER_BLANK;
+    }
+    if (blank > m->member_count / 2)
+        return true;
+    error_append(&a->error, ". If it is gone for good, list the current members in "
+                            "--initial-cluster and run `holdfastctl restore` for each");
+    return false;
+}
+
+static bool is_initial_url(const struct auto_restore *a, const struct membership_urls *peer)
+{
+    const struct membership *m = a->options.initial;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        if (urls_overlap(&m->members[i].peer, peer))
+            return true;
+    return false;
+}
+
+/* An initial member that is archived as a learner was about to become a voter again. */
+static bool archived_members_are_blank(struct auto_restore *a)
+{
+    for (uint32_t i = 0; i < a->archived.member_count; i++) {
+        const struct membership_member *member = &a->archived.members[i];
+        bool counts = (member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) ||
+                      is_initial_url(a, &member->peer);
+        if (counts && member_ask(a, member->name, &member->peer, false) != ANSWER_BLANK)
             return false;
     }
     return true;
@@ -119,9 +155,9 @@ static bool voters_are_blank(struct auto_restore *a, const struct membership *m)
 static bool all_are_blank(struct auto_restore *a)
 {
     const struct membership_urls rejecter = { .count = 1, .urls = { a->rejecter_url } };
-    return voters_are_blank(a, a->options.initial) &&
-           (!a->is_staged || voters_are_blank(a, &a->archived)) &&
-           (a->rejecter_url[0] == '\0' || member_is_blank(a, "another member", &rejecter, false));
+    return initial_members_are_blank(a) && (!a->is_staged || archived_members_are_blank(a)) &&
+           (a->rejecter_url[0] == '\0' ||
+            member_ask(a, "another member", &rejecter, false) == ANSWER_BLANK);
 }
 
 /* ---- observing the archive (in the job) ---- */
@@ -243,7 +279,7 @@ static void restore_done(struct io_job *job)
  * has no clients to yield to, and no other use for IO_POOL_DISK. */
 static void restore_begin(struct auto_restore *a)
 {
-    LOG_INFOF("the initial members are blank: restoring the latest state from the archive",
+    LOG_INFOF("no initial member reports data: restoring the latest state from the archive",
               log_text("timeline", a->last.current.id.name),
               log_number("repository", a->last.source + 1));
     node_blank_on_restore_status(a->options.node, "restoring the latest state");

@@ -2,8 +2,8 @@
  *
  * Each member of --initial-cluster that is empty, and whose first repository has the cluster's
  * history, works on its own, even if it has been told to join or has begun to:
- *   1. It waits until the other initial members, and any member that has rejected its disk, respond
- *      that they have no data either.
+ *   1. It waits until a majority of the initial members, and any member that has rejected its disk,
+ *      respond that they have no data either. No initial member may report any.
  *   2. It notes the heartbeat and the end of the archive, in the repository where that is furthest,
  *      and restores the latest state into the staging directory (staged_restore.h).
  *   3. It waits until those members and every voter of the archived membership respond, in a single
@@ -11,8 +11,8 @@
  *   4. The daemon's owner closes the daemon, installs the staging directory, and opens another.
  * If the archive changes, the staging directory is discarded, and the next one is only built once
  * the timeline is no longer live. Since no voter is left to extend the archive, all members restore
- * the same point. They then form a cluster like any restored one, which has to append its timeline
- * record before it serves (server/backup/archiver/chain_rule.h).
+ * the same point. They then form a cluster like any restored one, though a majority is enough. It
+ * has to append its timeline record before it serves (server/backup/archiver/chain_rule.h).
  *
  * Owner:    the daemon, which registers it as a component. The options are copied, and what they
  *           point to is borrowed.

@@ -208,6 +208,7 @@ static struct node_options node_options_of(const struct daemon *d)
         .start = d->start,
         .start_over = o->start_over,
         .has_repository = o->backup_repositories.count > 0,
+        .has_witness = o->witness[0] != '\0',
         .listed_id = membership_cluster_id(&d->cluster.listed),
         .may_restore = d->cluster.may_restore,
         .only_joins = d->cluster.only_joins,
@@ -417,7 +418,8 @@ static bool open_witness(struct daemon *d)
         .open = d->options.open_repository,
     };
     return add(d, COMPONENT_WITNESS, &witness_component,
-               witness_open(d->node, &options, (uint32_t)flags->election_timeout_ms));
+               witness_open(d->node, &options, (uint32_t)flags->election_timeout_ms,
+                            membership_cluster_id(&d->cluster.listed)));
 }
 
 static bool open_role_manager(struct daemon *d)

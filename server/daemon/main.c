@@ -129,9 +129,9 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
         LOG_WARNF("the cluster is running without the restored data: restarting to rejoin it");
         reexec();
     }
-    if (node && node_has_yielded(node))
-        IGNORE(!old_data_keep(m->options.data_dir, "yielded"), "no start will use it");
-    if (code == EXIT_CODE_REPAIR) {
+    bool has_yielded =
+        node && node_has_yielded(node) && old_data_keep(m->options.data_dir, "yielded");
+    if (code == EXIT_CODE_REPAIR || has_yielded) {
         LOG_ERRORF(text);
         reexec();
     }

@@ -24,7 +24,7 @@ enum history_conflict history_conflict_of(const struct history_conflict_self *se
         return HISTORY_CONFLICT_REFUSE;
     if (!self->is_formed)
         return HISTORY_CONFLICT_BLANK;
-    bool is_split = differs && self->has_leader && peer->has_leader;
+    bool is_split = differs && peer->has_leader;
     return is_split && peer->began_ms < self->origin.began_ms ? HISTORY_CONFLICT_YIELD
                                                               : HISTORY_CONFLICT_REFUSE;
 }

@@ -9,8 +9,8 @@
  *  1. The peer's cluster has recorded another disk for this member. A member whose disk has been in
  *     place all along therefore never yields, whatever the clocks say.
  *  2. Our history was bootstrapped empty, and not with a --start-over that named the peer's.
- *  3. Both have a leader, so there is a split brain. A forgotten machine of an abandoned cluster
- *     cannot stop its successor.
+ *  3. The peer has a leader, so a forgotten machine of an abandoned cluster cannot stop its
+ *     successor. We need not have one: the first member to yield may take our quorum with it.
  *  4. The peer's cluster was bootstrapped before ours. Nothing else distinguishes a disk that
  *     returns from the blank one that stood in for it, once both clusters have grown.
  *
@@ -28,7 +28,6 @@ struct history_conflict_self {
     struct slice incarnation;
     bool is_formed;
     bool began_empty; /* it was not restored, promoted or forced */
-    bool has_leader;
 };
 
 enum history_conflict {
@@ -44,7 +43,7 @@ static inline bool histories_differ(uint64_t a, uint64_t b)
     return a != 0 && b != 0 && a != b;
 }
 
-/* `peer` must be authenticated, and addressed to this member. */
+/* `peer` must be authenticated, and sent to this member's peer URL. */
 enum history_conflict history_conflict_of(const struct history_conflict_self *self,
                                           const struct peer_hello *peer);
 

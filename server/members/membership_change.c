@@ -192,8 +192,7 @@ static uint32_t count_of(const struct membership *m, unsigned roles)
     return count;
 }
 
-/* Whether clients see the member as a voter. This includes members that do not vote yet. */
-static bool is_voter_shown(const struct membership_member *member)
+bool membership_shows_as_voter(const struct membership_member *member)
 {
     return (member->roles & RAFT_VOTER) || member->auto_promote == AUTO_PROMOTE_HIDDEN;
 }
@@ -305,7 +304,8 @@ static uint32_t shown_not_in(const struct membership *a, const struct membership
     uint32_t count = 0;
     for (uint32_t i = 0; i < a->member_count; i++) {
         const struct membership_member *other = membership_by_id(b, a->members[i].id);
-        count += is_voter_shown(&a->members[i]) && !(other && is_voter_shown(other));
+        count += membership_shows_as_voter(&a->members[i]) &&
+                 !(other && membership_shows_as_voter(other));
     }
     return count;
 }
@@ -314,7 +314,7 @@ static uint32_t voters_shown(const struct membership *m)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < m->member_count; i++)
-        count += is_voter_shown(&m->members[i]);
+        count += membership_shows_as_voter(&m->members[i]);
     return count;
 }
 
@@ -345,17 +345,18 @@ static enum etcd_error majority_check(const struct membership *m,
 }
 
 enum etcd_error membership_change_is_safe(const struct membership *current,
-                                          const struct membership *next,
+                                          const struct membership *next, size_t change_count,
                                           bool (*is_active)(void *owner, uint64_t id), void *owner)
 {
     enum etcd_error error = ETCD_OK;
     /* etcd allows a single-member cluster to add a second voter. Here that is safe, because the new
      * member votes only once it has caught up. */
     bool is_second = voters_shown(current) == 1 && voters_shown(next) == 2;
-    /* etcd has no witness, so there is no result to match. */
-    if (!is_second && !current->wants_witness &&
+    /* etcd has no witness, and makes one change at a time. */
+    bool etcd_has_result = !current->wants_witness && change_count == 1;
+    if (!is_second && etcd_has_result &&
         shown_not_in(next, current) + shown_not_in(current, next) > 0)
-        error = majority_check(next, is_voter_shown, is_active, owner);
+        error = majority_check(next, membership_shows_as_voter, is_active, owner);
     if (error == ETCD_OK && voters_not_in(next, current) + voters_not_in(current, next) > 0)
         error = majority_check(next, is_voter, is_active, owner);
     return error;

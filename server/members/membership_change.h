@@ -55,12 +55,15 @@ enum etcd_error membership_change(const struct membership *current,
 enum membership_err membership_leave_joint(const struct membership *joint,
                                            struct membership *ret_next) MUST_USE;
 
+/* Whether clients see the member as a voter. This includes members that do not vote yet. */
+bool membership_shows_as_voter(const struct membership_member *member);
+
 /* Checks that a majority of the future voters has started and is reachable; a change that leaves no
  * such majority makes the cluster permanently unavailable. A learner that will be promoted does not
  * help, because its promotion needs that majority too. So that it accepts nothing that etcd would
- * reject, it also checks the members that clients see as voters. */
+ * reject, it also checks the members that clients see as voters, if there is a single change. */
 enum etcd_error membership_change_is_safe(const struct membership *current,
-                                          const struct membership *next,
+                                          const struct membership *next, size_t change_count,
                                           bool (*is_active)(void *owner, uint64_t id), void *owner)
     MUST_USE;
 

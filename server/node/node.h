@@ -44,6 +44,7 @@ struct node_options {
     struct start_mode start;
     struct start_over start_over;
     bool has_repository; /* a bootstrap waits for node_blank_on_repository (cluster/blank.h) */
+    bool has_witness;    /* and for node_blank_on_witness */
     const char *const *peer_urls; /* advertised to other members until the log has them */
     size_t peer_url_count;
     const char *zone; /* "": none */

@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "rpc/wire/addr.h"
 #include "server/members/epoch.h"
+#include "server/members/history_conflict.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
@@ -31,20 +32,28 @@ bool node_succession_is_undecided(const struct node *node)
     return node->suspension.fn && (own->lineage.unrecorded > 0 || own->fence.index != 0);
 }
 
+/* Initial members have the same IDs in every history, so a removal only holds within its own. */
+const char *node_refusal_if_removed(struct node *node, const struct peer_hello *hello,
+                                    enum peer_rejection *ret_why)
+{
+    if (!membership_is_removed(&node->membership, hello->member_id) ||
+        histories_differ(node_lineage(node)->history, hello->history.id))
+        return NULL;
+    node->counters.removed_refused++;
+    bool is_fenced = hello->epoch < epoch_of(node->status.term);
+    if (hello->epoch != epoch_of(node->status.term) && node_succession_is_undecided(node)) {
+        *ret_why = PEER_REJECTION_TEMPORARY;
+        return "it was restarted with --force-new-cluster, but has not superseded this cluster";
+    }
+    *ret_why = is_fenced ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
+    return NODE_REMOVED_TEXT;
+}
+
 static const char *check_hello(struct node *node, const struct peer_hello *hello,
                                enum peer_rejection *ret_why)
 {
-    if (membership_is_removed(&node->membership, hello->member_id)) {
-        node->counters.removed_refused++;
-        bool is_fenced = hello->epoch < epoch_of(node->status.term);
-        if (hello->epoch != epoch_of(node->status.term) && node_succession_is_undecided(node)) {
-            *ret_why = PEER_REJECTION_TEMPORARY;
-            return "it was restarted with --force-new-cluster, but has not superseded this cluster";
-        }
-        *ret_why = is_fenced ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
-        return NODE_REMOVED_TEXT;
-    }
-    return node_modules_check_hello(node, hello, ret_why);
+    const char *refusal = node_refusal_if_removed(node, hello, ret_why);
+    return refusal ? refusal : node_modules_check_hello(node, hello, ret_why);
 }
 
 static const char *on_hello(void *owner, const struct peer_hello *hello,

@@ -17,4 +17,8 @@ void node_peers_observe(struct node *node, peer_observer_fn *fn, void *owner);
 /* Whether the repository has yet to confirm, or has denied, that this is the current cluster. */
 bool node_succession_is_undecided(const struct node *node);
 
+/* Returns NULL, or the reason for refusing a Hello whose sender this cluster has removed. */
+const char *node_refusal_if_removed(struct node *node, const struct peer_hello *hello,
+                                    enum peer_rejection *ret_why);
+
 #endif

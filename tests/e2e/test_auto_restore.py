@@ -317,3 +317,18 @@ def test_flags_with_which_no_restore_could_succeed_are_refused(backup, tmp_path)
         with Cluster(1, flags) as cluster:
             node, = cluster.nodes
             assert node.start().wait_exit() == EXIT_USAGE and message in node.log
+
+
+def test_an_initial_member_that_a_spare_has_replaced_is_not_waited_for(backup):
+    flags = [*flags_for(backup), "--replace-after=2s", "--election-timeout=500"]
+    with Cluster(3, flags) as cluster:
+        first, second, gone = cluster.start().nodes
+        spare = Node("n4", cluster.directory, *free_ports(2), [*flags, "--spare", first.peer_url])
+        cluster.nodes.append(spare.start())
+        gone.kill()
+        cluster.nodes.remove(gone)
+        wait_until(lambda: sorted(members(cluster)) == ["n1", "n2", "n4"], "the spare did not take over")
+        archive(cluster, backup, "kept")
+        wipe(*cluster.nodes)
+        cluster.start()
+        assert [get(node, "key") for node in (first, second, spare)] == 3 * ["kept"]

@@ -139,6 +139,6 @@ def test_a_second_history_is_reported_and_then_set_aside():
 
         first.stop()
         first.flags = first.flags[:2]
-        assert first.start().wait_exit() == EXIT_BLANK_DISK
-        assert not os.path.exists(first.data_dir) and glob.glob(f"{first.data_dir}.yielded-*/identity")
-        assert has_value(first.start().wait_ready(), "key", "real")
+        first.start()
+        wait_until(lambda: glob.glob(f"{first.data_dir}.yielded-*/identity"), "it did not yield")
+        wait_until(lambda: has_value(first, "key", "real"), "it did not rejoin")

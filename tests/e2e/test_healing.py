@@ -150,3 +150,21 @@ def test_the_leader_is_removed_by_its_successor():
         wait_healthy(cluster)
         holdfastctl(leader.endpoint, "member", "remove", f"{status(leader)['header']['member_id']:x}")
         leader.wait_for("transferring leadership before this member loses its vote")
+
+
+def test_a_removed_member_rejoins_although_the_others_have_new_ids():
+    with Cluster(3, flags=["--auto-join"]) as cluster:
+        *others, removed = cluster.start().nodes
+        put(cluster, "key", "kept")
+        add_node(cluster, [*removed.flags]).start().wait_ready()
+        wait_healthy(cluster)
+        removed.kill()
+        cluster.nodes.remove(removed)
+        wait_until(lambda: holdfastctl(cluster.endpoints, "member", "remove", removed.name, check=False) and
+                   removed.name not in members(cluster))
+        for node in others:
+            wipe(node).start().wait_ready()
+            wait_healthy(cluster)
+        cluster.nodes.append(removed.start())
+        wait_healthy(cluster)
+        assert get(removed, "key") == "kept"

@@ -59,6 +59,7 @@ struct handle {
 
 struct handle_put {
     struct repository_put put;
+    enum repository_mode mode;
     struct object object;
 };
 
@@ -100,7 +101,7 @@ static struct object *object_find(struct fake_witness *w, const char *name)
 
 static bool is_record(const struct object *object)
 {
-    return !strstr(object->name, "probe");
+    return !strstr(object->name, "probe") && !strstr(object->name, "clusters");
 }
 
 /* W1, independently of the members: a witness votes once per term, and never after its closing. */
@@ -166,7 +167,8 @@ static enum repository_err kind_put_begin(struct repository *r, const char *name
                                           struct repository_put **ret_put)
 {
     struct handle_put *p = calloc(1, sizeof *p);
-    ASSERT(p && mode == REPOSITORY_IF_ABSENT);
+    ASSERT(p);
+    p->mode = mode;
     snprintf(p->object.name, sizeof p->object.name, "%s", name);
     p->object.known_to = (uint64_t)1 << ((struct handle *)r)->host->index;
     *ret_put = &p->put;
@@ -195,6 +197,10 @@ static enum repository_err kind_put_commit(struct repository_put *put)
         return unavailable(put->repository);
     }
     bool is_stored = object_store(w, object);
+    if (((struct handle_put *)put)->mode == REPOSITORY_REPLACE) {
+        *object_find(w, object->name) = *object;
+        return happens(w) ? unavailable(put->repository) : REPOSITORY_OK;
+    }
     if (happens(w)) /* the response is lost */
         return unavailable(put->repository);
     if (is_stored && !happens(w)) /* otherwise the client has repeated it */

@@ -260,6 +260,41 @@ static void test_no_replacement(struct scenario_run *s)
                     "the member was replaced against the operator's wish");
 }
 
+/* Two of the four members that clients see as voters are blank, but only one of them votes. */
+static void test_learner_wiped(struct scenario_run *s)
+{
+    start_slow(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t voter = (leader + 1) % HEALING_INITIAL_MEMBERS;
+    scenario_host(s, HEALING_INITIAL_MEMBERS)->flags.auto_join = true;
+    add(s, HEALING_INITIAL_MEMBERS, leader, AUTO_PROMOTE_HIDDEN);
+    wipe_and_start(s, voter);
+    wipe_and_start(s, HEALING_INITIAL_MEMBERS);
+    scenario_advance(s, 3 * SETTLE_MS);
+    scenario_expect(s, node_counters(sim_host_node(scenario_host(s, leader))).members_replaced > 0,
+                    "neither blank member was replaced");
+}
+
+/* All initial members lose their disks, while a majority of later ones runs. */
+static void test_initial_members_wiped(struct scenario_run *s)
+{
+    start(s);
+    scenario_put(s, scenario_leader(s), "key", "kept");
+    for (uint32_t i = HEALING_INITIAL_MEMBERS; i < host_count(s); i++) {
+        add(s, i, scenario_leader(s), AUTO_PROMOTE_HIDDEN);
+        wait_healed(s, i);
+    }
+    for (uint32_t i = 0; i < HEALING_INITIAL_MEMBERS; i++)
+        sim_host_kill(scenario_host(s, i));
+    scenario_advance(s, 3 * SETTLE_MS);
+    for (uint32_t i = 0; i < HEALING_INITIAL_MEMBERS; i++)
+        wipe_and_start(s, i);
+    for (uint32_t i = 0; i < HEALING_INITIAL_MEMBERS; i++)
+        wait_healed(s, i);
+    scenario_reconnect(s);
+    scenario_expect(s, strcmp(scenario_get(s, 0, "key").value, "kept") == 0, "a write is lost");
+}
+
 /* Every host has the same flags, as in a StatefulSet. The simulator fails the run if a process
  * exits. */
 static void test_random_healing(struct scenario_run *s)
@@ -336,6 +371,9 @@ const struct scenario scenarios_of_healing[] = {
     { "no-replacement",
       "a blank member is not replaced in maintenance, or with --auto-replace=false",
       test_no_replacement, 3 },
+    { "learner-wiped", "a blank learner does not prevent replacements", test_learner_wiped, 4 },
+    { "initial-members-wiped", "blank initial members hear from the members that joined them",
+      test_initial_members_wiped, 7 },
     { "random-healing", "random kills, wipes and additions heal without an operator",
       test_random_healing, 5 },
     { "majority-bootstrap", "a majority bootstraps only on request, and the late member joins",

@@ -298,6 +298,26 @@ static void test_disk_lost(struct scenario_run *s)
     expect_value(s, expect_continues(s, lost, SITE_LOST_MS), "alone");
 }
 
+/* For all that the blank members know, later members continue in a site that they cannot reach. */
+static void test_registration(struct scenario_run *s)
+{
+    begin(s);
+    for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++) {
+        sim_host_kill(scenario_host(s, i));
+        sim_host_wipe(scenario_host(s, i));
+        scenario_host(s, i)->has_other_history = true;
+    }
+    for (int is_cut = 1; is_cut >= 0 && !scenario_has_failed(s); is_cut--) {
+        witness_cut(s, is_cut);
+        for (uint32_t i = 0; i < node_count(s) && is_cut; i++)
+            scenario_start_node(s, i);
+        scenario_advance(s, LONG_MS);
+        const char *reason = sim_host_waits_for(scenario_host(s, 0));
+        scenario_expect(s, strstr(reason, is_cut ? "not yet said" : "--start-over="),
+                        "the blank members did not wait for the witness's answer: %s", reason);
+    }
+}
+
 static uint32_t voter_count(struct scenario_run *s, uint32_t node)
 {
     const struct membership *m = node_membership(sim_host_node(scenario_host(s, node)));
@@ -376,6 +396,8 @@ const struct scenario scenarios_of_sites[] = {
     { "site-forced", "--force-new-cluster closes the witness", test_half_forced, 2 },
     { "site-blank", "one of two members is replaced after losing its disk", test_disk_lost, 2 },
     { "site-blank-4", "the same with two members per site", test_disk_lost, 4 },
+    { "site-registered", "blank members ask the witness before they bootstrap", test_registration,
+      2 },
     { "site-promoted", "the second voter comes with a witness", test_promoted_with_witness, 2 },
     { "site-ready", "a member that is ready can continue alone", test_ready_means_tolerant, 2 },
     { "witness-stale", "a removal relies only on a fresh probe", test_removal_needs_witness, 4 },

@@ -112,6 +112,27 @@ static void test_dead_spare(struct scenario_run *s)
     scenario_expect(s, successor_of(s, lost) == 9, "the dead spare blocks the replacement");
 }
 
+static void test_dies_rejoining(struct scenario_run *s)
+{
+    static const char *const zones[] = { "", "", "" };
+    static const struct offered one[] = { { 7, "", "http://10.0.0.201:1" }, { 0 } };
+    start(s, zones);
+    uint32_t leader = scenario_leader(s);
+    struct sim_host *h = scenario_host(s, scenario_other(s, leader, leader));
+    const struct member_change steps[] = { { .type = MEMBER_REMOVE, .id = h->member_id },
+                                           { .type = MEMBER_ADD_LEARNER,
+                                             .id = 5,
+                                             .peer = { 1, { h->peer_urls[0] } },
+                                             .auto_promote = AUTO_PROMOTE_HIDDEN } };
+    sim_host_kill(h);
+    scenario_advance(s, 2 * SCENARIO_ELECTION_MS);
+    for (size_t i = 0; i < 2; i++)
+        scenario_expect(s, scenario_change(s, leader, steps[i]) == ETCD_OK, "cannot replace it");
+    h->member_id = steps[1].id;
+    run_with(s, one, 3 * REPLACE_AFTER_MS / 2);
+    scenario_expect(s, successor_of(s, h->index) == 7, "no spare replaced the failed member");
+}
+
 static void change_submit(struct node *node, const void *request)
 {
     node_change_members(node, (struct member_change_request *)(uintptr_t)request);
@@ -188,6 +209,8 @@ const struct scenario scenarios_of_spares[] = {
     { "spare-zones", "spares are used one at a time, and preserve zone fault tolerance", test_zones,
       5 },
     { "spare-dies", "a spare that does not catch up makes way for another", test_dead_spare, 0 },
+    { "spare-for-a-learner", "a spare replaces a member that dies while it rejoins",
+      test_dies_rejoining, 0 },
     { "spare-maintenance", "no spare replaces a member in maintenance", test_maintenance, 0 },
     { "leader-in-maintenance", "a leader in maintenance transfers leadership immediately",
       test_leader_in_maintenance, 0 },

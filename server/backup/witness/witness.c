@@ -5,7 +5,10 @@
 #include "base/log.h"
 #include "base/number.h"
 #include "server/backup/witness/records.h"
+#include "server/backup/witness/registration.h"
+#include "server/cluster/blank.h"
 #include "server/cluster/change.h"
+#include "server/cluster/forming.h"
 #include "server/node/witness.h"
 
 enum {
@@ -25,6 +28,9 @@ struct witness {
     uint64_t closed_id;      /* the predecessor's witness, once that needs no more closing */
     uint64_t refusal_number; /* the record whose refusal was logged */
     uint64_t replace_ms;     /* the earliest time for the next step of replacing the witness */
+    uint64_t listed_id;      /* 0 without --witness */
+    struct peer_history registered; /* by this process */
+    uint64_t register_ms;           /* the earliest time to read or write the registration */
     bool is_changing;
     struct member_change change;
     struct member_change_request request;
@@ -32,6 +38,7 @@ struct witness {
     struct witness_record newest;
     struct raft_witness_ask ask;
     bool is_granted;
+    struct peer_history registration;
 };
 
 static struct witness *witness_of(struct repository_job *job)
@@ -52,23 +59,29 @@ static void job_begin(struct witness *w, uint64_t id, repository_job_run_fn *run
 }
 
 /* A cancelled handle stays cancelled, so the next job opens another. */
-static void job_end(struct witness *w, bool ok)
+static void job_finish(struct witness *w, bool ok)
 {
     struct repository_job *job = &w->job;
-    w->ended_ms = io_now_ms(job->options.io);
     if (w->is_cancelled) {
         repository_job_close(job);
         error_set(&job->error, "the repository did not respond in time");
     }
     w->is_cancelled = w->is_voting = false;
-    node_witness_report(w->node, w->newest.witness, job->began_ms, &w->newest.vote,
-                        ok ? NULL : job->error.message);
     if (!ok && repository_job_defer(job, 0, job->error.message))
         LOG_WARNF("cannot use the witness", log_text("why", job->error.message));
     if (ok && job->failures > 0) {
         LOG_INFOF("the witness is usable again");
         job->failures = 0;
     }
+}
+
+/* For a job on the witness's records. */
+static void job_end(struct witness *w, bool ok)
+{
+    job_finish(w, ok);
+    w->ended_ms = io_now_ms(w->job.options.io);
+    node_witness_report(w->node, w->newest.witness, w->job.began_ms, &w->newest.vote,
+                        ok ? NULL : w->job.error.message);
 }
 
 /* A vote does not wait long for a probe that hangs. */
@@ -248,6 +261,60 @@ static void replace_if_due(struct witness *w, const struct membership *m, uint64
         job_begin(w, io->ops->random(io) | 1, create_run, create_done);
 }
 
+/* ---- the registration ---- */
+
+static bool lookup_run(struct repository_job *job)
+{
+    struct witness *w = witness_of(job);
+    return witness_registration_get(job->repository, w->listed_id, &w->registration, &job->error);
+}
+
+static void lookup_done(struct repository_job *job, bool ok)
+{
+    struct witness *w = witness_of(job);
+    job_finish(w, ok);
+    if (!ok)
+        return;
+    w->register_ms = 0;
+    node_blank_on_witness(w->node, w->registration);
+}
+
+static bool register_run(struct repository_job *job)
+{
+    struct witness *w = witness_of(job);
+    return witness_registration_put(job->repository, w->listed_id, w->registration, &job->error);
+}
+
+static void register_done(struct repository_job *job, bool ok)
+{
+    struct witness *w = witness_of(job);
+    job_finish(w, ok);
+    if (ok)
+        w->registered = w->registration;
+}
+
+/* A member without a leader may be a leftover of a history that has been given up. */
+static void registration_if_due(struct witness *w, uint64_t now_ms)
+{
+    if (w->listed_id == 0)
+        return;
+    struct peer_history own = node_history(w->node);
+    bool must_look = node_blank_awaits_witness(w->node);
+    bool is_stale = own.id != w->registered.id || own.timeline != w->registered.timeline;
+    if (!must_look && (!is_stale || node_status(w->node).raft.leader == 0))
+        return;
+    if (now_ms < w->register_ms) {
+        io_wake_at(w->job.options.io, w->register_ms);
+        return;
+    }
+    w->register_ms = now_ms + RETRY_MS;
+    w->registration = own;
+    if (must_look)
+        repository_job_begin(&w->job, lookup_run, lookup_done);
+    else
+        repository_job_begin(&w->job, register_run, register_done);
+}
+
 /* ---- the component ---- */
 
 static void job_choose(struct witness *w, uint64_t now_ms)
@@ -261,6 +328,8 @@ static void job_choose(struct witness *w, uint64_t now_ms)
     } else if (m->wants_witness) {
         replace_if_due(w, m, now_ms);
     }
+    if (!w->job.is_running)
+        registration_if_due(w, now_ms);
 }
 
 static void witness_turn_end(void *self)
@@ -276,7 +345,7 @@ static void witness_turn_end(void *self)
 }
 
 struct witness *witness_open(struct node *node, const struct repository_job_options *repository,
-                             uint32_t election_timeout_ms)
+                             uint32_t election_timeout_ms, uint64_t listed_id)
 {
     struct witness *w = calloc(1, sizeof *w);
     if (!w)
@@ -286,6 +355,7 @@ struct witness *witness_open(struct node *node, const struct repository_job_opti
     if (!options.url)
         options.open = open_without_flag;
     w->node = node;
+    w->listed_id = options.url ? listed_id : 0;
     w->election_timeout_ms = election_timeout_ms;
     repository_job_init(&w->job, &options);
     return w;

@@ -1,8 +1,9 @@
 /* witness.h: a member's client of the witness's repository (docs/consensus.md).
  *
- * It carries out the node's requests for a vote, and probes the repository so that a problem shows
- * before the witness is needed. On the leader, it also closes the witness of the cluster's
- * predecessor, and adds a new one if the membership wants one. Client requests never involve it.
+ * It registers the cluster (registration.h), carries out the node's requests for a vote, and probes
+ * the repository so that a problem shows before the witness is needed. On the leader, it also
+ * closes the witness of the cluster's predecessor, and adds a new one if the membership wants one.
+ * Client requests never involve it.
  *
  * Owner:    the daemon, which registers it as a component that closes after the node.
  * Thread:   the event loop. The repository is used on a thread of its own, because the archive's
@@ -18,10 +19,11 @@
 
 struct witness;
 
-/* repository->url is NULL without --witness, in which case every job fails. Returns NULL if out of
+/* repository->url is NULL without --witness, in which case every job fails. `listed_id` is
+ * the cluster ID that --initial-cluster implies. Returns NULL if out of
  * memory. */
 struct witness *witness_open(struct node *node, const struct repository_job_options *repository,
-                             uint32_t election_timeout_ms);
+                             uint32_t election_timeout_ms, uint64_t listed_id);
 
 extern const struct component_ops witness_component;
 

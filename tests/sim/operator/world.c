@@ -118,9 +118,10 @@ static void exit_handle(struct world_host *h)
     if (code == EXIT_CODE_OK || code == EXIT_CODE_REPAIR)
         return;
     tally_add(&h->world->tally, "holdfastd: exit code %d", (int)code);
-    if (code == EXIT_CODE_DIVERGED || fake_disk_path_size(host->disk, "data/yielded") >= 0)
+    h->is_enabled =
+        code == EXIT_CODE_DIVERGED || fake_disk_path_size(host->disk, "data/yielded") >= 0;
+    if (h->is_enabled)
         data_discard(h);
-    h->is_enabled = code == EXIT_CODE_DIVERGED;
     if (code == EXIT_CODE_IO || code == EXIT_CODE_CORRUPT)
         sim_fail(host->sim, "%s has a healthy disk, but says: %s", host->name,
                  host->exit_text.message);

@@ -16,8 +16,7 @@ static void setup(void)
     self = (struct history_conflict_self){ .origin = { .history = NEW, .began_ms = 2000 },
                                            .incarnation = slice_of(own_disk, sizeof own_disk),
                                            .is_formed = true,
-                                           .began_empty = true,
-                                           .has_leader = true };
+                                           .began_empty = true };
     peer = (struct peer_hello){ .history = { OLD, 1 },
                                 .began_ms = 1000,
                                 .has_leader = true,
@@ -71,18 +70,15 @@ Test(history_conflict, a_leftover_start_over_does_not_give_up_a_restored_history
     EXPECT(REFUSE);
 }
 
-Test(history_conflict, nothing_yields_without_a_split_brain)
+Test(history_conflict, nothing_yields_to_a_peer_without_a_leader)
 {
     peer.has_leader = false;
-    EXPECT(REFUSE);
-    peer.has_leader = true;
-    self.has_leader = false;
     EXPECT(REFUSE);
 }
 
 Test(history_conflict, a_blank_disk_stops_for_any_former_peer)
 {
-    self.is_formed = self.has_leader = peer.has_leader = false;
+    self.is_formed = peer.has_leader = false;
     self.origin.history = peer.history.id = 0;
     EXPECT(BLANK);
     peer.history.id = self.origin.gives_up = OLD;

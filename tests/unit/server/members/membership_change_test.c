@@ -343,7 +343,7 @@ Test(membership_change, a_change_must_preserve_quorum)
         for (uint32_t k = 0; k < next.member_count; k++)
             next.members[k].has_incarnation = !(r->new_ids >> next.members[k].id & 1);
         uint32_t active = r->active;
-        cr_assert_eq(membership_change_is_safe(&present, &next, is_in_bits, &active), r->error,
+        cr_assert_eq(membership_change_is_safe(&present, &next, 1, is_in_bits, &active), r->error,
                      "%s", r->rule);
         membership_done(&next);
         membership_done(&present);
@@ -440,11 +440,12 @@ Test(membership_change, the_witness_counts_towards_a_safe_change_only_if_it_is_u
     fill_with_witness(&m, (struct roles){ { V, V, V, V } });
     fill_with_witness(&next, (struct roles){ { V, V, V, V } });
     cr_assert_eq(change_in_place(&next, MEMBER_REMOVE, 4), ETCD_OK);
-    cr_assert_eq(membership_change_is_safe(&m, &next, is_first_or_second, &m), ETCD_OK);
-    cr_assert_eq(membership_change_is_safe(&m, &next, is_first_or_second, NULL), ETCD_E_UNHEALTHY);
+    cr_assert_eq(membership_change_is_safe(&m, &next, 1, is_first_or_second, &m), ETCD_OK);
+    cr_assert_eq(membership_change_is_safe(&m, &next, 1, is_first_or_second, NULL),
+                 ETCD_E_UNHEALTHY);
     cr_assert_eq(membership_copy(&next, &m), MEMBERSHIP_OK);
     cr_assert_eq(change_in_place(&next, MEMBER_REMOVE_WITNESS, 1), ETCD_OK);
-    cr_assert_eq(membership_change_is_safe(&m, &next, is_first_or_second, &m), ETCD_E_UNHEALTHY);
+    cr_assert_eq(membership_change_is_safe(&m, &next, 1, is_first_or_second, &m), ETCD_E_UNHEALTHY);
     membership_done(&next);
     membership_done(&m);
 }
