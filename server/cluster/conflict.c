@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -19,6 +20,7 @@ static const char temp_name[] = "yielded.new";
 struct node_conflict {
     struct error refusal;
     bool has_yielded;
+    char yielded_to[PEER_URL_BYTES_MAX + 1];
     struct node_dial dial;
 };
 
@@ -36,9 +38,9 @@ const char *node_conflict_refusal(struct node *node, struct peer_history theirs)
     return node->conflict->refusal.message;
 }
 
-bool node_has_yielded(const struct node *node)
+const char *node_yielded_to(const struct node *node)
 {
-    return node->conflict->has_yielded;
+    return node->conflict->has_yielded ? node->conflict->yielded_to : NULL;
 }
 
 /* The write blocks the loop, which must not serve another request anyway. */
@@ -47,9 +49,16 @@ static void yield(struct node *node, const struct peer_hello *hello)
     if (node->has_failed)
         return;
     node->conflict->has_yielded = true;
+    snprintf(node->conflict->yielded_to, sizeof node->conflict->yielded_to, "%s",
+             hello->peer_url_count > 0 ? hello->peer_urls[0] : "");
     int err = whole_file_replace(node->io, node->dir_fd, file_name, temp_name, slice_of_text("1"));
     if (err != 0)
         LOG_WARNF("cannot write the file \"yielded\"", log_text("why", strerror(-err)));
+    if (hello->history.id == node_history(node).id) {
+        node_fail(node, EXIT_CODE_BLANK_DISK, "this member yields to its restored cluster",
+                  "its data directory is from before the restore");
+        return;
+    }
     struct error why;
     error_set(&why,
               "it began history %016" PRIx64 " on a blank disk, but member %" PRIx64
@@ -90,7 +99,11 @@ static enum history_conflict conflict_of(const struct node *node, const struct p
     struct history_conflict_self self = {
         .origin = record->origin,
         .start_over = node->options.start_over,
+        .member_id = node->identity.member_id,
         .incarnation = slice_of(node->identity.incarnation, INCARNATION_BYTES),
+        .epoch = epoch_of(node->status.term),
+        .timeline = node_history(node).timeline,
+        .follows_restores = node->options.may_restore && node->status.leader == 0,
         .is_formed = record->formed,
         .began_empty = epoch_of(node->status.term) == 0 && !node->new_cluster_due,
     };

@@ -15,7 +15,9 @@
  * refusing the request, which is valid until the next call or Hello. */
 const char *node_conflict_refusal(struct node *node, struct peer_history theirs);
 
-bool node_has_yielded(const struct node *node);
+/* Returns NULL unless the node has yielded, and then the peer URL of the member that made it do so,
+ * or "". Valid as long as the node. */
+const char *node_yielded_to(const struct node *node);
 
 /* What a member that has a leader said in its Hello, whether or not that was accepted. */
 struct node_dial {

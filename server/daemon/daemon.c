@@ -576,8 +576,7 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         add(d, COMPONENT_DISK_SPACE, &disk_space_component, &d->disk_space);
         d->monitor.disk_free_bytes = &d->disk_space.free_bytes;
         d->monitor.old_data_bytes = &d->disk_space.old_bytes;
-        join_open(&d->join, &d->options, d->node, &d->cluster.listed, &d->cluster.alone.members[0],
-                  tls_filter(d->tls_setup.members));
+        join_open(&d->join, &d->options, d->node, &d->cluster, tls_filter(d->tls_setup.members));
         add(d, COMPONENT_JOIN, &join_component, &d->join);
         alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
@@ -627,8 +626,9 @@ enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_optio
 static bool abandon(struct daemon *d, size_t id)
 {
     uint64_t now_ms = io_now_ms(d->options.io);
-    if (!d->options.on_abandoned || (id != COMPONENT_ARCHIVES && id != COMPONENT_WITNESS &&
-                                     id != COMPONENT_AUTO_RESTORE && id != COMPONENT_ROLE_MANAGER))
+    if (!d->options.on_abandoned ||
+        (id != COMPONENT_ARCHIVES && id != COMPONENT_WITNESS && id != COMPONENT_BLANK_CHECK &&
+         id != COMPONENT_AUTO_RESTORE && id != COMPONENT_ROLE_MANAGER))
         return false;
     if (d->abandon_ms == 0)
         d->abandon_ms = now_ms + CANCEL_WAIT_MS;

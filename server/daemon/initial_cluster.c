@@ -82,7 +82,9 @@ enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daem
     bool is_outsider = c->listed.member_count > 0 && !membership_by_name(&c->listed, o->name) &&
                        (o->auto_join || join_has_endpoints(o));
     bool is_existing = strcmp(o->initial_cluster_state, "existing") == 0;
-    c->only_joins = !options->join && (is_outsider || is_existing || join_has_endpoints(o)) &&
+    former_peers_load(options->io, o->data_dir, &c->former);
+    c->only_joins = !options->join &&
+                    (is_outsider || is_existing || join_has_endpoints(o) || c->former.exists) &&
                     !join_has_data(options->io, o->data_dir);
     c->members = c->only_joins ? &c->alone : &c->listed;
     /* The list of a node with --join or --spare defaults to the node itself. With
@@ -92,8 +94,10 @@ enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daem
                      (c->listed.member_count > 1 || !join_has_endpoints(o));
     if (options->join || is_outsider || c->listed.member_count == 0)
         return EXIT_CODE_OK;
-    if (c->only_joins && !join_has_endpoints(o) && c->listed.member_count == 1) {
-        error_set(error, "cannot join the cluster: --initial-cluster lists no other member");
+    if (c->only_joins && !join_has_endpoints(o) && c->listed.member_count == 1 &&
+        c->former.count == 0) {
+        error_set(error, "cannot join the cluster: --initial-cluster lists no other member; add "
+                         "them, or use --join");
         return EXIT_CODE_USAGE;
     }
     return cluster_error(

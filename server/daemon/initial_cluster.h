@@ -8,12 +8,14 @@
 #define SERVER_DAEMON_INITIAL_CLUSTER_H
 
 #include "server/daemon/daemon.h"
+#include "server/daemon/former_peers.h"
 #include "storage/disk/role.h"
 
 struct initial_cluster {
     struct membership listed; /* empty if DNS failed, and the data directory has the members */
     struct membership alone;  /* just this node, with an ID that no cluster has */
-    bool only_joins;          /* the node is blank, and must not bootstrap */
+    struct former_peers former;
+    bool only_joins; /* the node is blank, and must not bootstrap */
     bool
         may_restore; /* --restore-if-empty applies: the node would be one of the restored members */
     /* The initial members, or a standby's group. `alone` if only_joins, else `listed`. */

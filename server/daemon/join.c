@@ -4,7 +4,6 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -18,8 +17,6 @@ enum {
     FAST_ROUNDS = 100, /* then the cluster is down or has no use for this node, which may last */
     SLOW_RETRY_MS = 1000,
 };
-
-static const char spare_marker_name[] = "spare";
 
 /* ---- the data directory ---- */
 
@@ -46,17 +43,9 @@ static bool has_file(const char *data_dir, const char *name)
     return path_in(data_dir, name, path) && access(path, F_OK) == 0;
 }
 
-bool join_mark_spare(const char *data_dir)
-{
-    char path[PATH_MAX];
-    if (mkdir(data_dir, 0700) != 0 || !path_in(data_dir, spare_marker_name, path))
-        return false;
-    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    return fd >= 0 && close(fd) == 0;
-}
-
 enum exit_code join_prepare_directory(struct io *io, const char *data_dir, struct error *error)
 {
+    former_peers_recover(io, data_dir);
     directory_clear_if_unused(io, data_dir);
     if (join_has_data(io, data_dir) || !has_file(data_dir, "member/snap/db"))
         return EXIT_CODE_OK;
@@ -77,7 +66,7 @@ bool join_has_endpoints(const struct options *flags)
 static enum peer_join_kind kind_of(const struct options *flags)
 {
     if (flags->spare.count > 0 &&
-        (flags->join.count == 0 || has_file(flags->data_dir, spare_marker_name)))
+        (flags->join.count == 0 || has_file(flags->data_dir, JOIN_SPARE_FILE)))
         return PEER_JOIN_SPARE;
     return flags->join.count > 0 || flags->auto_join ? PEER_JOIN_ADD : PEER_JOIN_EXISTING;
 }
@@ -86,7 +75,7 @@ static enum peer_join_kind kind_of(const struct options *flags)
 static const char *configured_url(const struct join *j, uint32_t round)
 {
     const struct options *flags = j->options->flags;
-    const struct membership *m = j->listed;
+    const struct membership *m = &j->cluster->listed;
     const struct options_urls *given =
         j->query.kind == PEER_JOIN_SPARE ? &flags->spare : &flags->join;
     if (given->count > 0)
@@ -99,10 +88,14 @@ static const char *configured_url(const struct join *j, uint32_t round)
     return NULL;
 }
 
-/* Alternates with a member that has dialled this node, since those in the flags may all be gone. */
+/* Alternates with a member that has dialled this node, or else with its former peers, since those
+ * in the flags may all be gone. */
 static const char *next_url(const struct join *j)
 {
     const char *heard = node_blank_peer_url(j->node);
+    const struct former_peers *former = &j->cluster->former;
+    if (heard[0] == '\0' && former->count > 0)
+        heard = former->urls[j->round / 2 % former->count];
     if (heard[0] == '\0')
         return configured_url(j, j->round);
     const char *configured = configured_url(j, j->round / 2);
@@ -134,7 +127,7 @@ static const char *pending_text(const struct join *j)
 static void refusal_handle(struct join *j)
 {
     struct error why;
-    if (!node_blank_only_joins(j->node))
+    if (!node_blank_only_joins(j->node) || j->cluster->former.exists)
         return;
     error_set(&why, "cannot join the cluster: %s", j->response.refusal);
     j->is_stopped = true;
@@ -191,10 +184,10 @@ static void join_turn_end(void *self)
 }
 
 void join_open(struct join *j, const struct daemon_options *options, struct node *node,
-               const struct membership *listed, const struct membership_member *self,
-               struct wire_filter *filter)
+               const struct initial_cluster *cluster, struct wire_filter *filter)
 {
-    *j = (struct join){ .options = options, .node = node, .listed = listed, .filter = filter };
+    const struct membership_member *self = &cluster->alone.members[0];
+    *j = (struct join){ .options = options, .node = node, .cluster = cluster, .filter = filter };
     j->query = (struct peer_join_query){ .name = self->name,
                                          .zone = options->flags->zone,
                                          .peer_url_count = self->peer.count,

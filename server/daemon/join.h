@@ -19,12 +19,16 @@
 
 #include "base/component.h"
 #include "server/daemon/daemon.h"
+#include "server/daemon/initial_cluster.h"
+
+/* In a blank data directory: the member was removed, and --join no longer applies. */
+#define JOIN_SPARE_FILE "spare"
 
 struct join {
     /* Borrowed. */
     const struct daemon_options *options;
     struct node *node;
-    const struct membership *listed; /* --initial-cluster; may be empty */
+    const struct initial_cluster *cluster;
     struct wire_filter *filter;
     struct peer_join_query query;
     uint32_t round; /* requests so far */
@@ -39,10 +43,8 @@ struct join {
     struct error error;
 };
 
-/* `self` is this node's entry in a membership that outlives the component. */
 void join_open(struct join *j, const struct daemon_options *options, struct node *node,
-               const struct membership *listed, const struct membership_member *self,
-               struct wire_filter *filter);
+               const struct initial_cluster *cluster, struct wire_filter *filter);
 
 extern const struct component_ops join_component;
 
@@ -52,10 +54,6 @@ bool join_has_endpoints(const struct options *flags);
 /* Returns whether the directory holds data, or an identity that a cluster may know. Damage is not
  * checked here; the node reports it. */
 bool join_has_data(struct io *io, const char *data_dir);
-
-/* Creates an empty data directory with a marker file, which records that the member was removed and
- * that --join no longer applies. */
-bool join_mark_spare(const char *data_dir) MUST_USE;
 
 /* Removes what a blank node has left in the directory, whose flags may have changed since. Rejects
  * an etcd data directory, so that an empty cluster cannot replace its keys. */

@@ -2,6 +2,7 @@
  * receives a signal. */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <openssl/crypto.h>
 #include <signal.h>
 #include <stdio.h>
@@ -87,16 +88,29 @@ static bool rejoins_if_removed(const struct options *flags)
     return flags->spare.count > 0 || flags->auto_join;
 }
 
-/* Restarts a removed member as a spare, or as a new member. Returns only on failure. */
-static void restart_blank(const struct options *flags)
+/* Restarts a removed member as a spare, or as a new member. `node` is NULL if it did not open.
+ * Returns only on failure. */
+static void restart_blank(struct main *m, const struct node *node)
 {
-    bool is_spare = flags->spare.count > 0;
-    if (!old_data_keep(flags->data_dir, "removed"))
+    struct former_peers peers = { .count = 0 };
+    const struct membership *members = node ? node_membership(node) : NULL;
+    for (uint32_t i = 0; members && i < members->member_count; i++)
+        if (members->members[i].id != node_status(node).member_id)
+            former_peers_add(&peers, members->members[i].peer.urls[0]);
+    bool is_spare = m->options.spare.count > 0;
+    if (!former_peers_leave(loop_io(m->loop), m->options.data_dir, "removed", &peers,
+                            is_spare ? JOIN_SPARE_FILE : NULL))
         return;
     LOG_WARNF(is_spare ? "this member was removed from the cluster: restarting as a spare"
                        : "this member was removed from the cluster: restarting to join it again");
-    if (!is_spare || join_mark_spare(flags->data_dir))
-        reexec();
+    reexec();
+}
+
+static bool yielded_data_set_aside(struct main *m, const struct node *node)
+{
+    struct former_peers peers = { .count = 0 };
+    former_peers_add(&peers, node_yielded_to(node));
+    return former_peers_leave(loop_io(m->loop), m->options.data_dir, "yielded", &peers, NULL);
 }
 
 /* Restarts a standby with its finished new copy. Returns only on failure. */
@@ -123,14 +137,13 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
     const struct node *node = m->daemon ? daemon_node(m->daemon) : NULL;
     if (code == EXIT_CODE_REMOVED && rejoins_if_removed(&m->options) && node &&
         node_removal_is_confirmed(node))
-        restart_blank(&m->options);
+        restart_blank(m, node);
     if (code == EXIT_CODE_BLANK_DISK && m->options.restore_if_empty && node &&
         node_is_unused_restore(node) && old_data_keep(m->options.data_dir, "unused")) {
         LOG_WARNF("the cluster is running without the restored data: restarting to rejoin it");
         reexec();
     }
-    bool has_yielded =
-        node && node_has_yielded(node) && old_data_keep(m->options.data_dir, "yielded");
+    bool has_yielded = node && node_yielded_to(node) && yielded_data_set_aside(m, node);
     if (code == EXIT_CODE_REPAIR || has_yielded) {
         LOG_ERRORF(text);
         reexec();
@@ -197,12 +210,28 @@ static void on_restored(void *owner)
     daemon_close(m->daemon, 0, on_closed, m);
 }
 
+/* The next process must carry on where this one is, or it would start the same job and hang
+ * again. */
 static void on_abandoned(void *owner)
 {
     const struct main *m = owner;
+    char state[128];
+    snprintf(state, sizeof state, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %d %d", m->join.cluster_id,
+             m->join.member_id, m->join.history, m->must_install, m->must_set_aside);
     if (m->must_reopen && !m->is_stopping)
-        reexec();
+        reexec_with_state(state);
     _exit(EXIT_CODE_OK);
+}
+
+static void reopening_inherit(struct main *m)
+{
+    char *at = reexec_state();
+    m->join.cluster_id = strtoull(at, &at, 16);
+    m->join.member_id = strtoull(at, &at, 16);
+    m->join.history = strtoull(at, &at, 16);
+    m->must_install = strtoull(at, &at, 16) != 0;
+    m->must_set_aside = strtoull(at, &at, 16) != 0;
+    m->must_reopen = m->join.cluster_id != 0 || m->must_install;
 }
 
 static void handle_signal(struct main *m, uint32_t signal_number)
@@ -450,7 +479,7 @@ static enum exit_code open_daemon(struct main *m)
     code = daemon_open(&m->daemon, &options, &error);
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
     if (code == EXIT_CODE_REMOVED && rejoins_if_removed(&m->options))
-        restart_blank(&m->options);
+        restart_blank(m, NULL);
     if (code == EXIT_CODE_DIVERGED)
         return damaged_data_replace(m, error.message);
     if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
@@ -461,6 +490,46 @@ static enum exit_code open_daemon(struct main *m)
         fail(error.message);
     install_fault_handler(m);
     return code;
+}
+
+/* The fault handler's descriptor refers to the directory that is replaced. */
+static void uninstall_fault_handler(struct main *m)
+{
+    store_fault_handler_uninstall();
+    if (m->data_dir_fd >= 0)
+        close(m->data_dir_fd);
+    m->data_dir_fd = -1;
+}
+
+static bool standby_data_set_aside(struct main *m)
+{
+    m->must_set_aside = false;
+    uninstall_fault_handler(m);
+    return old_data_keep(m->options.data_dir, "unused");
+}
+
+static bool restored_data_install(struct main *m)
+{
+    struct error error;
+    uninstall_fault_handler(m);
+    if (staged_restore_install(loop_io(m->loop), m->options.data_dir, &error))
+        return true;
+    fail(error.message);
+    return false;
+}
+
+static enum exit_code reopen_daemon(struct main *m)
+{
+    m->must_reopen = false;
+    if (m->must_set_aside && !standby_data_set_aside(m))
+        return EXIT_CODE_IO;
+    directory_clear_if_blank(loop_io(m->loop), m->options.data_dir);
+    if (m->must_install && !restored_data_install(m))
+        return EXIT_CODE_IO;
+    if (join_has_data(loop_io(m->loop), m->options.data_dir))
+        m->join = (struct daemon_join){ 0 }; /* restored, or it became a member meanwhile */
+    m->must_install = false;
+    return open_daemon(m);
 }
 
 static enum exit_code open_signals(struct main *m)
@@ -505,7 +574,8 @@ static enum exit_code start(struct main *m)
     notify_open(&m->notify, loop_io(m->loop));
     memory_begin(&m->memory, loop_io(m->loop));
     notify_send(&m->notify, "STATUS=Waiting for a leader and a quorum");
-    code = open_daemon(m);
+    reopening_inherit(m);
+    code = m->must_reopen ? reopen_daemon(m) : open_daemon(m);
     if (code == EXIT_CODE_OK && !m->is_stopping &&
         loop_watch(m->loop, m->signal_fd, on_signal, m) < 0) {
         fail("cannot watch for signals");
@@ -514,48 +584,13 @@ static enum exit_code start(struct main *m)
     return code;
 }
 
-/* The fault handler's descriptor refers to the directory that is replaced. */
-static void uninstall_fault_handler(struct main *m)
-{
-    store_fault_handler_uninstall();
-    if (m->data_dir_fd >= 0)
-        close(m->data_dir_fd);
-    m->data_dir_fd = -1;
-}
-
-static bool standby_data_set_aside(struct main *m)
-{
-    m->must_set_aside = false;
-    uninstall_fault_handler(m);
-    return old_data_keep(m->options.data_dir, "unused");
-}
-
-static bool restored_data_install(struct main *m)
-{
-    struct error error;
-    uninstall_fault_handler(m);
-    if (staged_restore_install(loop_io(m->loop), m->options.data_dir, &error))
-        return true;
-    fail(error.message);
-    return false;
-}
-
 /* Runs until a signal, and replaces the daemon whenever a blank node obtains another identity. */
 static enum exit_code run(struct main *m)
 {
     while (loop_run(m->loop) == LOOP_OK) {
         if (m->is_stopping)
             return EXIT_CODE_OK;
-        m->must_reopen = false;
-        if (m->must_set_aside && !standby_data_set_aside(m))
-            return EXIT_CODE_IO;
-        directory_clear_if_blank(loop_io(m->loop), m->options.data_dir);
-        if (m->must_install && !restored_data_install(m))
-            return EXIT_CODE_IO;
-        if (join_has_data(loop_io(m->loop), m->options.data_dir))
-            m->join = (struct daemon_join){ 0 }; /* restored, or it became a member meanwhile */
-        m->must_install = false;
-        enum exit_code code = open_daemon(m);
+        enum exit_code code = reopen_daemon(m);
         if (code != EXIT_CODE_OK || m->is_stopping)
             return code;
     }

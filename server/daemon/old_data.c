@@ -64,8 +64,11 @@ bool old_data_keep(const char *data_dir, const char *kind)
     size_t size = strlen(data_dir);
     while (size > 1 && data_dir[size - 1] == '/')
         size--; /* the new name must be a sibling, not a child */
-    int n = snprintf(aside, sizeof aside, "%.*s.%s-%lld", (int)size, data_dir, kind,
-                     (long long)now.tv_sec);
+    int n;
+    do /* a name that is taken moves on to the next second, which keeps the order */
+        n = snprintf(aside, sizeof aside, "%.*s.%s-%lld", (int)size, data_dir, kind,
+                     (long long)now.tv_sec++);
+    while ((size_t)n < sizeof aside && access(aside, F_OK) == 0);
     errno = ENAMETOOLONG;
     if (n < 0 || (size_t)n >= sizeof aside || rename(data_dir, aside) != 0) {
         LOG_WARNF("cannot set the data directory aside", log_text("why", strerror(errno)));

@@ -16,4 +16,10 @@ void reexec_init(const char *program, char **arguments);
  * EXIT_CODE_REPAIR so that the supervisor restarts it. */
 _Noreturn void reexec(void);
 
+/* Like reexec, but hands a short text to the new program. Main thread only. */
+_Noreturn void reexec_with_state(const char *state);
+
+/* Returns the text from the previous program, or "". It is not passed on. */
+char *reexec_state(void);
+
 #endif

@@ -9,12 +9,23 @@ static bool is_given_up(const struct history_conflict_self *self, struct peer_hi
            start_over_covers(self->start_over, theirs.id, theirs.timeline);
 }
 
+static bool is_left_behind(const struct history_conflict_self *self, const struct peer_hello *peer)
+{
+    return self->follows_restores && self->is_formed && peer->has_leader &&
+           peer->history.id == self->origin.history && peer->epoch > self->epoch &&
+           peer->history.timeline > self->timeline &&
+           !slice_equal(peer->to_incarnation, self->incarnation);
+}
+
 enum history_conflict history_conflict_of(const struct history_conflict_self *self,
                                           const struct peer_hello *peer)
 {
     bool differs = histories_differ(self->origin.history, peer->history.id);
     bool names_other_disk =
-        peer->to_incarnation.size > 0 && !slice_equal(peer->to_incarnation, self->incarnation);
+        peer->to_member_id != self->member_id ||
+        (peer->to_incarnation.size > 0 && !slice_equal(peer->to_incarnation, self->incarnation));
+    if (is_left_behind(self, peer))
+        return HISTORY_CONFLICT_YIELD;
     if (!names_other_disk)
         return differs ? HISTORY_CONFLICT_REFUSE : HISTORY_CONFLICT_NONE;
     /* A restored disk learns from the other initial members whether it may form (bootstrap.h). */

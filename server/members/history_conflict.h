@@ -6,13 +6,17 @@
  *
  * Such peers always refuse each other. In addition, a member yields (stops, and sets its data
  * aside) if all of the following hold:
- *  1. The peer's cluster has recorded another disk for this member. A member whose disk has been in
- *     place all along therefore never yields, whatever the clocks say.
+ *  1. The peer's cluster has recorded another disk for this member, or has replaced the member. One
+ *     whose disk has been in place all along therefore never yields, whatever the clocks say.
  *  2. Our history was bootstrapped empty, and not with a --start-over that named the peer's.
  *  3. The peer has a leader, so a forgotten machine of an abandoned cluster cannot stop its
  *     successor. We need not have one: the first member to yield may take our quorum with it.
  *  4. The peer's cluster was bootstrapped before ours. Nothing else distinguishes a disk that
  *     returns from the blank one that stood in for it, once both clusters have grown.
+ *
+ * With --restore-if-empty, a member without a leader also yields to a later timeline of its own
+ * history that does not know its disk. It had left the cluster before that was restored, and the
+ * restore has listed it again.
  *
  * Pure. */
 #ifndef SERVER_MEMBERS_HISTORY_CONFLICT_H
@@ -25,7 +29,11 @@
 struct history_conflict_self {
     struct bootstrap_origin origin;
     struct start_over start_over; /* of this process */
+    uint64_t member_id;
     struct slice incarnation;
+    uint64_t epoch;
+    uint32_t timeline;
+    bool follows_restores; /* it has --restore-if-empty, and no leader */
     bool is_formed;
     bool began_empty; /* it was not restored, promoted or forced */
 };

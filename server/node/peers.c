@@ -32,7 +32,8 @@ bool node_succession_is_undecided(const struct node *node)
     return node->suspension.fn && (own->lineage.unrecorded > 0 || own->fence.index != 0);
 }
 
-/* Initial members have the same IDs in every history, so a removal only holds within its own. */
+/* Initial members have the same IDs in every history, and get them back in a restore. So a removal
+ * holds neither in another history nor in a later epoch. */
 const char *node_refusal_if_removed(struct node *node, const struct peer_hello *hello,
                                     enum peer_rejection *ret_why)
 {
@@ -41,7 +42,11 @@ const char *node_refusal_if_removed(struct node *node, const struct peer_hello *
         return NULL;
     node->counters.removed_refused++;
     bool is_fenced = hello->epoch < epoch_of(node->status.term);
-    if (hello->epoch != epoch_of(node->status.term) && node_succession_is_undecided(node)) {
+    if (hello->epoch > epoch_of(node->status.term)) {
+        *ret_why = PEER_REJECTION_TEMPORARY;
+        return "it has removed a member with this ID, but its data is from an earlier epoch";
+    }
+    if (is_fenced && node_succession_is_undecided(node)) {
         *ret_why = PEER_REJECTION_TEMPORARY;
         return "it was restarted with --force-new-cluster, but has not superseded this cluster";
     }
@@ -53,7 +58,10 @@ static const char *check_hello(struct node *node, const struct peer_hello *hello
                                enum peer_rejection *ret_why)
 {
     const char *refusal = node_refusal_if_removed(node, hello, ret_why);
-    return refusal ? refusal : node_modules_check_hello(node, hello, ret_why);
+    if (refusal && hello->epoch <= epoch_of(node->status.term))
+        return refusal;
+    const char *objection = node_modules_check_hello(node, hello, ret_why);
+    return objection ? objection : refusal;
 }
 
 static const char *on_hello(void *owner, const struct peer_hello *hello,

@@ -332,3 +332,22 @@ def test_an_initial_member_that_a_spare_has_replaced_is_not_waited_for(backup):
         wipe(*cluster.nodes)
         cluster.start()
         assert [get(node, "key") for node in (first, second, spare)] == 3 * ["kept"]
+
+
+def test_a_former_member_that_returns_with_its_old_disk_joins_the_restored_cluster(backup):
+    with Cluster(3, [*flags_for(backup), "--election-timeout=500"]) as cluster:
+        first, second, former = cluster.start().nodes
+        archive(cluster, backup, "old")
+        wipe(first)  # the old disk will list the ID that the restore gives back to it as removed
+        first.start().wait_ready()
+        wait_voters(cluster, 3)
+        former.kill()
+        cluster.nodes.remove(former)
+        wait_until(lambda: holdfastctl(cluster.endpoints, "member", "remove", "n3", check=False) and
+                   "n3" not in members(cluster))
+        archive(cluster, backup, "kept")
+        wipe(first, second)
+        cluster.start()
+        cluster.nodes.append(former.start())
+        wait_voters(cluster, 3)
+        assert get(former, "key") == "kept" and list(pathlib.Path(former.directory).glob("n3.yielded-*"))

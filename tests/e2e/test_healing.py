@@ -1,6 +1,7 @@
 """The same flags work for every start: members heal, join and bootstrap without an operator."""
 
 import glob
+import os
 import shutil
 import urllib.error
 import urllib.request
@@ -168,3 +169,29 @@ def test_a_removed_member_rejoins_although_the_others_have_new_ids():
         cluster.nodes.append(removed.start())
         wait_healthy(cluster)
         assert get(removed, "key") == "kept"
+
+
+def test_the_only_initial_member_rejoins_after_its_removal():
+    with Cluster(1, flags=["--auto-join"]) as cluster:
+        first, = cluster.start().nodes
+        put(cluster, "key", "kept")
+        for _ in range(2):
+            add_node(cluster, first.flags).start().wait_ready()
+            wait_healthy(cluster)
+        wait_until(lambda: holdfastctl(cluster.endpoints, "member", "remove", first.name, check=False) and
+                   glob.glob(f"{first.data_dir}.removed-*"))
+        wait_healthy(cluster)
+        assert get(first, "key") == "kept"
+
+
+def test_a_member_rejoins_while_the_repository_of_its_witness_hangs(tmp_path):
+    """Opening a FIFO blocks like a hung file system, so only a new process gets rid of the job."""
+    with Cluster(3) as cluster:
+        node = cluster.start().nodes[0]
+        put(cluster, "key", "kept")
+        registration = tmp_path / "witness" / "clusters" / f"{status(node)['header']['cluster_id']:016x}"
+        registration.parent.mkdir(parents=True)
+        os.mkfifo(registration)
+        node.flags = [*node.flags, "--witness", f"file://{tmp_path}"]
+        assert get(wipe(node).start().wait_ready(), "key") == "kept"
+        assert node.log.count("joining the cluster") == 1

@@ -302,6 +302,11 @@ static void test_disk_lost(struct scenario_run *s)
 static void test_registration(struct scenario_run *s)
 {
     begin(s);
+    if (prng_below(&s->rng, 2)) {
+        scenario_advance(s, LONG_MS);
+        fake_witness_wipe(s->sim->fake_witness);
+        scenario_advance(s, 2 * LONG_MS);
+    }
     for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++) {
         sim_host_kill(scenario_host(s, i));
         sim_host_wipe(scenario_host(s, i));

@@ -31,6 +31,7 @@ struct witness {
     uint64_t listed_id;      /* 0 without --witness */
     struct peer_history registered; /* by this process */
     uint64_t register_ms;           /* the earliest time to read or write the registration */
+    uint64_t refresh_ms;            /* when to write it again, since the repository may lose it */
     bool is_changing;
     struct member_change change;
     struct member_change_request request;
@@ -54,6 +55,7 @@ static void job_begin(struct witness *w, uint64_t id, repository_job_run_fn *run
     if (w->newest.witness != id) {
         w->newest = (struct witness_record){ .witness = id };
         w->refusal_number = 0;
+        w->refresh_ms = 0;
     }
     repository_job_begin(&w->job, run, done);
 }
@@ -289,8 +291,10 @@ static void register_done(struct repository_job *job, bool ok)
 {
     struct witness *w = witness_of(job);
     job_finish(w, ok);
-    if (ok)
-        w->registered = w->registration;
+    if (!ok)
+        return;
+    w->registered = w->registration;
+    w->refresh_ms = io_now_ms(job->options.io) + PROBE_INTERVAL_MS;
 }
 
 /* A member without a leader may be a leftover of a history that has been given up. */
@@ -301,10 +305,12 @@ static void registration_if_due(struct witness *w, uint64_t now_ms)
     struct peer_history own = node_history(w->node);
     bool must_look = node_blank_awaits_witness(w->node);
     bool is_stale = own.id != w->registered.id || own.timeline != w->registered.timeline;
-    if (!must_look && (!is_stale || node_status(w->node).raft.leader == 0))
+    if (!must_look && (own.id == 0 || node_status(w->node).raft.leader == 0))
         return;
-    if (now_ms < w->register_ms) {
-        io_wake_at(w->job.options.io, w->register_ms);
+    uint64_t due_ms =
+        must_look || is_stale ? w->register_ms : max_u64(w->register_ms, w->refresh_ms);
+    if (now_ms < due_ms) {
+        io_wake_at(w->job.options.io, due_ms);
         return;
     }
     w->register_ms = now_ms + RETRY_MS;

@@ -42,6 +42,30 @@ Test(history_conflict, a_member_that_kept_its_disk_never_yields)
     EXPECT(REFUSE);
 }
 
+Test(history_conflict, it_also_yields_if_its_replacement_has_not_started)
+{
+    peer.to_incarnation = (struct slice){ 0 };
+    peer.to_member_id = self.member_id + 1;
+    EXPECT(YIELD);
+}
+
+Test(history_conflict, a_former_member_yields_to_the_restored_cluster)
+{
+    self.origin.history = OLD;
+    self.follows_restores = true;
+    peer.to_incarnation = (struct slice){ 0 };
+    peer.epoch = 1;
+    EXPECT(YIELD);
+    self.timeline = peer.history.timeline; /* the restore has not superseded it */
+    EXPECT(NONE);
+    self.timeline = 0;
+    peer.to_incarnation = self.incarnation; /* it only lags */
+    EXPECT(NONE);
+    peer.to_incarnation = (struct slice){ 0 };
+    self.follows_restores = false;
+    EXPECT(NONE);
+}
+
 Test(history_conflict, restored_data_never_yields)
 {
     self.began_empty = false;
