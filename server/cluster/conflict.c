@@ -1,8 +1,8 @@
 #include "server/cluster/conflict.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -19,8 +19,6 @@ static const char temp_name[] = "yielded.new";
 
 struct node_conflict {
     struct error refusal;
-    bool has_yielded;
-    char yielded_to[PEER_URL_BYTES_MAX + 1];
     struct node_dial dial;
 };
 
@@ -38,9 +36,16 @@ const char *node_conflict_refusal(struct node *node, struct peer_history theirs)
     return node->conflict->refusal.message;
 }
 
-const char *node_yielded_to(const struct node *node)
+bool node_directory_has_yielded(struct io *io, const char *data_dir,
+                                char ret_url[PEER_URL_BYTES_MAX + 1])
 {
-    return node->conflict->has_yielded ? node->conflict->yielded_to : NULL;
+    int fd = io->ops->dir_open(io, AT_FDCWD, data_dir, 0);
+    if (fd < 0)
+        return false;
+    int64_t size = whole_file_load(io, fd, file_name, ret_url, PEER_URL_BYTES_MAX);
+    io->ops->file_close(io, fd);
+    ret_url[size > 0 ? size : 0] = '\0';
+    return size >= 0;
 }
 
 /* The write blocks the loop, which must not serve another request anyway. */
@@ -48,10 +53,8 @@ static void yield(struct node *node, const struct peer_hello *hello)
 {
     if (node->has_failed)
         return;
-    node->conflict->has_yielded = true;
-    snprintf(node->conflict->yielded_to, sizeof node->conflict->yielded_to, "%s",
-             hello->peer_url_count > 0 ? hello->peer_urls[0] : "");
-    int err = whole_file_replace(node->io, node->dir_fd, file_name, temp_name, slice_of_text("1"));
+    struct slice url = slice_of_text(hello->peer_url_count > 0 ? hello->peer_urls[0] : "");
+    int err = whole_file_replace(node->io, node->dir_fd, file_name, temp_name, url);
     if (err != 0)
         LOG_WARNF("cannot write the file \"yielded\"", log_text("why", strerror(-err)));
     if (hello->history.id == node_history(node).id) {
@@ -93,13 +96,22 @@ static void dial_record(struct node *node, const struct peer_hello *hello)
 
 /* ---- module hooks ---- */
 
+/* A cluster that has only just been bootstrapped dials the ID that the flags imply, which may be
+ * that of our predecessor. */
+static bool is_for_a_successor(const struct node *node, const struct peer_hello *hello)
+{
+    uint64_t id = hello->to_member_id;
+    return id != node->identity.member_id && !membership_is_removed(&node->membership, id) &&
+           !membership_by_id(node->options.initial, id);
+}
+
 static enum history_conflict conflict_of(const struct node *node, const struct peer_hello *hello)
 {
     const struct bootstrap_record *record = &node_bootstrap(node)->wanted;
     struct history_conflict_self self = {
         .origin = record->origin,
         .start_over = node->options.start_over,
-        .member_id = node->identity.member_id,
+        .is_replaced = is_for_a_successor(node, hello),
         .incarnation = slice_of(node->identity.incarnation, INCARNATION_BYTES),
         .epoch = epoch_of(node->status.term),
         .timeline = node_history(node).timeline,

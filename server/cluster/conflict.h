@@ -15,9 +15,10 @@
  * refusing the request, which is valid until the next call or Hello. */
 const char *node_conflict_refusal(struct node *node, struct peer_history theirs);
 
-/* Returns NULL unless the node has yielded, and then the peer URL of the member that made it do so,
- * or "". Valid as long as the node. */
-const char *node_yielded_to(const struct node *node);
+/* Whether the file "yielded" exists. It has the peer URL of the member that this one yielded to, or
+ * "". Blocks. */
+bool node_directory_has_yielded(struct io *io, const char *data_dir,
+                                char ret_url[PEER_URL_BYTES_MAX + 1]);
 
 /* What a member that has a leader said in its Hello, whether or not that was accepted. */
 struct node_dial {

@@ -106,11 +106,18 @@ static void restart_blank(struct main *m, const struct node *node)
     reexec();
 }
 
-static bool yielded_data_set_aside(struct main *m, const struct node *node)
+/* Restarts a member that has yielded, so that it rejoins. Returns for any other, and on failure. */
+static void restart_if_yielded(struct main *m, const char *why)
 {
     struct former_peers peers = { .count = 0 };
-    former_peers_add(&peers, node_yielded_to(node));
-    return former_peers_leave(loop_io(m->loop), m->options.data_dir, "yielded", &peers, NULL);
+    char url[PEER_URL_BYTES_MAX + 1];
+    if (!node_directory_has_yielded(loop_io(m->loop), m->options.data_dir, url))
+        return;
+    former_peers_add(&peers, url);
+    if (!former_peers_leave(loop_io(m->loop), m->options.data_dir, "yielded", &peers, NULL))
+        return;
+    LOG_ERRORF(why);
+    reexec();
 }
 
 /* Restarts a standby with its finished new copy. Returns only on failure. */
@@ -143,8 +150,9 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
         LOG_WARNF("the cluster is running without the restored data: restarting to rejoin it");
         reexec();
     }
-    bool has_yielded = node && node_yielded_to(node) && yielded_data_set_aside(m, node);
-    if (code == EXIT_CODE_REPAIR || has_yielded) {
+    if (code == EXIT_CODE_BLANK_DISK)
+        restart_if_yielded(m, text);
+    if (code == EXIT_CODE_REPAIR) {
         LOG_ERRORF(text);
         reexec();
     }
@@ -480,6 +488,9 @@ static enum exit_code open_daemon(struct main *m)
     OPENSSL_cleanse(&m->encryption, sizeof m->encryption);
     if (code == EXIT_CODE_REMOVED && rejoins_if_removed(&m->options))
         restart_blank(m, NULL);
+    if (code == EXIT_CODE_BLANK_DISK)
+        restart_if_yielded(
+            m, "this member has yielded to its original cluster: restarting to rejoin it");
     if (code == EXIT_CODE_DIVERGED)
         return damaged_data_replace(m, error.message);
     if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')

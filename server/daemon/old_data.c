@@ -64,6 +64,13 @@ bool old_data_keep(const char *data_dir, const char *kind)
     size_t size = strlen(data_dir);
     while (size > 1 && data_dir[size - 1] == '/')
         size--; /* the new name must be a sibling, not a child */
+    struct stat st;
+    snprintf(aside, sizeof aside, "%.*s", (int)size, data_dir);
+    if (lstat(aside, &st) == 0 && S_ISLNK(st.st_mode)) {
+        LOG_WARNF("cannot set the data directory aside: it is a symbolic link, and the new one "
+                  "would be on another volume; pass its target as --data-dir");
+        return false;
+    }
     int n;
     do /* a name that is taken moves on to the next second, which keeps the order */
         n = snprintf(aside, sizeof aside, "%.*s.%s-%lld", (int)size, data_dir, kind,

@@ -22,7 +22,7 @@ enum history_conflict history_conflict_of(const struct history_conflict_self *se
 {
     bool differs = histories_differ(self->origin.history, peer->history.id);
     bool names_other_disk =
-        peer->to_member_id != self->member_id ||
+        self->is_replaced ||
         (peer->to_incarnation.size > 0 && !slice_equal(peer->to_incarnation, self->incarnation));
     if (is_left_behind(self, peer))
         return HISTORY_CONFLICT_YIELD;

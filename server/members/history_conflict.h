@@ -29,7 +29,7 @@
 struct history_conflict_self {
     struct bootstrap_origin origin;
     struct start_over start_over; /* of this process */
-    uint64_t member_id;
+    bool is_replaced; /* the peer has dialled a member that its cluster has added in our place */
     struct slice incarnation;
     uint64_t epoch;
     uint32_t timeline;

@@ -195,3 +195,13 @@ def test_a_member_rejoins_while_the_repository_of_its_witness_hangs(tmp_path):
         node.flags = [*node.flags, "--witness", f"file://{tmp_path}"]
         assert get(wipe(node).start().wait_ready(), "key") == "kept"
         assert node.log.count("joining the cluster") == 1
+
+
+def test_a_yield_that_was_interrupted_is_completed():
+    with Cluster(3) as cluster:
+        node, other, _ = cluster.start().nodes
+        put(cluster, "key", "kept")
+        node.kill()
+        with open(f"{node.data_dir}/yielded", "w", encoding="ascii") as marker:
+            marker.write(other.peer_url)
+        assert get(node.start().wait_ready(), "key") == "kept" and glob.glob(f"{node.data_dir}.yielded-*")

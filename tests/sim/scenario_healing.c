@@ -357,6 +357,28 @@ static void test_majority_bootstrap(struct scenario_run *s)
     scenario_expect(s, scenario_host(s, late)->member_id != id, "a second disk has the same ID");
 }
 
+/* An empty cluster that looks older dials a member that was once replaced, under its initial ID. */
+static void test_replaced_member_keeps_its_data(struct scenario_run *s)
+{
+    enum { KEPT = HEALING_INITIAL_MEMBERS - 1, BEHIND_MS = 24 * 3600 * 1000 };
+    start(s);
+    wipe_and_start(s, KEPT);
+    wait_healed(s, KEPT);
+    scenario_advance(s, SETTLE_MS);
+    for (uint32_t i = 0; i <= KEPT; i++)
+        sim_host_kill(scenario_host(s, i));
+    for (uint32_t i = 0; i < KEPT; i++) {
+        struct sim_host *h = scenario_host(s, i);
+        h->flags.bootstrap_with_majority = h->has_other_history = true;
+        h->clock_offset_ms = -BEHIND_MS;
+        wipe_and_start(s, i);
+    }
+    scenario_wait_serving(s, 0);
+    scenario_start_node(s, KEPT);
+    scenario_advance(s, 3 * SETTLE_MS);
+    scenario_expect(s, sim_host_is_up(scenario_host(s, KEPT)), "the member with data has yielded");
+}
+
 const struct scenario scenarios_of_healing[] = {
     { "learner-is-no-voter", "a removal does not rely on a member that is still catching up",
       test_learner_is_no_voter, 4 },
@@ -378,5 +400,7 @@ const struct scenario scenarios_of_healing[] = {
       test_random_healing, 5 },
     { "majority-bootstrap", "a majority bootstraps only on request, and the late member joins",
       test_majority_bootstrap, 3 },
+    { "replaced-member-stays", "a member that was replaced once does not yield to an empty cluster",
+      test_replaced_member_keeps_its_data, 3 },
     { 0 },
 };

@@ -45,7 +45,7 @@ Test(history_conflict, a_member_that_kept_its_disk_never_yields)
 Test(history_conflict, it_also_yields_if_its_replacement_has_not_started)
 {
     peer.to_incarnation = (struct slice){ 0 };
-    peer.to_member_id = self.member_id + 1;
+    self.is_replaced = true;
     EXPECT(YIELD);
 }
 
