@@ -159,6 +159,9 @@ static const char *on_misaddressed(void *owner, const struct peer_hello *hello,
         node_blank_on_rejected(node, hello);
     if (conflict_of(node, hello) == HISTORY_CONFLICT_YIELD)
         yield(node, hello);
+    /* A single report from another epoch stops a member, and this may be a mere standby. */
+    if (hello->epoch != epoch_of(node->status.term))
+        return NULL;
     return node_refusal_if_removed(node, hello, ret_why);
 }
 

@@ -165,15 +165,18 @@ static bool keeps_fault_tolerance(const struct node *node, const struct membersh
     struct quorum_member before[RAFT_MEMBERS_MAX + 1];
     struct quorum_member after[RAFT_MEMBERS_MAX + 1];
     size_t count = node->membership.member_count;
+    size_t voters = 0;
     for (size_t i = 0; i < count; i++) {
         const struct membership_member *member = &node->membership.members[i];
         before[i] = (struct quorum_member){ member->zone, membership_shows_as_voter(member), true };
+        voters += membership_shows_as_voter(member);
         after[i] = before[i];
         if (member == lost)
             after[i].zone = spare->zone;
     }
     before[count] = after[count] = (struct quorum_member){ "", true, true };
-    count += node->membership.witness.id != 0;
+    /* The witness is gone while a member rejoins, but returns with its promotion. */
+    count += node->membership.wants_witness && voters % 2 == 0;
     return quorum_is_as_safe(before, count, after, count);
 }
 

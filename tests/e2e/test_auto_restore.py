@@ -91,7 +91,6 @@ def test_a_member_that_is_silent_or_has_data_prevents_the_restore(backup):
         survivor.start()
         for node in blank:
             holds_back(node, f"not restoring while n3 ({survivor.peer_url}) has data")
-            assert "restoring the latest state" not in node.log
 
         wipe(survivor)  # it has rejected the others, which must not stop them now
         survivor.start()

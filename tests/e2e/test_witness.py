@@ -110,7 +110,7 @@ def test_a_restored_cluster_closes_the_witness_and_adds_another(tmp_path):
             restore_member(n, repository)
         wait_healthy(cluster.start().nodes[0])
         assert any("closed the previous cluster's witness" in n.log for n in cluster.nodes)
-        assert len(list((tmp_path / "witness" / "witness").iterdir())) == 2
+        assert len(list((tmp_path / "witness" / "witness").glob("*/" + 20 * "0"))) == 2
 
 
 @pytest.mark.parametrize("has_repository", [False, True])

@@ -2,6 +2,7 @@
  * numbers are one site, and those with odd numbers the other, 20 ms apart. */
 #include <inttypes.h>
 
+#include "server/cluster/spare.h"
 #include "server/node/witness.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_witness.h"
@@ -323,6 +324,36 @@ static void test_registration(struct scenario_run *s)
     }
 }
 
+static void test_spare_keeps_the_sites(struct scenario_run *s)
+{
+    const struct membership_member spare = { .id = 7,
+                                             .name = "spare",
+                                             .zone = "a",
+                                             .roles = RAFT_LEARNER,
+                                             .peer = { 1, { "http://10.0.0.201:1" } } };
+    struct sim_host *a = scenario_host(s, 0), *b = scenario_host(s, 1);
+    a->flags.zone = "a";
+    b->flags.zone = "b";
+    a->flags.replace_after_ms = LONG_MS / 4;
+    begin(s);
+    const struct member_change steps[] = { { .type = MEMBER_REMOVE, .id = b->member_id },
+                                           { .type = MEMBER_ADD_LEARNER,
+                                             .id = 5,
+                                             .peer = { 1, { b->peer_urls[0] } },
+                                             .auto_promote = AUTO_PROMOTE_HIDDEN } };
+    site_power_off(s, 1);
+    expect_continues(s, 0, SITE_LOST_MS);
+    for (size_t i = 0; i < 2; i++)
+        scenario_expect(s, scenario_change(s, 0, steps[i]) == ETCD_OK, "cannot replace the member");
+    for (uint32_t ms = 0; ms < LONG_MS && !scenario_has_failed(s); ms += SCENARIO_ELECTION_MS) {
+        struct sim_proc *before = sim_proc_enter(a->proc);
+        node_spare_offer(sim_host_node(a), &spare);
+        sim_proc_enter(before);
+        scenario_advance(s, SCENARIO_ELECTION_MS);
+        scenario_expect(s, !sim_check_is_member(s->sim, spare.id), "both voters are in one site");
+    }
+}
+
 static uint32_t voter_count(struct scenario_run *s, uint32_t node)
 {
     const struct membership *m = node_membership(sim_host_node(scenario_host(s, node)));
@@ -403,6 +434,8 @@ const struct scenario scenarios_of_sites[] = {
     { "site-blank-4", "the same with two members per site", test_disk_lost, 4 },
     { "site-registered", "blank members ask the witness before they bootstrap", test_registration,
       2 },
+    { "site-spare", "no spare moves a rejoining member to the other site",
+      test_spare_keeps_the_sites, 2 },
     { "site-promoted", "the second voter comes with a witness", test_promoted_with_witness, 2 },
     { "site-ready", "a member that is ready can continue alone", test_ready_means_tolerant, 2 },
     { "witness-stale", "a removal relies only on a fresh probe", test_removal_needs_witness, 4 },

@@ -106,6 +106,7 @@ static enum repository_err record_put(struct repository *r, struct witness_recor
     enum repository_err err =
         repository_create(r, name_of(m.id, m.number).text, slice_of(bytes, size));
     free(bytes);
+    newest->is_obstructed |= err == REPOSITORY_E_OBSTRUCTED;
     if (err != REPOSITORY_OK)
         return FAIL(error, err, "%s", repository_error(r));
     *newest = record;
@@ -192,7 +193,15 @@ bool witness_records_create(struct repository *r, struct witness_record *newest,
 
 bool witness_records_probe(struct repository *r, struct witness_record *newest, struct error *error)
 {
-    return newest_load(r, newest, error) && writes_check(r, newest->witness, error);
+    if (!newest_load(r, newest, error))
+        return false;
+    /* Skipping the number would let two candidates win. */
+    if (newest->is_obstructed)
+        return error_set(error,
+                         "%s can be neither stored nor read, so the witness cannot vote; remove "
+                         "the witness and add it again",
+                         name_of(newest->witness, newest->number + 1).text);
+    return writes_check(r, newest->witness, error);
 }
 
 bool witness_records_vote(struct repository *r, struct witness_record *newest,

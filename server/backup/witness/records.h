@@ -19,7 +19,8 @@ struct witness_record {
     uint64_t number;
     struct raft_witness_vote vote;
     bool is_closing;
-    bool is_loaded; /* false: nothing has been read yet */
+    bool is_obstructed; /* the next record could be neither stored nor read */
+    bool is_loaded;     /* false: nothing has been read yet */
 };
 
 /* Decodes and verifies a stored record. `keys` may be NULL. */

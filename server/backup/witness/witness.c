@@ -138,6 +138,8 @@ static void vote_done(struct repository_job *job, bool ok)
     struct witness *w = witness_of(job);
     enum witness_verdict verdict = w->is_granted ? WITNESS_GRANTED : WITNESS_REFUSED;
     job_end(w, ok);
+    if (w->newest.is_obstructed) /* a pre-vote stores nothing, so its success proves nothing */
+        w->ended_ms = 0;
     if (ok && !w->is_granted)
         refusal_log(w);
     if (ok && w->is_granted && !w->ask.pre_vote)

@@ -69,6 +69,17 @@ Test(witness_records, a_witness_that_lacks_records_does_not_vote)
     cr_assert(strstr(error.message, "is missing"), "%s", error.message);
 }
 
+Test(witness_records, the_probe_fails_once_a_vote_was_obstructed)
+{
+    create();
+    cr_assert_eq(
+        repository_create(rig.repository, DIR "00000000000000000001/x", slice_of_text("x")),
+        REPOSITORY_OK);
+    cr_assert_eq(ask(&a, 2, 1, false), FAILED);
+    cr_assert_not(witness_records_probe(rig.repository, &a, &error));
+    cr_assert(strstr(error.message, "add it again"), "%s", error.message);
+}
+
 Test(witness_records, a_copy_of_an_older_record_is_rejected)
 {
     uint8_t *bytes;
