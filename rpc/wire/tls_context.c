@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/buffer.h"
+#include "rpc/wire/tls_chain.h"
 #include "rpc/wire/tls_internal.h"
 #include "rpc/wire/tls_limits.h"
 
@@ -113,7 +114,7 @@ static bool is_any_revoked(const struct rules *rules, STACK_OF(X509) * chain)
 static int verify(X509_STORE_CTX *store, void *arg)
 {
     const struct rules *rules = arg;
-    if (X509_verify_cert(store) != 1)
+    if (!tls_chain_verify(store))
         return 0;
     X509 *cert = X509_STORE_CTX_get0_cert(store);
     int error = X509_V_OK;
@@ -273,6 +274,7 @@ static bool ca_certs_set(SSL_CTX *ctx, const char *ca_file, struct error *error)
 {
     /* As in Go, every listed certificate is a trust anchor, even if it is not self-signed. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_PARTIAL_CHAIN);
+    X509_STORE_set_get_issuer(SSL_CTX_get_cert_store(ctx), tls_chain_issuer);
     if (!is_configured(ca_file))
         return (SSL_CTX_set_default_verify_file(ctx) == 1 &&
                 SSL_CTX_set_default_verify_dir(ctx) == 1) ||
