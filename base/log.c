@@ -9,7 +9,9 @@
 #include "base/buffer.h"
 #include "base/utf8.h"
 
-static struct log_options log_config = { .level_min = LOG_INFO, .fd = STDERR_FILENO };
+static struct log_options log_config = { .level_min = LOG_INFO,
+                                         .fds = { STDERR_FILENO },
+                                         .fd_count = 1 };
 
 struct line {
     struct buffer text;
@@ -209,6 +211,7 @@ void log_event(enum log_level level, const char *file, int line, const char *msg
         line_add_console(&l, level, file, line, msg, fields);
     bool has_brace = json || fields->type != LOG_FIELD_END;
     buffer_add_text(&l.text, has_brace ? "}\n" : "\n");
-    ssize_t written = write(log_config.fd, l.text.data, l.text.size);
-    IGNORE(written < 0, "there is nowhere to report a failure to log");
+    for (size_t i = 0; i < log_config.fd_count; i++)
+        IGNORE(write(log_config.fds[i], l.text.data, l.text.size) < 0,
+               "there is nowhere to report a failure to log");
 }

@@ -10,7 +10,7 @@
 
 #include "base/slice.h"
 
-enum { LOG_LINE_BYTES_MAX = 4096 };
+enum { LOG_LINE_BYTES_MAX = 4096, LOG_OUTPUTS_MAX = 16 };
 
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARN, LOG_ERROR, LOG_FATAL };
 enum log_format { LOG_JSON, LOG_CONSOLE };
@@ -30,12 +30,13 @@ struct log_field {
     uint64_t number;
 };
 
-/* Passed to log_setup at startup, before other threads exist. The descriptor is borrowed. wall_ms
+/* Passed to log_setup at startup, before other threads exist. The descriptors are borrowed. wall_ms
  * supplies the timestamps, so that simulated runs print simulated time. */
 struct log_options {
     enum log_level level_min;
     enum log_format format;
-    int fd;
+    int fds[LOG_OUTPUTS_MAX]; /* each line goes to all of them */
+    size_t fd_count;
     uint64_t (*wall_ms)(void *owner);
     void *wall_owner;
 };

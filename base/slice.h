@@ -75,4 +75,14 @@ static inline int text_pointer_compare(const void *a, const void *b)
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
+/* Removes the spaces, tabs and line breaks at both ends. */
+static inline struct slice slice_trim(struct slice text)
+{
+    while (text.size > 0 && memchr(" \t\r\n", text.data[0], 4))
+        text = slice_of(text.data + 1, text.size - 1);
+    while (text.size > 0 && memchr(" \t\r\n", text.data[text.size - 1], 4))
+        text.size--;
+    return text;
+}
+
 #endif

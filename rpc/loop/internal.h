@@ -15,6 +15,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <sys/un.h>
 
 #include "base/error.h"
 #include "rpc/loop/loop.h"
@@ -72,10 +73,13 @@ union loop_peer {
     struct sockaddr base;
     struct sockaddr_in ipv4;
     struct sockaddr_in6 ipv6;
+    struct sockaddr_un local;
 };
 
 static inline socklen_t loop_peer_bytes(const union loop_peer *peer)
 {
+    if (peer->base.sa_family == AF_UNIX)
+        return sizeof peer->local;
     return peer->base.sa_family == AF_INET ? sizeof peer->ipv4 : sizeof peer->ipv6;
 }
 

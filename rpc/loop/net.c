@@ -16,6 +16,13 @@ static size_t addr_bytes_min(int family)
 
 /* HTTP/1.1 has no pings, so without TCP keepalive an idle connection to a dead host would stay open
  * indefinitely. */
+static struct io_addr addr_from(const void *sa, socklen_t size)
+{
+    struct io_addr addr = { .sa_size = size };
+    memcpy(&addr.sa, sa, size);
+    return addr;
+}
+
 static bool options_set(int fd)
 {
     int on = 1;
@@ -128,8 +135,12 @@ static void unix_remove_stale(const struct io_addr *addr)
 static int socket_listen(int fd, const struct io_addr *addr, struct io_addr *ret_bound)
 {
     int on = 1;
+    int off = 0;
     if (addr->sa.ss_family == AF_UNIX)
         unix_remove_stale(addr);
+    if (addr->sa.ss_family == AF_INET6 &&
+        setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off) < 0)
+        return -errno;
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) < 0 ||
         bind(fd, (const struct sockaddr *)&addr->sa, addr->sa_size) < 0 ||
         listen(fd, SOMAXCONN) < 0)
@@ -144,7 +155,7 @@ static int socket_listen(int fd, const struct io_addr *addr, struct io_addr *ret
 }
 
 /* Accepted sockets inherit the listener's options, but not O_NONBLOCK. */
-int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
+static int listener_open(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
 {
     int fd = socket_open(addr, SOCK_NONBLOCK);
     if (fd < 0)
@@ -157,6 +168,25 @@ int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_b
         return err;
     }
     return fd;
+}
+
+/* As in Go, 0.0.0.0 and :: both mean every address of every family that the kernel supports. */
+int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
+{
+    struct sockaddr_in v4;
+    struct sockaddr_in6 v6;
+    memcpy(&v4, &addr->sa, sizeof v4);
+    memcpy(&v6, &addr->sa, sizeof v6);
+    if (addr->sa.ss_family == AF_INET && v4.sin_addr.s_addr == INADDR_ANY)
+        v6 = (struct sockaddr_in6){ .sin6_family = AF_INET6, .sin6_port = v4.sin_port };
+    else if (addr->sa.ss_family == AF_INET6 && IN6_IS_ADDR_UNSPECIFIED(&v6.sin6_addr))
+        v4 = (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = v6.sin6_port };
+    else
+        return listener_open(io, addr, ret_bound);
+    struct io_addr any = addr_from(&v6, sizeof v6);
+    int fd = listener_open(io, &any, ret_bound);
+    any = addr_from(&v4, sizeof v4);
+    return fd == -EAFNOSUPPORT ? listener_open(io, &any, ret_bound) : fd;
 }
 
 /* ---- accept ---- */
@@ -238,8 +268,6 @@ int loop_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void
                  struct io_ref *ret_ref)
 {
     struct loop *l = loop_of(io);
-    if (addr->sa.ss_family == AF_UNIX)
-        return -EAFNOSUPPORT; /* Unix sockets are only for inbound client connections */
     int fd = socket_open(addr, l->engine->socket_flags);
     if (fd < 0)
         return fd;
@@ -247,10 +275,7 @@ int loop_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void
     int err = loop_op_alloc(l, LOOP_OP_CONNECT, fd, owner, &op);
     if (err == 0) {
         op->fn.done = fn;
-        if (addr->sa.ss_family == AF_INET)
-            memcpy(&op->body.peer.ipv4, &addr->sa, sizeof op->body.peer.ipv4);
-        else
-            memcpy(&op->body.peer.ipv6, &addr->sa, sizeof op->body.peer.ipv6);
+        memcpy(&op->body.peer, &addr->sa, sizeof op->body.peer);
         err = loop_op_begin(l, op, ret_ref);
     }
     if (err < 0)
@@ -356,6 +381,18 @@ static bool is_same_host(const struct io_addr *a, const struct io_addr *b)
     return a->sa.ss_family == AF_INET6 && IN6_ARE_ADDR_EQUAL(&a6.sin6_addr, &b6.sin6_addr);
 }
 
+/* An IPv4 client has the same address whether or not the listener also accepts IPv6. */
+static struct io_addr unmapped(const struct io_addr *addr)
+{
+    struct sockaddr_in6 v6;
+    memcpy(&v6, &addr->sa, sizeof v6);
+    if (addr->sa_size == 0 || v6.sin6_family != AF_INET6 || !IN6_IS_ADDR_V4MAPPED(&v6.sin6_addr))
+        return *addr;
+    struct sockaddr_in v4 = { .sin_family = AF_INET, .sin_port = v6.sin6_port };
+    memcpy(&v4.sin_addr, v6.sin6_addr.s6_addr + 12, sizeof v4.sin_addr);
+    return addr_from(&v4, sizeof v4);
+}
+
 void loop_remote(struct io *io, int fd, struct io_remote *ret_remote)
 {
     struct io_remote remote = { .addr.sa_size = sizeof remote.addr.sa };
@@ -376,6 +413,7 @@ void loop_remote(struct io *io, int fd, struct io_remote *ret_remote)
     remote.is_own_address = remote.addr.sa_size > 0 &&
                             getsockname(fd, (struct sockaddr *)&own.sa, &own.sa_size) == 0 &&
                             is_same_host(&remote.addr, &own);
+    remote.addr = unmapped(&remote.addr);
     *ret_remote = remote;
 }
 

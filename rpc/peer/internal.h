@@ -151,7 +151,8 @@ struct peer_link {
     uint32_t url_i;
     struct io_job job;
     struct addr_url job_url; /* the job's own copy */
-    struct io_addr job_addr;
+    struct addr_list job_addrs;
+    uint32_t addr_i; /* the next of them to dial */
     int job_rc;
     bool resolving;
     bool connecting;

@@ -28,22 +28,35 @@ static void channel_close(struct channel *ch)
         close(ch->fd);
 }
 
-static bool socket_open(struct channel *ch, const struct addr_url *url, uint32_t timeout_ms,
-                        struct error *error)
+static bool socket_connect(struct channel *ch, const struct io_addr *addr, uint32_t timeout_ms,
+                           struct error *error)
 {
-    struct io_addr addr;
-    int err = addr_resolve(url, &addr);
-    if (err != 0)
-        return error_set(error, "cannot resolve the host: %s", gai_strerror(err));
-    ch->fd = socket(addr.sa.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    ch->fd = socket(addr->sa.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (ch->fd < 0)
         return error_set(error, "cannot create a socket: %s", strerror(errno));
     struct timeval timeout = { timeout_ms / 1000, (suseconds_t)(timeout_ms % 1000) * 1000 };
     if (setsockopt(ch->fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout) == 0 &&
         setsockopt(ch->fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) == 0 &&
-        connect(ch->fd, (const struct sockaddr *)&addr.sa, addr.sa_size) == 0)
+        connect(ch->fd, (const struct sockaddr *)&addr->sa, addr->sa_size) == 0)
         return true;
-    return error_set(error, "cannot connect: %s", strerror(errno));
+    error_set(error, "cannot connect: %s", strerror(errno));
+    close(ch->fd);
+    ch->fd = -1;
+    return false;
+}
+
+static bool socket_open(struct channel *ch, const struct addr_url *url, uint32_t timeout_ms,
+                        struct error *error)
+{
+    struct addr_list list;
+    struct error later;
+    int err = addr_resolve_all(url, &list);
+    if (err != 0)
+        return error_set(error, "cannot resolve the host: %s", gai_strerror(err));
+    for (uint32_t i = 0; i < list.count; i++)
+        if (socket_connect(ch, &list.addrs[i], timeout_ms, i == 0 ? error : &later))
+            return true;
+    return false;
 }
 
 static bool socket_send(int fd, const uint8_t *bytes, size_t size)

@@ -103,7 +103,7 @@ void peer_link_stop(struct peer_member *m)
 static void link_resolve(struct io_job *job)
 {
     struct peer_link *l = LIST_ENTRY(job, struct peer_link, job);
-    l->job_rc = addr_resolve(&l->job_url, &l->job_addr);
+    l->job_rc = addr_resolve_all(&l->job_url, &l->job_addrs);
 }
 
 void peer_link_dial(struct peer_member *m)
@@ -120,12 +120,16 @@ void peer_link_dial(struct peer_member *m)
     io_offload(m->net->options.io, &l->job);
 }
 
-static void link_connect(struct peer_member *m, const struct io_addr *addr)
+/* Dials the host's next address. The link only backs off once all have failed; `rc` is the error of
+ * the previous one. */
+static void link_connect_next(struct peer_member *m, int rc)
 {
     struct peer_link *l = &m->dial;
     struct io *io = m->net->options.io;
-    l->addr = *addr;
-    int rc = io->ops->connect(io, &l->addr, link_on_connected, m, &l->connect_ref);
+    while (rc < 0 && l->addr_i < l->job_addrs.count) {
+        l->addr = l->job_addrs.addrs[l->addr_i++];
+        rc = io->ops->connect(io, &l->addr, link_on_connected, m, &l->connect_ref);
+    }
     if (rc < 0) {
         link_failed(m, strerror(-rc));
         return;
@@ -133,6 +137,12 @@ static void link_connect(struct peer_member *m, const struct io_addr *addr)
     l->state = PEER_LINK_CONNECTING;
     l->connecting = true;
     link_timer_set(m, m->net->options.handshake_timeout_ms);
+}
+
+static void link_connect(struct peer_member *m)
+{
+    m->dial.addr_i = 0;
+    link_connect_next(m, -EDESTADDRREQ);
 }
 
 static void link_on_resolved(struct io_job *job)
@@ -144,7 +154,7 @@ static void link_on_resolved(struct io_job *job)
     l->resolving = false;
     if (!m->is_removed) {
         if (l->job_rc == 0)
-            link_connect(m, &l->job_addr);
+            link_connect(m);
         else
             link_failed(m, gai_strerror(l->job_rc));
     }
@@ -166,7 +176,7 @@ static void link_not_connected(struct peer_member *m, int32_t result)
     bool is_dead = result == -ECONNREFUSED && l->was_up && addr_equal(&l->addr, &l->up_addr);
     if (result == -ECONNREFUSED && l->backoff_ms > PEER_REFUSED_BACKOFF_MS)
         l->backoff_ms = PEER_REFUSED_BACKOFF_MS;
-    link_failed(m, strerror(result == -ECANCELED ? ETIMEDOUT : -result));
+    link_connect_next(m, result == -ECANCELED ? -ETIMEDOUT : result);
     if (is_dead)
         peer_member_died(m);
 }
@@ -310,13 +320,19 @@ static bool link_may_redial_now(struct peer_member *m, uint64_t now_ms)
     return true;
 }
 
+static void link_reconnect(struct peer_member *m)
+{
+    m->dial.job_addrs = (struct addr_list){ { m->dial.up_addr }, 1 };
+    link_connect(m);
+}
+
 void peer_link_on_lost(struct peer_member *m, bool was_up)
 {
     const struct peer_handlers *h = &m->net->options.handlers;
     if (!was_up)
         link_failed(m, "no handshake");
     else if (link_may_redial_now(m, io_now_ms(m->net->options.io)))
-        link_connect(m, &m->dial.up_addr);
+        link_reconnect(m);
     else
         link_wait(m);
     if (was_up)

@@ -194,8 +194,8 @@ bool peer_urls_parse(const struct peer_net *net, struct peer_member *m, const ch
         return false;
     for (size_t i = 0; i < url_count; i++) {
         const char *why = NULL;
-        if (!addr_parse_url(slice_of_text(urls[i]), &m->urls[i], &why) || m->urls[i].is_unix ||
-            (m->urls[i].tls && !net->options.filter))
+        if (!addr_parse_url(slice_of_text(urls[i]), &m->urls[i], &why) ||
+            !addr_suits_peers(&m->urls[i]) || (m->urls[i].tls && !net->options.filter))
             return false;
     }
     m->url_count = (uint32_t)url_count;

@@ -24,10 +24,9 @@ static const char *take_scheme(struct slice *text, struct addr_url *url)
         const char *prefix;
         bool tls;
         bool is_unix;
-    } schemes[] = { { "http://", false, false },
-                    { "https://", true, false },
-                    { "unix://", false, true },
-                    { "unixs://", true, true } };
+    } schemes[] = { { "http://", false, false }, { "https://", true, false },
+                    { "unix://", false, true },  { "unixs://", true, true },
+                    { "unix:", false, true },    { "unixs:", true, true } };
     for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
         if (take_prefix(text, schemes[i].prefix)) {
             url->tls = schemes[i].tls;
@@ -174,18 +173,18 @@ bool addr_parse_url(struct slice text, struct addr_url *ret_url, const char **re
     return true;
 }
 
-/* Returns the first IPv4 address, else the first IPv6 one, as Go's net.Listen does for etcd: where
- * localhost is both ::1 and 127.0.0.1, clients dial the latter. */
-static const struct addrinfo *preferred(const struct addrinfo *found)
+/* Appends the first address of this family at or after *at, if there is one, and moves past it. */
+static void family_take(const struct addrinfo **at, int family, struct addr_list *list)
 {
-    const struct addrinfo *ipv6 = NULL;
-    for (const struct addrinfo *a = found; a; a = a->ai_next) {
-        if (a->ai_family == AF_INET)
-            return a;
-        if (a->ai_family == AF_INET6 && !ipv6)
-            ipv6 = a;
-    }
-    return ipv6;
+    while (*at && (*at)->ai_family != family)
+        *at = (*at)->ai_next;
+    if (!*at || list->count == ADDR_LIST_MAX)
+        return;
+    struct io_addr *addr = &list->addrs[list->count++];
+    ASSERT((*at)->ai_addrlen <= sizeof addr->sa);
+    *addr = (struct io_addr){ .sa_size = (*at)->ai_addrlen };
+    memcpy(&addr->sa, (*at)->ai_addr, (*at)->ai_addrlen);
+    *at = (*at)->ai_next;
 }
 
 bool addr_of_path(const char *path, struct io_addr *ret_addr)
@@ -199,10 +198,11 @@ bool addr_of_path(const char *path, struct io_addr *ret_addr)
     return true;
 }
 
-int addr_resolve(const struct addr_url *url, struct io_addr *ret_addr)
+int addr_resolve_all(const struct addr_url *url, struct addr_list *ret_list)
 {
+    ret_list->count = 0;
     if (url->is_unix) {
-        bool fits = addr_of_path(url->host, ret_addr);
+        bool fits = addr_of_path(url->host, &ret_list->addrs[ret_list->count++]);
         ASSERT(fits); /* checked by addr_parse_url */
         return 0;
     }
@@ -213,14 +213,22 @@ int addr_resolve(const struct addr_url *url, struct io_addr *ret_addr)
     int err = getaddrinfo(url->host, port, &hints, &found);
     if (err != 0)
         return err;
-    const struct addrinfo *a = preferred(found);
-    if (a) {
-        ASSERT(a->ai_addrlen <= sizeof ret_addr->sa);
-        *ret_addr = (struct io_addr){ .sa_size = a->ai_addrlen };
-        memcpy(&ret_addr->sa, a->ai_addr, a->ai_addrlen);
+    for (const struct addrinfo *v4 = found, *v6 = found;
+         (v4 || v6) && ret_list->count < ADDR_LIST_MAX;) {
+        family_take(&v4, AF_INET, ret_list);
+        family_take(&v6, AF_INET6, ret_list);
     }
     freeaddrinfo(found);
-    return a ? 0 : EAI_FAMILY;
+    return ret_list->count > 0 ? 0 : EAI_FAMILY;
+}
+
+int addr_resolve(const struct addr_url *url, struct io_addr *ret_addr)
+{
+    struct addr_list list;
+    int err = addr_resolve_all(url, &list);
+    if (err == 0)
+        *ret_addr = list.addrs[0];
+    return err;
 }
 
 uint16_t addr_port(const struct io_addr *addr)

@@ -1,5 +1,5 @@
-/* addr.h: parses and resolves etcd's URLs: http://host:port, https://host:port, and for clients
- * unix://path, unixs://path.
+/* addr.h: parses and resolves etcd's URLs: http://host:port, https://host:port, unix://path and
+ * unixs://path.
  *
  * Thread: any. addr_parse_url resolves nothing; addr_resolve blocks, so call it before the loop
  *         runs or in a job. */
@@ -8,7 +8,7 @@
 
 #include "base/io.h"
 
-enum { ADDR_HOST_BYTES_MAX = 256, ADDR_TEXT_BYTES_MAX = 300 };
+enum { ADDR_HOST_BYTES_MAX = 256, ADDR_TEXT_BYTES_MAX = 300, ADDR_LIST_MAX = 8 };
 
 struct addr_url {
     bool tls;                       /* https or unixs */
@@ -20,14 +20,29 @@ struct addr_url {
 /* Returns false if the URL is invalid, and sets *ret_why to a static string with the reason. */
 bool addr_parse_url(struct slice text, struct addr_url *ret_url, const char **ret_why);
 
+/* A peer's certificate must name the host of its URL, and the path of a socket is no host. */
+static inline bool addr_suits_peers(const struct addr_url *url)
+{
+    return !(url->is_unix && url->tls);
+}
+
 /* An address to listen on. */
 struct addr_listen {
     struct io_addr addr;
     bool is_tls;
 };
 
-/* Resolves a host name or address, preferring IPv4 to IPv6 as etcd does. Returns 0, or an EAI_ code
- * for gai_strerror. */
+/* The addresses of a host, in the order in which to dial them. */
+struct addr_list {
+    struct io_addr addrs[ADDR_LIST_MAX];
+    uint32_t count; /* at least 1 */
+};
+
+/* Resolves a host name or address. IPv4 comes first, and the families then alternate, so that an
+ * unreachable one cannot fill the list. Returns 0, or an EAI_ code for gai_strerror. */
+int addr_resolve_all(const struct addr_url *url, struct addr_list *ret_list);
+
+/* Returns the first of them, which is the one that etcd would listen on. */
 int addr_resolve(const struct addr_url *url, struct io_addr *ret_addr);
 
 /* Builds the address of a Unix socket. Returns false if the path is too long. */

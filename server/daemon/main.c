@@ -22,6 +22,7 @@
 #include "server/cluster/removal.h"
 #include "server/daemon/daemon.h"
 #include "server/daemon/join.h"
+#include "server/daemon/log_outputs.h"
 #include "server/daemon/machine_limits.h"
 #include "server/daemon/memory.h"
 #include "server/daemon/notify.h"
@@ -289,38 +290,20 @@ static uint64_t wall_ms(void *owner)
     return io->ops->wall_ms(io);
 }
 
-static enum log_level level_of(const char *name)
-{
-    static const struct {
-        const char *name;
-        enum log_level level;
-    } levels[] = { { "debug", LOG_DEBUG }, { "info", LOG_INFO }, { "warn", LOG_WARN } };
-    for (size_t i = 0; i < sizeof levels / sizeof levels[0]; i++) {
-        if (strcmp(levels[i].name, name) == 0)
-            return levels[i].level;
-    }
-    return LOG_ERROR;
-}
-
 static enum exit_code open_log(struct main *m)
 {
-    const char *output = m->options.log_outputs;
-    int fd = STDERR_FILENO;
-    if (strcmp(output, "stdout") == 0)
-        fd = STDOUT_FILENO;
-    else if (strcmp(output, "default") != 0 && strcmp(output, "stderr") != 0)
-        fd = open(output, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        fprintf(stderr, "holdfastd: --log-outputs: cannot open %s: %s\n", output, strerror(errno));
-        return EXIT_CODE_USAGE;
-    }
-    log_setup(&(struct log_options){
-        .level_min = level_of(m->options.log_level),
-        .format = strcmp(m->options.log_format, "json") == 0 ? LOG_JSON : LOG_CONSOLE,
-        .fd = fd,
+    struct error error;
+    struct log_options log = {
+        .level_min = m->options.log_level,
+        .format = strcmp(m->options.log_format, "console") == 0 ? LOG_CONSOLE : LOG_JSON,
         .wall_ms = wall_ms,
         .wall_owner = m,
-    });
+    };
+    if (!log_outputs_open(&m->options.log_outputs, &log, &error)) {
+        fail(error.message);
+        return EXIT_CODE_USAGE;
+    }
+    log_setup(&log);
     for (size_t i = 0; i < m->options.warning_count; i++)
         LOG_WARNF(m->options.warnings[i]);
     if (error_is_set(&m->why_epoll))

@@ -1,15 +1,18 @@
 #include "server/daemon/options.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "rpc/wire/addr.h"
+#include "server/auth/password.h"
 #include "server/backup/format/object_path.h"
 #include "server/daemon/options_internal.h"
 
-enum { DERIVED_DEFAULT_BYTES = 512 };
+enum { DERIVED_DEFAULT_BYTES = PATH_MAX, BCRYPT_COST_DEFAULT = 10 };
 
 static bool refuse(struct error *error, const char *origin, const struct flag *flag,
                    const char *value, const char *why)
@@ -29,11 +32,29 @@ static const char *intern(struct options *o, const char *text, size_t size)
     return copy;
 }
 
+void options_warn(struct options *o, const char *text)
+{
+    const char *kept = intern(o, text, strlen(text));
+    if (kept && o->warning_count < OPTIONS_WARNINGS_MAX)
+        o->warnings[o->warning_count++] = kept;
+}
+
+static bool urls_have(const struct options_urls *urls, struct slice text)
+{
+    for (size_t i = 0; i < urls->count; i++)
+        if (slice_is_text(text, urls->texts[i]))
+            return true;
+    return false;
+}
+
 static bool set_urls(struct options *o, const struct flag *flag, const char *value,
                      const char *origin, struct error *error)
 {
     struct options_urls urls = { .count = 0 };
     for (struct slice list = slice_of_text(value), url; flag_list_next(&list, &url);) {
+        url = slice_trim(url);
+        if (urls_have(&urls, url))
+            continue;
         if (urls.count == OPTIONS_URLS_MAX)
             return refuse(error, origin, flag, value, "has more than 16 URLs");
         urls.texts[urls.count] = intern(o, (const char *)url.data, url.size);
@@ -54,9 +75,8 @@ static bool set_repeated(struct options *o, const struct flag *flag, const char 
     memcpy(&all, (uint8_t *)o + flag->offset, sizeof all);
     if (value[0] == '\0' || (is_argument && !all.is_from_arguments))
         all = (struct options_urls){ .is_from_arguments = is_argument && value[0] != '\0' };
-    for (size_t i = 0; i < all.count; i++)
-        if (strcmp(all.texts[i], value) == 0)
-            return true;
+    if (urls_have(&all, slice_of_text(value)))
+        return true;
     if (value[0] != '\0' && all.count == flag->max)
         return refuse(error, origin, flag, value, "exceeds the maximum number of values");
     if (value[0] != '\0')
@@ -64,6 +84,22 @@ static bool set_repeated(struct options *o, const struct flag *flag, const char 
     memcpy((uint8_t *)o + flag->offset, &all, sizeof all);
     return all.count == 0 || all.texts[all.count - 1] ||
            refuse(error, origin, flag, value, "is too long");
+}
+
+/* Replaces a value that is out of bounds. */
+static bool set_clamped(struct options *o, const struct flag *flag, struct flag_value value,
+                        const char *origin, struct error *error)
+{
+    struct error text;
+    uint64_t given = flag->type == FLAG_UINT ? value.uint_value : value.ms;
+    if (given == 0)
+        return options_set(o, flag, flag->initial, origin, error);
+    value.uint_value = value.ms = given < flag->min ? flag->min : flag->max;
+    flag_store(flag, &value, o);
+    error_set(&text, "%s%s: %.100s is out of range; using %" PRIu64 "%s", origin, flag->name,
+              (const char *)value.text.data, value.ms, flag->type == FLAG_UINT ? "" : "ms");
+    options_warn(o, text.message);
+    return true;
 }
 
 static bool set_single(struct options *o, const struct flag *flag, const char *text,
@@ -83,6 +119,8 @@ static bool set_single(struct options *o, const struct flag *flag, const char *t
     enum flag_status status = flag_value_parse(flag, slice_of_text(kept), &value, &why);
     if (status == FLAG_MALFORMED)
         return refuse(error, origin, flag, text, malformed[flag->type]);
+    if (status == FLAG_OUT_OF_BOUNDS && flag->tag == OPTIONS_CLAMPED)
+        return set_clamped(o, flag, value, origin, error);
     if (status == FLAG_OUT_OF_BOUNDS) {
         refuse(error, origin, flag, text, "is not between");
         return error_append(error, " %" PRIu64 " and %" PRIu64, flag->min, flag->max);
@@ -91,18 +129,11 @@ static bool set_single(struct options *o, const struct flag *flag, const char *t
     return true;
 }
 
-static void warn(struct options *o, const char *text)
-{
-    const char *kept = intern(o, text, strlen(text));
-    if (kept && o->warning_count < OPTIONS_WARNINGS_MAX)
-        o->warnings[o->warning_count++] = kept;
-}
-
 static void warn_ignored(struct options *o, const struct flag *flag, const char *origin)
 {
     char text[256];
     snprintf(text, sizeof text, "%s%s has no effect: %s", origin, flag->name, flag->help);
-    warn(o, text);
+    options_warn(o, text);
 }
 
 bool options_set(struct options *o, const struct flag *flag, const char *value, const char *origin,
@@ -110,6 +141,8 @@ bool options_set(struct options *o, const struct flag *flag, const char *value, 
 {
     switch ((enum options_tag)flag->tag) {
     case OPTIONS_PLAIN:
+    case OPTIONS_CLAMPED:
+    case OPTIONS_NUMERIC_TEXT:
         return (flag->type == FLAG_LIST ? set_urls : set_single)(o, flag, value, origin, error);
     case OPTIONS_REPEATED:
         return set_repeated(o, flag, value, origin, error);
@@ -138,7 +171,9 @@ static bool set_defaults(struct options *o, struct error *error)
     return true;
 }
 
-static bool set_environment(struct options *o, char *const *environment, struct error *error)
+/* Sets only the flag `only`, unless that is NULL. */
+static bool set_environment(struct options *o, char *const *environment, const char *only,
+                            struct error *error)
 {
     static const char prefix[] = "ETCD_";
     for (; *environment; environment++) {
@@ -149,7 +184,9 @@ static bool set_environment(struct options *o, char *const *environment, struct 
         const struct flag *flag =
             flags_find_env(&options_flags, slice_of(variable, strcspn(variable, "=")));
         /* Ignore unknown variables, such as those that Kubernetes sets for a service. */
-        if (flag && equals && !options_set(o, flag, equals + 1, "the environment's ", error))
+        if (!flag || !equals || equals[1] == '\0' || (only && strcmp(flag->name, only) != 0))
+            continue;
+        if (!options_set(o, flag, equals + 1, "the environment's ", error))
             return false;
     }
     return true;
@@ -204,6 +241,33 @@ static bool is_one_of(const char *value, const char *const *known)
             return true;
     }
     return false;
+}
+
+/* Accepts the names of zap, etcd's logging library. */
+static bool read_log_level(struct options *o, struct error *error)
+{
+    static const struct {
+        const char *name;
+        enum log_level level;
+    } levels[] = { { "debug", LOG_DEBUG },  { "info", LOG_INFO },    { "", LOG_INFO },
+                   { "warn", LOG_WARN },    { "warning", LOG_WARN }, { "error", LOG_ERROR },
+                   { "dpanic", LOG_FATAL }, { "panic", LOG_FATAL },  { "fatal", LOG_FATAL } };
+    for (size_t i = 0; i < sizeof levels / sizeof levels[0]; i++) {
+        if (strcasecmp(levels[i].name, o->log_level_text) == 0) {
+            o->log_level = levels[i].level;
+            return true;
+        }
+    }
+    return error_set(error, "--log-level must be debug, info, warn, error, panic or fatal");
+}
+
+/* As in etcd, this is not clamped: a login would take days at the highest cost. */
+static void read_bcrypt_cost(struct options *o)
+{
+    if (o->bcrypt_cost >= PASSWORD_COST_MIN && o->bcrypt_cost <= PASSWORD_COST_MAX)
+        return;
+    options_warn(o, "--bcrypt-cost is not between 4 and 31; using the default");
+    o->bcrypt_cost = BCRYPT_COST_DEFAULT;
 }
 
 static bool read_audit(struct options *o, struct error *error)
@@ -298,8 +362,7 @@ static bool check(struct options *o, struct error *error)
     static const char *const tls_versions[] = { "", "TLS1.2", "TLS1.3", NULL };
     static const char *const engines[] = { "auto", "io_uring", "epoll", NULL };
     static const char *const consoles[] = { "auto", "on", "off", NULL };
-    static const char *const levels[] = { "debug", "info", "warn", "error", NULL };
-    static const char *const formats[] = { "json", "console", NULL };
+    static const char *const formats[] = { "", "json", "console", NULL };
     if (o->name[0] == '\0')
         return error_set(error, "--name must not be empty");
     if (o->election_timeout_ms < 5 * o->heartbeat_interval_ms)
@@ -324,10 +387,6 @@ static bool check(struct options *o, struct error *error)
         return error_set(error, "--io-engine must be auto, io_uring or epoll");
     if (!is_one_of(o->console, consoles))
         return error_set(error, "--console must be auto, on or off");
-    if (!is_one_of(o->log_level, levels))
-        return error_set(error, "--log-level must be debug, info, warn or error");
-    if (strchr(o->log_outputs, ','))
-        return error_set(error, "--log-outputs takes one output: stderr, stdout or a file");
     if (!is_one_of(o->log_format, formats))
         return error_set(error, "--log-format must be json or console");
     if (o->listen_client_urls.count == 0 || o->listen_peer_urls.count == 0 ||
@@ -364,19 +423,27 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
     bool has_other_arguments;
     *o = (struct options){ 0 };
     arena_init(&o->texts, OPTIONS_VALUE_BYTES_MAX);
-    if (!set_defaults(o, error) || !set_environment(o, environment, error) ||
+    /* The first pass only finds out which sources apply, since errors in the others do not count.
+     */
+    if (!set_defaults(o, error) || !set_environment(o, environment, "config-file", error) ||
         !set_arguments(o, argc, argv, &has_other_arguments, error))
         return false;
-    if (o->config_file[0] != '\0') {
-        const char *path = o->config_file;
-        if (!set_defaults(o, error) || !options_read_file(o, path, error))
-            return false;
-        if (has_other_arguments)
-            warn(o, "the other flags have no effect because --config-file replaces them; move them "
-                    "into the file");
-    }
-    return set_derived_defaults(o, error) && check(o, error) && read_standby(o, error) &&
-           read_recovery(o, error) && read_audit(o, error) && options_read_space(o, error);
+    if (o->wants_help || o->wants_version)
+        return true;
+    const char *path = o->config_file;
+    o->warning_count = 0;
+    if (path[0] != '\0' && has_other_arguments)
+        options_warn(o, "the other flags have no effect because --config-file replaces them; move "
+                        "them into the file");
+    if (!set_defaults(o, error) ||
+        !(path[0] != '\0' ? options_read_file(o, path, error)
+                          : set_environment(o, environment, NULL, error) &&
+                                set_arguments(o, argc, argv, &has_other_arguments, error)))
+        return false;
+    read_bcrypt_cost(o);
+    return set_derived_defaults(o, error) && check(o, error) && read_log_level(o, error) &&
+           read_standby(o, error) && read_recovery(o, error) && read_audit(o, error) &&
+           options_read_space(o, error);
 }
 
 void options_done(struct options *o)

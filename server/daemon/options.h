@@ -1,7 +1,8 @@
 /* options.h: holdfastd's flags, environment variables and configuration file, which follow etcd's
  * names and defaults.
  *
- * A flag overrides its ETCD_ variable, which overrides the default; --config-file replaces both
+ * A flag overrides its ETCD_ variable, which overrides the default unless it is empty;
+ * --config-file replaces both
  * (etcd: server/etcdmain/config.go). A flag that does not apply to Holdfast is accepted and listed
  * in `warnings`. An unknown flag is an error that suggests the most similar known flag.
  *
@@ -131,9 +132,10 @@ struct options {
     uint64_t audit_keep;
     const char *io_engine; /* "auto", "io_uring" or "epoll" */
     const char *console;   /* "auto", "on" or "off" */
-    const char *log_level;
+    const char *log_level_text;
+    enum log_level log_level;
     const char *log_format;
-    const char *log_outputs;
+    struct options_urls log_outputs;
     bool wants_help;
     bool wants_version;
     struct arena texts;

@@ -1,71 +1,126 @@
-/* Parses the configuration file: YAML with flag names as keys, as in etcd's sample. Only the two
- * TLS sections are nested; any other nesting is rejected rather than misread. */
+/* Parses the configuration file: YAML with flag names as keys, and a few nested sections.
+ *
+ * etcd converts the YAML 1.1 document to JSON and decodes that into a struct (embed/config.go), and
+ * deployers rely on the side effects. So keys are case-insensitive, unknown ones are skipped, the
+ * last duplicate wins, a bare number is a duration in nanoseconds, and `yes` is true. */
+#include <ctype.h>
 #include <errno.h>
+#include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
 #include <yaml.h>
 
 #include "base/buffer.h"
+#include "base/number.h"
 #include "server/daemon/options_internal.h"
 
-enum { NAME_BYTES_MAX = 100, VALUE_BYTES_MAX = 8192 };
+enum {
+    NAME_BYTES_MAX = 100,
+    VALUE_BYTES_MAX = 8192,
+    MAPPINGS_MAX = 256, /* aliases can make a small file recursive, or exponentially large */
+};
 
-/* Determines whether a key refers to a client or a peer flag. */
-enum section { SECTION_NONE, SECTION_CLIENTS, SECTION_PEERS };
+/* A key in a section stands for the flag with the section's prefix. */
+struct section {
+    const char *name;
+    const char *prefix;
+    const char *allowed_prefix; /* for allowed-cn and allowed-hostname */
+};
+
+static const struct section top_level = { "", "", "" };
+static const struct section sections[] = {
+    { "client-transport-security", "", "client-cert-" },
+    { "peer-transport-security", "peer-", "peer-cert-" },
+    { "socket-options", "socket-", "" },
+};
 
 struct file {
     struct options *options;
     const char *path;
     struct error *error;
-    yaml_parser_t parser;
-    yaml_event_t event; /* the current event */
+    yaml_document_t document;
+    uint32_t mapping_count;
 };
 
-/* ---- events ---- */
+/* ---- nodes ---- */
 
-static bool refuse(struct file *f, const char *why)
+static bool refuse(struct file *f, const yaml_node_t *node, const char *why)
 {
-    return error_set(f->error, "%s:%zu: %s", f->path, f->event.start_mark.line + 1, why);
+    return error_set(f->error, "%s:%zu: %s", f->path, node->start_mark.line + 1, why);
 }
 
-/* Returns false on a YAML syntax error. */
-static bool event_next(struct file *f)
+static const yaml_node_t *node_at(struct file *f, int index)
 {
-    const yaml_parser_t *p = &f->parser;
-    yaml_event_delete(&f->event);
-    if (yaml_parser_parse(&f->parser, &f->event))
-        return true;
-    error_set(f->error, "%s:%zu: %s", f->path, p->problem_mark.line + 1,
-              p->problem ? p->problem : "out of memory");
-    if (p->context)
-        error_append(f->error, " %s at line %zu", p->context, p->context_mark.line + 1);
-    return false;
+    return yaml_document_get_node(&f->document, index);
 }
 
-/* A key with a null value leaves the flag unchanged. */
-static bool event_is_null(const yaml_event_t *event)
+static const char *text_of(const yaml_node_t *scalar)
 {
-    static const char *const nulls[] = { "", "~", "null", "Null", "NULL" };
-    if (event->type != YAML_SCALAR_EVENT || !event->data.scalar.plain_implicit)
+    return (const char *)scalar->data.scalar.value;
+}
+
+/* Whether the node is an unquoted scalar that equals one of the words. */
+static bool is_word(const yaml_node_t *node, const char *const *words)
+{
+    if (node->type != YAML_SCALAR_NODE || node->data.scalar.style != YAML_PLAIN_SCALAR_STYLE)
         return false;
-    for (size_t i = 0; i < sizeof nulls / sizeof nulls[0]; i++) {
-        if (strcmp((const char *)event->data.scalar.value, nulls[i]) == 0)
-            return true;
-    }
-    return false;
+    while (*words && strcasecmp(text_of(node), *words) != 0)
+        words++;
+    return *words != NULL;
+}
+
+/* Templates render a missing value as an empty string, so that also leaves the default in place. */
+static bool is_unset(const yaml_node_t *node)
+{
+    return (node->type == YAML_SCALAR_NODE && node->data.scalar.length == 0) ||
+           is_word(node, (const char *const[]){ "~", "null", NULL });
 }
 
 /* ---- one flag ---- */
 
-/* Appends the event's text to a comma-separated list. */
-static bool value_add(struct file *f, struct buffer *value)
+/* Helm prints large integers in floating-point notation. */
+static bool integer_parse(const char *text, int64_t *ret_value)
 {
-    const char *text = (const char *)f->event.data.scalar.value;
-    if (f->event.type != YAML_SCALAR_EVENT)
-        return refuse(f, "expected a value, found a section or list");
-    if (strlen(text) != f->event.data.scalar.length)
-        return refuse(f, "value contains a NUL byte");
-    return buffer_add_format(value, "%s%s", value->size > 0 ? "," : "", text) ||
-           refuse(f, "value is too long");
+    const char *why;
+    char *end;
+    if (number_parse_int(text, 0, ret_value, &why))
+        return true;
+    double value = strtod(text, &end);
+    if (end == text || *end != '\0' || !(fabs(value) < 0x1p63))
+        return false;
+    *ret_value = (int64_t)value;
+    return (double)*ret_value == value;
+}
+
+/* Appends the scalar in the syntax of the command line. */
+static bool scalar_add(const yaml_node_t *node, const struct flag *flag, struct buffer *value)
+{
+    bool is_numeric = flag->type != FLAG_TEXT && flag->type != FLAG_LIST && flag->type != FLAG_BOOL;
+    int64_t number;
+    if (flag->type == FLAG_BOOL && is_word(node, (const char *const[]){ "y", "yes", "on", NULL }))
+        return buffer_add_text(value, "true");
+    if (flag->type == FLAG_BOOL && is_word(node, (const char *const[]){ "n", "no", "off", NULL }))
+        return buffer_add_text(value, "false");
+    if ((is_numeric || flag->tag == OPTIONS_NUMERIC_TEXT) && integer_parse(text_of(node), &number))
+        return buffer_add_format(value, "%lld%s", (long long)number,
+                                 flag->type == FLAG_DURATION ? "ns" : "");
+    size_t size = node->data.scalar.length;
+    while (size > 0 && text_of(node)[size - 1] == '\n') /* of a block scalar */
+        size--;
+    return buffer_add_format(value, "%.*s", (int)size, text_of(node));
+}
+
+/* Appends the node to a comma-separated list. */
+static bool value_add(struct file *f, const yaml_node_t *node, const struct flag *flag,
+                      struct buffer *value)
+{
+    if (node->type != YAML_SCALAR_NODE)
+        return refuse(f, node, "expected a value, found a section or list");
+    if (strlen(text_of(node)) != node->data.scalar.length)
+        return refuse(f, node, "value contains a NUL byte");
+    return ((value->size == 0 || buffer_add_text(value, ",")) && scalar_add(node, flag, value)) ||
+           refuse(f, node, "value is too long");
 }
 
 static bool value_set(struct file *f, const struct flag *flag, const char *value)
@@ -75,12 +130,14 @@ static bool value_set(struct file *f, const struct flag *flag, const char *value
 
 /* A list is equivalent to its comma-separated elements, except that a repeatable flag is set once
  * per element. */
-static bool list_set(struct file *f, const struct flag *flag)
+static bool flag_set(struct file *f, const struct flag *flag, const yaml_node_t *node)
 {
     char value[VALUE_BYTES_MAX];
     struct buffer text = buffer_text(value, sizeof value);
-    while (event_next(f) && f->event.type != YAML_SEQUENCE_END_EVENT) {
-        if (!value_add(f, &text))
+    if (node->type != YAML_SEQUENCE_NODE)
+        return value_add(f, node, flag, &text) && value_set(f, flag, value);
+    for (const int *i = node->data.sequence.items.start; i < node->data.sequence.items.top; i++) {
+        if (!value_add(f, node_at(f, *i), flag, &text))
             return false;
         if (flag->tag != OPTIONS_REPEATED)
             continue;
@@ -88,107 +145,120 @@ static bool list_set(struct file *f, const struct flag *flag)
             return false;
         buffer_truncate(&text, 0);
     }
-    return f->event.type == YAML_SEQUENCE_END_EVENT &&
-           (flag->tag == OPTIONS_REPEATED || value_set(f, flag, value));
+    return text.size == 0 || value_set(f, flag, value);
 }
 
-static bool flag_set(struct file *f, const struct flag *flag)
-{
-    char value[VALUE_BYTES_MAX];
-    struct buffer text = buffer_text(value, sizeof value);
-    if (f->event.type == YAML_SEQUENCE_START_EVENT)
-        return list_set(f, flag);
-    return event_is_null(&f->event) || (value_add(f, &text) && value_set(f, flag, value));
-}
+/* ---- keys and sections ---- */
 
-/* ---- names and sections ---- */
-
-static enum section section_of(const char *name)
-{
-    if (strcmp(name, "client-transport-security") == 0)
-        return SECTION_CLIENTS;
-    return strcmp(name, "peer-transport-security") == 0 ? SECTION_PEERS : SECTION_NONE;
-}
-
-/* Finds the flag for a key in a section. */
-static const struct flag *flag_in_section(enum section section, const char *name)
+static const struct flag *flag_in_section(const struct section *section, const char *name)
 {
     char flag[NAME_BYTES_MAX + 16];
     bool is_allowed = strncmp(name, "allowed-", 8) == 0;
-    const char *prefix = section == SECTION_PEERS ? "peer-" : is_allowed ? "client-" : "";
-    int size = snprintf(flag, sizeof flag, "%s%s%s", section == SECTION_NONE ? "" : prefix,
-                        section != SECTION_NONE && is_allowed ? "cert-" : "", name);
-    return size > 0 && (size_t)size < sizeof flag
-               ? flags_find(&options_flags, slice_of(flag, (size_t)size))
-               : NULL;
+    snprintf(flag, sizeof flag, "%s%s", is_allowed ? section->allowed_prefix : section->prefix,
+             name);
+    return flags_find(&options_flags, slice_of_text(flag));
 }
 
-static bool name_refuse(struct file *f, const char *name)
-{
-    char why[200];
-    snprintf(why, sizeof why, "unknown key %.60s; did you mean %s?", name,
-             options_flag_nearest(slice_of_text(name)));
-    return refuse(f, why);
-}
+static bool mapping_read(struct file *f, const struct section *section, const yaml_node_t *node);
 
-static bool section_read(struct file *f, enum section section);
-
-/* Reads one key and its value. */
-static bool entry_read(struct file *f, enum section section)
+static bool entry_read(struct file *f, const struct section *section, const yaml_node_t *key,
+                       const yaml_node_t *value)
 {
     char name[NAME_BYTES_MAX];
-    if (f->event.type != YAML_SCALAR_EVENT)
-        return refuse(f, "expected a key");
-    snprintf(name, sizeof name, "%s", (const char *)f->event.data.scalar.value);
-    enum section inner = section == SECTION_NONE ? section_of(name) : SECTION_NONE;
+    struct error warning;
+    snprintf(name, sizeof name, "%s", text_of(key));
+    for (char *c = name; *c != '\0'; c++)
+        *c = (char)tolower((unsigned char)*c);
+    if (is_unset(value))
+        return true;
+    for (size_t i = 0; section == &top_level && i < sizeof sections / sizeof sections[0]; i++)
+        if (strcmp(name, sections[i].name) == 0)
+            return mapping_read(f, &sections[i], value);
+    /* Unlike the other unknown keys, this one decides which cluster a blank member belongs to. */
+    if (strcmp(name, "discovery-config") == 0)
+        return refuse(f, key, "discovery-config is not supported; use initial-cluster");
     const struct flag *flag = flag_in_section(section, name);
-    if (inner == SECTION_NONE && !flag)
-        return name_refuse(f, name);
-    if (!event_next(f))
-        return false;
-    if (inner == SECTION_NONE)
-        return flag_set(f, flag);
-    return event_is_null(&f->event) || section_read(f, inner);
+    if (flag)
+        return flag_set(f, flag, value);
+    error_set(&warning, "%s:%zu: ignoring the unknown key %.60s; did you mean %s?", f->path,
+              key->start_mark.line + 1, name, options_flag_nearest(slice_of_text(name)));
+    options_warn(f->options, warning.message);
+    return true;
 }
 
-static bool section_read(struct file *f, enum section section)
+/* Of several merged mappings, the first has precedence. */
+static bool merge_read(struct file *f, const struct section *section, const yaml_node_t *node)
 {
-    if (f->event.type != YAML_MAPPING_START_EVENT)
-        return refuse(f, "expected a \"name: value\" line");
-    while (event_next(f) && f->event.type != YAML_MAPPING_END_EVENT) {
-        if (!entry_read(f, section))
+    if (node->type != YAML_SEQUENCE_NODE)
+        return mapping_read(f, section, node);
+    for (const int *i = node->data.sequence.items.top; i > node->data.sequence.items.start; i--)
+        if (!mapping_read(f, section, node_at(f, i[-1])))
+            return false;
+    return true;
+}
+
+static bool mapping_read(struct file *f, const struct section *section, const yaml_node_t *node)
+{
+    if (node->type != YAML_MAPPING_NODE)
+        return refuse(f, node, "expected a \"name: value\" line");
+    if (++f->mapping_count > MAPPINGS_MAX)
+        return refuse(f, node, "too many merge keys, or one that refers to itself");
+    const yaml_node_pair_t *pair = node->data.mapping.pairs.start;
+    for (; pair < node->data.mapping.pairs.top; pair++) {
+        const yaml_node_t *key = node_at(f, pair->key);
+        const yaml_node_t *value = node_at(f, pair->value);
+        if (key->type != YAML_SCALAR_NODE)
+            return refuse(f, key, "expected a key");
+        bool is_merge = is_word(key, (const char *const[]){ "<<", NULL });
+        if (!(is_merge ? merge_read(f, section, value) : entry_read(f, section, key, value)))
             return false;
     }
-    return f->event.type == YAML_MAPPING_END_EVENT;
+    return true;
 }
 
 /* ---- the file ---- */
 
-/* Reads a single document, which may be empty. */
-static bool stream_read(struct file *f)
+static bool syntax_refuse(struct file *f, const yaml_parser_t *p)
 {
-    if (!event_next(f)) /* the start of the stream */
-        return false;
-    if (!event_next(f))
-        return false;
-    if (f->event.type == YAML_STREAM_END_EVENT)
-        return true;
-    return event_next(f) && (event_is_null(&f->event) || section_read(f, SECTION_NONE)) &&
-           event_next(f) && event_next(f) &&
-           (f->event.type == YAML_STREAM_END_EVENT || refuse(f, "unexpected second document"));
+    error_set(f->error, "%s:%zu: %s", f->path, p->problem_mark.line + 1,
+              p->problem ? p->problem : "out of memory");
+    if (p->context)
+        error_append(f->error, " %s at line %zu", p->context, p->context_mark.line + 1);
+    return false;
+}
+
+/* Returns NULL if the document is empty. */
+static const yaml_node_t *root_of(struct file *f)
+{
+    const yaml_node_t *root = yaml_document_get_root_node(&f->document);
+    return root && !is_unset(root) ? root : NULL;
+}
+
+static bool documents_read(struct file *f, yaml_parser_t *parser)
+{
+    if (!yaml_parser_load(parser, &f->document))
+        return syntax_refuse(f, parser);
+    bool ok = !root_of(f) || mapping_read(f, &top_level, root_of(f));
+    yaml_document_delete(&f->document);
+    bool is_loaded = yaml_parser_load(parser, &f->document);
+    if (!is_loaded || root_of(f))
+        options_warn(f->options, "ignoring the configuration file after its first YAML document");
+    if (is_loaded)
+        yaml_document_delete(&f->document);
+    return ok;
 }
 
 bool options_read_file(struct options *o, const char *path, struct error *error)
 {
     struct file f = { .options = o, .path = path, .error = error };
+    yaml_parser_t parser;
     FILE *file = fopen(path, "re");
-    bool is_readable = file && yaml_parser_initialize(&f.parser);
+    bool is_readable = file && yaml_parser_initialize(&parser);
     bool ok = false;
     if (is_readable) {
-        yaml_parser_set_input_file(&f.parser, file);
-        ok = stream_read(&f);
-        yaml_event_delete(&f.event);
-        yaml_parser_delete(&f.parser);
+        yaml_parser_set_input_file(&parser, file);
+        ok = documents_read(&f, &parser);
+        yaml_parser_delete(&parser);
     }
     if (!is_readable || ferror(file))
         ok = error_set(error, "cannot read the configuration file %s: %s", path, strerror(errno));

@@ -8,9 +8,11 @@
 /* Values of flag.tag. A FLAG_LIST or a repeated flag is stored as a struct options_urls. */
 enum options_tag {
     OPTIONS_PLAIN,
-    OPTIONS_REPEATED, /* each occurrence adds one value, up to flag.max */
-    OPTIONS_IGNORED,  /* accepted with a warning; the help text gives the reason */
-    OPTIONS_REFUSED,  /* rejected, since the operator would rely on it; reason as above */
+    OPTIONS_CLAMPED,      /* etcd has no bounds: 0 means the default, and others are clamped */
+    OPTIONS_NUMERIC_TEXT, /* text that is usually a number, which YAML has other notations for */
+    OPTIONS_REPEATED,     /* each occurrence adds one value, up to flag.max */
+    OPTIONS_IGNORED,      /* accepted with a warning; the help text gives the reason */
+    OPTIONS_REFUSED,      /* rejected, since the operator would rely on it; reason as above */
 };
 
 extern const struct flag_set options_flags;
@@ -25,7 +27,10 @@ static inline const char *options_flag_nearest(struct slice name)
 bool options_set(struct options *o, const struct flag *flag, const char *value, const char *origin,
                  struct error *error);
 
-/* Reads a flat YAML mapping with flag names as keys (etcd's configuration file). */
+/* Adds a copy of the text to o->warnings. */
+void options_warn(struct options *o, const char *text);
+
+/* Reads a YAML mapping with flag names as keys (etcd's configuration file). */
 bool options_read_file(struct options *o, const char *path, struct error *error);
 
 /* options_space.c */

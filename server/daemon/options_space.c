@@ -60,10 +60,17 @@ static bool retention_read(struct options *o, struct error *error)
     unsigned long long number = strtoull(o->compaction_retention_text, &end, 10);
     bool is_valid = errno == 0 && end != o->compaction_retention_text && *end == '\0';
     uint64_t retention = number;
-    if (!o->compacts_by_revision && is_valid)
+    if (!o->compacts_by_revision && is_valid) {
         is_valid = !__builtin_mul_overflow(number, 3600000u, &retention);
-    else if (!o->compacts_by_revision)
+    } else if (!is_valid) {
         is_valid = duration_parse(o->compaction_retention_text, &retention, &why);
+        if (is_valid && o->compacts_by_revision) {
+            options_warn(o, "--auto-compaction-retention is a duration, but the mode is revision: "
+                            "as in etcd, each nanosecond counts as a revision, so little or "
+                            "nothing is compacted; use --auto-compaction-mode=periodic");
+            is_valid = !__builtin_mul_overflow(retention, 1000000u, &retention);
+        }
+    }
     if (!is_valid ||
         (o->compacts_by_revision ? retention > INT64_MAX : retention > RETENTION_MS_MAX))
         return error_set(error, "--auto-compaction-retention: \"%.100s\" is not %s",

@@ -43,7 +43,7 @@ static enum etcd_error urls_check(const struct membership *m, const struct membe
         const char *why = NULL;
         struct slice text = slice_of_text(urls->urls[i]);
         if (text.size > MEMBERSHIP_URL_BYTES_MAX || !addr_parse_url(text, &parsed, &why) ||
-            parsed.is_unix)
+            !addr_suits_peers(&parsed))
             return ETCD_E_MEMBER_BAD_URLS;
     }
     for (uint32_t i = 0; i < urls->count; i++) {

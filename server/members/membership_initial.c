@@ -6,15 +6,6 @@
 #include "rpc/wire/addr.h"
 #include "server/members/membership.h"
 
-static struct slice trimmed(struct slice text)
-{
-    while (text.size > 0 && text.data[0] == ' ')
-        text = slice_of(text.data + 1, text.size - 1);
-    while (text.size > 0 && text.data[text.size - 1] == ' ')
-        text.size--;
-    return text;
-}
-
 /* Removes the part before the next comma from *rest and returns it. */
 static struct slice part_next(struct slice *rest)
 {
@@ -39,14 +30,14 @@ static enum membership_err text_copy(struct arena *a, struct slice text, const c
 static enum membership_err url_push(struct membership_urls *urls, struct slice text,
                                     struct arena *a, struct error *error)
 {
-    text = trimmed(text);
+    text = slice_trim(text);
     int size = text.size < MEMBERSHIP_URL_BYTES_MAX ? (int)text.size : MEMBERSHIP_URL_BYTES_MAX;
     struct addr_url parsed;
     const char *reason = "too long";
     bool is_url = text.size <= MEMBERSHIP_URL_BYTES_MAX && addr_parse_url(text, &parsed, &reason);
-    if (is_url && parsed.is_unix)
-        reason = "peer URLs must use http:// or https://";
-    if (!is_url || parsed.is_unix)
+    if (is_url && !addr_suits_peers(&parsed))
+        reason = "peer URLs must use http://, https:// or unix://";
+    if (!is_url || !addr_suits_peers(&parsed))
         return FAIL(error, MEMBERSHIP_E_TEXT, "invalid URL %.*s: %s", size, (const char *)text.data,
                     reason);
     if (urls->count == MEMBERSHIP_URLS_MAX)
@@ -100,13 +91,13 @@ static enum membership_err draft_pair(struct draft *d, struct slice pair, struct
     struct slice url = { 0 };
     if (equals)
         url = slice_of(equals + 1, pair.size - name_size - 1);
-    if (trimmed(url).size == 0)
+    if (slice_trim(url).size == 0)
         return FAIL(
             error, MEMBERSHIP_E_TEXT, "empty URL given for \"%.*s\"",
             (int)(name_size < MEMBERSHIP_NAME_BYTES_MAX ? name_size : MEMBERSHIP_NAME_BYTES_MAX),
             (const char *)pair.data);
     struct membership_member *member = NULL;
-    struct slice name = trimmed(slice_of(pair.data, name_size));
+    struct slice name = slice_trim(slice_of(pair.data, name_size));
     enum membership_err err = draft_member(d, name, &member, error);
     return err == MEMBERSHIP_OK ? url_push(&member->peer, url, &d->texts, error) : err;
 }
@@ -115,7 +106,7 @@ static enum membership_err draft_read(struct draft *d, const char *text, struct 
 {
     struct slice rest = slice_of_text(text);
     while (rest.size > 0) {
-        struct slice pair = trimmed(part_next(&rest));
+        struct slice pair = slice_trim(part_next(&rest));
         if (pair.size == 0)
             continue;
         enum membership_err err = draft_pair(d, pair, error);

@@ -69,13 +69,36 @@ static int sync_parent(struct io *io, const char *path)
     return err;
 }
 
-int identity_dir_open(struct io *io, const char *path)
+static int dir_create(struct io *io, const char *path)
 {
     int fd = io->ops->dir_open(io, AT_FDCWD, path, IO_OPEN_CREATE);
     int err = fd < 0 ? fd : sync_parent(io, path);
     if (fd >= 0 && err < 0)
         io->ops->file_close(io, fd);
     return err < 0 ? err : fd;
+}
+
+/* Failures show when the directory itself is created. */
+static void ancestors_create(struct io *io, const char *path)
+{
+    char *copy = strdup(path);
+    for (char *at = copy; at && *at != '\0' && (at = strchr(at + 1, '/'));) {
+        *at = '\0';
+        int fd = dir_create(io, copy);
+        if (fd >= 0)
+            io->ops->file_close(io, fd);
+        *at = '/';
+    }
+    free(copy);
+}
+
+int identity_dir_open(struct io *io, const char *path)
+{
+    int fd = dir_create(io, path);
+    if (fd != -ENOENT)
+        return fd;
+    ancestors_create(io, path);
+    return dir_create(io, path);
 }
 
 /* ---- lock ---- */

@@ -54,9 +54,9 @@ static inline bool identity_is_unused(const struct identity *identity)
 /* Derives a unique ID from the incarnation, for a node that holds a copy but is not a member. */
 uint64_t identity_replica_id(const uint8_t incarnation[INCARNATION_BYTES]);
 
-/* Opens the data directory, creating it if necessary. Also syncs the parent directory, which
- * nothing else does; otherwise a power failure could lose the directory and everything in it.
- * Returns a descriptor, or -errno. */
+/* Opens the data directory, creating it and its ancestors if necessary. Also syncs the parent
+ * directory, which nothing else does; otherwise a power failure could lose the directory and
+ * everything in it. Returns a descriptor, or -errno. */
 int identity_dir_open(struct io *io, const char *path);
 
 /* Locks the directory until *ret_lock_fd is closed. Returns IDENTITY_E_LOCKED if another process

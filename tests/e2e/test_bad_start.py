@@ -79,7 +79,6 @@ BAD_FLAGS = {
     "no URL in the cluster": (["--name", "n1", "--initial-cluster", "n1="], "--initial-cluster"),
     "TLS flag": (["--cert-file", "c.pem"], "certificate and key must be given together"),
     "no certificate": (["--cert-file", "absent.crt", "--key-file", "absent.key"], "absent.crt"),
-    "no fsync": (["--unsafe-no-fsync"], "always synced before they are acknowledged"),
     "file missing": (["--config-file", "absent.yaml"], "absent.yaml: No such file"),
 }
 
@@ -99,8 +98,7 @@ def test_bad_environment(tmp_path):
 
 
 BAD_FILES = {
-    "unknown name": ("nmae: n1\n", "file.yaml:1: unknown key nmae; did you mean name?"),
-    "section": ("name: n1\nother-section:\n  cert-file: c\n", "file.yaml:"),
+    "section": ("name:\n  cert-file: c\n", "file.yaml:2: expected a value"),
     "not a pair": ("# fine\n\nname\n", "file.yaml:3: expected a"),
     "bad value": ("election-timeout: soon\n", "election-timeout: \"soon\" is not a non-negative integer"),
     "binary": ("\x00\x01\x02\n", "file.yaml:1:"),

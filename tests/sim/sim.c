@@ -33,7 +33,8 @@ static void log_open(struct sim *sim)
     log_setup(&(struct log_options){
         .level_min = sim->options.is_logged ? LOG_INFO : LOG_FATAL,
         .format = LOG_CONSOLE,
-        .fd = fileno(stderr),
+        .fds = { fileno(stderr) },
+        .fd_count = 1,
         .wall_ms = log_wall_ms,
         .wall_owner = sim,
     });

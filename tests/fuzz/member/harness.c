@@ -418,7 +418,7 @@ void harness_open(void)
     struct error error = { 0 };
     harness = (struct harness){ 0 };
     /* Warnings quote untrusted input, so format them but discard the output. */
-    log_setup(&(struct log_options){ .level_min = LOG_WARN, .fd = -1 });
+    log_setup(&(struct log_options){ .level_min = LOG_WARN });
     dir_create();
     struct daemon_options options = { .io = io_create(),
                                       .flags = &harness.flags,

@@ -19,8 +19,11 @@ static int log_to_pipe(enum log_format format, enum log_level level_min)
     cr_assert_eq(pipe2(fds, O_CLOEXEC), 0);
     cr_assert_gt(fcntl(fds[1], F_SETPIPE_SZ, 65536), 0);
     cr_assert_eq(fcntl(fds[0], F_SETFL, O_NONBLOCK), 0);
-    log_setup(&(struct log_options){
-        .level_min = level_min, .format = format, .fd = fds[1], .wall_ms = fixed_clock });
+    log_setup(&(struct log_options){ .level_min = level_min,
+                                     .format = format,
+                                     .fds = { fds[1] },
+                                     .fd_count = 1,
+                                     .wall_ms = fixed_clock });
     return fds[0];
 }
 

@@ -46,7 +46,7 @@ Test(options_file, replaces_flags_and_environment)
     cr_assert_eq(o.election_timeout_ms, 2000);
     cr_assert_not(o.pre_vote);
     cr_assert_str_eq(o.data_dir, "/x #y");
-    cr_assert_str_eq(o.log_level, "warn");
+    cr_assert_eq(o.log_level, LOG_WARN);
     cr_assert_eq(o.heartbeat_interval_ms, 100, "the environment is ignored");
     cr_assert(parse(""));
     cr_assert_str_eq(o.name, "default", "flags are ignored");
@@ -64,7 +64,7 @@ Test(options_file, a_list_is_equivalent_to_a_comma_separated_value)
     cr_assert(parse("log-outputs: [stdout]\nlisten-client-urls:\n  - http://a:1\n  - http://b:2\n"
                     "cipher-suites: [\n  A,\n  B\n]\nbackup-repository: [file:///a, 'exec:b,c']\n"),
               "%s", error.message);
-    cr_assert_str_eq(o.log_outputs, "stdout");
+    cr_assert_str_eq(o.log_outputs.texts[0], "stdout");
     cr_assert_eq(o.listen_client_urls.count, 2);
     cr_assert_str_eq(o.listen_client_urls.texts[1], "http://b:2");
     cr_assert_str_eq(o.cipher_suites, "A,B");
@@ -81,8 +81,8 @@ Test(options_file, a_name_without_a_value_changes_nothing)
     cr_assert_eq(o.heartbeat_interval_ms, 100);
     cr_assert_str_eq(o.cors, "*");
     cr_assert(parse("# nothing\n---\n"), "%s", error.message);
-    cr_assert(parse("cors: ''\n"), "%s", error.message);
-    cr_assert_str_eq(o.cors, "");
+    cr_assert(parse("listen-peer-urls: ''\nlog-outputs: []\n"), "%s", error.message);
+    cr_assert_eq(o.listen_peer_urls.count, 1);
 }
 
 Test(options_file, sections_configure_client_and_peer_tls)
@@ -100,13 +100,60 @@ Test(options_file, sections_configure_client_and_peer_tls)
     cr_assert_str_eq(o.name, "n1");
 }
 
+Test(options_file, values_have_the_types_of_yaml)
+{
+    cr_assert(parse("Pre-Vote: no\nforce-new-cluster: Yes\nconsole: on\nname: 010\n"
+                    "quota-backend-bytes: 8.589934592e+09\nmax-txn-ops: 0x100\n"
+                    "watch-progress-notify-interval: 5000000000\ngrpc-keepalive-timeout: 3s\n"
+                    "initial-cluster: >\n  a=http://h:1,\n  b=http://i:2\n"),
+              "%s", error.message);
+    cr_assert(!o.pre_vote && o.force_new_cluster);
+    cr_assert_str_eq(o.console, "on");
+    cr_assert_str_eq(o.name, "010");
+    cr_assert_eq(o.quota_bytes, 8ull << 30);
+    cr_assert_eq(o.max_txn_ops, 256);
+    cr_assert_eq(o.watch_notify_ms, 5000);
+    cr_assert_eq(o.keepalive_timeout_ms, 3000);
+    cr_assert_str_eq(o.initial_cluster, "a=http://h:1, b=http://i:2");
+    cr_assert_not(parse("max-txn-ops: 1.5\n"));
+}
+
+Test(options_file, anchors_and_merge_keys_are_resolved)
+{
+    cr_assert(parse("name: &n a\nzone: *n\nclient-transport-security: &tls\n  cert-file: c\n"
+                    "  key-file: k\npeer-transport-security:\n  <<: [{key-file: first}, *tls]\n"),
+              "%s", error.message);
+    cr_assert_str_eq(o.zone, "a");
+    cr_assert_str_eq(o.peer_tls.cert_file, "c");
+    cr_assert_str_eq(o.peer_tls.key_file, "first");
+}
+
+Test(options_file, what_etcd_skips_gets_a_warning)
+{
+    static const struct {
+        const char *text, *expected;
+    } rows[] = {
+        { "name: a\nnaem: b\n", ":2: ignoring the unknown key naem; did you mean name?" },
+        { "name: a\nclient-transport-security:\n  cert-fiel: x\n", ":3: ignoring the unknown key" },
+        { "name: a\nother:\n  name: b\n", ":2: ignoring the unknown key other" },
+        { "name: b\nname: a\nsocket-options:\n  reuse-port: true\n", "socket-reuse-port has no" },
+        { "name: a\n---\nname: b\n", "after its first YAML document" },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        cr_assert(parse(rows[i].text), "%s: %s", rows[i].text, error.message);
+        cr_assert_str_eq(o.name, "a");
+        cr_assert_eq(o.warning_count, 2, "%s", rows[i].text); /* the first is about --name */
+        cr_assert(strstr(o.warnings[1], rows[i].expected), "%s", o.warnings[1]);
+    }
+}
+
 Test(options_file, errors_include_their_location)
 {
     static const struct {
         const char *text, *expected;
     } rows[] = {
-        { "name: a\nnaem: b\n", ":2: unknown key naem; did you mean name?" },
-        { "client-transport-security:\n  cert-fiel: x\n", ":2: unknown key cert-fiel" },
+        { "&a\n<<: *a\n", "refers to itself" },
+        { "discovery-config:\n  token: t\n", ":1: discovery-config is not supported" },
         { "client-transport-security:\nname: a\n  cert-file: x\n", ":3: mapping values are not" },
         { "name: a\n  indented: b\n", ":2: mapping values are not" },
         { "just words\n", ":1: expected a \"name: value\" line" },
@@ -118,13 +165,9 @@ Test(options_file, errors_include_their_location)
         { "name:\n  a: b\n", ":2: expected a value, found a section or list" },
         { "name: [[a]]\n", ":1: expected a value, found a section or list" },
         { "client-transport-security: on\n", ":1: expected a \"name: value\" line" },
-        { "peer-transport-security:\n  client-transport-security:\n    cert-file: x\n",
-          ":2: unknown key client-transport-security" },
         { "? [a]\n: b\n", ":1: expected a key" },
-        { "name: a\n---\nname: b\n", ":2: unexpected second document" },
-        { "name: *a\n", ":1: expected a value" },
+        { "name: *a\n", ":1: found undefined alias" },
         { "- name: a\n", ":1: expected a \"name: value\" line" },
-        { "log-outputs: [stderr, stdout]\n", "takes one output" },
         { "discovery: x\n", "discovery are not supported" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

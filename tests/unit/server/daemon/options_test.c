@@ -128,9 +128,9 @@ Test(options, errors_explain_the_problem)
         { "--name=", NULL, "--name must not be empty" },
         { "--name", NULL, "--name requires a value" },
         { "--listen-client-urls=", NULL, "must not be empty" },
-        { "--listen-peer-urls=1,2,3,4,5,6,7,8,9,0,1,2,3,4,5,6,7", NULL, "more than 16" },
+        { "--listen-peer-urls=1,2,3,4,5,6,7,8,9,0,a,b,c,d,e,f,g", NULL, "more than 16" },
         { "--initial-cluster-state=old", NULL, "new or existing" },
-        { "--log-level=loud", NULL, "debug, info, warn or error" },
+        { "--log-level=loud", NULL, "debug, info, warn, error" },
         { "--log-format=xml", NULL, "json or console" },
         { "--nme=x", NULL, "did you mean --name?" },
         { "--listen-clients-url", "x", "--listen-client-urls" },
@@ -141,7 +141,6 @@ Test(options, errors_explain_the_problem)
         { "--standby-of=n1:2379,n2:2379", NULL, "\"n1:2379\" is not a peer URL" },
         { "--standby-of=https://n1:2380", NULL, "set --backup-repository" },
         { "--standby-of=exec:store n1:22", "--force-new-cluster", "combined with --standby-of" },
-        { "--unsafe-no-fsync", NULL, "always synced" },
         { "--config-file=/nonexistent/x", NULL, "/nonexistent/x" },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -218,6 +217,36 @@ Test(options, a_flag_overrides_the_environment)
     char *bad[] = { "ETCD_HEARTBEAT_INTERVAL=x", NULL };
     cr_assert_not(parse_with(NULL, NULL, bad));
     cr_assert(strstr(error.message, "environment"), "%s", error.message);
+}
+
+Test(options, variables_that_do_not_apply_are_not_parsed)
+{
+    char *empty[] = { "ETCD_NAME=", "ETCD_SNAPSHOT_COUNT=", "ETCD_LISTEN_PEER_URLS=", NULL };
+    cr_assert(parse_with(NULL, NULL, empty), "%s", error.message);
+    cr_assert_str_eq(o.name, "default");
+    char *bad[] = { "ETCD_HEARTBEAT_INTERVAL=x", NULL, NULL };
+    cr_assert(parse_with("--version", NULL, bad), "%s", error.message);
+    bad[1] = "ETCD_CONFIG_FILE=/dev/null";
+    cr_assert(parse_with(NULL, NULL, bad), "%s", error.message);
+}
+
+Test(options, values_that_etcd_does_not_bound_are_adjusted)
+{
+    cr_assert(parse("--snapshot-count=0", "--max-concurrent-streams=0"), "%s", error.message);
+    cr_assert_eq(o.snapshot_count, 10000);
+    cr_assert_eq(o.max_concurrent_streams, UINT32_MAX);
+    cr_assert_eq(o.warning_count, 0);
+    cr_assert(parse("--max-request-bytes=104857600", "--bcrypt-cost=32"), "%s", error.message);
+    cr_assert_eq(o.max_request_bytes, 64 << 20);
+    cr_assert_eq(o.bcrypt_cost, 10);
+    cr_assert_eq(o.warning_count, 2);
+}
+
+Test(options, lists_may_have_spaces_and_duplicates)
+{
+    cr_assert(parse("--listen-client-urls=http://a:1, http://b:2 ,http://a:1", NULL));
+    cr_assert_eq(o.listen_client_urls.count, 2);
+    cr_assert_str_eq(o.listen_client_urls.texts[1], "http://b:2");
 }
 
 Test(options, a_repeated_flag_accumulates)
