@@ -1,7 +1,11 @@
 #include "server/daemon/startup.h"
 
+#include <errno.h>
+#include <libgen.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdio.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
@@ -176,8 +180,21 @@ static enum exit_code bootstrap_copy(struct startup *s, struct error *error)
     return EXIT_CODE_USAGE;
 }
 
+/* etcd creates it too, and scripts rely on that. */
+static void missing_parent_warn(const char *data_dir)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s", data_dir);
+    const char *parent = dirname(path);
+    if (access(parent, F_OK) != 0 && errno == ENOENT)
+        LOG_WARNF("creating the parent of the data directory; if a volume should be mounted there, "
+                  "stop this member",
+                  log_text("path", parent));
+}
+
 enum exit_code startup_prepare(struct startup *s, struct error *error)
 {
+    missing_parent_warn(s->flags->data_dir);
     if (s->flags->restore_if_empty && !staged_restore_check(s->flags->data_dir, error))
         return EXIT_CODE_USAGE;
     enum exit_code code = join_prepare_directory(s->io, s->flags->data_dir, error);

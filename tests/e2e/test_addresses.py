@@ -62,7 +62,7 @@ def test_peers_can_use_unix_sockets():
 def test_missing_parents_of_the_data_directory_are_created(tmp_path):
     node = Node("n1", str(tmp_path / "a" / "b"), *free_ports(2), [])
     try:
-        node.start().wait_ready()
+        assert "creating the parent" in node.start().wait_ready().log
     finally:
         node.kill()
     assert (tmp_path / "a").stat().st_mode & 0o777 == 0o700
