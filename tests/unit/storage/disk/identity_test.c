@@ -1,6 +1,7 @@
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -161,13 +162,18 @@ Test(identity, creates_its_directory)
 {
     char base[] = "/tmp/holdfast-identity-XXXXXX";
     char path[64];
-    char nowhere[64];
+    char nested[64];
     struct loop *loop = loop_fixture_open(NULL);
     struct io *io = loop_io(loop);
     cr_assert_not_null(mkdtemp(base));
     cr_assert_gt(snprintf(path, sizeof path, "%s/data", base), 0);
-    cr_assert_gt(snprintf(nowhere, sizeof nowhere, "%s/no/data", base), 0);
-    cr_assert_eq(identity_dir_open(io, nowhere), -ENOENT);
+    cr_assert_gt(snprintf(nested, sizeof nested, "%s/no/data", base), 0);
+    int deep = identity_dir_open(io, nested);
+    cr_assert_geq(deep, 0, "missing parents are created");
+    io->ops->file_close(io, deep);
+    cr_assert_eq(rmdir(nested), 0);
+    cr_assert_eq(rmdir(dirname(nested)), 0);
+    cr_assert_eq(identity_dir_open(io, "/dev/null/data"), -ENOTDIR);
     int first = identity_dir_open(io, path);
     int second = identity_dir_open(io, path);
     cr_assert_geq(first, 0);
