@@ -1,7 +1,7 @@
 """The same flags work for every start: members heal, join and bootstrap without an operator."""
 
 import glob
-import os
+import pathlib
 import shutil
 import urllib.error
 import urllib.request
@@ -10,6 +10,7 @@ import pytest
 
 from harness.backup import Backup
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, status, wait_until
+from harness.faultfs import FaultFs
 from harness.membership import get, members, put
 from harness.metrics import metric
 
@@ -184,17 +185,20 @@ def test_the_only_initial_member_rejoins_after_its_removal():
         assert get(first, "key") == "kept"
 
 
-def test_a_member_rejoins_while_the_repository_of_its_witness_hangs(tmp_path):
-    """Opening a FIFO blocks like a hung file system, so only a new process gets rid of the job."""
-    with Cluster(3) as cluster:
+def test_a_member_rejoins_while_the_repository_of_its_witness_hangs():
+    """Only a new process gets rid of a job on a hung file system."""
+    with FaultFs() as disk, Cluster(3) as cluster:
         node = cluster.start().nodes[0]
         put(cluster, "key", "kept")
-        registration = tmp_path / "witness" / "clusters" / f"{status(node)['header']['cluster_id']:016x}"
+        registration = pathlib.Path(disk.mount, "witness", "clusters", f"{status(node)['header']['cluster_id']:016x}")
         registration.parent.mkdir(parents=True)
-        os.mkfifo(registration)
-        node.flags = [*node.flags, "--witness", f"file://{tmp_path}"]
-        assert get(wipe(node).start().wait_ready(), "key") == "kept"
-        assert node.log.count("joining the cluster") == 1
+        registration.write_text("0000000000000001:0")
+        disk.send("hold read witness/clusters/*")
+        node.flags = [*node.flags, "--witness", f"file://{disk.mount}"]
+        wipe(node).start().wait_for("exiting without waiting for a repository operation")
+        disk.send("release")  # unlike NFS, FUSE makes even execve wait for the response
+        assert get(node.wait_ready(), "key") == "kept" and node.log.count("joining the cluster") == 1
+        node.kill()
 
 
 def test_a_yield_that_was_interrupted_is_completed():
