@@ -188,6 +188,7 @@ static void test_link_broken(struct scenario_run *s)
 static void test_healthy(struct scenario_run *s)
 {
     begin_empty(s);
+    scenario_advance(s, 5000); /* the members register the cluster again with a new witness */
     uint64_t requests = fake_witness_requests(s->sim->fake_witness);
     scenario_load(s);
     scenario_advance(s, 5000);
