@@ -57,17 +57,23 @@ bool former_peers_leave(struct io *io, const char *data_dir, const char *kind,
     if (err != 0)
         LOG_WARNF("cannot set the data directory aside", log_text("why", strerror(-err)));
     bool is_aside = err == 0 && old_data_keep(data_dir, kind);
-    former_peers_recover(io, data_dir);
-    return is_aside;
+    return former_peers_recover(io, data_dir) == 0 && is_aside;
 }
 
-/* A rename only replaces a directory that is empty. */
-void former_peers_recover(struct io *io, const char *data_dir)
+/* A rename only replaces a directory that is empty. After any other failure, the staged one is all
+ * that keeps the member from bootstrapping. */
+int former_peers_recover(struct io *io, const char *data_dir)
 {
     char path[PATH_MAX];
-    if (staged_path(data_dir, path) &&
-        io->ops->file_rename(io, AT_FDCWD, path, data_dir) != -ENOENT)
+    int fd = staged_path(data_dir, path) ? io->ops->dir_open(io, AT_FDCWD, path, 0) : -ENOENT;
+    if (fd < 0)
+        return 0;
+    io->ops->file_close(io, fd);
+    int err = io->ops->file_rename(io, AT_FDCWD, path, data_dir);
+    bool has_not_moved = err == -ENOTEMPTY || err == -EEXIST || err == -ENOTDIR || err == -EBUSY;
+    if (has_not_moved)
         directory_remove(path);
+    return has_not_moved ? 0 : err;
 }
 
 void former_peers_load(struct io *io, const char *data_dir, struct former_peers *ret_peers)

@@ -27,8 +27,9 @@ void former_peers_add(struct former_peers *peers, const char *url);
 bool former_peers_leave(struct io *io, const char *data_dir, const char *kind,
                         const struct former_peers *peers, const char *marker) MUST_USE;
 
-/* Completes or undoes a former_peers_leave that a crash has interrupted. */
-void former_peers_recover(struct io *io, const char *data_dir);
+/* Completes or undoes a former_peers_leave that a crash has interrupted. Returns 0, or -errno if
+ * the member must not start. */
+int former_peers_recover(struct io *io, const char *data_dir) MUST_USE;
 
 /* A file that cannot be read exists, but has no URLs. */
 void former_peers_load(struct io *io, const char *data_dir, struct former_peers *ret_peers);

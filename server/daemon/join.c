@@ -45,7 +45,10 @@ static bool has_file(const char *data_dir, const char *name)
 
 enum exit_code join_prepare_directory(struct io *io, const char *data_dir, struct error *error)
 {
-    former_peers_recover(io, data_dir);
+    int err = former_peers_recover(io, data_dir);
+    if (err != 0)
+        return FAIL(error, EXIT_CODE_IO, "cannot rename %.200s.holdfast-rejoin to %.200s: %s",
+                    data_dir, data_dir, strerror(-err));
     directory_clear_if_unused(io, data_dir);
     if (join_has_data(io, data_dir) || !has_file(data_dir, "member/snap/db"))
         return EXIT_CODE_OK;

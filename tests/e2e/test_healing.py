@@ -209,3 +209,15 @@ def test_a_yield_that_was_interrupted_is_completed():
         with open(f"{node.data_dir}/yielded", "w", encoding="ascii") as marker:
             marker.write(other.peer_url)
         assert get(node.start().wait_ready(), "key") == "kept" and glob.glob(f"{node.data_dir}.yielded-*")
+
+
+def test_a_member_that_crashed_while_leaving_its_cluster_does_not_bootstrap():
+    with FaultFs() as disk, Cluster(1, directory=disk.mount) as cluster:
+        node, = cluster.nodes
+        staged = pathlib.Path(f"{node.data_dir}.holdfast-rejoin")
+        staged.mkdir()
+        (staged / "former-peers").write_text(f"http://127.0.0.1:{free_ports(1)[0]}\n")
+        disk.send("fail rename * EIO")
+        assert node.start().wait_exit() != 0 and staged.exists()
+        disk.send("clear")
+        node.start().wait_for("not a member of the cluster yet")
