@@ -227,7 +227,6 @@ struct peer_join_response {
     struct peer_history history;
     /* The responder's disk is empty, or restored to the end of the archive and not yet in use. */
     bool is_unformed;
-    uint64_t listed_id; /* a hash of its --initial-cluster and token; 0: unknown */
 };
 
 struct peer_handlers {

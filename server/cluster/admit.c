@@ -102,6 +102,7 @@ static void add(struct node *node, const struct peer_join_query *query, uint64_t
     Holdfastpb__LeaderRequest request = HOLDFASTPB__LEADER_REQUEST__INIT;
     change.type = MEMBER_ADD_LEARNER;
     change.auto_promote = AUTO_PROMOTE_HIDDEN;
+    change.self_joined = true;
     change.id = id;
     change.n_peer_urls = query->peer_url_count;
     change.peer_urls = (char **)(uintptr_t)query->peer_urls; /* packing only reads them */
@@ -242,7 +243,6 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     /* A disk that was restored to an earlier point does not count: the operator has chosen that
      * point, and the other members must not restore a different one. */
     ret_response->is_unformed = node_is_empty(node) || node_is_unused_restore(node);
-    ret_response->listed_id = node->options.listed_id;
     const char *conflict = node_conflict_refusal(node, query->history);
     if (conflict) {
         refuse(ret_response, "%s%s", conflict, "");

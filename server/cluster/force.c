@@ -265,6 +265,7 @@ static bool sole_member_of(const struct node *node, struct membership *next)
         member.roles = RAFT_VOTER;
         member.auto_promote = AUTO_PROMOTE_NO;
         member.replaces = 0;
+        member.is_self_joined = false;
         if (member.id == node->identity.member_id)
             err = membership_put(next, &member);
         else

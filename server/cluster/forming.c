@@ -256,7 +256,12 @@ static uint64_t restored_hash(const struct node *node)
         return 0;
     if (node->identity.was_converted)
         return MACHINE_CLUSTER_HASH_CONVERTED;
-    return checksum_u64(state->state_hash, state->applied.index);
+    uint64_t hash = checksum_u64(state->state_hash, state->applied.index);
+    /* The initial members are only the voters, and a manual restore does not keep the learners. */
+    for (uint32_t i = 0; i < node->membership.member_count; i++)
+        if (node->membership.members[i].roles == RAFT_LEARNER)
+            hash = checksum_u64(hash, node->membership.members[i].id);
+    return hash;
 }
 
 /* ---- module hooks ---- */

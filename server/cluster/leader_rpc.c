@@ -267,6 +267,7 @@ static bool change_of_pb(const Holdfastpb__MemberChange *pb, struct member_chang
         .peer.count = (uint32_t)pb->n_peer_urls,
         .auto_promote = (enum auto_promote)pb->auto_promote,
         .replaces = pb->replaces,
+        .is_self_joined = pb->self_joined,
         .is_in_maintenance = pb->in_maintenance,
     };
     for (size_t i = 0; i < pb->n_peer_urls; i++)

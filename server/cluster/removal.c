@@ -120,9 +120,10 @@ static void removal_on_refused(struct node *node, uint64_t member, enum peer_rej
     bool is_fenced = why == PEER_REJECTION_FENCED;
     bool is_expected =
         node_rpc_on_removed(node) || membership_is_removed(m, node->identity.member_id);
+    /* With --restore-if-empty, a member follows its cluster into a later epoch (conflict.c). */
     if (is_fenced || is_expected || voters_agree(node, now_ms) ||
         now_ms - r->leaderless_ms >= leaderless_max_ms)
-        stop_after(node, node->options.heartbeat_ms, !is_fenced);
+        stop_after(node, node->options.heartbeat_ms, !is_fenced || node->options.may_restore);
 }
 
 /* ---- module hooks ---- */

@@ -137,6 +137,7 @@ static void replace(struct node *node, const struct membership_member *member)
         .peer = r->old.members[0].peer,
         .auto_promote = member->roles & RAFT_VOTER ? AUTO_PROMOTE_HIDDEN : member->auto_promote,
         .replaces = member->replaces,
+        .is_self_joined = member->is_self_joined,
         .succeeds = member->id,
     };
     r->request = (struct member_change_request){ .changes = r->changes,

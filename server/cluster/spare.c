@@ -3,7 +3,7 @@
  * member at a time, and never one in maintenance. The spare starts as a learner, and the failed
  * member is removed in the same change that promotes it (promote.c), so the cluster keeps its
  * quorum throughout. A replacement that is itself silent or stalled for that long is removed again,
- * and other spares are tried before it. */
+ * and other spares are tried before it. A self-joined learner is removed too, but not replaced. */
 #include "server/cluster/spare.h"
 
 #include <stdlib.h>
@@ -131,10 +131,22 @@ static void forget_removed(struct node *node)
             s->lost[i].id = 0;
 }
 
-/* Members that have been silent for --replace-after. */
+/* Returns how long the member may be silent. */
+static uint64_t patience_ms(const struct node *node, const struct membership_member *member)
+{
+    if (member->is_in_maintenance)
+        return UINT64_MAX;
+    if (node->options.replace_after_ms != 0)
+        return node->options.replace_after_ms;
+    return member->is_self_joined
+               ? SPARE_JOIN_TIMEOUTS * (uint64_t)node->options.election_timeout_ms
+               : UINT64_MAX;
+}
+
+/* Members that have been silent for longer than that. */
 struct overdue {
-    const struct membership_member *voter;       /* NULL: none, or one is being replaced */
-    const struct membership_member *replacement; /* a learner that has not caught up; NULL: none */
+    const struct membership_member *voter;   /* NULL: none, or one is being replaced */
+    const struct membership_member *learner; /* to be removed again; NULL: none */
 };
 
 /* Always scans all members: otherwise one that came back in the meantime would keep its old
@@ -153,18 +165,17 @@ static struct overdue overdue_find(struct node *node, uint64_t now_ms)
             successor = member;
         is_adding |=
             member->replaces != 0 || (member->auto_promote != AUTO_PROMOTE_NO && !is_silent);
-        if (since_ms == UINT64_MAX || now_ms - since_ms < node->options.replace_after_ms ||
-            member->is_in_maintenance)
+        if (since_ms == UINT64_MAX || now_ms - since_ms < patience_ms(node, member))
             continue;
-        if (member->replaces != 0)
-            found.replacement = member;
+        if (member->replaces != 0 || member->is_self_joined)
+            found.learner = member;
         else if (membership_shows_as_voter(member) &&
                  !(found.voter && (found.voter->roles & RAFT_VOTER)))
             found.voter = member;
     }
     /* This member has come back, and cannot be replaced while it is all that the witness trusts. */
     if (successor && found.voter && raft_witness_half(node->raft))
-        found.replacement = successor;
+        found.learner = successor;
     if (is_adding)
         found.voter = NULL;
     return found;
@@ -234,7 +245,7 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
     s->is_changing = false;
     membership_done(&s->chosen);
     if (error != ETCD_OK)
-        LOG_WARNF("cannot replace a lost member now", log_id("member", s->change.id),
+        LOG_WARNF("cannot replace or remove a lost member now", log_id("member", s->change.id),
                   log_text("why", etcd_error_text(error)));
 }
 
@@ -263,6 +274,13 @@ static void replacement_abandon(struct node *node, const struct membership_membe
                  (struct member_change){ .type = MEMBER_REMOVE, .id = replacement->id });
 }
 
+static void join_abandon(struct node *node, const struct membership_member *learner)
+{
+    LOG_WARNF("removing a node that has not completed its join", log_id("member", learner->id),
+              log_text("peer-url", learner->peer.urls[0]));
+    change_begin(node->spare, (struct member_change){ .type = MEMBER_REMOVE, .id = learner->id });
+}
+
 static void replace(struct node *node, const struct membership_member *lost,
                     const struct membership_member *spare)
 {
@@ -283,6 +301,8 @@ static void replace(struct node *node, const struct membership_member *lost,
 static void schedule_check(struct node *node)
 {
     bool has_work = node->options.replace_after_ms != 0 || node->spare->offered.member_count > 0;
+    for (uint32_t i = 0; i < node->membership.member_count; i++)
+        has_work |= node->membership.members[i].is_self_joined;
     if (node->status.role != RAFT_LEADER || node->is_draining || !has_work)
         return;
     if (!io_timer_set(node->io, &node->spare->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
@@ -295,12 +315,13 @@ static void on_timer(void *owner)
     uint64_t now_ms = io_now_ms(node->io);
     expire_offers(node->spare, now_ms);
     struct overdue overdue = { NULL, NULL };
-    if (node->status.role == RAFT_LEADER && node->options.replace_after_ms != 0 &&
-        !node->spare->is_changing)
+    if (node->status.role == RAFT_LEADER && !node->spare->is_changing)
         overdue = overdue_find(node, now_ms);
     const struct membership_member *spare = overdue.voter ? spare_for(node, overdue.voter) : NULL;
-    if (overdue.replacement)
-        replacement_abandon(node, overdue.replacement);
+    if (overdue.learner && overdue.learner->is_self_joined)
+        join_abandon(node, overdue.learner);
+    else if (overdue.learner)
+        replacement_abandon(node, overdue.learner);
     else if (spare)
         replace(node, overdue.voter, spare);
     schedule_check(node);
@@ -344,6 +365,7 @@ static void spare_done(struct node *node)
 const struct node_module node_spare_module = {
     .open = spare_open,
     .on_status = spare_on_status,
+    .on_members = schedule_check,
     .stop = spare_stop,
     .done = spare_done,
 };

@@ -44,10 +44,11 @@ struct auto_restore {
     /* Owned by the job while it runs. */
     struct io_job job;
     char rejecter_url[PEER_URL_BYTES_MAX + 1];
-    bool is_staged; /* the staging directory has the state at `last` */
+    bool is_staged; /* `last` has been restored, into the staging directory if this is a voter */
     struct recovery_result restored;
     struct membership archived; /* valid if is_staged */
     bool are_all_blank;
+    bool are_most_blank; /* of the nodes that this one knows without the archive */
     bool has_observed;
     struct observation observed;
     struct error error;
@@ -71,26 +72,16 @@ static bool job_end(struct auto_restore *a)
 
 /* ---- asking the members (in the job) ---- */
 
-static bool urls_overlap(const struct membership_urls *x, const struct membership_urls *y)
-{
-    for (uint32_t i = 0; i < x->count; i++)
-        for (uint32_t k = 0; k < y->count; k++)
-            if (strcmp(x->urls[i], y->urls[k]) == 0)
-                return true;
-    return false;
-}
+enum answer { ANSWER_BLANK, ANSWER_NONE, ANSWER_OBJECTS, ANSWER_COUNT };
 
-enum answer { ANSWER_BLANK, ANSWER_NONE, ANSWER_OBJECTS };
-
-/* Members that were added one by one each list their predecessors. Only the first of them then
- * restores, and the others join it. Sets the error unless the member is blank. */
+/* Sets the error unless the member is blank. */
 static enum answer member_ask(struct auto_restore *a, const char *name,
-                              const struct membership_urls *peer, bool is_initial)
+                              const struct membership_urls *peer)
 {
     struct peer_join_response response;
     struct error why = { 0 };
     bool has_response = false;
-    if (urls_overlap(&a->options.self->peer, peer))
+    if (membership_urls_overlap(&a->options.cluster->own_peer, peer))
         return ANSWER_BLANK;
     for (uint32_t i = 0; i < peer->count && !has_response && !a->is_stopped; i++)
         has_response = a->options.daemon->send_request(peer->urls[i], a->options.filter, &a->query,
@@ -102,50 +93,36 @@ static enum answer member_ask(struct auto_restore *a, const char *name,
     if (!response.is_unformed)
         return FAIL(&a->error, ANSWER_OBJECTS, "not restoring while %.60s (%.100s) has data", name,
                     peer->urls[0]);
-    if (is_initial && response.listed_id != a->options.listed_id)
-        return FAIL(&a->error, ANSWER_OBJECTS,
-                    "not restoring while %.60s (%.100s) has another --initial-cluster or token",
-                    name, peer->urls[0]);
     return ANSWER_BLANK;
 }
 
-/* The archive may show that a silent one has left the cluster for good. The others must be a
- * majority, because the restored cluster has the members of --initial-cluster. */
-static bool initial_members_are_blank(struct auto_restore *a)
+static enum answer url_ask(struct auto_restore *a, const char *url)
 {
-    const struct membership *m = a->options.initial;
-    uint32_t blank = 0;
-    for (uint32_t i = 0; i < m->member_count; i++) {
-        const struct membership_member *member = &m->members[i];
-        enum answer answer = member_ask(a, member->name, &member->peer, true);
-        if (answer == ANSWER_OBJECTS)
-            return false;
-        blank += answer == ANSWER_BLANK;
-    }
-    if (blank > m->member_count / 2)
-        return true;
-    error_append(&a->error, ". If it is gone for good, list the current members in "
-                            "--initial-cluster and run `holdfastctl restore` for each");
-    return false;
+    return member_ask(a, "another member",
+                      &(struct membership_urls){ .count = 1, .urls = { url } });
 }
 
-static bool is_initial_url(const struct auto_restore *a, const struct membership_urls *peer)
+/* Asks the nodes that this one knows without the archive. A silent one may have left the cluster
+ * long ago, so only the archive can tell whether it matters. */
+static bool known_nodes_have_no_data(struct auto_restore *a)
 {
-    const struct membership *m = a->options.initial;
-    for (uint32_t i = 0; i < m->member_count; i++)
-        if (urls_overlap(&m->members[i].peer, peer))
-            return true;
-    return false;
+    const struct initial_cluster *c = a->options.cluster;
+    uint32_t counts[ANSWER_COUNT] = { 0 };
+    for (uint32_t i = 0; i < c->listed.member_count && counts[ANSWER_OBJECTS] == 0; i++)
+        counts[member_ask(a, c->listed.members[i].name, &c->listed.members[i].peer)]++;
+    for (uint32_t i = 0; i < c->contact_count && counts[ANSWER_OBJECTS] == 0; i++)
+        counts[url_ask(a, c->contacts[i])]++;
+    a->are_most_blank = counts[ANSWER_BLANK] > counts[ANSWER_NONE];
+    return counts[ANSWER_OBJECTS] == 0;
 }
 
-/* An initial member that is archived as a learner was about to become a voter again. */
+/* A learner has acknowledged nothing that the voters lacked, so it need not respond. */
 static bool archived_members_are_blank(struct auto_restore *a)
 {
     for (uint32_t i = 0; i < a->archived.member_count; i++) {
         const struct membership_member *member = &a->archived.members[i];
-        bool counts = (member->roles & (RAFT_VOTER | RAFT_VOTER_OUTGOING)) ||
-                      is_initial_url(a, &member->peer);
-        if (counts && member_ask(a, member->name, &member->peer, false) != ANSWER_BLANK)
+        enum answer answer = member_ask(a, member->name, &member->peer);
+        if (answer == ANSWER_OBJECTS || (answer == ANSWER_NONE && member->roles != RAFT_LEARNER))
             return false;
     }
     return true;
@@ -154,11 +131,9 @@ static bool archived_members_are_blank(struct auto_restore *a)
 /* A member that has rejected this disk had data then, and may be newer than the archive. */
 static bool all_are_blank(struct auto_restore *a)
 {
-    const struct membership_urls rejecter = { .count = 1, .urls = { a->rejecter_url } };
-    if (!initial_members_are_blank(a) || (a->is_staged && !archived_members_are_blank(a)))
+    if (!known_nodes_have_no_data(a) || (a->is_staged && !archived_members_are_blank(a)))
         return false;
-    if (a->rejecter_url[0] == '\0' ||
-        member_ask(a, "another member", &rejecter, false) == ANSWER_BLANK)
+    if (a->rejecter_url[0] == '\0' || url_ask(a, a->rejecter_url) == ANSWER_BLANK)
         return true;
     error_append(&a->error, ". To restore without its data, stop it and restart the blank members");
     return false;
@@ -258,9 +233,9 @@ static void check_run(struct io_job *job)
 static void restore_run(struct io_job *job)
 {
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
-    a->is_staged =
-        staged_restore_build(a->options.daemon->flags, a->handles[a->last.source],
-                             *a->options.cluster_id, &a->archived, &a->restored, &a->error);
+    a->is_staged = staged_restore_build(a->options.daemon->flags, a->handles[a->last.source],
+                                        *a->options.cluster_id, &a->options.cluster->own_peer,
+                                        &a->archived, &a->restored, &a->error);
 }
 
 /* An attempt may download a whole base backup, so retries back off exponentially. */
@@ -283,7 +258,7 @@ static void restore_done(struct io_job *job)
  * has no clients to yield to, and no other use for IO_POOL_DISK. */
 static void restore_begin(struct auto_restore *a)
 {
-    LOG_INFOF("no initial member reports data: restoring the latest state from the archive",
+    LOG_INFOF("no member reports data: restoring the latest state from the archive",
               log_text("timeline", a->last.current.id.name),
               log_number("repository", a->last.source + 1));
     node_blank_on_restore_status(a->options.node, "restoring the latest state");
@@ -351,9 +326,13 @@ static void check_done(struct io_job *job)
     if (!job_end(a))
         return;
     observation_record(a);
-    if (!a->are_all_blank || !a->has_observed)
+    if (a->is_staged && a->restored.member_id == 0)
+        node_blank_on_restore_status(a->options.node,
+                                     "no voter in the archive has this node's peer URL, so it "
+                                     "waits for the voters to restore the cluster");
+    else if (!a->are_all_blank || !a->has_observed)
         node_blank_on_restore_status(a->options.node, a->error.message);
-    else if (may_be_live(a) && (a->is_staged || a->was_live))
+    else if (may_be_live(a) && (a->is_staged || a->was_live || !a->are_most_blank))
         liveness_report(a);
     else if (a->is_staged)
         restore_finish(a);
@@ -391,7 +370,7 @@ struct auto_restore *auto_restore_open(const struct auto_restore_options *option
     struct auto_restore *a = calloc(1, sizeof *a);
     if (!a)
         return NULL;
-    const struct membership_member *self = options->self;
+    const struct membership_member *self = &options->cluster->alone.members[0];
     a->options = *options;
     a->query = (struct peer_join_query){
         .name = self->name, .zone = "", .peer_url_count = self->peer.count, .kind = PEER_JOIN_POLL

@@ -1,13 +1,14 @@
 /* auto_restore.h: --restore-if-empty, which restores a cluster that has lost all of its disks.
  *
- * Each member of --initial-cluster that is empty, and whose first repository has the cluster's
- * history, works on its own, even if it has been told to join or has begun to:
- *   1. It waits until a majority of the initial members, and any member that has rejected its disk,
- *      respond that they have no data either. No initial member may report any.
+ * Each node that is empty, and whose first repository has the cluster's history, works on its own,
+ * even if it has been told to join or has begun to:
+ *   1. It asks the nodes that it knows of. None may report data, and one that has rejected its disk
+ *      must respond. Unless most are blank, it also waits until the timeline is no longer live.
  *   2. It notes the heartbeat and the end of the archive, in the repository where that is furthest,
- *      and restores the latest state into the staging directory (staged_restore.h).
- *   3. It waits until those members and every voter of the archived membership respond, in a single
- *      round, that they have no data, and the archive has not changed for the heartbeat timeout.
+ *      and restores the latest state into the staging directory (staged_restore.h). That includes
+ *      the membership, so the flags need not be up to date. A node that is no voter stops here.
+ *   3. It waits until, in a single round, step 1 still holds and every archived voter responds that
+ *      it has no data, and the archive has not changed for the heartbeat timeout.
  *   4. The daemon's owner closes the daemon, installs the staging directory, and opens another.
  * If the archive changes, the staging directory is discarded, and the next one is only built once
  * the timeline is no longer live. Since no voter is left to extend the archive, all members restore
@@ -24,13 +25,12 @@
 
 #include "base/component.h"
 #include "server/daemon/daemon.h"
+#include "server/daemon/initial_cluster.h"
 
 struct auto_restore_options {
     const struct daemon_options *daemon;
     struct node *node;
-    const struct membership *initial;
-    uint64_t listed_id; /* as in node_options */
-    const struct membership_member *self;
+    const struct initial_cluster *cluster;
     const uint64_t *cluster_id;     /* of the archive; constant once node_blank_may_restore */
     const struct error *doubt;      /* likewise; if set, why that may be another cluster's */
     const struct backup_keys *keys; /* NULL: none */

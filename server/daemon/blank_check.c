@@ -32,18 +32,27 @@ static bool was_at(const struct timeline_record *record, const struct heartbeat 
     return strncmp(url, record->writer_url, TIMELINE_WRITER_URL_BYTES - 1) == 0;
 }
 
-/* Counts the listed members at which the timeline was started, or last had a member. */
-static uint32_t listed_count(const struct membership *listed, const struct timeline_record *record,
-                             const struct heartbeat *heartbeat)
+static bool was_at_any(const struct timeline_record *record, const struct heartbeat *heartbeat,
+                       const char *const *urls, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (was_at(record, heartbeat, urls[i]))
+            return true;
+    return false;
+}
+
+/* Counts the known nodes at which the timeline was started, or last had a member. */
+static uint32_t known_count(const struct initial_cluster *c, const struct timeline_record *record,
+                            const struct heartbeat *heartbeat)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < listed->member_count; i++) {
-        bool was = false;
-        for (uint32_t k = 0; k < listed->members[i].peer.count; k++)
-            was |= was_at(record, heartbeat, listed->members[i].peer.urls[k]);
-        count += was;
+    for (uint32_t i = 0; i < c->listed.member_count; i++) {
+        const struct membership_urls *peer = &c->listed.members[i].peer;
+        count += was_at_any(record, heartbeat, peer->urls, peer->count);
     }
-    return count;
+    if (!membership_by_peer_urls(&c->listed, &c->own_peer))
+        count += was_at_any(record, heartbeat, c->own_peer.urls, c->own_peer.count);
+    return count > 0 ? count : was_at_any(record, heartbeat, c->contacts, c->contact_count);
 }
 
 /* One shared URL is reason enough not to bootstrap. A restore needs more: the only cluster that has
@@ -101,7 +110,7 @@ static bool other_clusters_search(struct blank_check *c)
             continue;
         if (!heartbeat_find(r, &head.current.id, &heartbeat, &c->job.error))
             return false;
-        uint32_t count = listed_count(&c->initial->listed, &head.current, &heartbeat);
+        uint32_t count = known_count(c->initial, &head.current, &heartbeat);
         if (count > 0)
             match_record(c, dir.id, &head.current, count);
     }

@@ -3,8 +3,8 @@
  *
  * A cluster that was promoted or restored, or whose --initial-cluster was brought up to date, has
  * an ID that the flags do not imply. So the history of another cluster ID counts too, if its
- * current timeline was started at a listed peer URL, or its last heartbeat names one. So does that
- * of the native ID which the flags imply (membership.h).
+ * current timeline was started at a peer URL that the node knows, or its last heartbeat names one.
+ * So does that of the native ID which the flags imply (membership.h).
  *
  * Owner:    the daemon (embedded), which registers it as a component.
  * Thread:   the event loop; the repository is read in a job. */

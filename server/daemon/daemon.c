@@ -391,9 +391,7 @@ static bool open_auto_restore(struct daemon *d)
     const struct auto_restore_options options = {
         .daemon = &d->options,
         .node = d->node,
-        .initial = &d->cluster.listed,
-        .listed_id = d->cluster.native_id,
-        .self = &d->cluster.alone.members[0],
+        .cluster = &d->cluster,
         .cluster_id = &d->blank_check.current_cluster_id,
         .doubt = &d->blank_check.doubt,
         .keys = flags->backup_keys[0] != '\0' ? &d->backup_keys : NULL,

@@ -98,6 +98,21 @@ static enum exit_code read_listed(struct initial_cluster *c, const struct daemon
     return cluster_error(err, &cause, error);
 }
 
+static void urls_collect(struct initial_cluster *c, const struct options *o)
+{
+    const struct membership_member *listed = membership_by_name(&c->listed, o->name);
+    c->own_peer = c->alone.members[0].peer;
+    for (uint32_t i = 0;
+         listed && i < listed->peer.count && c->own_peer.count < MEMBERSHIP_URLS_MAX; i++)
+        c->own_peer.urls[c->own_peer.count++] = listed->peer.urls[i];
+    for (size_t i = 0; i < o->join.count; i++)
+        c->contacts[c->contact_count++] = o->join.texts[i];
+    for (size_t i = 0; i < o->spare.count; i++)
+        c->contacts[c->contact_count++] = o->spare.texts[i];
+    for (uint32_t i = 0; i < c->former.count; i++)
+        c->contacts[c->contact_count++] = c->former.urls[i];
+}
+
 enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daemon_options *options,
                                     const struct role *role, struct error *error)
 {
@@ -128,15 +143,9 @@ enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daem
                     (is_outsider || is_existing || join_has_endpoints(o) || c->former.exists) &&
                     !join_has_data(options->io, o->member_dir);
     c->members = c->only_joins ? &c->alone : &c->listed;
-    /* The list of a node with --join or --spare defaults to the node itself. With
-     * --force-new-cluster, each restored member would become a cluster of its own. */
-    c->may_restore = o->restore_if_empty && !o->force_new_cluster &&
-                     membership_by_name(&c->listed, o->name) &&
-                     (c->listed.member_count > 1 || !join_has_endpoints(o));
-    if (o->restore_if_empty && !c->may_restore && !is_outsider && !o->force_new_cluster)
-        LOG_WARNF(
-            "--restore-if-empty has no effect on this member; with --join or --spare, it needs an "
-            "--initial-cluster that lists the current members");
+    urls_collect(c, o);
+    /* With --force-new-cluster, each restored member would become a cluster of its own. */
+    c->may_restore = o->restore_if_empty && !o->force_new_cluster;
     if (options->join || is_initialised || is_outsider || c->listed.member_count == 0)
         return EXIT_CODE_OK;
     if (c->only_joins && !join_has_endpoints(o) && c->listed.member_count == 1 &&

@@ -23,9 +23,13 @@ struct initial_cluster {
     /* Hashes of the token with this node's peer URLs, and with each listed member's; then 0. */
     uint64_t address_ids[RAFT_MEMBERS_MAX + 2];
     struct former_peers former;
-    bool only_joins; /* the node is blank, and must not bootstrap */
-    bool
-        may_restore; /* --restore-if-empty applies: the node would be one of the restored members */
+    /* This node's peer URLs, as the cluster records them: the list may spell them differently. */
+    struct membership_urls own_peer;
+    /* The peer URLs that it knows apart from the list: --join, --spare and `former`. */
+    const char *contacts[2 * OPTIONS_URLS_MAX + RAFT_MEMBERS_MAX];
+    uint32_t contact_count;
+    bool only_joins;  /* the node is blank, and must not bootstrap */
+    bool may_restore; /* --restore-if-empty applies */
     /* The initial members, or a standby's group. `alone` if only_joins, else `listed`. */
     const struct membership *members;
 };

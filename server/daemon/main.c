@@ -92,6 +92,15 @@ static bool rejoins_if_removed(const struct options *flags)
     return flags->spare.count > 0 || flags->auto_join;
 }
 
+/* A node that the leader gave up on while it was down has not been removed by an operator. */
+static bool was_still_joining(const struct options *flags, const struct node *node)
+{
+    uint64_t id = node_status(node).member_id;
+    const struct membership_member *own = membership_by_id(node_membership(node), id);
+    return flags->join.count > 0 && !membership_is_removed(node_membership(node), id) &&
+           (!own || own->is_self_joined);
+}
+
 /* Restarts a removed member as a spare, or as a new member. `node` is NULL if it did not open.
  * Returns only on failure. */
 static void restart_blank(struct main *m, const struct node *node)
@@ -146,8 +155,8 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
 {
     struct main *m = owner;
     const struct node *node = m->daemon ? daemon_node(m->daemon) : NULL;
-    if (code == EXIT_CODE_REMOVED && rejoins_if_removed(&m->options) && node &&
-        node_removal_is_confirmed(node))
+    if (code == EXIT_CODE_REMOVED && node && node_removal_is_confirmed(node) &&
+        (rejoins_if_removed(&m->options) || was_still_joining(&m->options, node)))
         restart_blank(m, node);
     if (code == EXIT_CODE_BLANK_DISK && m->options.restore_if_empty && node &&
         node_is_unused_restore(node) && old_data_keep(m->options.member_dir, "unused")) {

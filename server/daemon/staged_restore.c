@@ -63,8 +63,9 @@ static void on_warning(void *owner, const char *text)
 
 bool staged_restore_build(const struct options *flags,
                           struct repository *const handles[WORKER_POOL_HANDLES_MAX],
-                          uint64_t cluster_id, struct membership *ret_archived,
-                          struct recovery_result *ret_result, struct error *error)
+                          uint64_t cluster_id, const struct membership_urls *own_peer,
+                          struct membership *ret_archived, struct recovery_result *ret_result,
+                          struct error *error)
 {
     const struct loop_options loop_options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
     const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
@@ -73,16 +74,12 @@ bool staged_restore_build(const struct options *flags,
     struct plan plan;
     char cluster[17];
     struct recovery_options options = {
-        .directory = { .member_dir = p.staged,
-                       .name = flags->name,
-                       .initial_cluster = flags->initial_cluster,
-                       .initial_cluster_token = flags->initial_cluster_token,
-                       .initial_advertise_peer_urls = flags->initial_advertise_peer_urls,
-                       .encryption_key = flags->encryption_key },
+        .directory = { .member_dir = p.staged, .encryption_key = flags->encryption_key },
         .catalog = &catalog,
         .handles = handles,
         .handle_count = WORKER_POOL_HANDLES_MAX,
         .plan = &plan,
+        .own_peer = own_peer,
         .ret_archived = ret_archived,
     };
     if (!paths_make(&p, flags->member_dir, error))

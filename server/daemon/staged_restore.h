@@ -18,12 +18,13 @@
 /* Fails if a rename could not replace the data directory, which need not exist. */
 bool staged_restore_check(const char *member_dir, struct error *error) MUST_USE;
 
-/* Restores the latest state like `holdfastctl restore`, for the members of --initial-cluster.
- * *ret_archived must be initialised, and receives the membership that the archive ends with. */
+/* Restores the latest state with the membership that the archive ends with. own_peer,
+ * ret_archived and the result are as in recovery.h. */
 bool staged_restore_build(const struct options *flags,
                           struct repository *const handles[WORKER_POOL_HANDLES_MAX],
-                          uint64_t cluster_id, struct membership *ret_archived,
-                          struct recovery_result *ret_result, struct error *error) MUST_USE;
+                          uint64_t cluster_id, const struct membership_urls *own_peer,
+                          struct membership *ret_archived, struct recovery_result *ret_result,
+                          struct error *error) MUST_USE;
 
 /* Replaces the data directory. Fails unless that is empty. */
 bool staged_restore_install(struct io *io, const char *member_dir, struct error *error) MUST_USE;

@@ -176,11 +176,7 @@ void membership_forget_removed(struct membership *m, uint64_t id)
 
 bool membership_has_peer_url(const struct membership *m, const char *url)
 {
-    for (uint32_t i = 0; i < m->member_count; i++)
-        for (uint32_t k = 0; k < m->members[i].peer.count; k++)
-            if (strcmp(m->members[i].peer.urls[k], url) == 0)
-                return true;
-    return false;
+    return membership_by_peer_urls(m, &(struct membership_urls){ .count = 1, .urls = { url } });
 }
 
 bool membership_is_removed(const struct membership *m, uint64_t id)
@@ -207,6 +203,25 @@ const struct membership_member *membership_by_name(const struct membership *m, c
 {
     for (uint32_t i = 0; i < m->member_count; i++) {
         if (strcmp(m->members[i].name, name) == 0)
+            return &m->members[i];
+    }
+    return NULL;
+}
+
+bool membership_urls_overlap(const struct membership_urls *x, const struct membership_urls *y)
+{
+    for (uint32_t i = 0; i < x->count; i++)
+        for (uint32_t k = 0; k < y->count; k++)
+            if (strcmp(x->urls[i], y->urls[k]) == 0)
+                return true;
+    return false;
+}
+
+const struct membership_member *membership_by_peer_urls(const struct membership *m,
+                                                        const struct membership_urls *any_of)
+{
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        if (membership_urls_overlap(&m->members[i].peer, any_of))
             return &m->members[i];
     }
     return NULL;
@@ -311,6 +326,7 @@ static Holdfastpb__MemberRecord *member_to_pb(const struct membership_member *fr
     pb->roles = from->roles;
     pb->auto_promote = from->auto_promote;
     pb->replaces = from->replaces;
+    pb->self_joined = from->is_self_joined;
     pb->zone = pb_string(from->zone);
     pb->leader_priority = from->leader_priority;
     pb->in_maintenance = from->is_in_maintenance;
@@ -372,6 +388,7 @@ static bool member_of_pb(const Holdfastpb__MemberRecord *pb, uint64_t id_before,
         .roles = pb->roles,
         .auto_promote = (enum auto_promote)pb->auto_promote,
         .replaces = pb->replaces,
+        .is_self_joined = pb->self_joined,
         .zone = pb->zone,
         .leader_priority = pb->leader_priority,
         .is_in_maintenance = pb->in_maintenance,

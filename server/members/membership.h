@@ -62,8 +62,9 @@ struct membership_member {
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES]; /* incarnation of its data directory (I7a) */
     unsigned roles;                                    /* bits of enum raft_member_role; not 0 */
     enum auto_promote auto_promote;                    /* for a learner */
-    uint64_t replaces; /* removed in the step that promotes this member; 0: none */
-    const char *zone;  /* NULL and "": none */
+    uint64_t replaces;   /* removed in the step that promotes this member; 0: none */
+    bool is_self_joined; /* a learner that was added at its own request, and not by an operator */
+    const char *zone;    /* NULL and "": none */
     uint32_t leader_priority;
     bool is_in_maintenance; /* under maintenance: must not lead or be replaced */
 };
@@ -90,6 +91,7 @@ void membership_done(struct membership *m);
 enum membership_err membership_put(struct membership *m, const struct membership_member *member)
     MUST_USE;
 
+bool membership_urls_overlap(const struct membership_urls *x, const struct membership_urls *y);
 bool membership_has_peer_url(const struct membership *m, const char *url);
 
 /* Removes a member, or returns false if there is none with this ID. The last MEMBERSHIP_REMOVED_MAX
@@ -104,6 +106,8 @@ enum membership_err membership_copy(struct membership *to, const struct membersh
 /* Return NULL if there is no such member. */
 const struct membership_member *membership_by_id(const struct membership *m, uint64_t id);
 const struct membership_member *membership_by_name(const struct membership *m, const char *name);
+const struct membership_member *membership_by_peer_urls(const struct membership *m,
+                                                        const struct membership_urls *any_of);
 
 bool membership_is_joint(const struct membership *m);
 

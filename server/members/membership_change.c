@@ -68,6 +68,7 @@ static enum etcd_error member_add(struct membership *m, const struct member_chan
         .roles = role,
         .auto_promote = change->auto_promote,
         .replaces = change->replaces,
+        .is_self_joined = change->is_self_joined,
     };
     for (uint32_t i = 0; i < m->member_count && change->succeeds != 0; i++)
         if (m->members[i].replaces == change->succeeds)
@@ -87,6 +88,7 @@ static enum etcd_error role_set(struct membership *m, uint64_t id, unsigned from
     member.roles = to;
     member.auto_promote = AUTO_PROMOTE_NO;
     member.replaces = 0;
+    member.is_self_joined = false;
     return error_of(membership_put(m, &member));
 }
 
@@ -298,15 +300,31 @@ enum membership_err membership_leave_joint(const struct membership *joint,
     return MEMBERSHIP_OK;
 }
 
+enum membership_err membership_restored(const struct membership *archived,
+                                        struct membership *ret_next)
+{
+    enum membership_err err = membership_leave_joint(archived, ret_next);
+    if (err != MEMBERSHIP_OK)
+        return err;
+    ret_next->config_index = 0;
+    for (uint32_t i = 0; i < ret_next->member_count; i++)
+        ret_next->members[i].has_incarnation = false;
+    return MEMBERSHIP_OK;
+}
+
 /* ---- safety checks ---- */
+
+static bool is_voter_to_etcd(const struct membership_member *member)
+{
+    return membership_shows_as_voter(member) && !member->is_self_joined;
+}
 
 static uint32_t shown_not_in(const struct membership *a, const struct membership *b)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < a->member_count; i++) {
         const struct membership_member *other = membership_by_id(b, a->members[i].id);
-        count += membership_shows_as_voter(&a->members[i]) &&
-                 !(other && membership_shows_as_voter(other));
+        count += is_voter_to_etcd(&a->members[i]) && !(other && is_voter_to_etcd(other));
     }
     return count;
 }
@@ -315,7 +333,7 @@ static uint32_t voters_shown(const struct membership *m)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < m->member_count; i++)
-        count += membership_shows_as_voter(&m->members[i]);
+        count += is_voter_to_etcd(&m->members[i]);
     return count;
 }
 
@@ -357,7 +375,7 @@ enum etcd_error membership_change_is_safe(const struct membership *current,
     bool etcd_has_result = !current->wants_witness && change_count == 1;
     if (!is_second && etcd_has_result &&
         shown_not_in(next, current) + shown_not_in(current, next) > 0)
-        error = majority_check(next, membership_shows_as_voter, is_active, owner);
+        error = majority_check(next, is_voter_to_etcd, is_active, owner);
     if (error == ETCD_OK && voters_not_in(next, current) + voters_not_in(current, next) > 0)
         error = majority_check(next, is_voter, is_active, owner);
     return error;

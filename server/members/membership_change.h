@@ -41,6 +41,7 @@ struct member_change {
     enum auto_promote auto_promote; /* for MEMBER_ADD_LEARNER */
     uint64_t replaces;              /* for a learner with auto_promote; 0: none */
     uint64_t succeeds; /* for adds: a removed member whose pending replacement now replaces this */
+    bool is_self_joined;    /* for a learner with auto_promote */
     bool is_in_maintenance; /* for MEMBER_SET_MAINTENANCE */
 };
 
@@ -55,13 +56,20 @@ enum etcd_error membership_change(const struct membership *current,
 enum membership_err membership_leave_joint(const struct membership *joint,
                                            struct membership *ret_next) MUST_USE;
 
+/* Computes the membership with which the same members resume after all have lost their disks. They
+ * keep their IDs and roles, and a joint change is completed. *ret_next must be initialised, and is
+ * unchanged on error. */
+enum membership_err membership_restored(const struct membership *archived,
+                                        struct membership *ret_next) MUST_USE;
+
 /* Whether clients see the member as a voter. This includes members that do not vote yet. */
 bool membership_shows_as_voter(const struct membership_member *member);
 
 /* Checks that a majority of the future voters has started and is reachable; a change that leaves no
  * such majority makes the cluster permanently unavailable. A learner that will be promoted does not
  * help, because its promotion needs that majority too. So that it accepts nothing that etcd would
- * reject, it also checks the members that clients see as voters, if there is a single change. */
+ * reject, it also checks the members that clients see as voters, if there is a single change.
+ * Self-joined learners are exempt from that, since etcd has none. */
 enum etcd_error membership_change_is_safe(const struct membership *current,
                                           const struct membership *next, size_t change_count,
                                           bool (*is_active)(void *owner, uint64_t id), void *owner)

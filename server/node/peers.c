@@ -60,7 +60,8 @@ const char *node_refusal_if_removed(struct node *node, const struct peer_hello *
     }
     if (is_fenced && node_succession_is_undecided(node)) {
         *ret_why = PEER_REJECTION_TEMPORARY;
-        return "it was restarted with --force-new-cluster, but has not superseded this cluster";
+        return "it was restored, or restarted with --force-new-cluster, but has not superseded "
+               "this cluster";
     }
     *ret_why = is_fenced ? PEER_REJECTION_FENCED : PEER_REJECTION_REMOVED;
     return NODE_REMOVED_TEXT;

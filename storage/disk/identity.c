@@ -25,7 +25,7 @@ enum {
     AT_BOOTSTRAP = 64,
 };
 
-enum { SOURCE_LATEST = 1, SOURCE_ETCD = 2 };
+enum { SOURCE_LATEST = 1, SOURCE_ETCD = 2, SOURCE_AUTOMATIC = 3 };
 
 enum { IDENTITY_FORMAT = 2, MAGIC_BYTES = 8 };
 
@@ -127,14 +127,17 @@ static enum identity_err decode(struct slice in, struct identity *ret_identity)
     size_t bootstrap_bytes = get_le32(in.data + AT_BOOTSTRAP_BYTES);
     if (bootstrap_bytes > IDENTITY_BOOTSTRAP_BYTES_MAX ||
         bootstrap_bytes != in.size - AT_BOOTSTRAP || in.data[AT_FORMED] > 1 ||
-        in.data[AT_JOINED] > 1 || in.data[AT_CREATED_EMPTY] > 1 || in.data[AT_SOURCE] > SOURCE_ETCD)
+        in.data[AT_JOINED] > 1 || in.data[AT_CREATED_EMPTY] > 1 ||
+        in.data[AT_SOURCE] > SOURCE_AUTOMATIC)
         return IDENTITY_E_CORRUPT;
     ret_identity->cluster_id = get_le64(in.data + AT_CLUSTER);
     ret_identity->member_id = get_le64(in.data + AT_MEMBER);
     memcpy(ret_identity->incarnation, in.data + AT_INCARNATION, INCARNATION_BYTES);
     ret_identity->formed = in.data[AT_FORMED] == 1;
     ret_identity->joined = in.data[AT_JOINED] == 1;
-    ret_identity->was_restored_to_latest = in.data[AT_SOURCE] == SOURCE_LATEST;
+    ret_identity->was_restored_automatically = in.data[AT_SOURCE] == SOURCE_AUTOMATIC;
+    ret_identity->was_restored_to_latest =
+        in.data[AT_SOURCE] == SOURCE_LATEST || ret_identity->was_restored_automatically;
     ret_identity->was_converted = in.data[AT_SOURCE] == SOURCE_ETCD;
     ret_identity->was_created_empty = in.data[AT_CREATED_EMPTY] == 1;
     ret_identity->keys_id = get_le32(in.data + AT_KEYS_ID);
@@ -173,8 +176,10 @@ static size_t encode(uint8_t *to, const struct identity *identity)
     to[AT_FORMED] = identity->formed ? 1 : 0;
     to[AT_JOINED] = identity->joined;
     to[AT_CREATED_EMPTY] = identity->was_created_empty;
-    if (identity->was_converted || identity->was_restored_to_latest)
-        to[AT_SOURCE] = identity->was_converted ? SOURCE_ETCD : SOURCE_LATEST;
+    if (identity->was_converted)
+        to[AT_SOURCE] = SOURCE_ETCD;
+    else if (identity->was_restored_to_latest)
+        to[AT_SOURCE] = identity->was_restored_automatically ? SOURCE_AUTOMATIC : SOURCE_LATEST;
     put_le32(to + AT_KEYS_ID, identity->keys_id);
     memcpy(to + AT_BOOTSTRAP, identity->bootstrap, identity->bootstrap_bytes);
     put_le64(to + AT_CHECKSUM, checksum_of(to, size));

@@ -38,10 +38,11 @@ struct identity {
     uint8_t incarnation[INCARNATION_BYTES];
     bool formed; /* the initial members have agreed on their incarnations */
     bool joined; /* added to an existing cluster, so flags do not define the membership */
-    bool was_created_empty;      /* by holdfastd, in a directory that had no journal or store */
-    bool was_restored_to_latest; /* from an archive, without a recovery target */
-    bool was_converted;          /* from the directory of an etcd member; excludes the above */
-    uint32_t keys_id;            /* keyring_id; 0: the directory is not encrypted */
+    bool was_created_empty;          /* by holdfastd, in a directory that had no journal or store */
+    bool was_restored_to_latest;     /* from an archive, without a recovery target */
+    bool was_restored_automatically; /* with the archived members; implies the above */
+    bool was_converted;              /* from the directory of an etcd member; excludes the above */
+    uint32_t keys_id;                /* keyring_id; 0: the directory is not encrypted */
     uint8_t bootstrap[IDENTITY_BOOTSTRAP_BYTES_MAX]; /* holdfastpb.Bootstrap, opaque here */
     size_t bootstrap_bytes;
 };

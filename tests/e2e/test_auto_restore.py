@@ -7,6 +7,7 @@ import shutil
 from harness.backup import BUMP, RECIPIENT, records, restore_member, wait_archived
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, revision_of, wait_until
 from harness.membership import EXIT_USAGE, get, members, put
+from harness.witness import witness_add
 
 FLAG = "--restore-if-empty"
 INSTALLED = "starting from the restored state"
@@ -44,6 +45,10 @@ def leftovers(node):
 def wait_voters(cluster, count):
     wait_until(lambda: len(members(cluster)) == count and
                holdfastctl(cluster.endpoints, "survive", check=False).returncode == 0)
+
+
+def ids(cluster):
+    return {name: member["ID"] for name, member in members(cluster).items()}
 
 
 def grow(cluster, count):
@@ -118,7 +123,7 @@ def test_a_member_that_missed_the_restore_catches_up_with_the_restored_ones(back
         assert get(cluster.start().nodes[0], "key") == "real" and INSTALLED in blank.log
 
 
-def test_a_grown_cluster_waits_for_all_archived_voters_and_grows_again(backup):
+def test_a_grown_cluster_waits_for_all_archived_voters(backup):
     with Cluster(1, flags_for(backup)) as cluster:
         cluster.start()
         grow(cluster, 2)
@@ -216,7 +221,7 @@ def test_members_that_are_told_to_join_restore_too_and_keep_stray_files(backup):
         assert list(pathlib.Path(cluster.directory).glob("n1/member.unused-*/notes"))
 
 
-def test_members_that_were_added_one_by_one_join_the_first(backup):
+def test_members_that_were_added_one_by_one_keep_their_ids(backup):
     with Cluster(1, flags_for(backup)) as cluster:
         first, = cluster.start().nodes
         second = Node("n2", cluster.directory, *free_ports(2), [])
@@ -225,8 +230,9 @@ def test_members_that_were_added_one_by_one_join_the_first(backup):
         cluster.nodes.append(second.start().wait_ready())
         wait_until(lambda: "promoted a learner" in first.log)
         archive(cluster, backup, "real")
+        before = ids(cluster)
         wipe(first, second)
-        assert get(cluster.start().nodes[1], "key") == "real" and INSTALLED not in second.log
+        assert get(cluster.start().nodes[1], "key") == "real" and ids(cluster) == before
 
 
 def test_the_other_volumes_are_lost_while_a_member_rejoins(backup):
@@ -387,7 +393,7 @@ def test_a_former_member_that_returns_with_its_old_disk_joins_the_restored_clust
     with Cluster(3, [*flags_for(backup), "--election-timeout=500"]) as cluster:
         first, second, former = cluster.start().nodes
         archive(cluster, backup, "old")
-        wipe(first)  # the old disk will list the ID that the restore gives back to it as removed
+        wipe(first)  # the old disk will not know its new ID
         first.start().wait_ready()
         wait_voters(cluster, 3)
         former.kill()
@@ -397,6 +403,69 @@ def test_a_former_member_that_returns_with_its_old_disk_joins_the_restored_clust
         archive(cluster, backup, "kept")
         wipe(first, second)
         cluster.start()
+        former.flags = [*former.flags, "--auto-join"]
         cluster.nodes.append(former.start())
         wait_voters(cluster, 3)
-        assert get(former, "key") == "kept" and list(pathlib.Path(former.directory).glob("n3/member.yielded-*"))
+        assert get(former, "key") == "kept" and list(pathlib.Path(former.directory).glob("n3/member.removed-*"))
+
+
+def test_two_sites_are_restored_after_spares_have_replaced_both_initial_members(backup, tmp_path):
+    (tmp_path / "witness").mkdir()
+    flags = [*flags_for(backup), "--replace-after=2s", "--election-timeout=500", f"--witness=file://{tmp_path}/witness"]
+    with Cluster(2, flags) as cluster:
+        witness_add(cluster.start())
+        for name in ("n3", "n4"):
+            gone, stays = cluster.nodes
+            wait_voters(cluster, 2)
+            cluster.nodes.append(Node(name, cluster.directory, *free_ports(2), [*flags, "--spare", stays.peer_url]).start())
+            gone.kill()
+            cluster.nodes.remove(gone)
+            wait_until(lambda: set(members(cluster)) == {stays.name, name}, "the spare did not take over")
+        archive(cluster, backup, "kept")
+        wipe(*cluster.nodes)
+        assert [get(node, "key") for node in cluster.start().nodes] == 2 * ["kept"]
+        wait_voters(cluster, 2)
+
+
+def test_a_cluster_that_has_shrunk_is_restored_without_its_former_members(backup):
+    with Cluster(3, flags_for(backup)) as cluster:
+        first, second, third = cluster.start().nodes
+        for node in (third, second):
+            wait_until(lambda: holdfastctl(first.endpoint, "member", "remove", node.name, check=False).returncode == 0)
+            node.kill()
+            cluster.nodes.remove(node)
+        archive(cluster, backup, "kept")
+        wipe(first, second)
+        cluster.nodes.append(second.start())
+        holds_back(second, "no voter in the archive has this node's peer URL")
+        assert not leftovers(second)
+        cluster.nodes.remove(second)
+        second.kill()
+        assert get(first.start().wait_ready(), "key") == "kept" and list(members(cluster)) == ["n1"]
+
+
+def test_a_voter_that_misses_the_restore_joins_under_its_archived_id(backup):
+    with Cluster(3, [*flags_for(backup), "--election-timeout=500"]) as cluster:
+        first, second, late = cluster.start().nodes
+        wipe(late)
+        late.start().wait_ready()
+        wait_voters(cluster, 3)
+        archive(cluster, backup, "kept")
+        wipe(*cluster.nodes)
+        late.flags = [flag for flag in late.flags if flag != FLAG]
+        assert get(cluster.start().nodes[2], "key") == "kept"
+        wait_voters(cluster, 3)
+
+
+def test_a_learner_remains_one_and_is_not_waited_for(backup):
+    with Cluster(1, flags_for(backup)) as cluster:
+        first, = cluster.start().nodes
+        learner = Node("n2", cluster.directory, *free_ports(2), [])
+        learner.flags = [*flags_for(backup), "--initial-cluster-state", "existing",
+                         "--initial-cluster", f"{first.flags[1]},n2={learner.peer_url}"]
+        holdfastctl(first.endpoint, "member", "add", "n2", "--learner", "--peer-urls", learner.peer_url)
+        archive(cluster, backup, "kept")
+        wipe(first)
+        assert get(first.start().wait_ready(), "key") == "kept"
+        cluster.nodes.append(learner.start().wait_ready())
+        assert members(cluster)["n2"]["isLearner"]

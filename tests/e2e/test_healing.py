@@ -68,6 +68,19 @@ def test_a_member_that_joined_heals_with_the_flags_of_its_first_start(how):
         wait_healthy(cluster)
 
 
+def test_a_join_that_was_rolled_back_starts_over():
+    with Cluster(1, flags=["--replace-after=2s"]) as cluster:
+        first, = cluster.start().nodes
+        put(cluster, "key", "kept")
+        node = add_node(cluster, ["--join", first.peer_url, "--listen-peer-urls", f"http://127.0.0.1:{free_ports(1)[0]}"])
+        node.start().wait_for("joining the cluster")  # the leader cannot dial it
+        node.kill()
+        first.wait_for("removing a node that has not completed its join")
+        wait_until(lambda: list(members(cluster)) == ["n1"])
+        node.flags = node.flags[:2]
+        assert get(node.start().wait_ready(), "key") == "kept"
+
+
 def test_a_pending_replacement_survives_the_loss_of_the_disk_that_it_replaces():
     with Cluster(3) as cluster:
         leader = leader_of(cluster.start())

@@ -1,6 +1,7 @@
 /* Membership changes that must not cost the quorum, and members that heal without an operator. The
  * clusters start with three members, and the remaining hosts are unused. */
 #include "server/cluster/replace.h"
+#include "server/cluster/spare.h"
 #include "server/node/inspect.h"
 #include "tests/sim/check.h"
 #include "tests/sim/scenario.h"
@@ -275,6 +276,27 @@ static void test_learner_wiped(struct scenario_run *s)
                     "neither blank member was replaced");
 }
 
+/* Half of the members that clients see as voters die before they have caught up. */
+static void test_joiner_dies(struct scenario_run *s)
+{
+    const uint32_t last = host_count(s) - 1;
+    start_slow(s);
+    for (uint32_t i = HEALING_INITIAL_MEMBERS; i <= last; i++) {
+        struct sim_host *h = scenario_host(s, i);
+        h->is_used = h->flags.auto_join = true;
+        scenario_start_node(s, i);
+        scenario_advance(s, SETTLE_MS);
+        scenario_expect(s, sim_check_is_member(s->sim, h->member_id), "%s cannot join", h->name);
+        if (i < last)
+            sim_host_kill(h);
+    }
+    uint64_t id = scenario_host(s, last)->member_id;
+    scenario_advance(s, SPARE_JOIN_TIMEOUTS * SCENARIO_ELECTION_MS + 3 * SETTLE_MS);
+    scenario_expect(s, sim_check_is_member(s->sim, id), "a node was removed while it caught up");
+    scenario_expect(s, sim_check_config(s->sim)->member_count == HEALING_INITIAL_MEMBERS + 1,
+                    "a join was not rolled back");
+}
+
 /* All initial members lose their disks, while a majority of later ones runs. */
 static void test_initial_members_wiped(struct scenario_run *s)
 {
@@ -394,6 +416,8 @@ const struct scenario scenarios_of_healing[] = {
       "a blank member is not replaced in maintenance, or with --auto-replace=false",
       test_no_replacement, 3 },
     { "learner-wiped", "a blank learner does not prevent replacements", test_learner_wiped, 4 },
+    { "joiner-dies", "a node that dies while it joins holds up no other, and is removed again",
+      test_joiner_dies, 7 },
     { "initial-members-wiped", "blank initial members hear from the members that joined them",
       test_initial_members_wiped, 7 },
     { "random-healing", "random kills, wipes and additions heal without an operator",

@@ -79,20 +79,34 @@ void directory_open_copy(struct directory *d, const struct directory_options *op
 
 /* Only the voters form the cluster, because a majority that includes learners might be unable to
  * elect a leader. The learners then join it like added members. */
+bool directory_set_members(struct directory *d, const struct membership *members,
+                           uint64_t member_id)
+{
+    d->member_id = member_id;
+    d->is_learner = membership_by_id(members, member_id)->roles == RAFT_LEARNER;
+    for (uint32_t i = 0; i < members->member_count; i++) {
+        const struct membership_member *member = &members->members[i];
+        if (member->roles == RAFT_VOTER && membership_put(&d->members, member) != MEMBERSHIP_OK)
+            return error_set(d->error, "out of memory");
+    }
+    return true;
+}
+
+void directory_open_automatic(struct directory *d, const struct directory_options *options,
+                              uint64_t cluster_id, struct error *error)
+{
+    directory_init(d, options, error);
+    d->cluster_id = cluster_id;
+    d->is_automatic = true;
+}
+
 bool directory_open_converted(struct directory *d, const struct directory_options *options,
                               const struct directory_origin *origin, struct error *error)
 {
     directory_init(d, options, error);
     d->cluster_id = origin->cluster_id;
-    d->member_id = origin->member_id;
     d->etcd_log = origin->log;
-    d->is_learner = membership_by_id(origin->members, d->member_id)->roles == RAFT_LEARNER;
-    for (uint32_t i = 0; i < origin->members->member_count; i++) {
-        const struct membership_member *member = &origin->members->members[i];
-        if (member->roles == RAFT_VOTER && membership_put(&d->members, member) != MEMBERSHIP_OK)
-            return error_set(error, "out of memory");
-    }
-    return true;
+    return directory_set_members(d, origin->members, origin->member_id);
 }
 
 /* ---- the directory ---- */
@@ -302,6 +316,7 @@ static bool identity_make(const struct directory *d)
     identity->cluster_id = d->cluster_id;
     identity->member_id = d->member_id;
     identity->was_restored_to_latest = d->is_latest;
+    identity->was_restored_automatically = d->is_automatic;
     identity->was_converted = d->etcd_log != NULL;
     identity->joined = d->is_learner;
     identity->keys_id = keyring_id(&d->made_keys);

@@ -48,6 +48,7 @@ struct directory {
     uint64_t member_id;
     bool is_replica;
     bool is_learner;
+    bool is_automatic;
     const struct journal_batch *etcd_log; /* NULL unless it is converted from etcd */
     bool is_latest;                       /* for struct identity; the caller sets it */
     char path[DIRECTORY_PATH_BYTES_MAX];  /* the temporary name; empty: not created */
@@ -76,6 +77,15 @@ struct directory_origin {
 /* For a member that continues an etcd member (convert.h). The cluster's flags are not used. */
 bool directory_open_converted(struct directory *d, const struct directory_options *options,
                               const struct directory_origin *origin, struct error *error) MUST_USE;
+
+/* For a member that takes its place in the archived membership, which is known only once the store
+ * has been built. The cluster's flags are not used. Call directory_set_members before finishing. */
+void directory_open_automatic(struct directory *d, const struct directory_options *options,
+                              uint64_t cluster_id, struct error *error);
+
+/* Copies the voters, which will form the cluster. `members` includes member_id. */
+bool directory_set_members(struct directory *d, const struct membership *members,
+                           uint64_t member_id) MUST_USE;
 
 bool directory_begin(struct directory *d) MUST_USE;
 

@@ -22,8 +22,10 @@ struct recovery_options {
     size_t handle_count;
     const struct plan *plan;
     uint64_t bump_revisions;
-    /* Receives the old cluster's membership at the recovery target. Initialised, or NULL. */
-    struct membership *ret_archived;
+    /* If not NULL, the cluster keeps the archived membership (membership_restored) instead of
+     * taking one from the flags, and this member is the voter with one of these peer URLs. */
+    const struct membership_urls *own_peer;
+    struct membership *ret_archived; /* with own_peer; initialised; receives it as archived */
     /* Reports the bytes of the base backup, and then those of the log. May be NULL. */
     void (*progress)(void *owner, bool is_log, uint64_t bytes, uint64_t total);
     void *owner;
@@ -31,7 +33,7 @@ struct recovery_options {
 
 struct recovery_result {
     uint64_t cluster_id;
-    uint64_t member_id;
+    uint64_t member_id;        /* 0: no voter has own_peer, so no directory was created */
     int64_t restored_revision; /* the revision that was restored, before the bump */
     int64_t revision;          /* at which the new cluster starts */
     uint64_t wall_ms;          /* of the last applied entry; 0: none after the base backup */

@@ -429,6 +429,21 @@ Test(membership_change, the_witness_leaves_with_the_second_voter_and_is_still_wa
     membership_done(&m);
 }
 
+Test(membership_change, a_restore_keeps_the_members_but_not_their_disks_or_a_joint_change)
+{
+    struct membership m, restored;
+    membership_init(&restored);
+    fill(&m, (struct roles){ { V | OUT, OUT, V, L } });
+    m.config_index = 7;
+    m.members[0].has_incarnation = true;
+    cr_assert_eq(membership_restored(&m, &restored), MEMBERSHIP_OK);
+    roles_equal(&restored, (struct roles){ { V, 0, V, L } }, "restored");
+    cr_assert(membership_is_removed(&restored, 2) && restored.config_index == 0);
+    cr_assert_not(restored.members[0].has_incarnation);
+    membership_done(&restored);
+    membership_done(&m);
+}
+
 static bool is_first_or_second(void *has_witness, uint64_t id)
 {
     return id <= 2 || (id == WITNESS && has_witness);
