@@ -69,8 +69,8 @@ jepsen-mutants: deps ## check that these tests catch deliberate defects; half an
 
 ##@ Conformance (docs/testing.md); most of it needs Go 1.26
 
-SUITES := common cli clients gateway operation compatibility fuzz patroni vitess kubernetes programs \
-	age s3 tls h2spec
+SUITES := common cli clients gateway metrics operation compatibility fuzz patroni vitess kubernetes \
+	programs age s3 tls h2spec
 .PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
 peers: deps ## build etcd 3.7 and etcdctl into build/peers
@@ -95,6 +95,9 @@ conformance-clients:
 
 conformance-gateway: peers
 	@tests/interop/gateway/run $(B)/holdfastd
+
+conformance-metrics: peers
+	@tests/interop/metrics/run $(B)/holdfastd
 
 conformance-operation: SEED := 1
 conformance-operation: peers

@@ -18,6 +18,15 @@ TLS = {name: value.replace("http:", "https:") for name, value in PLAIN.items()} 
     "cert-file": "{cert}", "key-file": "{key}", "peer-cert-file": "{cert}", "peer-key-file": "{key}"}
 TLS_SETTING = re.compile(r"(?!discovery|config).*(-file|tls|cert|cipher|-san-).*")
 
+# The settings whose effective values are compared: from the log, or by what a client observes.
+DURATIONS = ("heartbeat-interval", "election-timeout", "auto-compaction-retention")
+LOGGED = (*DURATIONS, "name", "data-dir", "pre-vote", "force-new-cluster", "snapshot-count",
+          "snapshot-catchup-entries", "quota-backend-bytes", "max-request-bytes", "max-concurrent-streams",
+          "max-learners", "auto-compaction-mode", "initial-cluster-state", "initial-cluster-token", "cors",
+          "host-whitelist")
+OBSERVED = ("config-file", "listen-client-urls", "initial-cluster", "max-txn-ops", "cert-file", "key-file",
+            "client-cert-auth", "trusted-ca-file", "tls-min-version", "tls-max-version", "log-level", "log-format")
+
 INTEGERS = ["0", "1", "20", "100000", "0x20", "040", "0b11", "1_000"]
 BY_TYPE = {
     "bool": ["true", "false", "1", "F"],
