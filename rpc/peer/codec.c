@@ -374,6 +374,7 @@ struct peer_out *peer_encode_join_response(const struct peer_join_response *resp
     pb.cluster_id = response->cluster_id;
     pb.member_id = response->member_id;
     pb.is_unformed = response->is_unformed;
+    pb.is_unstarted = response->is_unstarted;
     Holdfastpb__History history;
     pb.history = history_encode(response->history, &history);
     return out_of_head(&PEER_MESSAGE(JOIN_RESPONSE, join_response, &pb));
@@ -385,7 +386,8 @@ bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
     *ret_response = (struct peer_join_response){ .cluster_id = pb->cluster_id,
                                                  .member_id = pb->member_id,
                                                  .history = history_decode(pb->history),
-                                                 .is_unformed = pb->is_unformed };
+                                                 .is_unformed = pb->is_unformed,
+                                                 .is_unstarted = pb->is_unstarted };
     text_copy(ret_response->refusal, PEER_REFUSAL_BYTES_MAX, slice_of_text(pb->refusal));
     return true;
 }

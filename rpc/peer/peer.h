@@ -227,6 +227,7 @@ struct peer_join_response {
     struct peer_history history;
     /* The responder's disk is empty, or restored to the end of the archive and not yet in use. */
     bool is_unformed;
+    bool is_unstarted; /* no disk has been recorded for member_id */
 };
 
 struct peer_handlers {

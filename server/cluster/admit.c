@@ -261,6 +261,7 @@ void node_on_join(void *owner, const struct peer_join_query *query,
         (node->status.leader == 0 && !node_is_read_only(node)))
         return; /* the joining process retries */
     const struct membership_member *member = member_of(&node->membership, query);
+    ret_response->is_unstarted = member && !member->has_incarnation;
     if (member && member->has_incarnation && strcmp(member->name, query->name) != 0 &&
         member->name[0] != '\0')
         refuse(ret_response,

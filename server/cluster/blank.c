@@ -22,7 +22,7 @@ struct node_blank {
     struct timer majority_timer;
     bool is_rejected; /* node_blank_on_rejected; for an added member, more recently than accepted */
     bool is_accepted; /* a member has connected */
-    /* From the last Hello that rejected this disk. */
+    /* From the last Hello of a member with data. */
     struct peer_history reported;
     bool peer_has_leader;
     char peer_url[PEER_URL_BYTES_MAX + 1];
@@ -125,23 +125,33 @@ void node_blank_on_witness(struct node *node, struct peer_history registered)
 
 /* ---- joining instead ---- */
 
-void node_blank_on_rejected(struct node *node, const struct peer_hello *hello)
+void node_blank_on_dialled(struct node *node, const struct peer_hello *hello)
 {
     struct node_blank *b = node->blank;
-    b->is_rejected = true;
-    node_bootstrap_hold(node);
-    node_want_turn(node);
-    if (!hello)
-        return;
     b->reported = hello->history;
     b->peer_has_leader = hello->has_leader;
     if (hello->peer_url_count > 0)
         snprintf(b->peer_url, sizeof b->peer_url, "%s", hello->peer_urls[0]);
+    node_want_turn(node);
+}
+
+void node_blank_on_rejected(struct node *node, const struct peer_hello *hello)
+{
+    node->blank->is_rejected = true;
+    node_bootstrap_hold(node);
+    node_want_turn(node);
+    if (hello)
+        node_blank_on_dialled(node, hello);
 }
 
 bool node_blank_only_joins(const struct node *node)
 {
     return node->options.only_joins;
+}
+
+bool node_blank_was_added(const struct node *node)
+{
+    return node->identity.joined;
 }
 
 uint64_t node_blank_seeks_id_ms(const struct node *node)

@@ -35,12 +35,18 @@ bool node_blank_awaits_witness(const struct node *node);
 /* Reports the history that is registered with the witness; its ID is 0 if there is none. */
 void node_blank_on_witness(struct node *node, struct peer_history registered);
 
+/* Reports a member of the running cluster, which the flags may not name. */
+void node_blank_on_dialled(struct node *node, const struct peer_hello *hello);
+
 /* Reports that the cluster exists, and will not accept this disk under its current member ID.
  * `hello` is from the member that says so, or NULL if that has only rejected a connection. */
 void node_blank_on_rejected(struct node *node, const struct peer_hello *hello);
 
 /* Whether the node has a provisional identity, because its flags tell it to join a cluster. */
 bool node_blank_only_joins(const struct node *node);
+
+/* Whether the node has its ID from the cluster, and not from its flags. */
+bool node_blank_was_added(const struct node *node);
 
 /* Returns the time from which the daemon should ask for a member ID, or UINT64_MAX. */
 uint64_t node_blank_seeks_id_ms(const struct node *node);

@@ -107,6 +107,8 @@ static void dial_record(struct node *node, const struct peer_hello *hello)
     struct slice own = slice_of(node->identity.incarnation, INCARNATION_BYTES);
     if (!hello->has_leader)
         return;
+    if (node_blank_may_restore(node) && !node_blank_was_added(node))
+        node_blank_on_dialled(node, hello);
     node->conflict->dial = (struct node_dial){
         .at_ms = io_now_ms(node->io),
         .history = hello->history.id,

@@ -128,7 +128,7 @@ static bool archived_members_are_blank(struct auto_restore *a)
     return true;
 }
 
-/* A member that has rejected this disk had data then, and may be newer than the archive. */
+/* A member that has dialled this node had data then, and may be newer than the archive. */
 static bool all_are_blank(struct auto_restore *a)
 {
     if (!known_nodes_have_no_data(a) || (a->is_staged && !archived_members_are_blank(a)))
@@ -156,8 +156,8 @@ static void handles_close(struct auto_restore *a)
 static bool handles_open(struct auto_restore *a)
 {
     for (size_t i = 0; !a->has_handles && i < repositories(a)->count; i++) {
-        if (!worker_pool_handles_open(a->handles[i], repositories(a)->texts[i], a->options.keys,
-                                      &a->error)) {
+        if (!worker_pool_handles_open(a->handles[i], a->options.daemon->open_repository,
+                                      repositories(a)->texts[i], a->options.keys, &a->error)) {
             handles_close(a);
             return false;
         }
@@ -223,7 +223,7 @@ static void check_run(struct io_job *job)
 {
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
     if (!a->is_staged)
-        staged_restore_discard(a->options.daemon->flags->member_dir);
+        a->options.daemon->staging->discard(a->options.daemon->flags->member_dir);
     a->are_all_blank = all_are_blank(a);
     a->has_observed = (a->are_all_blank || a->is_staged) && observe(a);
 }
@@ -233,9 +233,9 @@ static void check_run(struct io_job *job)
 static void restore_run(struct io_job *job)
 {
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
-    a->is_staged = staged_restore_build(a->options.daemon->flags, a->handles[a->last.source],
-                                        *a->options.cluster_id, &a->options.cluster->own_peer,
-                                        &a->archived, &a->restored, &a->error);
+    a->is_staged = a->options.daemon->staging->build(
+        a->options.daemon->flags, a->handles[a->last.source], *a->options.cluster_id,
+        &a->options.cluster->own_peer, &a->archived, &a->restored, &a->error);
 }
 
 /* An attempt may download a whole base backup, so retries back off exponentially. */

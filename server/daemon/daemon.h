@@ -62,6 +62,8 @@ struct daemon_join {
     uint64_t history; /* 0: unknown */
 };
 
+struct staged_restore_ops;
+
 struct daemon_options {
     struct io *io;                          /* borrowed, like all pointers below */
     const struct options *flags;            /* as parsed */
@@ -73,8 +75,9 @@ struct daemon_options {
     const struct loop_counters *loop;           /* for metrics; may be NULL */
     int64_t (*disk_space)(const char *path);    /* see disk_space.h; NULL: not measured */
     uint64_t (*old_data)(const char *data_dir); /* old_data_bytes; NULL: not measured */
-    archive_open_fn *open_repository;           /* for --backup-repository */
+    repository_open_fn *open_repository;        /* for --backup-repository */
     promotion_request_fn *send_request;         /* sends a join query */
+    const struct staged_restore_ops *staging;   /* for --restore-if-empty */
     standby_copy_fn *copy;                      /* rebuilds a standby's data; may be NULL */
     standby_rejoin_fn *rejoin; /* turns a standby into a blank member; may be NULL */
     void (*on_fatal)(void *owner, enum exit_code code, const char *text);

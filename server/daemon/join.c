@@ -169,7 +169,9 @@ static void request_done(struct io_job *job)
                   log_text("answer", j->has_response ? "not yet" : j->error.message));
     struct node_status own = node_status(j->node);
     bool is_own_id = r->cluster_id == own.cluster_id && r->member_id == own.member_id;
-    if (j->has_response && r->member_id != 0 && !is_own_id) {
+    /* An initial member that has missed a restore keeps its ID, but cannot form the cluster. */
+    bool is_late = r->is_unstarted && !node_blank_was_added(j->node);
+    if (j->has_response && r->member_id != 0 && (!is_own_id || is_late)) {
         j->is_stopped = true;
         j->options->on_joined(j->options->owner,
                               &(struct daemon_join){ r->cluster_id, r->member_id, r->history.id });

@@ -479,6 +479,7 @@ static enum exit_code open_daemon(struct main *m)
         .disk_space = disk_space,
         .old_data = old_data_bytes,
         .open_repository = repository_open,
+        .staging = &staged_restore_on_disk,
         .send_request = peer_join_request,
         .copy = on_copy_wanted,
         .rejoin = on_rejoin,
@@ -502,7 +503,7 @@ static enum exit_code open_daemon(struct main *m)
     if (code == EXIT_CODE_OK && m->options.standby_of[0] != '\0')
         standby_copy_discard(m->options.member_dir);
     if (code == EXIT_CODE_OK)
-        staged_restore_discard(m->options.member_dir);
+        staged_restore_on_disk.discard(m->options.member_dir);
     if (code != EXIT_CODE_OK)
         fail(error.message);
     install_fault_handler(m);

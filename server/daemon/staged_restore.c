@@ -61,11 +61,10 @@ static void on_warning(void *owner, const char *text)
     LOG_WARNF("the archive is incomplete for this restore", log_text("what", text));
 }
 
-bool staged_restore_build(const struct options *flags,
-                          struct repository *const handles[WORKER_POOL_HANDLES_MAX],
-                          uint64_t cluster_id, const struct membership_urls *own_peer,
-                          struct membership *ret_archived, struct recovery_result *ret_result,
-                          struct error *error)
+static bool build(const struct options *flags,
+                  struct repository *const handles[WORKER_POOL_HANDLES_MAX], uint64_t cluster_id,
+                  const struct membership_urls *own_peer, struct membership *ret_archived,
+                  struct recovery_result *ret_result, struct error *error)
 {
     const struct loop_options loop_options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
     const struct recovery_target latest = { .kind = RECOVERY_TARGET_LATEST };
@@ -118,7 +117,7 @@ bool staged_restore_install(struct io *io, const char *member_dir, struct error 
     return true;
 }
 
-void staged_restore_discard(const char *member_dir)
+static void discard(const char *member_dir)
 {
     struct paths p;
     struct error ignored;
@@ -127,3 +126,5 @@ void staged_restore_discard(const char *member_dir)
     directory_remove(p.staged);
     directory_remove(p.unfinished);
 }
+
+const struct staged_restore_ops staged_restore_on_disk = { .build = build, .discard = discard };

@@ -201,6 +201,15 @@ static void on_joined(void *owner, const struct daemon_join *join)
     daemon_close(h->daemon, 0, on_closed, h);
 }
 
+static void on_restored(void *owner)
+{
+    struct sim_host *h = owner;
+    if (h->proc->is_dead)
+        return;
+    h->must_install = h->is_stopping = true;
+    daemon_close(h->daemon, 0, on_closed, h);
+}
+
 /* Does what holdfastd does once the daemon has closed. */
 static void rejoin(struct sim_host *h)
 {
@@ -432,8 +441,8 @@ static int64_t disk_space(const char *path)
 const struct operator_keys *sim_host_encryption(const struct sim_host *h)
 {
     static const struct operator_keys operator_key = { .count = 1 };
-    bool is_encrypted =
-        !h->sim->options.uses_defaults && (h->sim->options.seed + h->index) % 3 == 0;
+    bool is_encrypted = /* a restore is staged before the simulated directory has keys */
+        !h->staging && !h->sim->options.uses_defaults && (h->sim->options.seed + h->index) % 3 == 0;
     return is_encrypted ? &operator_key : NULL;
 }
 
@@ -465,6 +474,8 @@ bool sim_host_start(struct sim_host *h)
         .on_fatal = on_fatal,
         .on_serving = on_serving,
         .on_joined = on_joined,
+        .on_restored = on_restored,
+        .staging = h->staging,
         .owner = h,
     };
     struct sim_proc *before = sim_proc_enter(h->proc);

@@ -81,11 +81,14 @@ struct sim_host {
     bool wants_power_cut;                          /* cut the power when the process dies */
     enum exit_code exit_code;                      /* of the last process that exited on its own */
     struct error exit_text;
-    bool changes_role;           /* it may restart as a standby, or as a member again */
-    bool lacks_copy;             /* it must be bootstrapped as a standby, from a blank disk */
-    uint32_t copies;             /* how often it had to discard its data for that */
-    bool has_other_history;      /* a scenario lets it begin one, which the checkers ignore */
-    bool is_cut_off;             /* from the archive */
+    const struct staged_restore_ops *staging; /* for --restore-if-empty */
+    void *staging_owner;
+    bool must_install;      /* its last process ended so that its staged restore is installed */
+    bool changes_role;      /* it may restart as a standby, or as a member again */
+    bool lacks_copy;        /* it must be bootstrapped as a standby, from a blank disk */
+    uint32_t copies;        /* how often it had to discard its data for that */
+    bool has_other_history; /* a scenario lets it begin one, which the checkers ignore */
+    bool is_cut_off;        /* from the archive */
     bool is_cut_off_from_second; /* from the second repository, which only scenarios add */
     bool is_cut_off_from_witness;
     bool is_repository_hung;           /* its repository jobs wait, even if they are cancelled */

@@ -19,7 +19,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_spares,  scenarios_of_streaming,   scenarios_of_groups,    scenarios_of_upgrades,
     scenarios_of_fences,  scenarios_of_blank_disks, scenarios_of_histories, scenarios_of_archiving,
     scenarios_of_forcing, scenarios_of_switchovers, scenarios_of_aborts,    scenarios_of_operators,
-    scenarios_of_healing, scenarios_of_sites,
+    scenarios_of_healing, scenarios_of_sites,       scenarios_of_restores,
 };
 
 static const char FAILOVER[] = "failover";
@@ -57,6 +57,7 @@ static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t
                               .follows_members = is_streaming,
                               .is_archived = is_drill || is_of(c, scenarios_of_standbys) ||
                                              is_of(c, scenarios_of_operators) ||
+                                             is_of(c, scenarios_of_restores) ||
                                              is_of(c, scenarios_of_archiving) ||
                                              is_of(c, scenarios_of_blank_disks) ||
                                              is_of(c, scenarios_of_forcing),

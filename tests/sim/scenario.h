@@ -42,6 +42,7 @@ extern const struct scenario scenarios_of_blank_disks[]; /* with an archive */
 extern const struct scenario scenarios_of_histories[];   /* with a single initial member */
 extern const struct scenario scenarios_of_healing[];     /* with HEALING_INITIAL_MEMBERS */
 extern const struct scenario scenarios_of_operators[];   /* with an archive (operator/world.h) */
+extern const struct scenario scenarios_of_restores[];    /* likewise */
 
 /* Submits a membership change directly to a node, and waits for the outcome. */
 enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what);

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "server/members/bootstrap.h"
 #include "server/members/epoch.h"
+#include "server/members/initial_members.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/keyring.h"
 #include "storage/disk/role.h"
@@ -59,6 +60,7 @@ static void identity_finish(struct copy *c)
     struct identity *is = &c->identity;
     is->cluster_id = c->origin.cluster_id;
     is->member_id = c->origin.member_id;
+    is->was_restored_to_latest = is->was_restored_automatically = c->origin.voters != NULL;
     if (is->member_id != 0)
         return;
     is->member_id = identity_replica_id(is->incarnation);
@@ -121,6 +123,7 @@ static bool directory_make(struct copy *c, data_store_fn *store_make, void *owne
     journal_make(c);
     identity_finish(c);
     ASSERT(identity_save(c->io, c->dir_fd, &c->identity) == IDENTITY_OK);
+    ASSERT(!c->origin.voters || initial_members_save(c->io, c->dir_fd, c->origin.voters) == 0);
     ASSERT(c->origin.member_id != 0 || role_save_at(c->io, c->dir_fd, &role) == 0);
     return true;
 }

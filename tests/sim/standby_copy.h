@@ -11,6 +11,7 @@ struct data_origin {
     uint64_t cluster_id;
     uint64_t member_id; /* of a restored member; 0: a standby */
     struct raft_pos pos;
+    const struct membership *voters; /* only if it was restored automatically */
 };
 
 /* Builds a store in `dir`. Returns false if it cannot. */

@@ -19,9 +19,6 @@
 
 #define ARCHIVE_SLOT "archive"
 
-typedef enum repository_err archive_open_fn(struct repository **ret_repository, const char *url,
-                                            struct error *error);
-
 struct archive_options {
     struct io *io;
     struct node *node;
@@ -38,7 +35,7 @@ struct archive_options {
     struct start_over start_over;   /* likewise, a history */
     uint64_t drain_timeout_ms;      /* at shutdown */
     bool is_standby;                /* its log belongs to another cluster */
-    archive_open_fn *open;          /* repository_open, or the simulator's */
+    repository_open_fn *open;       /* repository_open, or the simulator's */
 };
 
 struct archive_counters {

@@ -26,7 +26,7 @@ struct repository_job_options {
     const struct node *node;        /* optional; jobs fail while it has a node_move_objection */
     const char *url;                /* borrowed */
     const struct backup_keys *keys; /* borrowed; NULL: nothing is encrypted or signed */
-    archive_open_fn *open;
+    repository_open_fn *open;
     bool is_witness; /* jobs run in IO_POOL_WITNESS */
     /* Optional. Every job fails without running until the repository has passed this check once. */
     bool (*check)(struct repository *repository, struct error *error);

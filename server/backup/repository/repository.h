@@ -58,6 +58,10 @@ struct repository;
 enum repository_err repository_open(struct repository **ret_repository, const char *url,
                                     struct error *error) MUST_USE;
 
+/* The type of repository_open, which the simulator replaces. */
+typedef enum repository_err repository_open_fn(struct repository **ret_repository, const char *url,
+                                               struct error *error);
+
 void repository_close(struct repository *repository); /* accepts NULL */
 
 /* The keys that encrypt and sign objects. The repository only stores the pointer, for the code

@@ -25,7 +25,8 @@ static bool repository_begin(struct copy *s)
     const struct loop_options options = loop_options_offline(WORKER_POOL_HANDLES_MAX);
     if (loop_open(&s->loop, &options, s->error) != LOOP_OK)
         return error_wrap(s->error, "cannot create an event loop");
-    return worker_pool_handles_open(s->handles, s->options->url, s->options->keys, s->error);
+    return worker_pool_handles_open(s->handles, repository_open, s->options->url, s->options->keys,
+                                    s->error);
 }
 
 static bool catalog_begin(struct copy *s)

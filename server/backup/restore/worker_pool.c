@@ -6,11 +6,12 @@
 #include "rpc/loop/loop.h"
 #include "server/backup/restore/wait.h"
 
-bool worker_pool_handles_open(struct repository *handles[WORKER_POOL_HANDLES_MAX], const char *url,
+bool worker_pool_handles_open(struct repository *handles[WORKER_POOL_HANDLES_MAX],
+                              repository_open_fn *open, const char *url,
                               const struct backup_keys *keys, struct error *error)
 {
     for (size_t i = 0; i < WORKER_POOL_HANDLES_MAX; i++) {
-        if (repository_open(&handles[i], url, error) != REPOSITORY_OK)
+        if (open(&handles[i], url, error) != REPOSITORY_OK)
             return false;
         repository_keys_set(handles[i], keys);
     }

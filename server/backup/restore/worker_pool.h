@@ -22,7 +22,8 @@ struct worker_pool {
 
 /* Opens the handles for a pool. Call worker_pool_handles_close even after a failure. The keys and
  * the URL are as in repository.h. */
-bool worker_pool_handles_open(struct repository *handles[WORKER_POOL_HANDLES_MAX], const char *url,
+bool worker_pool_handles_open(struct repository *handles[WORKER_POOL_HANDLES_MAX],
+                              repository_open_fn *open, const char *url,
                               const struct backup_keys *keys, struct error *error) MUST_USE;
 void worker_pool_handles_close(struct repository *handles[WORKER_POOL_HANDLES_MAX]);
 

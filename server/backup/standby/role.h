@@ -42,7 +42,7 @@ struct role_config {
     promotion_request_fn *send_request;
     uint64_t election_timeout_ms;
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
-    archive_open_fn *open;
+    repository_open_fn *open;
     void (*restart)(void *owner, enum exit_code code, const char *text);
     standby_copy_fn *copy;     /* NULL: the owner builds the copy after the restart */
     standby_rejoin_fn *rejoin; /* NULL: the standby never rejoins (rejoin.h) */

@@ -32,7 +32,7 @@ struct roll_forward_options {
     const char *const *urls;
     size_t url_count;               /* at least one */
     const struct backup_keys *keys; /* NULL: the archive is not encrypted */
-    archive_open_fn *open;
+    repository_open_fn *open;
 };
 
 struct roll_forward;

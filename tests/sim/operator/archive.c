@@ -10,6 +10,8 @@
 #include "server/backup/restore/fallback.h"
 #include "server/backup/restore/merge.h"
 #include "server/backup/restore/prune.h"
+#include "server/daemon/staged_restore.h"
+#include "server/members/membership_change.h"
 #include "storage/kv/kv.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/operator/world.h"
@@ -24,7 +26,8 @@ struct source {
     struct repository *repository;
     struct catalog catalog;
     /* For a restore. */
-    struct world_host *member; /* NULL: it makes no data directory */
+    struct world_host *member;   /* NULL: it makes no data directory */
+    struct membership *archived; /* if not NULL, the restore is automatic, and sets it */
     struct recovery_target target;
     bool has_warned;
     struct oracle_state state;
@@ -123,18 +126,39 @@ static void state_check(struct source *s, struct replay *replay)
                  s->target.revision, revision);
 }
 
+/* Returns the ID of the host in `members`, or 0 if it is no voter. */
+static uint64_t members_keep(struct source *s, struct replay *replay, struct membership *members)
+{
+    struct world_host *h = s->member;
+    const struct membership_urls peer = { 1, { h->host->peer_urls[0] } };
+    ASSERT(membership_copy(s->archived, replay_membership(replay)) == MEMBERSHIP_OK &&
+           membership_restored(s->archived, members) == MEMBERSHIP_OK);
+    membership_done(&h->staged_voters);
+    for (uint32_t i = 0; i < members->member_count; i++)
+        ASSERT(members->members[i].roles != RAFT_VOTER ||
+               membership_put(&h->staged_voters, &members->members[i]) == MEMBERSHIP_OK);
+    const struct membership_member *own = membership_by_peer_urls(&h->staged_voters, &peer);
+    return own ? own->id : 0;
+}
+
+static uint64_t members_parse(struct source *s, struct membership *members)
+{
+    struct world_host *h = s->member;
+    ASSERT(membership_parse_initial(members, world_initial_cluster(s->world, h->site),
+                                    h->host->flags.initial_cluster_token,
+                                    &s->error) == MEMBERSHIP_OK);
+    return membership_by_name(members, world_identity(h)->host->name)->id;
+}
+
 static bool cluster_create(struct source *s, struct replay *replay, const struct plan *plan,
                            struct data_origin *ret_origin)
 {
-    struct world_host *h = s->member;
     struct membership members;
     uint64_t bump;
     membership_init(&members);
-    ASSERT(membership_parse_initial(&members, world_initial_cluster(s->world, h->site),
-                                    h->host->flags.initial_cluster_token,
-                                    &s->error) == MEMBERSHIP_OK);
     ret_origin->cluster_id = s->catalog.timeline.id.cluster_id;
-    ret_origin->member_id = membership_by_name(&members, world_identity(h)->host->name)->id;
+    ret_origin->member_id =
+        s->archived ? members_keep(s, replay, &members) : members_parse(s, &members);
     bool ok = catalog_bump_find(&s->catalog, plan->base, SUCCESSION_REVISION_BUMP, &bump) &&
               replay_create_cluster(replay, &members, bump);
     ret_origin->pos = replay_state(replay)->applied;
@@ -202,6 +226,73 @@ uint32_t archive_drill(struct world *w)
     directory_remove("restored");
     tally_add(&w->tally, "test restore: %s", ok ? "succeeded" : "failed");
     return ok ? s.state.last : 0;
+}
+
+/* ---- automatic restores ---- */
+
+static const char *staging_dir(const struct sim_host *h, char path[SIM_PATH_BYTES])
+{
+    int size = snprintf(path, SIM_PATH_BYTES, "%s/%s.staged", h->sim->options.scratch, h->name);
+    ASSERT(size > 0 && size < SIM_PATH_BYTES);
+    return path;
+}
+
+static void staged_discard(const char *member_dir)
+{
+    char dir[SIM_PATH_BYTES];
+    struct sim_proc *proc = sim_proc_enter(NULL);
+    (void)member_dir;
+    if (!proc->is_dead)
+        directory_remove(staging_dir(proc->host, dir));
+    sim_proc_enter(proc);
+}
+
+static bool staged_build(const struct options *flags,
+                         struct repository *const handles[WORKER_POOL_HANDLES_MAX],
+                         uint64_t cluster_id, const struct membership_urls *own_peer,
+                         struct membership *ret_archived, struct recovery_result *ret_result,
+                         struct error *error)
+{
+    char dir[SIM_PATH_BYTES];
+    struct sim_proc *proc = sim_proc_current();
+    (void)handles, (void)cluster_id, (void)own_peer;
+    if (proc->is_dead || proc->host->is_cut_off)
+        return error_set(error, "the repository is unreachable");
+    struct world_host *h = proc->host->staging_owner;
+    struct source s = { .world = h->world,
+                        .member = h,
+                        .archived = ret_archived,
+                        .target.kind = RECOVERY_TARGET_LATEST };
+    staged_discard(flags->member_dir);
+    sim_proc_enter(NULL); /* the restore runs its own event loop */
+    ASSERT(mkdir(staging_dir(h->host, dir), 0700) == 0);
+    bool ok = restore_store_make(&s, dir, NULL, &h->staged);
+    sim_proc_enter(proc);
+    *ret_result = (struct recovery_result){ .member_id = h->staged.member_id };
+    *error = s.error;
+    return ok;
+}
+
+const struct staged_restore_ops archive_staging = { staged_build, staged_discard };
+
+static bool staged_move(void *owner, const char *dir, const struct cipher_keys *keys,
+                        struct data_origin *ret_origin)
+{
+    struct world_host *h = owner;
+    char staged[SIM_PATH_BYTES];
+    directory_remove(dir);
+    ASSERT(!keys && rename(staging_dir(h->host, staged), dir) == 0);
+    *ret_origin = h->staged;
+    ret_origin->voters = &h->staged_voters;
+    return true;
+}
+
+void archive_staged_install(struct world_host *h)
+{
+    h->host->must_install = false;
+    h->host->join = (struct daemon_join){ 0 };
+    h->has_data = data_directory_create(h->host, staged_move, h);
+    oracle_permit(&h->world->oracle, PERMIT_RECOVERY, h->host->index, 0);
 }
 
 /* ---- changes to the repository ---- */

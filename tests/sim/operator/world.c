@@ -18,7 +18,7 @@ enum {
     BASE_INTERVAL_MS = 8000, /* below the flag's minimum, so that there is something to prune */
     SLOW_CALL_US = 400000,
     TEXT_BYTES = 256,
-    FLAGS_MAX = 10,
+    FLAGS_MAX = 12,
 };
 
 /* ---- sites ---- */
@@ -47,6 +47,8 @@ const char *world_initial_cluster(struct world *w, uint32_t site)
     int size = 0;
     WORLD_EACH_AT (h, w, site) {
         const struct sim_host *as = world_identity(h)->host;
+        if (w->shape.restoring_initial_count != 0 && as->index == w->shape.restoring_initial_count)
+            break;
         size += snprintf(text + size, sizeof text - (size_t)size, "%s%s=%s", size > 0 ? "," : "",
                          as->name, as->peer_urls[0]);
     }
@@ -76,6 +78,12 @@ static void flags_apply(struct world_host *h)
     snprintf(texts[n++], size, "--backup-lease=%s", w->shape.has_lease ? "true" : "false");
     snprintf(texts[n++], size, "--force-new-cluster=%s", h->flags.forces ? "true" : "false");
     snprintf(texts[n++], size, "--supersede-timeline=%" PRIu32, h->flags.supersedes);
+    if (w->shape.restoring_initial_count != 0) {
+        snprintf(texts[n++], size, "--restore-if-empty");
+        snprintf(texts[n++], size, "--auto-join");
+        h->host->staging = &archive_staging;
+        h->host->staging_owner = h;
+    }
     if (h->flags.start_over.history != 0)
         snprintf(texts[n++], size, "%s",
                  start_over_format(h->flags.start_over.history, h->flags.start_over.timeline).text);
@@ -101,6 +109,9 @@ static void data_observe(struct world_host *h)
 static void data_discard(struct world_host *h)
 {
     sim_host_wipe(h->host);
+    if (h->host->staging)
+        h->host->join = (struct daemon_join){ 0 };
+    h->host->must_install = false;
     oracle_on_wipe(&h->world->oracle, h->host->index);
     if (h->is_being_promoted)
         oracle_permit(&h->world->oracle, PERMIT_PROMOTION, h->host->index, 0);
@@ -115,11 +126,14 @@ static void exit_handle(struct world_host *h)
     struct sim_host *host = h->host;
     enum exit_code code = host->exit_code;
     host->exit_code = EXIT_CODE_OK;
+    if (host->must_install)
+        archive_staged_install(h);
     if (code == EXIT_CODE_OK || code == EXIT_CODE_REPAIR)
         return;
     tally_add(&h->world->tally, "holdfastd: exit code %d", (int)code);
     h->is_enabled =
         code == EXIT_CODE_DIVERGED || fake_disk_path_size(host->disk, "data/yielded") >= 0;
+    h->is_enabled |= host->staging && (code == EXIT_CODE_BLANK_DISK || code == EXIT_CODE_REMOVED);
     if (h->is_enabled)
         data_discard(h);
     if (code == EXIT_CODE_IO || code == EXIT_CODE_CORRUPT)
@@ -357,6 +371,8 @@ struct world *world_open(struct scenario_run *run, const struct world_shape *sha
             *h = (struct world_host){ .world = w,
                                       .host = &w->sim->hosts[h - w->hosts],
                                       .site = site };
+    WORLD_EACH (h, w)
+        membership_init(&h->staged_voters);
     w->oracle.has_lease = shape->has_lease;
     w->oracle.cluster_id = cluster_id_of(w);
     w->oracle.timeline_find = timeline_find;
@@ -378,5 +394,10 @@ void world_close(struct world *w)
     WORLD_EACH (h, w)
         while (h->write != 0 && !w->sim->has_failed)
             world_advance(w, STEP_MS);
+    WORLD_EACH (h, w) {
+        if (h->host->staging)
+            sim_host_kill(h->host); /* its jobs point into the world */
+        membership_done(&h->staged_voters);
+    }
     free(w);
 }

@@ -14,6 +14,7 @@
 #include "tests/sim/disk_copy.h"
 #include "tests/sim/operator/oracle.h"
 #include "tests/sim/operator/tool.h"
+#include "tests/sim/standby_copy.h"
 #include "tests/sim/tally.h"
 
 enum { WORLD_SITES = 3, WORLD_PATIENCE_MS = 20000 };
@@ -25,6 +26,9 @@ struct world_shape {
     /* The last site has the flags of the first, and hence its cluster ID, like a test machine in
      * another network. Both have one host. */
     bool has_twin;
+    /* If not 0, all hosts have --restore-if-empty and --auto-join, and this many are initial
+     * members. Only the first site has hosts. */
+    uint32_t restoring_initial_count;
 };
 
 /* The flags that an operator edits. They stay until the next edit. */
@@ -60,6 +64,8 @@ struct world_host {
     bool is_unseen;        /* it has been cut off ever since it was wiped, and was not forced */
     uint64_t delayed_us;   /* until then, calls that began while it was slow may be under way */
     uint64_t wiped_us;
+    struct data_origin staged; /* what --restore-if-empty has prepared */
+    struct membership staged_voters;
     /* Its client. */
     uint32_t write;    /* in flight; 0: none */
     uint64_t write_us; /* when the next one is due */
@@ -129,6 +135,10 @@ bool archive_copy(struct world_host *h);
 
 /* Wipes the site and restores each of its hosts, without starting them. */
 bool archive_restore(struct world *w, uint32_t site, struct recovery_target target);
+
+/* For --restore-if-empty; sim_host.staging_owner is the world_host. */
+extern const struct staged_restore_ops archive_staging;
+void archive_staged_install(struct world_host *h);
 
 /* Restores the latest state to a scratch directory. Returns its last write, or 0. */
 uint32_t archive_drill(struct world *w);

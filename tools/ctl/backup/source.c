@@ -51,7 +51,8 @@ bool source_open(struct source *s, struct ctl *ctl, struct ctl_error *ret_error)
         return false;
     const char *keys = ctl_flag_text(&ctl->args, &source_keys_flag);
     if ((keys[0] != '\0' && !keys_read(&s->keys, keys, &s->error)) ||
-        !worker_pool_handles_open(s->handles, url, keys[0] != '\0' ? &s->keys : NULL, &s->error))
+        !worker_pool_handles_open(s->handles, repository_open, url,
+                                  keys[0] != '\0' ? &s->keys : NULL, &s->error))
         return fail(s, ret_error);
     s->repository = s->handles[0];
     if (!ctl_flag_bool(&ctl->args, &source_allow_unverified_flag) &&

@@ -1,0 +1,202 @@
+/* Clusters with --restore-if-empty that lose some or all of their disks, while nobody intervenes.
+ * The oracle rejects a restore that lacks archived writes or supersedes a live cluster. */
+#include "tests/sim/operator/world.h"
+#include "tests/sim/scenario.h"
+
+enum {
+    LOSSES = 3,
+    EVENTS_MAX = 6,
+    STEP_MS = 500,
+    HEAL_MS = 400000, /* replacements of one member are rate-limited */
+    CALM_MS = 3 * ORACLE_HEARTBEAT_TIMEOUT_MS,
+};
+
+static uint64_t below(struct world *w, uint64_t limit)
+{
+    return prng_below(&w->run->rng, limit);
+}
+
+static void start(struct world_host *h)
+{
+    world_start(h, (struct world_flags){ .follows = false });
+}
+
+static struct world *begin(struct scenario_run *s)
+{
+    uint32_t count = s->sim->options.node_count;
+    return world_open(s, &(struct world_shape){ .sizes = { count },
+                                                .has_lease = prng_below(&s->rng, 2),
+                                                .restoring_initial_count =
+                                                    1 + (uint32_t)prng_below(&s->rng, count) });
+}
+
+static bool is_voter(const struct world_host *h)
+{
+    const struct node_debug_state *node = sim_host_inspect(h->host);
+    const struct membership_member *own =
+        node ? membership_by_id(node->membership, node->member_id) : NULL;
+    return own && own->roles == RAFT_VOTER && node->is_serving &&
+           node->membership->member_count == h->world->host_count;
+}
+
+static bool is_healed(struct world *w)
+{
+    WORLD_EACH (h, w)
+        if (!is_voter(h))
+            return false;
+    return oracle_is_live(&w->oracle, 2 * ORACLE_ARCHIVED_US);
+}
+
+static void expect_healed(struct world *w)
+{
+    world_heal(w);
+    world_advance(w, ORACLE_SILENCE_US / 1000);
+    for (uint32_t ms = 0; !w->sim->has_failed && !is_healed(w); ms += STEP_MS) {
+        scenario_expect(w->run, ms < HEAL_MS, "the cluster has not healed: %s",
+                        sim_host_waits_for(w->hosts->host));
+        world_advance(w, STEP_MS);
+    }
+}
+
+/* Affects one host, and never costs a majority of the disks. */
+static void disturb(struct world *w)
+{
+    struct world_host *h = &w->hosts[below(w, w->host_count)];
+    uint64_t choice = below(w, 4);
+    if (choice == 0)
+        start(h);
+    else if (choice == 1)
+        scenario_isolate(w->run, h->host->index);
+    else if (choice == 2)
+        world_fault_set(h, (enum world_fault)below(w, WORLD_FAULT_COUNT));
+    else
+        world_heal(w);
+    world_advance(w, below(w, ORACLE_HEARTBEAT_TIMEOUT_MS));
+}
+
+static void end(struct world *w)
+{
+    struct oracle_state state;
+    expect_healed(w);
+    uint32_t last = w->oracle.primary ? w->oracle.primary->last : 0;
+    WORLD_EACH (h, w)
+        scenario_expect(w->run,
+                        w->sim->has_failed || (writers_read(h, &state) &&
+                                               oracle_includes(&w->oracle, state.last, last)),
+                        "%s lacks an acknowledged write", h->host->name);
+    world_close(w);
+}
+
+/* One disk fails ahead of the others, so its replacement may be under way. */
+static void test_all_disks_lost(struct scenario_run *s)
+{
+    struct world *w = begin(s);
+    for (int loss = 0; loss < LOSSES && !scenario_has_failed(s); loss++) {
+        expect_healed(w);
+        struct world_host *first = &w->hosts[below(w, w->host_count)];
+        world_wipe(first);
+        start(first);
+        world_advance(w, below(w, 2) ? below(w, 1000) : below(w, CALM_MS));
+        WORLD_EACH (h, w)
+            world_wipe(h);
+        WORLD_EACH (h, w)
+            start(h);
+        for (uint64_t events = below(w, EVENTS_MAX); events > 0; events--)
+            disturb(w);
+    }
+    end(w);
+}
+
+/* One disk survives, out of reach or switched off, and has writes that the archive lacks. */
+static void test_one_disk_survives(struct scenario_run *s)
+{
+    struct world *w = begin(s);
+    expect_healed(w);
+    struct world_host *survivor = &w->hosts[below(w, w->host_count)];
+    const struct oracle_cluster *primary = w->oracle.primary;
+    WORLD_EACH (h, w)
+        world_fault_set(h, WORLD_CUT_OFF);
+    world_advance(w, STEP_MS);
+    WORLD_EACH (h, w)
+        if (h != survivor)
+            world_wipe(h);
+    world_heal(w);
+    if (below(w, 2))
+        scenario_isolate(s, survivor->host->index);
+    else if (below(w, 2))
+        world_stop(survivor, false);
+    WORLD_EACH (h, w)
+        if (h != survivor)
+            start(h);
+    world_advance(w, 3 * CALM_MS);
+    scenario_expect(s, w->oracle.primary == primary, "the cluster was restored without %s",
+                    survivor->host->name);
+    world_wipe(survivor);
+    start(survivor);
+    end(w);
+}
+
+/* The others form the cluster while one member is still waiting for the repository. */
+static void test_late_for_restore(struct scenario_run *s)
+{
+    struct world *w = begin(s);
+    expect_healed(w);
+    WORLD_EACH (h, w)
+        world_wipe(h);
+    world_fault_set(&w->hosts[below(w, w->host_count)], WORLD_CUT_OFF);
+    WORLD_EACH (h, w)
+        start(h);
+    world_advance(w, 3 * CALM_MS);
+    end(w);
+}
+
+/* The volumes were only unmounted, and some of them come back at any stage of the restore. */
+static void test_volumes_return(struct scenario_run *s)
+{
+    struct world *w = begin(s);
+    struct disk_copy volumes[SIM_NODES_MAX];
+    expect_healed(w);
+    if (scenario_has_failed(s))
+        return;
+    const struct oracle_cluster *original = w->oracle.primary;
+    world_disks_copy(w, 0, volumes);
+    WORLD_EACH (h, w)
+        world_wipe(h);
+    WORLD_EACH (h, w)
+        start(h);
+    world_advance(w, below(w, 2 * CALM_MS));
+    bool was_restored = w->oracle.primary != original;
+    bool is_superseded = archive_current(w).epoch != original->epoch;
+    uint32_t first = (uint32_t)below(w, w->host_count);
+    uint32_t count = 1 + (uint32_t)below(w, w->host_count);
+    for (uint32_t i = 0; i < count; i++)
+        world_stop(&w->hosts[(first + i) % w->host_count], false);
+    for (uint32_t i = 0; i < w->host_count; i++) {
+        struct world_host *h = &w->hosts[(first + i) % w->host_count];
+        if (i >= count) {
+            disk_copy_drop(&volumes[h->host->index]);
+            continue;
+        }
+        world_wipe(h);
+        disk_copy_install(&volumes[h->host->index], h->host);
+        start(h);
+    }
+    /* Otherwise the cluster that may serve has no majority, and only safety can be checked. */
+    if (count > w->host_count / 2 ? !is_superseded : was_restored) {
+        end(w);
+        return;
+    }
+    world_advance(w, 3 * CALM_MS);
+    world_close(w);
+}
+
+const struct scenario scenarios_of_restores[] = {
+    { "all-disks-lost", "--restore-if-empty heals a cluster that has grown or replaced members",
+      test_all_disks_lost, 4 },
+    { "one-disk-survives", "it waits for a voter that may have data", test_one_disk_survives, 3 },
+    { "late-for-restore", "a voter that misses the restore joins the others", test_late_for_restore,
+      3 },
+    { "volumes-return", "the original or the restored cluster serves, but never both",
+      test_volumes_return, 3 },
+    { 0 },
+};
