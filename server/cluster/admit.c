@@ -248,6 +248,9 @@ void node_on_join(void *owner, const struct peer_join_query *query,
         refuse(ret_response, "%s%s", conflict, "");
         return;
     }
+    const struct membership_member *member = member_of(&node->membership, query);
+    if (query->kind == PEER_JOIN_POLL && query->group_hash == 0 && member)
+        node_conflict_on_blank_member(node, member);
     if (query->kind >= PEER_JOIN_POLL) {
         handle_group_check(node, query);
         return;
@@ -260,7 +263,6 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     if (!node->is_serving || node->is_draining ||
         (node->status.leader == 0 && !node_is_read_only(node)))
         return; /* the joining process retries */
-    const struct membership_member *member = member_of(&node->membership, query);
     ret_response->is_unstarted = member && !member->has_incarnation;
     if (member && member->has_incarnation && strcmp(member->name, query->name) != 0 &&
         member->name[0] != '\0')

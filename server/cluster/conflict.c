@@ -18,7 +18,11 @@
 static const char file_name[] = "yielded";
 static const char temp_name[] = "yielded.new";
 
+enum { POLL_TTL_MS = 5000 }; /* several rounds of --restore-if-empty */
+
 struct node_conflict {
+    /* Until when each member counts as blank, by its position in the membership. */
+    uint64_t blank_until_ms[RAFT_MEMBERS_MAX];
     struct error refusal;
     struct node_dial dial;
 };
@@ -67,14 +71,19 @@ static uint64_t restored_index(const struct node *node)
 }
 
 /* The write blocks the loop, which must not serve another request anyway. */
+static void yield_record(struct node *node, const char *peer_url)
+{
+    int err =
+        whole_file_replace(node->io, node->dir_fd, file_name, temp_name, slice_of_text(peer_url));
+    if (err != 0)
+        LOG_WARNF("cannot write the file \"yielded\"", log_text("why", strerror(-err)));
+}
+
 static void yield(struct node *node, const struct peer_hello *hello)
 {
     if (node->has_failed)
         return;
-    struct slice url = slice_of_text(hello->peer_url_count > 0 ? hello->peer_urls[0] : "");
-    int err = whole_file_replace(node->io, node->dir_fd, file_name, temp_name, url);
-    if (err != 0)
-        LOG_WARNF("cannot write the file \"yielded\"", log_text("why", strerror(-err)));
+    yield_record(node, hello->peer_url_count > 0 ? hello->peer_urls[0] : "");
     if (is_provisional(node)) {
         node_fail(node, EXIT_CODE_BLANK_DISK, "this member gives up its restored data",
                   "another member has the original data, or has restored a later state");
@@ -95,6 +104,30 @@ static void yield(struct node *node, const struct peer_hello *hello)
               machine_state(node->machine)->revision);
     node_fail(node, EXIT_CODE_BLANK_DISK, "this member yields to its original cluster",
               why.message);
+}
+
+/* A restored cluster that loses its quorum before it has served has nothing that the archive lacks,
+ * so its remaining members must not keep the blank ones from restoring again. */
+void node_conflict_on_blank_member(struct node *node, const struct membership_member *member)
+{
+    const struct membership *m = &node->membership;
+    uint64_t now_ms = io_now_ms(node->io);
+    uint32_t voters = 0;
+    uint32_t left = 0;
+    if (node->has_failed || !node_is_bootstrapped(node) || !is_provisional(node) ||
+        raft_last_pos(node->raft).index > machine_state(node->machine)->applied.index)
+        return;
+    node->conflict->blank_until_ms[member - m->members] = now_ms + POLL_TTL_MS;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        bool is_voter = m->members[i].roles & RAFT_VOTER;
+        voters += is_voter;
+        left += is_voter && now_ms >= node->conflict->blank_until_ms[i];
+    }
+    if (left > voters / 2 || m->witness.id != 0 || node->status.leader != 0)
+        return;
+    yield_record(node, "");
+    node_fail(node, EXIT_CODE_BLANK_DISK, "this member gives up its restored data",
+              "too many of the restored members have lost their disks again");
 }
 
 const struct node_dial *node_last_dial(const struct node *node)

@@ -9,6 +9,7 @@
 #ifndef SERVER_CLUSTER_CONFLICT_H
 #define SERVER_CLUSTER_CONFLICT_H
 
+#include "server/members/membership.h"
 #include "server/node/replica/module.h"
 
 /* Checks the history in a standby's or joining node's request. Returns NULL, or the reason for
@@ -30,6 +31,10 @@ struct node_dial {
 };
 
 const struct node_dial *node_last_dial(const struct node *node);
+
+/* Reports that a blank node at this member's URL wants to restore the cluster. `member` points into
+ * node_membership. May stop the node. */
+void node_conflict_on_blank_member(struct node *node, const struct membership_member *member);
 
 extern const struct node_module node_conflict_module;
 

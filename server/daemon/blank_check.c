@@ -56,7 +56,8 @@ static uint32_t known_count(const struct initial_cluster *c, const struct timeli
 }
 
 /* One shared URL is reason enough not to bootstrap. A restore needs more: the only cluster that has
- * used any of them, and most of them. */
+ * used any of them, and most of them, or the flags may be those of a new cluster. That does not
+ * apply to a node that joins, whose list dates from the day on which it was added. */
 static void match_record(struct blank_check *c, uint64_t cluster_id,
                          const struct timeline_record *record, uint32_t count)
 {
@@ -69,7 +70,7 @@ static void match_record(struct blank_check *c, uint64_t cluster_id,
     }
     c->current = (struct peer_history){ record->history, record->number };
     c->current_cluster_id = cluster_id;
-    if (count <= c->initial->listed.member_count / 2)
+    if (!c->initial->only_joins && count <= c->initial->listed.member_count / 2)
         error_set(&c->doubt,
                   "cluster %016" PRIx64 " in the repository has used only some of these peer URLs",
                   cluster_id);

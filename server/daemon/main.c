@@ -92,13 +92,14 @@ static bool rejoins_if_removed(const struct options *flags)
     return flags->spare.count > 0 || flags->auto_join;
 }
 
-/* A node that the leader gave up on while it was down has not been removed by an operator. */
+/* Whether the leader gave up on this node while it was down. An operator who removes a running one
+ * does not want it back. */
 static bool was_still_joining(const struct options *flags, const struct node *node)
 {
     uint64_t id = node_status(node).member_id;
     const struct membership_member *own = membership_by_id(node_membership(node), id);
-    return flags->join.count > 0 && !membership_is_removed(node_membership(node), id) &&
-           (!own || own->is_self_joined);
+    return flags->join.count > 0 && node_counters(node).leader_changes == 0 &&
+           !membership_is_removed(node_membership(node), id) && (!own || own->is_self_joined);
 }
 
 /* Restarts a removed member as a spare, or as a new member. `node` is NULL if it did not open.

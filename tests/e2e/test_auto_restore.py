@@ -469,3 +469,21 @@ def test_a_learner_remains_one_and_is_not_waited_for(backup):
         assert get(first.start().wait_ready(), "key") == "kept"
         cluster.nodes.append(learner.start().wait_ready())
         assert members(cluster)["n2"]["isLearner"]
+
+
+def test_a_member_whose_list_names_only_former_members_restores(backup):
+    with Cluster(1, flags_for(backup)) as cluster:
+        first, = cluster.start().nodes
+        second = Node("n2", cluster.directory, *free_ports(2), [])
+        second.flags = [*flags_for(backup), "--initial-cluster-state", "existing",
+                        "--initial-cluster", f"{first.flags[1]},n2={second.peer_url}"]
+        holdfastctl(first.endpoint, "member", "add", "n2", "--peer-urls", second.peer_url)
+        cluster.nodes.append(second.start().wait_ready())
+        wait_until(lambda: holdfastctl(second.endpoint, "member", "remove", "n1", check=False) and
+                   list(members(cluster)) == ["n2"])
+        cluster.nodes.remove(first)
+        first.kill()
+        for value in ("first", "second"):  # the second timeline was not started at a listed URL of n1
+            archive(cluster, backup, value)
+            wipe(second)
+            assert get(second.start().wait_ready(), "key") == value

@@ -81,6 +81,21 @@ def test_a_join_that_was_rolled_back_starts_over():
         assert get(node.start().wait_ready(), "key") == "kept"
 
 
+def test_a_join_that_the_operator_cancels_stays_cancelled():
+    with FaultFs() as disk, Cluster(3) as cluster:
+        first = cluster.start().nodes[0]
+        node = add_node(cluster, ["--join", first.peer_url])
+        node.data_dir = f"{disk.mount}/slow"
+        disk.send("hold write slow/member/journal/0*.seg")
+        node.start().wait_for(f'"leader":"{status(first)["leader"]:x}"')
+        member = next(m for m in json.loads(holdfastctl(first.endpoint, "member", "list", "-w", "json").stdout)["members"]
+                      if m["peerURLs"] == [node.peer_url])
+        holdfastctl(first.endpoint, "member", "remove", f"{member['ID']:x}")
+        node.wait_for("this member was removed")
+        disk.send("release")
+        node.wait_exit()
+
+
 def test_a_pending_replacement_survives_the_loss_of_the_disk_that_it_replaces():
     with Cluster(3) as cluster:
         leader = leader_of(cluster.start())

@@ -1,6 +1,7 @@
 /* Archiving when some members cannot reach the repository, and at shutdown. */
 #include "server/backup/archiver/archives.h"
 #include "server/cluster/change.h"
+#include "server/cluster/transfer.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
 
@@ -94,6 +95,35 @@ static void test_leader_cut_off(struct scenario_run *s)
 }
 
 /* The leader is the last to notice the end of each outage, and the first to notice the next. */
+static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
+{
+    (void)transfer, (void)error;
+}
+
+static void test_short_terms(struct scenario_run *s)
+{
+    enum { TERMS = 20, TERM_MS = 600 };
+    static struct node_transfer transfers[TERMS];
+    begin(s);
+    int64_t before = fake_repository_restore(s->sim).revision;
+    for (int i = 0; i < TERMS && !scenario_has_failed(s); i++) {
+        struct sim_host *leader = scenario_host(s, scenario_leader(s));
+        scenario_put(s, leader->index, "key", "value");
+        transfers[i] = (struct node_transfer){
+            .to = scenario_host(s, (leader->index + 1) % node_count(s))->member_id,
+            .done = on_transferred
+        };
+        struct sim_proc *outer = sim_proc_enter(leader->proc);
+        node_transfer(sim_host_node(leader), &transfers[i]);
+        sim_proc_enter(outer);
+        sim_proc_wake(leader->proc, s->sim->now_us);
+        scenario_advance(s, TERM_MS);
+    }
+    int64_t archived = fake_repository_restore(s->sim).revision - before;
+    scenario_expect(s, archived >= TERMS - 3, "only %d of %d writes were archived", (int)archived,
+                    TERMS);
+}
+
 static void test_outage(struct scenario_run *s)
 {
     enum { OUTAGES = 4, LAG_MS = 2000 };
@@ -326,6 +356,8 @@ const struct scenario scenarios_of_archiving[] = {
     { "leader-cut-off", "archiving moves to a member that can reach the repository",
       test_leader_cut_off, 0 },
     { "outage-for-all", "an outage for every member causes no election", test_outage, 0 },
+    { "short-terms", "archiving keeps up while leaders change more than once a second",
+      test_short_terms, 0 },
     { "first-repository", "leadership follows the first repository, and then the second",
       test_first_repository_decides, 0 },
     { "priority-cut-off", "a preferred member leads only while it can reach the repository",

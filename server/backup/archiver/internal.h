@@ -133,6 +133,7 @@ struct ship {
     bool is_after_gap;        /* not uploaded, because the previous segment is missing */
     uint64_t own_checksum;    /* of our entries up to the log's next index */
     uint64_t stored_bytes;    /* of the segment */
+    uint64_t shipped_term;    /* in which this member last stored a segment */
     uint64_t waits_since_ms;  /* 0: nothing is waiting */
 };
 

@@ -251,6 +251,7 @@ static void on_put(struct repository_job *job, bool ok)
         s->slot_only = (struct segment){ 0 };
         s->step = SHIP_SCAN;
     } else if (is_put) {
+        s->shipped_term = s->term;
         a->counters.segments++;
         a->counters.segment_bytes += s->stored_bytes;
         if (s->is_slot_only)
@@ -283,7 +284,8 @@ static bool has_slot_updates(const struct archive *a)
            !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_MOVED);
 }
 
-/* Whether enough entries have waited long enough to be worth a segment. */
+/* Whether enough entries have waited long enough to be worth a segment. A new leader cannot know
+ * how long they have, and a series of short terms would otherwise ship nothing. */
 static bool is_due(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
@@ -296,7 +298,7 @@ static bool is_due(struct archive *a, uint64_t now_ms)
     s->is_slot_only = !has_changes;
     uint64_t due_ms = s->waits_since_ms + (s->is_slot_only ? ARCHIVE_IDLE_MS : ARCHIVE_SEGMENT_MS);
     if (waiting.bytes >= ARCHIVE_SEGMENT_BYTES || now_ms >= due_ms ||
-        (has_changes && a->drain.step == DRAIN_RUNNING))
+        (has_changes && (a->drain.step == DRAIN_RUNNING || s->shipped_term != s->term)))
         return true;
     if (due_ms < a->wake_ms)
         a->wake_ms = due_ms;

@@ -166,7 +166,6 @@ static void test_volumes_return(struct scenario_run *s)
         start(h);
     world_advance(w, below(w, 2 * CALM_MS));
     bool was_restored = w->oracle.primary != original;
-    bool is_superseded = archive_current(w).epoch != original->epoch;
     uint32_t first = (uint32_t)below(w, w->host_count);
     uint32_t count = 1 + (uint32_t)below(w, w->host_count);
     for (uint32_t i = 0; i < count; i++)
@@ -181,6 +180,8 @@ static void test_volumes_return(struct scenario_run *s)
         disk_copy_install(&volumes[h->host->index], h->host);
         start(h);
     }
+    world_advance(w, STEP_MS); /* for a timeline record that was on its way */
+    bool is_superseded = archive_current(w).epoch != original->epoch;
     /* Otherwise the cluster that may serve has no majority, and only safety can be checked. */
     if (count > w->host_count / 2 ? !is_superseded : was_restored) {
         end(w);
@@ -188,6 +189,33 @@ static void test_volumes_return(struct scenario_run *s)
     }
     world_advance(w, 3 * CALM_MS);
     world_close(w);
+}
+
+/* The restored cluster loses a majority of its disks while it observes the old timeline. */
+static void test_lost_again(struct scenario_run *s)
+{
+    struct world *w = begin(s);
+    expect_healed(w);
+    WORLD_EACH (h, w)
+        world_wipe(h);
+    WORLD_EACH (h, w)
+        start(h);
+    const struct node_debug_state *node = NULL;
+    for (uint32_t ms = 0; !scenario_has_failed(s) && !(node && node->status.leader != 0);
+         ms += STEP_MS) {
+        scenario_expect(s, ms < HEAL_MS, "nothing was restored");
+        world_advance(w, STEP_MS);
+        node = sim_host_inspect(w->hosts->host);
+    }
+    world_advance(w, below(w, ORACLE_HEARTBEAT_TIMEOUT_MS / 2));
+    struct world_host *survivor = &w->hosts[below(w, w->host_count)];
+    WORLD_EACH (h, w)
+        if (h != survivor)
+            world_wipe(h);
+    WORLD_EACH (h, w)
+        if (h != survivor)
+            start(h);
+    end(w);
 }
 
 const struct scenario scenarios_of_restores[] = {
@@ -198,5 +226,8 @@ const struct scenario scenarios_of_restores[] = {
       3 },
     { "volumes-return", "the original or the restored cluster serves, but never both",
       test_volumes_return, 3 },
+    { "lost-again", "a restore that has not served does not prevent the next one", test_lost_again,
+      2 },
+    { "lost-again-of-three", "the same with three members", test_lost_again, 3 },
     { 0 },
 };
