@@ -136,6 +136,8 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.restored_index = hello->restored_index;
     pb.token_hash = hello->token_hash;
     pb.may_be_copy = hello->may_be_copy;
+    pb.was_converted = hello->was_converted;
+    pb.to_converted = hello->to_converted;
     pb.member_before = hello->member_before;
     pb.to_incarnation = pb_of_slice(hello->to_incarnation);
     char *urls[PEER_URLS_MAX];
@@ -182,6 +184,8 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         .restored_index = pb->restored_index,
         .token_hash = pb->token_hash,
         .may_be_copy = pb->may_be_copy,
+        .was_converted = pb->was_converted,
+        .to_converted = pb->to_converted,
         .member_before = pb->member_before,
         .to_incarnation = slice_of_pb(pb->to_incarnation),
     };

@@ -87,10 +87,12 @@ struct peer_hello {
     struct peer_history history;
     uint64_t began_ms; /* Unix time at which the sender's cluster was bootstrapped */
     bool has_leader;
-    uint64_t member_before;  /* the sender was a member just before this log index; 0: unknown */
-    uint64_t token_hash;     /* of its --initial-cluster-token */
-    bool may_be_copy;        /* it has moved, and no member has reached it there yet */
-    uint64_t restored_index; /* of a restore of the latest state that has not formed; else 0 */
+    uint64_t member_before; /* the sender was a member just before this log index; 0: unknown */
+    uint64_t token_hash;    /* of its --initial-cluster-token */
+    bool may_be_copy;       /* it has moved, and no member has reached it there yet */
+    bool was_converted;     /* its data directory comes from etcd */
+    bool to_converted;      /* the recipient's must come from etcd, although none is recorded yet */
+    uint64_t restored_index;     /* of a restore of the latest state that has not formed; else 0 */
     struct slice to_incarnation; /* as the sender's cluster has recorded it; empty: it has not */
     /* Where to dial the sender, which a lagging member may not know. on_hello sees only URLs for
      * which the sender's certificate is valid, and no http URL if this node refuses plaintext. */

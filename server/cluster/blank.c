@@ -62,8 +62,7 @@ static void on_majority_timer(void *owner)
 /* Members that start at about the same time should still form the cluster together. */
 static void majority_allow_soon(struct node *node)
 {
-    bool is_restored = !node_is_blank(node) && !node->identity.was_converted;
-    uint64_t timeouts = is_restored ? RESTORE_GRACE_TIMEOUTS : BOOTSTRAP_GRACE_TIMEOUTS;
+    uint64_t timeouts = node_is_blank(node) ? BOOTSTRAP_GRACE_TIMEOUTS : RESTORE_GRACE_TIMEOUTS;
     uint64_t due_ms = io_now_ms(node->io) + timeouts * node->options.election_timeout_ms;
     if (!io_timer_set(node->io, &node->blank->majority_timer, due_ms))
         node_fail(node, EXIT_CODE_FAILURE, "cannot bootstrap", "no timer is available");
@@ -256,8 +255,7 @@ static void blank_on_peers_open(struct node *node)
     struct node_blank *b = node->blank;
     b->listening_ms = io_now_ms(node->io);
     if ((node->options.bootstraps_with_majority && node_is_blank(node)) ||
-        (node->options.may_restore && node_is_unused_restore(node)) ||
-        (node->identity.was_converted && !node->identity.joined && !node_is_bootstrapped(node)))
+        (node->options.may_restore && node_is_unused_restore(node)))
         majority_allow_soon(node);
     b->may_bootstrap = node_bootstrap(node)->is_held && !node->options.only_joins;
     b->awaits_repository =

@@ -143,6 +143,7 @@ static enum history_conflict conflict_of(const struct node *node, const struct p
         .restored_epoch = epoch_of(node_succession(node)->fork.term),
         .restored_index = restored_index(node),
         .is_formed = record->formed,
+        .was_converted = node->identity.was_converted,
         .began_empty = epoch_of(node->status.term) == 0 && !node->new_cluster_due,
     };
     self.origin.history = node_history(node).id;
@@ -203,6 +204,8 @@ static void fill_hello(void *owner, struct peer_hello *hello)
     if (membership_by_id(&node->membership, node->identity.member_id))
         hello->member_before = node->membership.config_index + 1;
     hello->to_incarnation = bootstrap_incarnation(node_bootstrap(node), hello->to_member_id);
+    hello->was_converted = node->identity.was_converted;
+    hello->to_converted = membership_awaits_conversion(&node->membership, hello->to_member_id);
 }
 
 static void conflict_configure_peers(struct node *node, struct peer_options *options)

@@ -94,21 +94,6 @@ static enum exit_code flag_use_up(struct node *node, struct error *error)
                           "cannot use the data directory", node->options.data_dir, strerror(-err));
 }
 
-/* A directory that was converted from etcd has belonged to a cluster, although it has not formed.
- */
-static enum exit_code form_alone(struct node *node, struct error *error)
-{
-    struct identity *is = &node->identity;
-    is->formed = true;
-    is->bootstrap_bytes = bootstrap_single(is->member_id, is->incarnation, is->bootstrap).size;
-    enum identity_err err = identity_save(node->io, node->dir_fd, is);
-    if (err == IDENTITY_OK)
-        return EXIT_CODE_OK;
-    return node_error_set(error, err == IDENTITY_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
-                          "cannot write to the data directory", node->options.data_dir,
-                          identity_strerror(err));
-}
-
 /* Decides whether to force a new cluster, at most once per data directory. Runs before Raft is
  * opened. */
 static enum exit_code force_begin(struct node *node, struct error *error)
@@ -120,10 +105,6 @@ static enum exit_code force_begin(struct node *node, struct error *error)
     if (!start_forces_new_cluster(&node->options.start))
         return EXIT_CODE_OK;
     enum start_kind kind = node->options.start.kind;
-    bool is_unformed_conversion = node->identity.was_converted && !node->identity.formed;
-    enum exit_code code = is_unformed_conversion ? form_alone(node, error) : EXIT_CODE_OK;
-    if (code != EXIT_CODE_OK)
-        return code;
     if (!node->identity.formed && (kind == START_MEMBER || kind == START_JOIN))
         return flag_use_up(node, error);
     int64_t got = whole_file_load(node->io, node->dir_fd, file_name, &byte, sizeof byte);

@@ -58,14 +58,15 @@ static void save_begin(struct node *node, const struct bootstrap_effects *effect
     node_job_begin(node, &node->forming->job, save_run, save_done);
 }
 
-/* Records each member's incarnation (the random ID of its data directory) in the membership. */
+/* Records each member's incarnation (the random ID of its data directory) in the membership.
+ * Members from etcd have agreed on none, so only the log records theirs. */
 static void record_incarnations(struct node *node)
 {
     const struct bootstrap_record *record = &node->forming->bootstrap.durable;
     for (uint32_t i = 0; i < record->count; i++) {
         const struct membership_member *known =
             membership_by_id(&node->membership, record->disks[i].member);
-        if (!known || known->has_incarnation)
+        if (!known || known->has_incarnation || known->is_from_etcd)
             continue;
         struct membership_member member = *known;
         member.has_incarnation = true;
@@ -154,6 +155,11 @@ static void run_effects(struct node *node, const struct bootstrap_effects *effec
 static const char *forming_check_hello(struct node *node, const struct peer_hello *hello,
                                        enum peer_rejection *ret_why)
 {
+    if (!hello->was_converted &&
+        membership_awaits_conversion(&node->membership, hello->member_id)) {
+        *ret_why = PEER_REJECTION_DATA_DIR;
+        return "this member ran on etcd, but its data directory was not converted from etcd's";
+    }
     struct bootstrap_effects effects;
     bool is_final = false;
     const char *refusal =
@@ -247,15 +253,12 @@ static bool is_blank_initial(const struct node *node)
 }
 
 /* Identifies the restored state, or returns 0 if there is none. Includes the index because two
- * restores can have the same keys but end at different entries. Members that were converted from
- * etcd may differ, since they are replicas of one log. */
+ * restores can have the same keys but end at different entries. */
 static uint64_t restored_hash(const struct node *node)
 {
     const struct machine_state *state = machine_state(node->machine);
     if (node->identity.formed || state->state_hash == 0)
         return 0;
-    if (node->identity.was_converted)
-        return MACHINE_CLUSTER_HASH_CONVERTED;
     return checksum_u64(state->state_hash, state->applied.index);
 }
 

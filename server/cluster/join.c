@@ -1,6 +1,7 @@
 /* Records the incarnation of a newly added member (I7a). The leader logs the first incarnation that
  * it sees in a Hello for that member. Any member that has applied the entry notifies the new
- * member, which may not vote until then (bootstrap.h). */
+ * member, which may not vote until then (bootstrap.h). Members that were converted from etcd are
+ * recorded in the same way, including the leader, but they vote from the start. */
 #include "server/cluster/join.h"
 
 #include <stdlib.h>
@@ -15,6 +16,7 @@ enum { RECORD_BYTES_MAX = 4 << 10 };
 /* An incarnation (a data directory's random ID) that was seen in a Hello but not recorded yet. */
 struct seen {
     uint64_t member;
+    bool was_converted;
     uint8_t incarnation[MEMBERSHIP_INCARNATION_BYTES];
 };
 
@@ -26,10 +28,12 @@ struct node_join {
     struct arena arena;
 };
 
-static const struct membership_member *unrecorded_member(const struct node *node, uint64_t id)
+/* The Hello may have been accepted under an older membership. */
+static bool is_recordable(const struct node *node, const struct seen *seen)
 {
-    const struct membership_member *member = membership_by_id(&node->membership, id);
-    return member && !member->has_incarnation ? member : NULL;
+    const struct membership_member *member = membership_by_id(&node->membership, seen->member);
+    return member && !member->has_incarnation &&
+           (seen->was_converted || !membership_awaits_conversion(&node->membership, member->id));
 }
 
 /* Remembers the Hello, since a member may connect before its addition is applied. Evicts the oldest
@@ -50,6 +54,7 @@ static void join_on_hello(struct node *node, const struct peer_hello *hello)
         j->seen_count++;
     }
     j->seen[i].member = hello->member_id;
+    j->seen[i].was_converted = hello->was_converted;
     memcpy(j->seen[i].incarnation, hello->incarnation, sizeof j->seen[i].incarnation);
 }
 
@@ -96,8 +101,14 @@ static void join_on_turn(struct node *node)
     struct node_join *j = node->join;
     if (node->is_draining || node->status.role != RAFT_LEADER || !node->may_vote || j->is_recording)
         return;
+    struct seen own = { .member = node->identity.member_id, .was_converted = true };
+    if (node->identity.was_converted && is_recordable(node, &own)) {
+        memcpy(own.incarnation, node->identity.incarnation, sizeof own.incarnation);
+        record_begin(node, &own);
+        return;
+    }
     for (uint32_t i = 0; i < j->seen_count; i++) {
-        if (!unrecorded_member(node, j->seen[i].member))
+        if (!is_recordable(node, &j->seen[i]))
             continue;
         record_begin(node, &j->seen[i]);
         return;

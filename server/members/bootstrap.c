@@ -67,6 +67,11 @@
  * 12. A disk that forms with the earlier set has announced no later one, and never will. So the
  *     later set lacks its announcement.
  *
+ * A disk that was converted from etcd takes no part in this. It has the member's log, term and
+ * vote, so it starts as formed, with a record that names only itself. The log then records it as in
+ * step 8. Until then, membership_awaits_conversion keeps a blank disk from being recorded in its
+ * place.
+ *
  * Progress: once disks stop being replaced, the last Hello that each member processes from each
  *           other member is that of its live disk. All records then become equal, each is saved and
  *           announced, and every member forms or adopts. */

@@ -34,7 +34,7 @@ enum history_conflict history_conflict_of(const struct history_conflict_self *se
 {
     bool differs = histories_differ(self->origin.history, peer->history.id);
     bool names_other_disk =
-        self->is_replaced ||
+        self->is_replaced || (peer->to_converted && !self->was_converted) ||
         (peer->to_incarnation.size > 0 && !slice_equal(peer->to_incarnation, self->incarnation));
     if (is_left_behind(self, peer) || is_outdated_restore(self, peer, names_other_disk))
         return HISTORY_CONFLICT_YIELD;

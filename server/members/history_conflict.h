@@ -40,7 +40,8 @@ struct history_conflict_self {
     uint64_t restored_epoch; /* of the cluster that a provisional restore came from */
     uint64_t restored_index; /* as in peer_hello */
     bool is_formed;
-    bool began_empty; /* it was not restored, promoted or forced */
+    bool was_converted; /* from etcd */
+    bool began_empty;   /* it was not restored, promoted or forced */
 };
 
 enum history_conflict {

@@ -221,6 +221,23 @@ bool membership_is_joint(const struct membership *m)
     return false;
 }
 
+/* A member without a name has almost certainly never started, but it may have voted before it could
+ * publish one. A blank disk can still take its ID if the entry that records the disk needs all
+ * other voters: they then have every committed entry, and none is a candidate that holds an old
+ * vote. */
+bool membership_awaits_conversion(const struct membership *m, uint64_t id)
+{
+    const unsigned voting = RAFT_VOTER | RAFT_VOTER_OUTGOING;
+    const struct membership_member *member = membership_by_id(m, id);
+    if (!member || !member->is_from_etcd || member->has_incarnation || !(member->roles & voting))
+        return false;
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        voters += (m->members[i].roles & voting) != 0;
+    bool needs_all_others = voters / 2 + 1 >= voters - 1 && m->witness.id == 0;
+    return member->name[0] != '\0' || !needs_all_others || membership_is_joint(m);
+}
+
 bool membership_can_tie(const struct membership *m)
 {
     uint32_t voters = 0;
@@ -314,6 +331,7 @@ static Holdfastpb__MemberRecord *member_to_pb(const struct membership_member *fr
     pb->zone = pb_string(from->zone);
     pb->leader_priority = from->leader_priority;
     pb->in_maintenance = from->is_in_maintenance;
+    pb->from_etcd = from->is_from_etcd;
     if (from->has_incarnation) {
         memcpy(incarnation, from->incarnation, MEMBERSHIP_INCARNATION_BYTES);
         pb->incarnation = (ProtobufCBinaryData){ MEMBERSHIP_INCARNATION_BYTES, incarnation };
@@ -375,6 +393,7 @@ static bool member_of_pb(const Holdfastpb__MemberRecord *pb, uint64_t id_before,
         .zone = pb->zone,
         .leader_priority = pb->leader_priority,
         .is_in_maintenance = pb->in_maintenance,
+        .is_from_etcd = pb->from_etcd,
     };
     ret_member->has_incarnation = pb->incarnation.len != 0;
     if (ret_member->has_incarnation)

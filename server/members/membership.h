@@ -66,6 +66,7 @@ struct membership_member {
     const char *zone;  /* NULL and "": none */
     uint32_t leader_priority;
     bool is_in_maintenance; /* under maintenance: must not lead or be replaced */
+    bool is_from_etcd;      /* it was a member when the cluster was converted */
 };
 
 struct membership {
@@ -106,6 +107,10 @@ const struct membership_member *membership_by_id(const struct membership *m, uin
 const struct membership_member *membership_by_name(const struct membership *m, const char *name);
 
 bool membership_is_joint(const struct membership *m);
+
+/* Whether the member has no recorded disk, but may have voted with one that comes from etcd. No
+ * other disk may then take its ID (I7a). */
+bool membership_awaits_conversion(const struct membership *m, uint64_t id);
 
 /* Whether the number of voters is even, which is when a witness adds fault tolerance. */
 bool membership_can_tie(const struct membership *m);

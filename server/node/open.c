@@ -217,7 +217,7 @@ static enum exit_code initial_restore(struct node *node, struct error *error)
     if (err == -ENOENT && fits)
         return initial_save(node, error);
     /* Each of the listed members would otherwise become a cluster of its own. */
-    if (o->is_new_cluster && !is->was_created_empty && !is->was_converted && !is->formed &&
+    if (o->is_new_cluster && !is->was_created_empty && !is->formed &&
         node->initial.member_count < o->initial->member_count)
         return node_error_set(error, EXIT_CODE_FOREIGN_DATA, "cannot use the data directory",
                               o->data_dir,

@@ -6,6 +6,7 @@ import itertools
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import threading
@@ -108,6 +109,25 @@ def assert_healthy(nodes):
         holdfastctl(node.endpoint, "put", "after", node.name)
     assert all(state_of(node) == state_of(nodes[0]) for node in nodes)
     assert not any("state differs" in node.log for node in nodes)
+
+
+def change_members(node, *args):
+    """etcd rejects a change until the members have been connected for a while."""
+    wait_until(lambda: etcdctl(node.endpoint, "member", *args, check=False).returncode == 0)
+
+
+def added(cluster, etcd, *flags):
+    """Returns the new member without starting it."""
+    node = etcd(f"n{len(cluster.nodes) + 1}", cluster.directory, *free_ports(2), [])
+    change_members(cluster.nodes[0], "add", node.name, "--peer-urls", node.peer_url, *flags)
+    cluster.nodes.append(node)
+    node.flags = ["--initial-cluster", ",".join(f"{n.name}={n.peer_url}" for n in cluster.nodes),
+                  "--initial-cluster-state", "existing"]
+    return node
+
+
+def id_of(node):
+    return "%x" % status(node)["header"]["member_id"]
 
 
 def later_entries(node):
@@ -294,13 +314,113 @@ def test_force_new_cluster_on_the_converting_start():
         assert state_of(node)[1] == kvs and len(members_of(node)[1]) == 1
 
 
-def test_a_member_whose_directory_is_moved_away_rejoins():
+@pytest.mark.parametrize("state", ["new", "existing"])
+def test_a_member_whose_directory_is_moved_away_rejoins_under_a_new_id(state):
+    with Cluster(3, node_class=Etcd) as cluster:
+        first, second, blank = cluster.start().nodes
+        write_mix(first, 100)
+        old_id = id_of(blank)
+        kill(*cluster.nodes)
+        os.rename(blank.member_dir, blank.member_dir + ".old")
+        blank.flags += ["--initial-cluster-state", state]
+        blank.program = first.program = HOLDFASTD
+        blank.start()
+        first.start().wait_for("no quorum")
+        assert READY not in first.log
+        swap(second)
+        assert id_of(blank.wait_ready()) != old_id
+        assert_healthy(cluster.nodes)
+
+
+def test_etcds_files_cannot_be_converted_again_once_the_cluster_knows_the_member():
     with Cluster(3, node_class=Etcd) as cluster:
         write_mix(cluster.start().nodes[0], 100)
-        kill(*cluster.nodes)
-        os.rename(cluster.nodes[2].member_dir, cluster.nodes[2].member_dir + ".old")
-        cluster.nodes[2].flags += ["--initial-cluster-state", "existing"]
+        stop(*cluster.nodes)
         swap(*cluster.nodes)
+        leader = leader_of(cluster)
+        assert_healthy(cluster.nodes)
+        for node in cluster.nodes:
+            node.kill()
+        os.rename(leader.member_dir, leader.member_dir + ".holdfast")
+        os.rename(leader.member_dir + ".etcd", leader.member_dir)
+        swap(*(node for node in cluster.nodes if node is not leader))
+        leader.start()
+        wait_until(lambda: "formed with another disk" in leader.log or READY in leader.log)
+        assert READY not in leader.log
+
+
+def test_a_late_member_forms_a_quorum_with_one_early_member():
+    with Cluster(3, node_class=Etcd) as cluster:
+        first, second, late = cluster.start().nodes
+        write_mix(first, 100)
+        stop(*cluster.nodes)
+        swap(first, second)
+        write_mix(first, 200)
+        state = state_of(first)
+        first.kill()
+        swap(late)
+        assert state_of(late) == state
+        assert_healthy([second, late])
+
+
+def test_a_voter_that_missed_a_removal_completes_the_quorum(etcd):
+    with Cluster(3, node_class=etcd, flags=["--strict-reconfig-check=false"]) as cluster:
+        leader = leader_of(cluster.start())
+        stale, removed = (node for node in cluster.nodes if node is not leader)
+        write_mix(leader, 100)
+        stop(stale)
+        write_mix(leader, 200)
+        state = state_of(leader)
+        change_members(leader, "remove", id_of(removed))
+        removed.wait_exit()
+        stop(leader)
+        swap(stale, leader)
+        assert state_of(stale) == state and len(members_of(stale)[1]) == 2
+        assert_healthy([stale, leader])
+
+
+def test_a_voter_that_missed_an_addition_completes_the_quorum(etcd):
+    with Cluster(3, node_class=etcd, flags=["--strict-reconfig-check=false"]) as cluster:
+        first, second, stale = cluster.start().nodes
+        write_mix(first, 100)
+        stop(stale)
+        new = added(cluster, etcd).start().wait_ready()
+        write_mix(new, 200)
+        state, members = state_of(first), members_of(new)
+        stop(first, second, new)
+        swap(stale, second, new)
+        assert (state_of(stale), members_of(stale)) == (state, members)
+        assert_healthy([stale, second, new])
+
+
+def test_a_learner_that_missed_its_promotion_completes_the_quorum(etcd):
+    with Cluster(1, node_class=etcd, flags=["--strict-reconfig-check=false"]) as cluster:
+        voter = cluster.start().nodes[0]
+        write_mix(voter, 100)
+        learner = added(cluster, etcd, "--learner").start().wait_ready()
+        state, number = state_of(voter), id_of(learner)
+        stop(learner)
+        change_members(voter, "promote", number)
+        stop(voter)
+        swap(learner, voter)
+        assert state_of(learner) == state
+        assert not any(member.get("isLearner") for member in members_of(learner)[1])
+        assert_healthy(cluster.nodes)
+
+
+@pytest.mark.parametrize("size", [1, 2, 3])
+def test_a_member_that_was_added_but_never_started_joins(etcd, size):
+    with Cluster(size, node_class=etcd, flags=["--strict-reconfig-check=false"]) as cluster:
+        old = list(cluster.start().nodes)
+        write_mix(old[0], 100)
+        state = state_of(old[0])
+        new = added(cluster, etcd)
+        wait_until(lambda: all(f'"added-peer-peer-urls":["{new.peer_url}"]' in node.log
+                               or f"[{new.peer_url}] to cluster" in node.log for node in old))
+        number = re.findall(r'"added-peer-id":"(\w+)"|added member (\w+)', old[0].log)[-1]
+        stop(*old)
+        swap(new, *old)
+        assert state_of(new) == state and id_of(new) in number
         assert_healthy(cluster.nodes)
 
 
@@ -309,9 +429,9 @@ def test_a_removed_member_stays_removed(etcd):
         leader = leader_of(cluster.start())
         other, removed = (node for node in cluster.nodes if node is not leader)
         write_mix(leader, 100)
-        number = "%x" % status(removed)["header"]["member_id"]
+        number = id_of(removed)
         stop(removed)
-        wait_until(lambda: etcdctl(leader.endpoint, "member", "remove", number, check=False).returncode == 0)
+        change_members(leader, "remove", number)
         state, members = state_of(other), members_of(leader)
         stop(other, leader)
         swap(leader, other)
@@ -325,12 +445,7 @@ def test_a_removed_member_stays_removed(etcd):
 def test_a_learner_stays_one(etcd):
     with Cluster(1, node_class=etcd) as cluster:
         voter = cluster.start().nodes[0]
-        learner = etcd("n2", cluster.directory, *free_ports(2), [])
-        cluster.nodes.append(learner)
-        etcdctl(voter.endpoint, "member", "add", "n2", "--learner", "--peer-urls", learner.peer_url)
-        learner.flags = ["--initial-cluster", f"n1={voter.peer_url},n2={learner.peer_url}",
-                         "--initial-cluster-state", "existing"]
-        learner.start().wait_ready()
+        learner = added(cluster, etcd, "--learner").start().wait_ready()
         members = members_of(voter)
         stop(learner, voter)
         swap(voter)

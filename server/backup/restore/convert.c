@@ -225,7 +225,12 @@ static bool source_read(struct convert *c)
     if (!etcd_members_read(&c->file, &c->log, &c->members, c->error))
         return error_append(c->error, HINT_RESTORE);
     enum bolt_err err = etcd_tables_convert(&c->file, &c->rows, &c->translation.auth_revision);
-    return err == BOLT_OK ? batch_prepare(c) : database_fail(c, err);
+    if (err != BOLT_OK)
+        return database_fail(c, err);
+    if (!batch_prepare(c))
+        return false;
+    etcd_members_defer_unstarted(&c->members, c->log.member_id);
+    return true;
 }
 
 enum exit_code convert_open(struct convert **ret_c, const struct convert_options *options,
@@ -291,10 +296,9 @@ static bool directory_write(struct convert *c, struct directory *d)
 {
     const struct directory_origin origin = { .cluster_id = c->log.cluster_id,
                                              .member_id = c->log.member_id,
-                                             .members = &c->members,
                                              .log = &c->batch };
-    if (!directory_open_converted(d, &c->options->directory, &origin, c->error) ||
-        !directory_begin(d))
+    directory_open_converted(d, &c->options->directory, &origin, c->error);
+    if (!directory_begin(d))
         return false;
     const struct build_options build = { .loop = c->options->directory.loop,
                                          .data_dir = d->path,

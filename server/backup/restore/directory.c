@@ -77,22 +77,13 @@ void directory_open_copy(struct directory *d, const struct directory_options *op
     d->is_replica = true;
 }
 
-/* Only the voters form the cluster, because a majority that includes learners might be unable to
- * elect a leader. The learners then join it like added members. */
-bool directory_open_converted(struct directory *d, const struct directory_options *options,
+void directory_open_converted(struct directory *d, const struct directory_options *options,
                               const struct directory_origin *origin, struct error *error)
 {
     directory_init(d, options, error);
     d->cluster_id = origin->cluster_id;
     d->member_id = origin->member_id;
     d->etcd_log = origin->log;
-    d->is_learner = membership_by_id(origin->members, d->member_id)->roles == RAFT_LEARNER;
-    for (uint32_t i = 0; i < origin->members->member_count; i++) {
-        const struct membership_member *member = &origin->members->members[i];
-        if (member->roles == RAFT_VOTER && membership_put(&d->members, member) != MEMBERSHIP_OK)
-            return error_set(error, "out of memory");
-    }
-    return true;
 }
 
 /* ---- the directory ---- */
@@ -303,10 +294,9 @@ static bool identity_make(const struct directory *d)
     identity->member_id = d->member_id;
     identity->was_restored_to_latest = d->is_latest;
     identity->was_converted = d->etcd_log != NULL;
-    identity->joined = d->is_learner;
     identity->keys_id = keyring_id(&d->made_keys);
     memcpy(identity->incarnation, d->incarnation, sizeof d->incarnation);
-    if (d->is_replica) {
+    if (d->is_replica || d->etcd_log) {
         identity->formed = identity->joined = true;
         identity->bootstrap_bytes =
             bootstrap_single(d->member_id, d->incarnation, identity->bootstrap).size;
@@ -320,8 +310,11 @@ static bool identity_make(const struct directory *d)
 static bool files_make(const struct directory *d)
 {
     const struct role role = { .kind = ROLE_STANDBY };
-    int err = d->is_replica ? role_save_at(d->io, d->dir_fd, &role)
-                            : initial_members_save(d->io, d->dir_fd, &d->members);
+    int err = 0;
+    if (d->is_replica)
+        err = role_save_at(d->io, d->dir_fd, &role);
+    else if (!d->etcd_log)
+        err = initial_members_save(d->io, d->dir_fd, &d->members);
     if (err == 0)
         err = layout_exclude_etcd(d->io, d->dir_fd);
     return err == 0 || error_set(d->error, "cannot write %.200s: %s", d->path, strerror(-err));

@@ -47,7 +47,6 @@ struct directory {
     uint64_t cluster_id;
     uint64_t member_id;
     bool is_replica;
-    bool is_learner;
     const struct journal_batch *etcd_log; /* NULL unless it is converted from etcd */
     bool is_latest;                       /* for struct identity; the caller sets it */
     char path[DIRECTORY_PATH_BYTES_MAX];  /* the temporary name; empty: not created */
@@ -69,13 +68,13 @@ void directory_open_copy(struct directory *d, const struct directory_options *op
 struct directory_origin {
     uint64_t cluster_id;
     uint64_t member_id;
-    const struct membership *members; /* copied; includes member_id */
     const struct journal_batch *log; /* borrowed: the hard state, and the entries after the store */
 };
 
-/* For a member that continues an etcd member (convert.h). The cluster's flags are not used. */
-bool directory_open_converted(struct directory *d, const struct directory_options *options,
-                              const struct directory_origin *origin, struct error *error) MUST_USE;
+/* For a member that continues an etcd member (convert.h). It is the same Raft replica as before, so
+ * it needs no bootstrap and may vote at once. The cluster's flags are not used. */
+void directory_open_converted(struct directory *d, const struct directory_options *options,
+                              const struct directory_origin *origin, struct error *error);
 
 bool directory_begin(struct directory *d) MUST_USE;
 

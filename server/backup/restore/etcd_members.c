@@ -38,6 +38,7 @@ static bool member_decode(struct slice json, struct arena *arena,
         return false;
     *ret_member = (struct membership_member){ .id = pb->id,
                                               .name = pb->name,
+                                              .is_from_etcd = true,
                                               .roles = pb->islearner ? RAFT_LEARNER : RAFT_VOTER };
     return urls_set(&ret_member->peer, pb->peerurls, pb->n_peerurls) &&
            urls_set(&ret_member->client, pb->clienturls, pb->n_clienturls);
@@ -120,6 +121,26 @@ bool etcd_members_read(struct etcd_file *file, const struct etcd_log *log, struc
                          log->member_id);
     return matches_config(m, &log->config) ||
            error_set(error, "etcd's database and its log list different members");
+}
+
+/* This is safe even if the other voter has started after all, because every quorum of two voters
+ * includes this one. That does not hold for more voters. */
+void etcd_members_defer_unstarted(struct membership *m, uint64_t own_id)
+{
+    struct membership_member *unstarted = NULL;
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        if (m->members[i].roles != RAFT_VOTER)
+            continue;
+        voters++;
+        if (m->members[i].name[0] == '\0')
+            unstarted = &m->members[i];
+    }
+    if (voters != 2 || !unstarted || membership_by_id(m, own_id)->name[0] == '\0' ||
+        !has_member(m, own_id, RAFT_VOTER))
+        return;
+    unstarted->roles = RAFT_LEARNER;
+    unstarted->auto_promote = AUTO_PROMOTE_HIDDEN;
 }
 
 /* ---- configuration changes ---- */

@@ -15,6 +15,11 @@
 bool etcd_members_read(struct etcd_file *file, const struct etcd_log *log, struct membership *m,
                        struct error *error) MUST_USE;
 
+/* If this member is one of two voters and the other has not published its name, makes that one a
+ * learner until it has caught up, as `member add` would. Its blank disk may not vote, so there
+ * could otherwise be no leader to admit it. */
+void etcd_members_defer_unstarted(struct membership *m, uint64_t own_id);
+
 /* Whether the entry is a configuration change whose result `m` already shows. */
 bool etcd_members_reflect(const struct membership *m, const struct etcd_entry *entry);
 

@@ -361,6 +361,7 @@ static struct peer_hello hello_sample(void)
 Test(peer_codec, hello_round_trips)
 {
     struct peer_hello hello = hello_sample();
+    hello.was_converted = hello.to_converted = true;
     struct peer_out *out = peer_encode_hello(&hello, "no", PEER_REJECTION_DATA_DIR);
     struct received r = receive(out);
     cr_assert_eq(r.message->message_case, HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO);
@@ -370,6 +371,7 @@ Test(peer_codec, hello_round_trips)
     cr_assert_eq(back.member_id, 2);
     cr_assert_eq(back.to_member_id, 3);
     cr_assert_eq(back.feature_level_max, 4);
+    cr_assert(back.was_converted && back.to_converted);
     cr_assert(slice_equal(back.initial_cluster_hash, hello.initial_cluster_hash));
     cr_assert(slice_equal(back.server_version, hello.server_version));
     cr_assert_arr_eq(back.incarnation, hello.incarnation, PEER_INCARNATION_BYTES);

@@ -86,6 +86,16 @@ Test(history_conflict, a_former_member_yields_to_the_restored_cluster)
     EXPECT(NONE);
 }
 
+Test(history_conflict, only_a_converted_disk_continues_a_member_of_etcd)
+{
+    peer = (struct peer_hello){ .to_converted = true };
+    EXPECT(REFUSE);
+    self.was_converted = true;
+    EXPECT(NONE);
+    self.was_converted = self.is_formed = false;
+    EXPECT(BLANK);
+}
+
 Test(history_conflict, restored_data_never_yields)
 {
     self.began_empty = false;

@@ -36,6 +36,29 @@ Test(membership, parses_the_initial_cluster)
     membership_done(&m);
 }
 
+Test(membership, a_blank_disk_takes_no_id_under_which_etcd_may_have_voted)
+{
+    struct membership m =
+        parsed("a=http://a:1,b=http://b:1,c=http://c:1,d=http://d:1,e=http://e:1", "t");
+    struct membership_member *member = &m.members[0];
+    cr_assert_not(membership_awaits_conversion(&m, member->id));
+    member->is_from_etcd = true;
+    member->name = "";
+    cr_assert(membership_awaits_conversion(&m, member->id), "a quorum can do without a voter");
+    m.members[4].roles = RAFT_LEARNER;
+    cr_assert_not(membership_awaits_conversion(&m, member->id));
+    m.witness = (struct raft_member){ 1, RAFT_VOTER };
+    cr_assert(membership_awaits_conversion(&m, member->id), "as it can with a witness");
+    m.witness = (struct raft_member){ 0 };
+    member->name = "started";
+    cr_assert(membership_awaits_conversion(&m, member->id));
+    member->has_incarnation = true;
+    cr_assert_not(membership_awaits_conversion(&m, member->id));
+    m.members[4].is_from_etcd = true;
+    cr_assert_not(membership_awaits_conversion(&m, m.members[4].id), "a learner");
+    membership_done(&m);
+}
+
 static const struct {
     const char *text;
     enum membership_err err;

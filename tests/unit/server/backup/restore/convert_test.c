@@ -18,6 +18,8 @@
 #define ADD_MEMBER_3    "\x18\x03"
 #define REMOVE_MEMBER_3 "\x10\x01\x18\x03"
 #define PUT             "\x22\x03\x0a\x01k"
+#define MEMBER(id, name) \
+    "{\"id\":" #id ",\"name\":\"" name "\",\"peerURLs\":[\"http://a:" #id "\"]}"
 
 static char dir[] = "/tmp/holdfast-convert-XXXXXX";
 static struct convert_options options = { .directory.member_dir = "converted",
@@ -26,6 +28,8 @@ static struct convert_options options = { .directory.member_dir = "converted",
 static struct wal_maker wal;
 static struct error error;
 static struct raft_pos applied;
+static struct raft_config config;
+static const char *rows[3] = { MEMBER(1, "a"), MEMBER(3, "b") };
 static struct journal_recovery journal;
 
 static void rows_write(struct bolt_writer *w, uint64_t term, uint64_t index)
@@ -33,12 +37,10 @@ static void rows_write(struct bolt_writer *w, uint64_t term, uint64_t index)
     uint8_t numbers[16];
     put_be64(numbers, index);
     put_be64(numbers + 8, term);
-    cr_assert(bolt_writer_bucket(w, "key") && bolt_writer_bucket(w, "members") &&
-              bolt_writer_put(w, slice_of_text("1"),
-                              slice_of_text("{\"id\":1,\"peerURLs\":[\"http://a:1\"]}")) &&
-              bolt_writer_put(w, slice_of_text("3"),
-                              slice_of_text("{\"id\":3,\"peerURLs\":[\"http://b:1\"]}")) &&
-              bolt_writer_bucket(w, "meta") &&
+    cr_assert(bolt_writer_bucket(w, "key") && bolt_writer_bucket(w, "members"));
+    for (size_t i = 0; i < 3 && rows[i]; i++)
+        cr_assert(bolt_writer_put(w, slice_of(&"134"[i], 1), slice_of_text(rows[i])));
+    cr_assert(bolt_writer_bucket(w, "meta") &&
               bolt_writer_put(w, slice_of_text("consistent_index"), slice_of(numbers, 8)) &&
               bolt_writer_put(w, slice_of_text("term"), slice_of(numbers + 8, 8)) &&
               bolt_writer_end(w));
@@ -70,7 +72,7 @@ static void journal_load(void)
     struct io *io = loop_io(options.directory.loop);
     int fd = open("converted", O_RDONLY | O_DIRECTORY);
     cr_assert_eq(identity_load(io, fd, &identity), IDENTITY_OK);
-    cr_assert(identity.was_converted && !identity.formed && identity.member_id == 1);
+    cr_assert(identity.was_converted && identity.formed && identity.member_id == 1);
     const struct journal_options peek = {
         .io = io,
         .dir_fd = fd,
@@ -91,6 +93,7 @@ static bool converts(void)
     if (ok) {
         cr_assert_eq(convert_write(c), EXIT_CODE_OK, "%s", error.message);
         applied = convert_source(c).applied;
+        config = membership_to_raft_config(convert_source(c).members);
         journal_load();
     }
     convert_close(c);
@@ -174,4 +177,28 @@ Test(convert, refuses_a_database_that_does_not_match_the_log)
     entry_add(2, 2, ETCD_ENTRY_REQUEST, "");
     wal_maker_snapshot(&wal, 2, 1, 1);
     expect_refusal("different members");
+}
+
+static uint32_t voters_of(const char *own, const char *second, const char *third)
+{
+    uint32_t count = 0;
+    rows[0] = own;
+    rows[1] = second;
+    rows[2] = third;
+    database_write(2, 1);
+    journal_recovery_done(&journal);
+    directory_remove("converted");
+    cr_assert(converts(), "%s", error.message);
+    for (uint32_t i = 0; i < config.member_count; i++)
+        count += config.members[i].roles == RAFT_VOTER;
+    return count;
+}
+
+Test(convert, slow_only_the_second_of_two_voters_is_deferred_until_it_starts)
+{
+    cr_assert_eq(voters_of(MEMBER(1, "a"), MEMBER(3, ""), NULL), 1);
+    cr_assert_eq(voters_of(MEMBER(1, "a"), MEMBER(3, "b"), NULL), 2);
+    cr_assert_eq(voters_of(MEMBER(1, ""), MEMBER(3, "b"), NULL), 2);
+    cr_assert_eq(voters_of(MEMBER(1, ""), MEMBER(3, ""), NULL), 2);
+    cr_assert_eq(voters_of(MEMBER(1, "a"), MEMBER(3, "b"), MEMBER(4, "")), 3);
 }
