@@ -1,8 +1,8 @@
 /* From startup, Raft treats this node as the only member, regardless of the configurations in the
  * log. It therefore wins the election and commits its whole log. It then records the result in two
  * places: a configuration entry that removes the other members, and the file `forced`, which makes
- * the next start ignore the flag. After a crash before that point, the flag is still set and the
- * next start repeats the procedure.
+ * later starts ignore the flag, until one has been made without it. After a crash before that
+ * point, the flag is still set and the next start repeats the procedure.
  *
  * With an archive, the node first replays what it lacks, and only then leaves its epoch and
  * campaigns (server/backup/standby/roll_forward.h). Entries that a majority acknowledged but that
@@ -94,16 +94,27 @@ static enum exit_code flag_use_up(struct node *node, struct error *error)
                           "cannot use the data directory", node->options.data_dir, strerror(-err));
 }
 
-/* Decides whether to force a new cluster, at most once per data directory. Runs before Raft is
- * opened. */
+/* The flag is not left in the service file, so its next use is deliberate. A standby may likewise
+ * be promoted again. */
+static enum exit_code flag_rearm(struct node *node, struct error *error)
+{
+    int err = node->io->ops->file_remove(node->io, node->dir_fd, file_name);
+    if (err == 0)
+        err = node->io->ops->dir_sync(node->io, node->dir_fd);
+    if (err == 0 || err == -ENOENT)
+        return EXIT_CODE_OK;
+    return node_error_set(error, err == -ENOSPC ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                          "cannot remove the file \"forced\" in", node->options.data_dir,
+                          strerror(-err));
+}
+
+/* Decides whether to force a new cluster, at most once in consecutive starts with the flag. Runs
+ * before Raft is opened. */
 static enum exit_code force_begin(struct node *node, struct error *error)
 {
     uint8_t byte = BY_FLAG;
-    if (node_is_read_only(node)) /* it may be promoted again */
-        IGNORE(node->io->ops->file_remove(node->io, node->dir_fd, file_name) != 0,
-               "the file usually does not exist");
     if (!start_forces_new_cluster(&node->options.start))
-        return EXIT_CODE_OK;
+        return flag_rearm(node, error);
     enum start_kind kind = node->options.start.kind;
     if (!node->identity.formed && (kind == START_MEMBER || kind == START_JOIN))
         return flag_use_up(node, error);
@@ -114,7 +125,8 @@ static enum exit_code force_begin(struct node *node, struct error *error)
     node->new_cluster_due = got == -ENOENT || (byte == BY_PROMOTION && kind != START_PROMOTED);
     if (!node->new_cluster_due && kind != START_PROMOTED)
         LOG_WARNF("ignoring --force-new-cluster: it was already applied to this data directory. "
-                  "Remove the flag, or delete the file \"forced\" to apply it again");
+                  "Remove the flag. To apply it again, first start once without it, or delete the "
+                  "file \"forced\"");
     return node_promoted_group(node) ? mark_unverified_data(node, error) : EXIT_CODE_OK;
 }
 

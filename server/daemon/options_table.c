@@ -86,7 +86,8 @@ static const struct flag *const flags[] = {
            "time after which an unreachable member is replaced by a spare; 0 disables",
            .max = UINT32_MAX),
     OPTION(force_new_cluster, "force-new-cluster", FLAG_BOOL, "false",
-           "start a single-member cluster from this data after losing quorum; applies only once"),
+           "start a single-member cluster from this data after losing quorum; applies once if left "
+           "set"),
     OPTION(zone, "zone", FLAG_TEXT, "",
            "failure domain of this member, such as a rack or datacenter"),
     OPTION(leader_priority, "leader-priority", FLAG_UINT, "0",

@@ -51,7 +51,7 @@ static inline bool start_is_read_only(const struct start_mode *start)
     return start->kind == START_STANDBY || start->kind == START_FORK;
 }
 
-/* Whether the node replaces the membership in its log. That happens once per data directory. */
+/* Whether the node replaces the membership in its log. Repeated starts do that only once. */
 static inline bool start_forces_new_cluster(const struct start_mode *start)
 {
     switch (start->kind) {

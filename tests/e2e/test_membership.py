@@ -309,6 +309,27 @@ def test_old_members_do_not_depose_a_forced_survivor():
             assert n.wait_exit() == EXIT_REMOVED
 
 
+def test_force_new_cluster_applies_again_after_a_start_without_it():
+    with Cluster(1) as c:
+        survivor = c.start().nodes[0]
+        for name in ("n2", "n3"):
+            lost = added(c, name)
+            c.nodes.append(lost.start())
+            lost.wait_ready()
+            put(c, "k", name)
+            wait_until(lambda: all(m.get("votes") for m in state_of(survivor).values()), f"{name} does not vote")
+            c.nodes.pop().kill()
+            survivor.stop()
+            survivor.flags.append("--force-new-cluster")
+            survivor.start().wait_for("recovered")
+            assert "ignoring --force-new-cluster" not in survivor.log
+            survivor.wait_ready().wait_for("this member is now the only member")
+            assert list(members(c)) == ["n1"] and get(survivor, "k") == name
+            survivor.stop()
+            survivor.flags.pop()
+            survivor.start().wait_ready()
+
+
 def test_force_new_cluster_recovers_from_a_lost_quorum():
     with Cluster(3) as c:
         c.start()
