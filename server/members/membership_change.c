@@ -308,7 +308,7 @@ enum membership_err membership_restored(const struct membership *archived,
         return err;
     ret_next->config_index = 0;
     for (uint32_t i = 0; i < ret_next->member_count; i++)
-        ret_next->members[i].has_incarnation = false;
+        ret_next->members[i].has_incarnation = ret_next->members[i].is_from_etcd = false;
     return MEMBERSHIP_OK;
 }
 

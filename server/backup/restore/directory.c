@@ -83,7 +83,6 @@ bool directory_set_members(struct directory *d, const struct membership *members
                            uint64_t member_id)
 {
     d->member_id = member_id;
-    d->is_learner = membership_by_id(members, member_id)->roles == RAFT_LEARNER;
     for (uint32_t i = 0; i < members->member_count; i++) {
         const struct membership_member *member = &members->members[i];
         if (member->roles == RAFT_VOTER && membership_put(&d->members, member) != MEMBERSHIP_OK)
@@ -100,13 +99,13 @@ void directory_open_automatic(struct directory *d, const struct directory_option
     d->is_automatic = true;
 }
 
-bool directory_open_converted(struct directory *d, const struct directory_options *options,
+void directory_open_converted(struct directory *d, const struct directory_options *options,
                               const struct directory_origin *origin, struct error *error)
 {
     directory_init(d, options, error);
     d->cluster_id = origin->cluster_id;
+    d->member_id = origin->member_id;
     d->etcd_log = origin->log;
-    return directory_set_members(d, origin->members, origin->member_id);
 }
 
 /* ---- the directory ---- */
@@ -318,10 +317,9 @@ static bool identity_make(const struct directory *d)
     identity->was_restored_to_latest = d->is_latest;
     identity->was_restored_automatically = d->is_automatic;
     identity->was_converted = d->etcd_log != NULL;
-    identity->joined = d->is_learner;
     identity->keys_id = keyring_id(&d->made_keys);
     memcpy(identity->incarnation, d->incarnation, sizeof d->incarnation);
-    if (d->is_replica) {
+    if (d->is_replica || d->etcd_log) {
         identity->formed = identity->joined = true;
         identity->bootstrap_bytes =
             bootstrap_single(d->member_id, d->incarnation, identity->bootstrap).size;
@@ -335,8 +333,11 @@ static bool identity_make(const struct directory *d)
 static bool files_make(const struct directory *d)
 {
     const struct role role = { .kind = ROLE_STANDBY };
-    int err = d->is_replica ? role_save_at(d->io, d->dir_fd, &role)
-                            : initial_members_save(d->io, d->dir_fd, &d->members);
+    int err = 0;
+    if (d->is_replica)
+        err = role_save_at(d->io, d->dir_fd, &role);
+    else if (!d->etcd_log)
+        err = initial_members_save(d->io, d->dir_fd, &d->members);
     if (err == 0)
         err = layout_exclude_etcd(d->io, d->dir_fd);
     return err == 0 || error_set(d->error, "cannot write %.200s: %s", d->path, strerror(-err));

@@ -435,11 +435,11 @@ Test(membership_change, a_restore_keeps_the_members_but_not_their_disks_or_a_joi
     membership_init(&restored);
     fill(&m, (struct roles){ { V | OUT, OUT, V, L } });
     m.config_index = 7;
-    m.members[0].has_incarnation = true;
+    m.members[0].has_incarnation = m.members[0].is_from_etcd = true;
     cr_assert_eq(membership_restored(&m, &restored), MEMBERSHIP_OK);
     roles_equal(&restored, (struct roles){ { V, 0, V, L } }, "restored");
     cr_assert(membership_is_removed(&restored, 2) && restored.config_index == 0);
-    cr_assert_not(restored.members[0].has_incarnation);
+    cr_assert_not(restored.members[0].has_incarnation || restored.members[0].is_from_etcd);
     membership_done(&restored);
     membership_done(&m);
 }
