@@ -31,6 +31,7 @@
 #include "server/daemon/old_data.h"
 #include "server/daemon/reexec.h"
 #include "server/daemon/sandbox.h"
+#include "server/daemon/signal_exit.h"
 #include "server/daemon/staged_restore.h"
 #include "server/daemon/standby_copy.h"
 #include "server/daemon/startup.h"
@@ -75,8 +76,8 @@ struct main {
     struct notify notify;
     struct memory memory;
     int signal_fd;
-    int data_dir_fd; /* for the store's fault handler; negative: not open yet */
-    bool is_stopping;
+    int data_dir_fd;        /* for the store's fault handler; negative: not open yet */
+    int stop_signal;        /* 0: none has arrived */
     struct error why_epoll; /* empty: the requested engine is in use */
 };
 
@@ -146,8 +147,8 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
 {
     struct main *m = owner;
     const struct node *node = m->daemon ? daemon_node(m->daemon) : NULL;
-    if (code == EXIT_CODE_REMOVED && rejoins_if_removed(&m->options) && node &&
-        node_removal_is_confirmed(node))
+    bool is_removed = code == EXIT_CODE_REMOVED && node && node_removal_is_confirmed(node);
+    if (is_removed && rejoins_if_removed(&m->options))
         restart_blank(m, node);
     if (code == EXIT_CODE_BLANK_DISK && m->options.restore_if_empty && node &&
         node_is_unused_restore(node) && old_data_keep(m->options.member_dir, "unused")) {
@@ -164,7 +165,7 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
         restart_with_copy(&m->copy, text);
     LOG_AT(LOG_FATAL, text);
     fail(text);
-    _exit((int)code);
+    _exit(is_removed ? EXIT_CODE_OK : (int)code);
 }
 
 /* Runs in a signal handler, when LMDB hits a damaged or unreadable page. */
@@ -230,9 +231,10 @@ static void on_abandoned(void *owner)
     char state[128];
     snprintf(state, sizeof state, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %d %d", m->join.cluster_id,
              m->join.member_id, m->join.history, m->must_install, m->must_set_aside);
-    if (m->must_reopen && !m->is_stopping)
-        reexec_with_state(state);
-    _exit(EXIT_CODE_OK);
+    if (m->stop_signal != 0)
+        signal_exit_now(m->stop_signal);
+    reexec_with_state(state);
+    _exit(EXIT_CODE_FAILURE);
 }
 
 static void reopening_inherit(struct main *m)
@@ -252,7 +254,7 @@ static void handle_signal(struct main *m, uint32_t signal_number)
         metrics_log(daemon_monitor(m->daemon));
     if (signal_number == SIGUSR1)
         return;
-    m->is_stopping = true;
+    m->stop_signal = (int)signal_number;
     if (m->must_reopen)
         return; /* it is closing already */
     notify_send(&m->notify, "STOPPING=1\nSTATUS=Handing over");
@@ -266,7 +268,7 @@ static void on_signal(void *owner)
     struct main *m = owner;
     struct signalfd_siginfo info;
     while (read(m->signal_fd, &info, sizeof info) == sizeof info)
-        if (!m->is_stopping)
+        if (m->stop_signal == 0)
             handle_signal(m, info.ssi_signo);
 }
 
@@ -407,7 +409,7 @@ static void disable_core_dumps(const struct options *o)
 }
 
 /* A standby with damaged data has nothing to serve, so it waits for a new copy and restarts.
- * Returns only on failure or after a signal. */
+ * Returns only on failure. */
 static enum exit_code damaged_data_replace(struct main *m, const char *why)
 {
     struct error error;
@@ -417,7 +419,7 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
         fail(error.message);
         return EXIT_CODE_DIVERGED;
     }
-    do {
+    for (;;) {
         startup_signals_allow(true);
         bool ok = standby_copy_build(&m->options, cluster_id, &own, &copy_pos, &error);
         startup_signals_allow(false);
@@ -427,9 +429,8 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
         }
         LOG_WARNF("cannot replace the damaged data of this standby; retrying",
                   log_text("why", error.message));
-    } while (startup_backoff(m->signal_fd, COPY_RETRY_MS));
-    m->is_stopping = true;
-    return EXIT_CODE_OK;
+        startup_backoff(COPY_RETRY_MS);
+    }
 }
 
 static enum exit_code directories_arrange(struct main *m)
@@ -449,15 +450,13 @@ static enum exit_code open_daemon(struct main *m)
     disable_core_dumps(&m->options);
     struct startup startup = { .flags = &m->options,
                                .io = loop_io(m->loop),
-                               .signal_fd = m->signal_fd,
                                .has_member_id = m->join.cluster_id != 0,
                                .encryption = &m->encryption };
     enum exit_code code = startup_prepare(&startup, &error);
-    m->is_stopping = startup.is_stopping;
-    if (code != EXIT_CODE_OK)
+    if (code != EXIT_CODE_OK) {
         fail(error.message);
-    if (code != EXIT_CODE_OK || m->is_stopping)
         return code;
+    }
     const char *key = m->options.encryption_key;
     struct daemon_options options = {
         .io = loop_io(m->loop),
@@ -590,8 +589,7 @@ static enum exit_code start(struct main *m)
     notify_send(&m->notify, "STATUS=Waiting for a leader and a quorum");
     reopening_inherit(m);
     code = m->must_reopen ? reopen_daemon(m) : open_daemon(m);
-    if (code == EXIT_CODE_OK && !m->is_stopping &&
-        loop_watch(m->loop, m->signal_fd, on_signal, m) < 0) {
+    if (code == EXIT_CODE_OK && loop_watch(m->loop, m->signal_fd, on_signal, m) < 0) {
         fail("cannot watch for signals");
         code = EXIT_CODE_FAILURE;
     }
@@ -602,26 +600,27 @@ static enum exit_code start(struct main *m)
 static enum exit_code run(struct main *m)
 {
     while (loop_run(m->loop) == LOOP_OK) {
-        if (m->is_stopping)
+        if (m->stop_signal != 0)
             return EXIT_CODE_OK;
         enum exit_code code = reopen_daemon(m);
-        if (code != EXIT_CODE_OK || m->is_stopping)
+        if (code != EXIT_CODE_OK)
             return code;
     }
     fail("the event loop failed");
     return EXIT_CODE_FAILURE;
 }
 
+/* Returns only if the member cannot start or continue. */
 static enum exit_code serve(struct main *m)
 {
     enum exit_code code = start(m);
-    if (code != EXIT_CODE_OK || m->is_stopping)
+    if (code != EXIT_CODE_OK)
         return code;
     code = run(m);
     if (code != EXIT_CODE_OK)
         return code;
     if (m->copy.has_thread) /* the thread may still use what is freed below */
-        _exit(EXIT_CODE_OK);
+        signal_exit_now(m->stop_signal);
     notify_close(&m->notify);
     memory_end(&m->memory);
     loop_close(m->loop);
@@ -629,7 +628,7 @@ static enum exit_code serve(struct main *m)
     if (m->data_dir_fd >= 0)
         close(m->data_dir_fd);
     options_done(&m->options);
-    return EXIT_CODE_OK;
+    signal_exit_clean(m->stop_signal);
 }
 
 int main(int argc, char **argv)
@@ -650,5 +649,7 @@ int main(int argc, char **argv)
         printf("etcd Version: %s\nHoldfast Version: %s\n", DAEMON_API_VERSION, HOLDFAST_VERSION);
         return EXIT_CODE_OK;
     }
-    return (int)serve(&m);
+    enum exit_code code = serve(&m);
+    /* A removal that prevents the start is in the member's own store, and thus confirmed. */
+    return code == EXIT_CODE_REMOVED ? EXIT_CODE_OK : (int)code;
 }

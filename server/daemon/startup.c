@@ -6,7 +6,6 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/signalfd.h>
 #include <unistd.h>
 
 #include "base/log.h"
@@ -17,6 +16,7 @@
 #include "server/daemon/join.h"
 #include "server/daemon/listeners.h"
 #include "server/daemon/old_data.h"
+#include "server/daemon/signal_exit.h"
 #include "server/daemon/staged_restore.h"
 #include "server/daemon/standby_data.h"
 #include "server/daemon/swap.h"
@@ -25,21 +25,6 @@
 
 enum { RETRY_MS = 1000, ATTEMPTS_PER_WARNING = 60 };
 
-/* SIGUSR1 is ignored, since there are no statistics to log yet. */
-bool startup_backoff(int signal_fd, uint32_t ms)
-{
-    struct pollfd signals = { .fd = signal_fd, .events = POLLIN };
-    struct signalfd_siginfo info;
-    return poll(&signals, 1, (int)ms) <= 0 || read(signal_fd, &info, sizeof info) != sizeof info ||
-           info.ssi_signo == SIGUSR1;
-}
-
-static void on_stop_signal(int signal_number)
-{
-    (void)signal_number;
-    _exit(EXIT_CODE_OK);
-}
-
 void startup_signals_allow(bool is_allowed)
 {
     static const int numbers[] = { SIGTERM, SIGINT };
@@ -47,9 +32,16 @@ void startup_signals_allow(bool is_allowed)
     sigemptyset(&set);
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
         sigaddset(&set, numbers[i]);
-        IGNORE(signal(numbers[i], on_stop_signal) == SIG_ERR, "the number is valid");
+        IGNORE(signal(numbers[i], signal_exit_now) == SIG_ERR, "the number is valid");
     }
     IGNORE(sigprocmask(is_allowed ? SIG_UNBLOCK : SIG_BLOCK, &set, NULL) != 0, "the set is valid");
+}
+
+void startup_backoff(uint32_t ms)
+{
+    startup_signals_allow(true);
+    IGNORE(poll(NULL, 0, (int)ms) < 0, "an interrupted sleep is only shorter");
+    startup_signals_allow(false);
 }
 
 /* A step of the start that depends on another service. */
@@ -59,12 +51,11 @@ struct start_step {
     const char *waiting; /* the log message */
 };
 
-/* Repeats the step while its failure may pass, and logs each new reason. Also returns true if a
- * signal has set is_stopping. */
+/* Repeats the step while its failure may pass, and logs each new reason. */
 static bool step_retry(struct startup *s, const struct start_step *step, struct error *error)
 {
     struct error logged = { 0 };
-    for (uint32_t attempt = 0; !s->is_stopping; attempt++) {
+    for (uint32_t attempt = 0;; attempt++) {
         bool can_retry = false;
         startup_signals_allow(true);
         bool ok = step->run(s, step->argument, &can_retry, error);
@@ -74,9 +65,8 @@ static bool step_retry(struct startup *s, const struct start_step *step, struct 
         if (strcmp(error->message, logged.message) != 0 || attempt % ATTEMPTS_PER_WARNING == 0)
             LOG_WARNF(step->waiting, log_text("why", error->message));
         logged = *error;
-        s->is_stopping = !startup_backoff(s->signal_fd, RETRY_MS);
+        startup_backoff(RETRY_MS);
     }
-    return true;
 }
 
 static bool key_step(struct startup *s, const void *source, bool *ret_can_retry,
@@ -166,8 +156,7 @@ static bool standby_prepare(struct startup *s, const struct initial_copy_options
         IGNORE(!old_data_keep(bootstrap->member_dir, "unused"), "it then remains a blank member");
     if (!join_has_data(s->io, bootstrap->member_dir) && !step_retry(s, &step, error))
         return false;
-    return s->is_stopping ||
-           standby_data_attach(bootstrap->member_dir, bootstrap->keys != NULL, error);
+    return standby_data_attach(bootstrap->member_dir, bootstrap->keys != NULL, error);
 }
 
 /* Creates the initial data of a standby (a copy of its source cluster) or of a fork (the state at
@@ -217,8 +206,6 @@ enum exit_code startup_prepare(struct startup *s, struct error *error)
         return code;
     if (!dependencies_wait(s, error))
         return EXIT_CODE_USAGE;
-    if (s->is_stopping)
-        return EXIT_CODE_OK;
     startup_signals_allow(true);
     code = swap_if_etcd(s->flags, s->encryption, error);
     startup_signals_allow(false);

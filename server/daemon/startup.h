@@ -20,13 +20,11 @@
 struct startup {
     const struct options *flags;
     struct io *io;
-    int signal_fd;
     bool has_member_id;               /* a cluster has admitted this blank node (join.h) */
     struct operator_keys *encryption; /* receives the keys of --encryption-key */
-    bool is_stopping;                 /* set if a signal has ended the wait */
 };
 
-/* After EXIT_CODE_OK, the daemon may be opened, unless is_stopping is set. */
+/* After EXIT_CODE_OK, the daemon may be opened. */
 enum exit_code startup_prepare(struct startup *s, struct error *error) MUST_USE;
 
 /* A step can take arbitrarily long, and no event loop reads signals meanwhile, so while they are
@@ -34,7 +32,7 @@ enum exit_code startup_prepare(struct startup *s, struct error *error) MUST_USE;
  * (directory.h). */
 void startup_signals_allow(bool is_allowed);
 
-/* Sleeps for `ms`. Returns false if a signal tells the process to exit. */
-bool startup_backoff(int signal_fd, uint32_t ms);
+/* Sleeps for `ms`, with signals allowed. */
+void startup_backoff(uint32_t ms);
 
 #endif

@@ -1,4 +1,8 @@
-/* exit_code.h: the exit codes of holdfastd. Scripts and supervisors rely on them. */
+/* exit_code.h: the exit codes of holdfastd. Scripts and supervisors rely on them.
+ *
+ * After SIGTERM or SIGINT, the process dies of that signal (server/daemon/signal_exit.h). If a
+ * removal is confirmed, it reports EXIT_CODE_REMOVED as 0, like etcd. Scripts then delete the data,
+ * so a removal by --force-new-cluster, after which the data may be unique, keeps its own code. */
 #ifndef SERVER_NODE_EXIT_CODE_H
 #define SERVER_NODE_EXIT_CODE_H
 

@@ -3,7 +3,7 @@
 import signal
 
 from harness.backup import fill, restore_member, wait_archived
-from harness.cluster import Cluster, keys_of, leader_of, wait_until
+from harness.cluster import STOPPED, Cluster, keys_of, leader_of, wait_until
 from harness.faultfs import FaultFs
 from harness.faults import FAST
 from harness.metrics import metric
@@ -36,7 +36,7 @@ def test_a_simultaneous_shutdown_archives_every_write(tmp_path):
         for node in cluster.nodes:
             node.signal(signal.SIGTERM)
         for node in cluster.nodes:
-            assert node.wait_exit() == 0 and NOT_ARCHIVED not in node.log
+            assert node.wait_exit() == STOPPED and NOT_ARCHIVED not in node.log
     with Cluster(1, FAST) as restored:
         restore_member(restored.nodes[0], url)
         assert len(keys_of(restored.start().nodes[0].endpoint)) == 30
@@ -70,4 +70,4 @@ def test_a_hung_file_system_does_not_block_a_shutdown():
         node.signal(signal.SIGTERM)
         node.wait_for("exiting without waiting for a repository operation")
         disk.send("release")  # unlike NFS, FUSE makes even a dying process wait for the response
-        assert node.wait_exit() == 0
+        assert node.wait_exit() == STOPPED

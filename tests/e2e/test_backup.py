@@ -11,7 +11,7 @@ import urllib.request
 import pytest
 
 from harness.backup import Backup, copy_archive, fill, wait_archived
-from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, run, wait_until
+from harness.cluster import HOLDFASTCTL, STOPPED, Cluster, Node, free_ports, holdfastctl, run, wait_until
 from harness.faults import Rpc
 from harness.metrics import metric
 
@@ -401,7 +401,7 @@ def test_a_slow_repository_does_not_delay_stopping_the_initial_copy(tmp_path, fl
     try:
         wait_until(called.exists)
         node.process.terminate()
-        assert node.process.wait(60) == 0
+        assert node.process.wait(60) == STOPPED
     finally:
         node.kill()
 

@@ -5,7 +5,7 @@ import signal
 import pytest
 
 import crash_loop
-from harness.cluster import WAIT_S, Cluster, leader_of
+from harness.cluster import STOPPED, WAIT_S, Cluster, leader_of
 from harness.faults import FAST, Rpc, Writers, error_of, verify_all
 from harness.rpc import Client, Put, Range, txn
 
@@ -42,7 +42,7 @@ def test_restart_by_sigterm_under_load(size):
                 for node in cluster.nodes:
                     node.signal(signal.SIGTERM)
                 for node in cluster.nodes:
-                    assert node.wait_exit() == 0, node.log
+                    assert node.wait_exit() == STOPPED, node.log
                 writers.stop()
                 cluster.start()
                 verify_all(cluster, writers)
@@ -185,5 +185,5 @@ def test_simultaneous_signals_are_all_handled():
         node.signal(signal.SIGUSR1)
         node.signal(signal.SIGTERM)
         node.signal(signal.SIGCONT)
-        assert node.wait_exit() == 0
+        assert node.wait_exit() == STOPPED
         assert any(line["msg"] == "metrics" for line in node.log_lines())

@@ -10,7 +10,7 @@ from harness.cluster import (WAIT_S, Cluster, Node, etcdctl, free_ports, holdfas
                              wait_until)
 from harness.faultfs import FaultFs
 from harness.faults import FAST
-from harness.membership import EXIT_REMOVED, EXIT_USAGE, get, members, put
+from harness.membership import EXIT_FORCED_OUT, EXIT_REMOVED, EXIT_USAGE, get, members, put
 
 
 def member_id(cluster, name):
@@ -306,7 +306,7 @@ def test_old_members_do_not_depose_a_forced_survivor():
         c.nodes = [survivor]
         assert list(members(c)) == ["n1"]
         for n in others:
-            assert n.wait_exit() == EXIT_REMOVED
+            assert n.wait_exit() == EXIT_FORCED_OUT
 
 
 def test_force_new_cluster_recovers_from_a_lost_quorum():
@@ -326,10 +326,10 @@ def test_force_new_cluster_recovers_from_a_lost_quorum():
         assert get(survivor, "k") == "v"
         assert list(members(c)) == ["n1"]
         assert b"has been compacted" in holdfastctl(survivor.endpoint, "get", "k", "--rev=2", check=False).stderr
-        assert lost[0].start().wait_exit() == EXIT_REMOVED
+        assert lost[0].start().wait_exit() == EXIT_FORCED_OUT
         # A member does not set its data aside based only on the survivor's claim.
         lost[1].flags += ["--spare", survivor.peer_url]
-        assert lost[1].start().wait_exit() == EXIT_REMOVED
+        assert lost[1].start().wait_exit() == EXIT_FORCED_OUT
         # The flag stays in the unit file, and has no further effect.
         node = added(c, "n4")
         node.flags.append("--force-new-cluster")

@@ -3,7 +3,7 @@
 import os
 import socket
 
-from harness.cluster import WAIT_S, Cluster
+from harness.cluster import STOPPED, WAIT_S, Cluster
 
 
 def test_notifies_the_service_manager(monkeypatch, tmp_path):
@@ -25,5 +25,5 @@ def test_notifies_the_service_manager(monkeypatch, tmp_path):
                 wait_for("WATCHDOG=1")
             node.signal(15)
             wait_for("STOPPING=1")
-            assert node.wait_exit() == 0
+            assert node.wait_exit() == STOPPED
     os.unlink(path)

@@ -47,8 +47,7 @@ def etcd_snapshot(tmp_path_factory):
         keys, revision = keys_of(endpoint), revision_of(endpoint)
         running = run([HOLDFASTCTL, "snapshot", "restore", etcd.nodes[0].data_dir, "--data-dir",
                        str(directory / "never")], check=False)
-        etcd.nodes[0].signal(signal.SIGTERM)  # etcd re-raises the signal, so stop() would fail
-        etcd.nodes[0].wait_exit()
+        etcd.nodes[0].stop()
         shutil.copytree(etcd.nodes[0].data_dir, directory / "data")
     assert "in use by a running etcd" in running.stderr.decode()
     assert not os.path.exists(directory / "never")

@@ -1,6 +1,10 @@
-"""What start scripts and test frameworks read from a member: etcd's log messages, and etcd's IDs."""
+"""What start scripts and test frameworks read from a member: etcd's log messages, IDs and exit statuses."""
 
+import os
 import re
+import signal
+
+import pytest
 
 from harness.backup import wait_archived
 from harness.certs import Authority
@@ -76,3 +80,34 @@ def test_the_effective_settings_are_logged():
     with Cluster(1, ["--max-request-bytes=0x10000", "--auth-token=simple,ttl=5m"]) as cluster:
         line = cluster.start().nodes[0].log_lines()[0]
         assert (line["msg"], line["max-request-bytes"]) == ("starting a Holdfast server", 65536)
+
+
+@pytest.mark.parametrize("node_class", [Etcd, Node])
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_a_stopped_member_dies_of_the_signal(node_class, number):
+    with Cluster(1, node_class=node_class) as cluster:
+        put(cluster.start(), "key", "value")
+        cluster.nodes[0].signal(number)
+        assert cluster.nodes[0].wait_exit() == -number
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs a PID namespace")
+def test_a_stopped_member_exits_with_0_as_pid_1():
+    class Init(Node):
+        def command(self):
+            return ["unshare", "--pid", "--kill-child", *super().command()]
+
+    with Cluster(1, node_class=Init) as cluster:
+        node, = cluster.start().nodes
+        with open(f"/proc/{node.process.pid}/task/{node.process.pid}/children") as children:
+            os.kill(int(children.read()), signal.SIGTERM)
+        assert node.wait_exit() == 0
+
+
+@pytest.mark.parametrize("node_class", [Etcd, Node])
+def test_a_removed_member_exits_with_0(node_class):
+    with Cluster(3, node_class=node_class) as cluster:
+        first, _, last = cluster.start().nodes
+        number = f"{status(last)['header']['member_id']:x}"
+        wait_until(lambda: etcdctl(first.endpoint, "member", "remove", number, check=False).returncode == 0)
+        assert last.wait_exit() == 0

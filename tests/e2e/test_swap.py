@@ -33,7 +33,6 @@ def etcd(request):
 
 
 def stop(*nodes):
-    """Unlike holdfastd, etcd ends by raising the signal again."""
     for node in nodes:
         node.signal(signal.SIGTERM)
         node.wait_exit()

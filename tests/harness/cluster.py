@@ -23,6 +23,7 @@ BUILD = os.path.abspath(os.environ.get("HOLDFAST_BUILD", "build"))
 HOLDFASTD = os.path.join(BUILD, "holdfastd")
 HOLDFASTCTL = os.path.join(BUILD, "holdfastctl")
 READY = "ready to serve client requests"
+STOPPED = -signal.SIGTERM  # the exit status after a graceful shutdown
 WAIT_S = 180  # for an event that must happen; no test asserts on how soon
 # etcdctl's default timeouts (5 s per command, 2 s to connect) are too short on a busy machine.
 LONG_TIMEOUTS = {"ETCDCTL_COMMAND_TIMEOUT": "60s", "ETCDCTL_DIAL_TIMEOUT": "20s"}
@@ -171,10 +172,10 @@ class Node:
         self.wait_exit()
 
     def stop(self):
-        """Sends SIGTERM and asserts that the process exits with 0."""
+        """Sends SIGTERM and asserts that the process dies of it, as it does after a graceful shutdown."""
         self.signal(signal.SIGTERM)
         code = self.wait_exit()
-        assert code == 0, f"{self.name} exited with {code}:\n{self.log}"
+        assert code == STOPPED, f"{self.name} exited with {code}:\n{self.log}"
 
     def log_lines(self):
         return [json.loads(line) for line in self.log.splitlines() if line.startswith("{")]

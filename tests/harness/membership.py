@@ -4,7 +4,7 @@ import json
 
 from harness.cluster import etcdctl
 
-EXIT_USAGE, EXIT_REMOVED = 2, 12
+EXIT_REMOVED, EXIT_USAGE, EXIT_FORCED_OUT = 0, 2, 12
 
 
 def members(cluster):

@@ -67,7 +67,7 @@ PRODUCT := base proto raft storage rpc server $(addprefix tools/,client ctl benc
 
 ifdef COVERAGE
 $(foreach directory,$(PRODUCT),$(B)/obj/$(directory)/%.o): private CFLAGS += --coverage
-LDFLAGS += --coverage
+LDFLAGS += --coverage -Wl,--undefined=__gcov_dump
 endif
 
 # $(B)/obj/compiler names the compiler that built the objects, so that a change of CC rebuilds them.
