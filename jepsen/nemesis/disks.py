@@ -132,4 +132,4 @@ def flips_in_journal(testbed, rng):
 
 @fault(needs="disk", holdfast_only=True)
 def flips_in_store(testbed, rng):
-    yield from damage(testbed, rng, "store*/data.mdb")
+    yield from damage(testbed, rng, "s*/db")

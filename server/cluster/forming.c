@@ -9,6 +9,7 @@
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
+#include "storage/disk/layout.h"
 
 enum { FIRST_ELECTION_MS = 20 };
 
@@ -28,6 +29,8 @@ static void save_run(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct node_forming, job)->node;
     node->forming->err = identity_save(node->io, node->dir_fd, &node->forming->saving);
+    if (node->forming->err == IDENTITY_OK && !identity_is_unused(&node->forming->saving))
+        IGNORE(layout_mark_log(node->store_parent) != 0, "the next start retries, and reports it");
 }
 
 static void save_done(struct io_job *job)

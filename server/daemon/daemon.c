@@ -27,6 +27,7 @@
 
 #include "base/checksum.h"
 #include "base/log.h"
+#include "storage/disk/layout.h"
 
 enum {
     UNARY_RESERVE = 128,
@@ -228,9 +229,9 @@ static struct node_options node_options_of(const struct daemon *d)
 static enum exit_code set_store_path(struct daemon *d, struct error *error)
 {
     const char *given = d->options.store_path;
-    int n = given
-                ? snprintf(d->store_path, PATH_BYTES_MAX, "%s", given)
-                : snprintf(d->store_path, PATH_BYTES_MAX, "%s/store", d->options.flags->member_dir);
+    int n = given ? snprintf(d->store_path, PATH_BYTES_MAX, "%s", given)
+                  : snprintf(d->store_path, PATH_BYTES_MAX, "%s/" LAYOUT_STORE_DIR,
+                             d->options.flags->member_dir);
     if (n >= 0 && n < PATH_BYTES_MAX)
         return EXIT_CODE_OK;
     error_set(error, "the path of --data-dir is too long");

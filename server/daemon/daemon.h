@@ -65,7 +65,7 @@ struct daemon_join {
 struct daemon_options {
     struct io *io;                          /* borrowed, like all pointers below */
     const struct options *flags;            /* as parsed */
-    const char *store_path;                 /* NULL: "store" below --data-dir */
+    const char *store_path;                 /* NULL: in the member directory */
     const char *control_socket;             /* path of the control socket; NULL: none */
     const struct operator_keys *encryption; /* at rest; used only during open; NULL: none */
     const struct daemon_join *join;         /* if set, replaces --initial-cluster */

@@ -125,11 +125,11 @@ static void read_store(struct data_dir_info *s, struct io *io, const struct ciph
 {
     struct store_peek peek = { .cipher = keys->count > 0 ? cipher_new(io, keys) : NULL,
                                .row_key = succession_row_key() };
-    char path[4096];
-    int n = snprintf(path, sizeof path, "%s/store", s->member_dir);
-    enum store_err err = keys->count > 0 && !peek.cipher    ? STORE_E_NOMEM
-                         : n > 0 && (size_t)n < sizeof path ? store_peek(path, &s->arena, &peek)
-                                                            : STORE_E_IO;
+    char path[PATH_MAX];
+    enum store_err err = keys->count > 0 && !peek.cipher ? STORE_E_NOMEM
+                         : layout_find_store_file(s->member_dir, path)
+                             ? store_peek(path, &s->arena, &peek)
+                             : STORE_E_IO;
     cipher_free(peek.cipher);
     if (err == STORE_E_GONE)
         return; /* nothing was flushed yet: everything is in the journal */

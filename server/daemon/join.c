@@ -71,8 +71,16 @@ enum exit_code join_prepare_directory(struct io *io, const char *member_dir, str
                     "%.200s has both etcd's and Holdfast's files, and either may be newer; move "
                     "away either wal and snap, or everything else",
                     member_dir);
+    if (layout_has_only_store(member_dir))
+        return FAIL(error, EXIT_CODE_FOREIGN_DATA,
+                    "%.200s has snap/db, but no identity and no journal; move that file away, and "
+                    "restore it with `holdfastctl snapshot restore --skip-hash-check`",
+                    member_dir);
     directory_clear_if_unused(io, member_dir);
-    return EXIT_CODE_OK;
+    char path[PATH_MAX];
+    if (!has_file(member_dir, "identity") && path_in(member_dir, LAYOUT_STORE_DIR, path))
+        IGNORE(rmdir(path) != 0, "only an empty one, made by a script, must not count as a store");
+    return layout_upgrade_store(io, member_dir, error) ? EXIT_CODE_OK : EXIT_CODE_IO;
 }
 
 /* ---- whom to ask, and for what ---- */

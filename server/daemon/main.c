@@ -496,10 +496,10 @@ static enum exit_code open_daemon(struct main *m)
     if (code != EXIT_CODE_OK)
         fail(error.message);
     install_fault_handler(m);
-    int err = code == EXIT_CODE_OK ? layout_exclude_etcd(loop_io(m->loop), m->data_dir_fd) : 0;
+    bool has_log = code == EXIT_CODE_OK && join_has_data(loop_io(m->loop), m->options.member_dir);
+    int err = has_log ? layout_mark_log(m->options.member_dir) : 0;
     if (err != 0)
-        LOG_WARNF("cannot protect the data directory from etcd, which would start on it with an "
-                  "empty store",
+        LOG_WARNF("cannot create member/wal; scripts may take this member for a new one",
                   log_text("why", strerror(-err)));
     return code;
 }

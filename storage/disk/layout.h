@@ -16,8 +16,11 @@
 #include "base/io.h"
 
 #define LAYOUT_MEMBER_DIR "member"
-/* A file where etcd needs a directory. It makes etcd exit before it has written anything. */
-#define LAYOUT_ETCD_GUARD_FILE "snap"
+/* The store is where etcd has its database, since scripts test for that file and copy it. etcd
+ * rejects its format, and exits before it has written anything. */
+#define LAYOUT_STORE_DIR  "snap"
+#define LAYOUT_STORE_FILE "db"
+#define LAYOUT_WAL_DIR    "wal"
 
 bool layout_member_dir(const char *data_dir, char ret_path[PATH_MAX], struct error *error) MUST_USE;
 
@@ -25,14 +28,24 @@ bool layout_member_dir(const char *data_dir, char ret_path[PATH_MAX], struct err
  * aside. */
 bool layout_find_member_dir(const char *dir, char ret_path[PATH_MAX], struct error *error) MUST_USE;
 
-/* Creates LAYOUT_ETCD_GUARD_FILE unless it exists. Returns 0 or -errno. */
-int layout_exclude_etcd(struct io *io, int member_dir_fd) MUST_USE;
+/* Also finds the store in a directory that layout_upgrade_store has not seen yet. */
+bool layout_find_store_file(const char *member_dir, char ret_path[PATH_MAX]) MUST_USE;
+
+/* Whether the file starts like a store. */
+bool layout_is_store_file(const char *path);
+
+/* Durably creates wal/journal.wal, unless it exists. That tells scripts what etcd's log files do:
+ * the member has a log and belongs to a cluster. Returns 0 or -errno. */
+int layout_mark_log(const char *member_dir) MUST_USE;
 
 /* Whether the member directory has etcd's log or database. */
 bool layout_has_etcd_data(const char *member_dir);
 
 /* Whether it has Holdfast's identity, journal or store. */
 bool layout_has_own_data(const char *member_dir);
+
+/* Whether it has a store, but neither an identity nor a journal. */
+bool layout_has_only_store(const char *member_dir);
 
 /* Fails if the directory has anything that neither a member nor a file system leaves there. It need
  * not exist. */
@@ -41,5 +54,8 @@ bool layout_check_dedicated(const char *data_dir, struct error *error) MUST_USE;
 /* If a member's files are in `data_dir` itself, moves them to the member directory. That is the
  * case for versions up to 0.9, and for a directory that was set aside. Resumes after a crash. */
 bool layout_upgrade(struct io *io, const char *data_dir, struct error *error) MUST_USE;
+
+/* Moves store/data.mdb, where earlier builds kept it, to snap/db. Resumes after a crash. */
+bool layout_upgrade_store(struct io *io, const char *member_dir, struct error *error) MUST_USE;
 
 #endif

@@ -50,7 +50,7 @@ static int files_remove(const char *path)
         dir = opendir(path);
     if (dir == NULL)
         return errno;
-    int code = unlinkat(dirfd(dir), "data.mdb", 0) == 0 || errno == ENOENT ? 0 : errno;
+    int code = unlinkat(dirfd(dir), LAYOUT_STORE_FILE, 0) == 0 || errno == ENOENT ? 0 : errno;
     if (code == 0 && fsync(dirfd(dir)) != 0)
         code = errno;
     struct dirent *entry;
@@ -186,7 +186,7 @@ enum store_err store_quarantine_remove(const char *data_dir)
 static enum store_err quarantine_find(const char *data_dir, bool *ret_is_complete)
 {
     char path[STORE_PATH_BYTES_MAX];
-    if (!path_put(path, data_dir, STORE_DIR_QUARANTINE "/data.mdb"))
+    if (!path_put(path, data_dir, STORE_DIR_QUARANTINE "/" LAYOUT_STORE_FILE))
         return STORE_E_IO;
     *ret_is_complete = access(path, F_OK) == 0;
     return *ret_is_complete || errno == ENOENT ? STORE_OK : err_of_errno(errno);

@@ -1,13 +1,13 @@
 /* switch.h: replaces the store with a complete snapshot.
  *
- * The data directory has up to three environments: the active `store`, `store.new` as built by a
+ * The data directory has up to three environments: the active `snap`, `store.new` as built by a
  * snapshot_sink, and the previous `store.old`, about to be removed. Each step of an install is
  * durable before the next starts:
  *   1. store.new is complete at pos (sink.h).
  *   2. The journal records JOURNAL_RESET_DROP or _KEEP at pos. This is the commit point.
- *   3. store_switch: store -> store.old, store.new -> store, and store.old is removed.
+ *   3. store_switch: snap -> store.old, store.new -> snap, and store.old is removed.
  * Startup calls store_switch_recover before store_open:
- *   crash            store    store.new    store.old  journal       recovery
+ *   crash            snap     store.new    store.old  journal       recovery
  *   before 1         old      incomplete   -          unchanged     removes store.new
  *   between 1 and 2  old      at pos       -          unchanged     removes store.new
  *   between 2 and 3  old      at pos       -          reset at pos  performs 3
@@ -24,12 +24,13 @@
 #ifndef STORAGE_SNAPSHOT_SWITCH_H
 #define STORAGE_SNAPSHOT_SWITCH_H
 
+#include "storage/disk/layout.h"
 #include "storage/journal/journal.h"
 #include "storage/store/store.h"
 
 enum { STORE_PATH_BYTES_MAX = 4096 };
 
-#define STORE_DIR     "store"
+#define STORE_DIR     LAYOUT_STORE_DIR
 #define STORE_DIR_NEW "store.new"
 #define STORE_DIR_OLD "store.old"
 
@@ -47,7 +48,7 @@ enum store_switch_outcome {
 };
 
 /* The first step of startup. `store` and `journal` are the options with which both are opened
- * afterwards (store->path is data_dir/store). Reads the journal without changing it. If it cannot
+ * afterwards (store->path is data_dir/snap). Reads the journal without changing it. If it cannot
  * be read, this does nothing and journal_open reports the error. */
 enum store_err store_switch_recover(const char *data_dir, const struct store_options *store,
                                     const struct journal_options *journal,

@@ -52,10 +52,10 @@ enum store_err store_peek(const char *path, struct arena *arena, struct store_pe
     if (rc == MDB_SUCCESS)
         rc = mdb_env_set_userctx(env, peek->cipher);
     if (rc == MDB_SUCCESS)
-        rc = mdb_env_open(env, path, MDB_RDONLY | MDB_NOLOCK | MDB_NORDAHEAD, 0600);
-    enum store_err err = rc == ENOENT        ? STORE_E_GONE
-                         : rc == MDB_SUCCESS ? read_state(env, arena, peek)
-                                             : store_err_of_mdb(rc);
+        rc = mdb_env_open(env, path, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK | MDB_NORDAHEAD, 0600);
+    enum store_err err = rc == ENOENT || rc == ENOTDIR ? STORE_E_GONE
+                         : rc == MDB_SUCCESS           ? read_state(env, arena, peek)
+                                                       : store_err_of_mdb(rc);
     mdb_env_close(env);
     return err;
 }

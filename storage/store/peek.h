@@ -17,7 +17,7 @@ struct store_peek {
     struct slice row; /* empty: there is none */
 };
 
-/* `path` is the store's directory. Returns STORE_E_GONE if there is no store yet. */
+/* `path` is the store's file. Returns STORE_E_GONE if there is no store yet. */
 enum store_err store_peek(const char *path, struct arena *arena, struct store_peek *peek) MUST_USE;
 
 #endif

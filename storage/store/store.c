@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/shortage.h"
 #include "storage/disk/cipher.h"
+#include "storage/disk/layout.h"
 #include "storage/store/fault_handler.h"
 #include "storage/store/write.h"
 #include "storage/tree/count.h"
@@ -104,7 +105,7 @@ static int env_open_once(struct store *s, const struct store_options *options, c
      * SIGBUS. Reads are mostly random point lookups, so kernel read-ahead would only evict useful
      * pages. */
     if (rc == MDB_SUCCESS)
-        rc = mdb_env_open(s->env, path, MDB_NOTLS | MDB_NORDAHEAD | flags, 0600);
+        rc = mdb_env_open(s->env, path, MDB_NOSUBDIR | MDB_NOTLS | MDB_NORDAHEAD | flags, 0600);
     if (rc == MDB_SUCCESS)
         rc = map_register(s);
     return rc;
@@ -159,7 +160,7 @@ static enum store_err new_file_write(struct store *s, const struct store_options
                                      const char *path)
 {
     MDB_txn *txn;
-    int rc = env_open(s, options, path, MDB_NOSUBDIR | MDB_NOLOCK);
+    int rc = env_open(s, options, path, MDB_NOLOCK);
     if (rc == MDB_SUCCESS)
         rc = mdb_txn_begin(s->env, NULL, 0, &txn);
     if (rc != MDB_SUCCESS)
@@ -188,7 +189,8 @@ static enum store_err file_create(struct store *s, const struct store_options *o
 {
     char next[PATH_MAX];
     int size = snprintf(next, sizeof next, "%s/new.mdb", options->path);
-    ASSERT(size > 0 && (size_t)size < sizeof next); /* new.mdb is shorter than data.mdb */
+    if (size < 0 || (size_t)size >= sizeof next)
+        return FAIL(error, STORE_E_IO, "%s", strerror(ENAMETOOLONG));
     if (unlink(next) != 0 && errno != ENOENT)
         return FAIL(error, store_err_of_mdb(errno), "%s", strerror(errno));
     enum store_err err = new_file_write(s, options, next);
@@ -199,13 +201,9 @@ static enum store_err file_create(struct store *s, const struct store_options *o
 }
 
 static enum store_err file_create_if_absent(struct store *s, const struct store_options *options,
-                                            struct error *error)
+                                            const char *name, struct error *error)
 {
-    char name[PATH_MAX];
     struct stat file;
-    int size = snprintf(name, sizeof name, "%s/data.mdb", options->path);
-    if (size < 0 || (size_t)size >= sizeof name)
-        return FAIL(error, STORE_E_IO, "%s", strerror(ENAMETOOLONG));
     struct shortage shortage = { 0 };
     while (mkdir(options->path, 0700) != 0 && errno != EEXIST) {
         if (!shortage_wait(&shortage, errno))
@@ -232,10 +230,10 @@ static int page_size_load(struct store *s)
 
 /* Opens the file, which must exist. */
 static enum store_err file_open(struct store *s, const struct store_options *options,
-                                struct error *error)
+                                const char *name, struct error *error)
 {
     int stale = 0;
-    int rc = env_open(s, options, options->path, 0);
+    int rc = env_open(s, options, name, 0);
     if (rc == MDB_SUCCESS)
         rc = page_size_load(s);
     if (rc == MDB_SUCCESS)
@@ -318,6 +316,9 @@ enum store_err store_open(struct store **ret_s, const struct store_options *opti
     ASSERT(options->dirty_bytes_max <= STORE_DIRTY_BYTES_MAX);
     ASSERT(options->readers_max > 0);
     error_clear(error);
+    char name[PATH_MAX];
+    if (snprintf(name, sizeof name, "%s/" LAYOUT_STORE_FILE, options->path) >= PATH_MAX)
+        return FAIL(error, STORE_E_IO, "%s", strerror(ENAMETOOLONG));
     struct store *s = calloc(1, sizeof *s);
     if (s == NULL)
         return STORE_E_NOMEM;
@@ -332,9 +333,9 @@ enum store_err store_open(struct store **ret_s, const struct store_options *opti
         err = s->cipher != NULL ? STORE_OK : STORE_E_NOMEM;
     }
     if (err == STORE_OK)
-        err = file_create_if_absent(s, options, error);
+        err = file_create_if_absent(s, options, name, error);
     if (err == STORE_OK)
-        err = file_open(s, options, error);
+        err = file_open(s, options, name, error);
     store_fault_handler_enter();
     if (err == STORE_OK)
         err = state_load(s, error);

@@ -390,7 +390,7 @@ static void file_cut(const struct node *n, const struct disk_cut *cut, struct by
 static void file_write_out(struct node *n, const struct disk_cut *cut, int dir_fd, const char *name)
 {
     static struct bytes image; /* reused for the next file */
-    if (strcmp(name, "lock.mdb") == 0 && cut->loss != DISK_LOSS_NONE) {
+    if (strcmp(name, "db-lock") == 0 && cut->loss != DISK_LOSS_NONE) {
         if (random_for(cut, 2) % 3 == 0)
             return;
         bytes_resize(&image, 0);

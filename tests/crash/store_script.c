@@ -112,7 +112,7 @@ bool store_script_open(struct store_script *s, const char *path, struct store **
     char below[PATH_MAX];
     struct error error = { 0 };
     struct store_state state;
-    ASSERT(snprintf(below, sizeof below, "%s/store", path) < (int)sizeof below);
+    ASSERT(snprintf(below, sizeof below, "%s/snap", path) < (int)sizeof below);
     struct store_options options = s->options;
     options.path = below;
     enum store_err err = store_open(ret_store, &options, &state, &error);

@@ -336,7 +336,7 @@ def repairing(env):
     node = follower(env)
     control(node, "defrag")  # flushes
     env.crash()
-    pathlib.Path(node.member_dir, "store", "data.mdb").write_bytes(bytes(1 << 16))
+    pathlib.Path(node.member_dir, "snap", "db").write_bytes(bytes(1 << 16))
     for path in pathlib.Path(node.member_dir, "journal").iterdir():
         content = path.read_bytes()
         if b"HFJBATCH" in content:

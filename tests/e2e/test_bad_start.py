@@ -317,7 +317,7 @@ def test_store_damaged(place):
             writers.wait(100)  # these stay in the journal
             writers.stop()
             node.kill()
-            damage_store(os.path.join(node.member_dir, "store", "data.mdb"), place)
+            damage_store(os.path.join(node.member_dir, "snap", "db"), place)
             node.start()
             with node.log_grew:
                 node.log_grew.wait_for(lambda: READY in node.log or node.log_ended, WAIT_S)

@@ -72,8 +72,11 @@ def test_etcd_refuses_the_directory(single, is_restored):
 def test_the_layout_of_earlier_versions_is_upgraded_even_after_a_crash(single):
     node, = single.nodes
     data, member = pathlib.Path(node.data_dir), pathlib.Path(node.member_dir)
-    for name in "initial-members", "location", "snap":
+    for name in "initial-members", "location":
         (member / name).unlink()
+    shutil.rmtree(member / "wal")
+    (member / "snap").rename(member / "store")
+    (member / "store/db").rename(member / "store/data.mdb")
     for name in "journal", "lock":
         (member / name).rename(data / name)
     (data / "notes").write_text("the operator's")
@@ -81,6 +84,18 @@ def test_the_layout_of_earlier_versions_is_upgraded_even_after_a_crash(single):
     member.rename(data / "member.upgrade")
     assert get(node.start().wait_ready(), "key") == "later"
     assert (data / "notes").exists() and (data / "lock").is_dir()
+
+
+def test_the_operators_own_journal_is_left_alone(single):
+    node, = single.nodes
+    journal = pathlib.Path(node.data_dir, "journal")
+    journal.mkdir()
+    (journal / "system.journal").touch()
+    assert get(node.start().wait_ready(), "key") == "later"
+    node.kill()
+    shutil.rmtree(node.member_dir)
+    node.start().wait_ready()
+    assert os.listdir(journal) == ["system.journal"]
 
 
 @pytest.mark.parametrize("flags", [

@@ -55,7 +55,7 @@ def test_a_snapshot_sends_keepalives_while_the_disk_is_slow():
     with FaultFs() as disk, Cluster(1, directory=disk.mount) as cluster:
         with Client(cluster.start().endpoints) as client:
             client.put(b"key", b"value")
-            disk.send("hold write n1/member/store/data.mdb")
+            disk.send("hold write n1/member/snap/db")
             snapshot = client.channel.unary_stream(
                 "/etcdserverpb.Maintenance/Snapshot",
                 response_deserializer=pb.SnapshotResponse.FromString)
@@ -84,7 +84,7 @@ def test_a_transient_read_error_is_not_treated_as_damage(victim_count):
             flushed(cluster) as writers:
         victims = cluster.nodes[:victim_count]
         for node in victims:
-            disk.send(f"fail read {node.name}/member/store/data.mdb EIO")
+            disk.send(f"fail read {node.name}/member/snap/db EIO")
         for node in victims:
             assert not reads_everything(node)
             assert node.wait_exit() == EXIT_IO, node.log

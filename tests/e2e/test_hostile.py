@@ -204,7 +204,7 @@ def test_unread_responses_to_cold_reads_are_bounded():
                 rpc.put(b"k/%d" % i, bytes(MB // 4))
         flush(node)
         node.stop()
-        with open(os.path.join(node.member_dir, "store", "data.mdb"), "rb") as store:
+        with open(os.path.join(node.member_dir, "snap", "db"), "rb") as store:
             os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         with AttackScenario(node.start().wait_ready()) as scenario, Rpc(node) as rpc:
             for i in range(8):

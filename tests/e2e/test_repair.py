@@ -63,7 +63,7 @@ def test_damage_found_at_startup_is_repaired(place):
         if place == "journal":
             damage_journal(node)
         else:
-            damage_store(os.path.join(node.member_dir, "store", "data.mdb"), place)
+            damage_store(os.path.join(node.member_dir, "snap", "db"), place)
         node.start().wait_for(DAMAGED)
         writes_for_a_while(writers)
         node.wait_for(REPAIRED, SNAPSHOT_WAIT_S).wait_ready()
@@ -89,7 +89,7 @@ def test_damage_found_by_a_read_is_repaired(place):
             flush(node)
         writers.stop()  # or the data to read and repair would keep growing
         node.kill()
-        damage_store(os.path.join(node.member_dir, "store", "data.mdb"), place)
+        damage_store(os.path.join(node.member_dir, "snap", "db"), place)
         node.start().wait_ready()
         pid = node.process.pid
         for _ in range(20):
@@ -123,7 +123,7 @@ def test_a_process_reexecuted_by_a_flush_matches_a_fresh_one():
             rpc.put(b"k", b"in memory")
             with Rpc(node) as victim:
                 victim.get(b"k")
-            os.truncate(os.path.join(node.member_dir, "store", "data.mdb"), 8192)
+            os.truncate(os.path.join(node.member_dir, "snap", "db"), 8192)
             for _ in range(34):
                 rpc.put(b"k", bytes(1 << 20))
         node.wait_for(REPAIRED, SNAPSHOT_WAIT_S)
@@ -162,7 +162,7 @@ def test_a_majority_whose_data_was_wrongly_set_aside_recovers(victim_count):
         victims = cluster.nodes[:victim_count]
         intact = {}
         for node in victims:
-            path = os.path.join(node.member_dir, "store", "data.mdb")
+            path = os.path.join(node.member_dir, "snap", "db")
             with open(path, "rb") as file:
                 intact[node] = file.read()
             damage_store(path, "meta pages")
@@ -172,7 +172,7 @@ def test_a_majority_whose_data_was_wrongly_set_aside_recovers(victim_count):
             node.wait_for(DAMAGED)
         for node in victims:
             node.kill()
-            with open(os.path.join(node.member_dir, "store.lost", "data.mdb"), "wb") as file:
+            with open(os.path.join(node.member_dir, "store.lost", "db"), "wb") as file:
                 file.write(intact[node])
             os.remove(os.path.join(node.member_dir, "repair"))
             node.start()

@@ -560,7 +560,7 @@ def test_a_standby_creates_a_new_copy_if_the_log_is_gone(archived, standby, repo
 def test_a_standby_replaces_its_damaged_data(archived, standby):
     standby.start().wait_ready()
     standby.stop()
-    with open(pathlib.Path(standby.member_dir, "store", "data.mdb"), "r+b") as store:
+    with open(pathlib.Path(standby.member_dir, "snap", "db"), "r+b") as store:
         store.write(b"x" * 16384)
     standby.start().wait_for("the standby's data is damaged").wait_ready()
     assert "cannot open the standby's data" in standby.log

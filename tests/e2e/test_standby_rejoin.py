@@ -82,7 +82,7 @@ def test_a_promoted_member_rejoins_under_a_new_id(promoted):
     new_id = member_id(node)
     assert new_id != old_id and has_value(node, "key", "new")
     [copy] = copies(node)
-    assert (copy / "store").is_dir() and node.log.count(REJOINS) == 1
+    assert (copy / "snap").is_dir() and node.log.count(REJOINS) == 1
     node.kill()
     node.start().wait_ready()
     holdfastctl(node.endpoint, "put", "key", "after")

@@ -63,7 +63,7 @@ def roll_back_a_new_copy(site, tmp_path):
     site.cluster.nodes[0].kill()
     after = site.root.rename(tmp_path / "after")
     before.rename(site.root)
-    with open(pathlib.Path(site.standby.member_dir, "store", "data.mdb"), "r+b") as store:
+    with open(pathlib.Path(site.standby.member_dir, "snap", "db"), "r+b") as store:
         store.write(b"x" * 16384)
 
     site.standby.start().wait_for(ROLLED_BACK)
@@ -119,7 +119,7 @@ def test_damaged_data_is_not_replaced_by_another_cluster(site, tmp_path):
                                          "--backup-keys", str(tmp_path / "members")]) as other:
         other.start()
         wait_until(lambda: list(site.root.glob("*/*/base/*/manifest")), "no base backup")
-    with open(pathlib.Path(site.standby.member_dir, "store", "data.mdb"), "r+b") as store:
+    with open(pathlib.Path(site.standby.member_dir, "snap", "db"), "r+b") as store:
         store.write(b"x" * 16384)
     site.standby.start().wait_for("cannot replace the damaged data")
     site.standby.kill()
@@ -347,7 +347,7 @@ def test_a_standby_never_returns_to_an_undone_promotion(site, tmp_path):
     site.standby.start().wait_for(NOT_LATER)
     wait_until(lambda: site.read() == "current", "the standby did not keep its data")
     site.standby.stop()
-    with open(pathlib.Path(site.standby.member_dir, "store", "data.mdb"), "r+b") as store:
+    with open(pathlib.Path(site.standby.member_dir, "snap", "db"), "r+b") as store:
         store.write(b"x" * 16384)
     site.standby.start().wait_for("is not later than this standby's data")
     assert len(site.copies()) == 1

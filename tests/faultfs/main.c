@@ -3,7 +3,7 @@
  * foreground, prints "mounted" when it is ready, and exits on unmount or SIGTERM.
  *
  *   echo 'hold write n1*.seg' >MOUNTPOINT/.faults
- *   echo 'fail read n1/store/data.mdb EIO 3s' >MOUNTPOINT/.faults
+ *   echo 'fail read n1/snap/db EIO 3s' >MOUNTPOINT/.faults
  *   echo 'fail grow n1* ENOSPC' >MOUNTPOINT/.faults       (a full disk)
  *   echo 'cut n1*' >MOUNTPOINT/.faults                    (a power cut; kill the process first)
  *

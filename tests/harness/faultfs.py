@@ -1,7 +1,7 @@
 """Mounts tests/faultfs, a file system that injects disk faults. Nodes run on it unmodified.
 
     with FaultFs() as disk, Cluster(3, FAST, directory=disk.mount) as cluster:
-        disk.send("fail read n1/member/store/data.mdb EIO 3s")
+        disk.send("fail read n1/member/snap/db EIO 3s")
 """
 
 import os

@@ -158,7 +158,7 @@ def test_a_member_restarts_itself_for_a_repair(machines):
         holdfastctl defrag
         holdfastctl put last 1
         systemctl stop holdfast""")
-    damage_store(first.path("/var/lib/holdfast/data/member/store/data.mdb"), "first half")
+    damage_store(first.path("/var/lib/holdfast/data/member/snap/db"), "first half")
     first.sh("systemctl start holdfast")
     wait_until(lambda: first.succeeds("holdfastctl get --prefix '' >/dev/null"))
     assert log(first).count("listening for peers") == 2
@@ -227,5 +227,5 @@ def test_upgrade_and_removal(machines, tmp_path):
     assert first.sh("systemctl list-units --no-legend 'holdfast*'") == ""
     first.sh("apt-get purge -y holdfast")
     assert first.sh("find /etc -name 'holdfast*'") == ""
-    assert first.path("/var/lib/holdfast/data/member/store").is_dir()
+    assert first.path("/var/lib/holdfast/data/member/snap").is_dir()
     first.sh(f"{install} ./holdfast_*.deb")

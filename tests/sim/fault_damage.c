@@ -204,12 +204,14 @@ static void damage_row(struct fault_state *p, struct sim_host *h)
 {
     static const char *const trees[TREES] = { "rev", "key", "log", "meta", "count" };
     const char *tree = trees[p->fault->size % TREES];
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/db", h->store_path);
     MDB_env *env;
     int rc = mdb_env_create(&env);
     ASSERT(rc == MDB_SUCCESS);
     if (mdb_env_set_mapsize(env, (size_t)1 << 30) == MDB_SUCCESS &&
         mdb_env_set_maxdbs(env, TREES) == MDB_SUCCESS &&
-        mdb_env_open(env, h->store_path, MDB_NOTLS | MDB_NOSYNC, 0600) == MDB_SUCCESS &&
+        mdb_env_open(env, path, MDB_NOSUBDIR | MDB_NOTLS | MDB_NOSYNC, 0600) == MDB_SUCCESS &&
         row_flip_in(env, tree, &p->rng) == MDB_SUCCESS) {
         h->damage = DAMAGE_STORE;
         sim_trace_line(h->sim, "%s has a damaged row in tree \"%s\"", h->name, tree);

@@ -89,7 +89,7 @@ void sim_host_init(struct sim_host *h, struct sim *sim, uint32_t index, enum sim
     ASSERT(h->window);
     h->disk = fake_disk_new();
     int n =
-        snprintf(h->store_path, sizeof h->store_path, "%s/%s/store", sim->options.scratch, h->name);
+        snprintf(h->store_path, sizeof h->store_path, "%s/%s/snap", sim->options.scratch, h->name);
     ASSERT(n > 0 && (size_t)n < sizeof h->store_path);
     store_dir_make(h);
     sim_host_flags_parse(h, NULL);

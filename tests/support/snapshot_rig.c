@@ -9,7 +9,7 @@
 const char *snapshot_rig_dir(const struct store_rig *rig)
 {
     static char path[STORE_RIG_PATH_BYTES];
-    size_t size = strlen(rig->path) - strlen("/store");
+    size_t size = strlen(rig->path) - strlen("/snap");
     memcpy(path, rig->path, size);
     path[size] = '\0';
     return path;

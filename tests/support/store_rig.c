@@ -24,9 +24,9 @@ void store_rig_init_in(struct store_rig *rig, const char *parent)
     *rig = (struct store_rig){ 0 };
     inline_io_init(&rig->io);
     int size = snprintf(rig->path, sizeof rig->path, "%s/holdfast-test-XXXXXX", parent);
-    ASSERT(size > 0 && (size_t)size + sizeof "/store" < sizeof rig->path);
+    ASSERT(size > 0 && (size_t)size + sizeof "/snap" < sizeof rig->path);
     ASSERT(mkdtemp(rig->path) != NULL);
-    memcpy(rig->path + size, "/store", sizeof "/store");
+    memcpy(rig->path + size, "/snap", sizeof "/snap");
     rig->options = (struct store_options){
         .io = &rig->io.io,
         .path = rig->path,
@@ -72,7 +72,7 @@ void store_rig_done(struct store_rig *rig)
 {
     store_rig_close(rig);
     dir_remove(rig->path);
-    rig->path[strlen(rig->path) - strlen("/store")] = '\0';
+    rig->path[strlen(rig->path) - strlen("/snap")] = '\0';
     dir_remove(rig->path);
 }
 

@@ -131,19 +131,11 @@ static int lock_if(struct io *io, const char *member_dir, bool (*holds)(const st
  * repeated. */
 static void clear_if(struct io *io, const char *member_dir, bool (*holds)(const struct identity *))
 {
-    static const char *const names[] = { "journal",
-                                         "store",
-                                         LAYOUT_ETCD_GUARD_FILE,
-                                         INITIAL_MEMBERS_FILE,
-                                         MOVE_LOCATION_FILE,
-                                         "keys",
-                                         "reserve",
-                                         "control.sock",
-                                         "forced",
-                                         "forced.new",
-                                         "identity.new",
-                                         "identity",
-                                         "lock" };
+    static const char *const names[] = {
+        "journal",          "store",        LAYOUT_STORE_DIR, LAYOUT_WAL_DIR, INITIAL_MEMBERS_FILE,
+        MOVE_LOCATION_FILE, "keys",         "reserve",        "control.sock", "forced",
+        "forced.new",       "identity.new", "identity",       "lock"
+    };
     char path[DIRECTORY_PATH_BYTES_MAX];
     int lock_fd = lock_if(io, member_dir, holds);
     if (lock_fd < 0)
@@ -323,7 +315,7 @@ static bool files_make(const struct directory *d)
     int err = d->is_replica ? role_save_at(d->io, d->dir_fd, &role)
                             : initial_members_save(d->io, d->dir_fd, &d->members);
     if (err == 0)
-        err = layout_exclude_etcd(d->io, d->dir_fd);
+        err = layout_mark_log(d->path);
     return err == 0 || error_set(d->error, "cannot write %.200s: %s", d->path, strerror(-err));
 }
 

@@ -12,6 +12,7 @@
 #include "server/backup/restore/etcd_entry.h"
 #include "server/backup/restore/etcd_tables.h"
 #include "server/machine/machine.h"
+#include "storage/disk/layout.h"
 #include "storage/snapshot/import.h"
 #include "storage/snapshot/trailer.h"
 
@@ -47,6 +48,12 @@ static bool etcd_directory_open(struct restore *r)
     int size = snprintf(path, sizeof path, "%s" ETCD_DATABASE, r->options->source);
     if (size < 0 || (size_t)size >= sizeof path)
         return error_set(r->error, "the path %.100s is too long", r->options->source);
+    if (layout_is_store_file(path))
+        return error_set(r->error,
+                         "%.150s is not an etcd data directory, but Holdfast's; start a member on "
+                         "it or, to discard the writes that are only in its journal, restore "
+                         "%.150s with --skip-hash-check",
+                         r->options->source, path);
     r->source_fd = open(path, O_RDONLY | O_CLOEXEC);
     if (r->source_fd < 0)
         return error_set(r->error, "%.200s is not an etcd data directory: %s: %s",
@@ -65,7 +72,8 @@ static bool source_open(struct restore *r)
     struct stat st;
     if (stat(source, &st) == 0 && S_ISDIR(st.st_mode))
         return etcd_directory_open(r);
-    r->source_fd = open(source, O_RDONLY | O_CLOEXEC);
+    const int *exported_fd = r->options->exported_fd;
+    r->source_fd = exported_fd ? dup(*exported_fd) : open(source, O_RDONLY | O_CLOEXEC);
     return r->source_fd >= 0 ||
            error_set(r->error, "cannot open %.300s: %s", source, strerror(errno));
 }

@@ -19,6 +19,7 @@ enum restore_stage {
 struct restore_options {
     struct directory_options directory;
     const char *source;      /* a snapshot, or the data directory of a stopped etcd */
+    const int *exported_fd;  /* borrowed; if set, a snapshot that is read instead of `source` */
     bool skip_hash_check;    /* for a copy of a database, which has no hash */
     uint64_t bump_revisions; /* 0: revisions continue unchanged */
     /* Reports bytes out of a total; may be NULL. */

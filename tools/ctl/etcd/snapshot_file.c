@@ -8,10 +8,12 @@
 
 #include "base/number.h"
 #include "rpc/loop/plain_files.h"
+#include "storage/disk/layout.h"
 #include "storage/snapshot/etcd_status.h"
 #include "tools/ctl/cli/rows.h"
 #include "tools/ctl/cli/show.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/store_copy.h"
 
 static const struct flag rev_flag =
     FLAG("rev", FLAG_INT, "0", "maximum revision to hash; 0 means the latest");
@@ -124,6 +126,15 @@ static bool file_fail(const struct ctl *ctl, const struct etcd_file *file, enum 
                     bolt_strerror(err), why[0] ? ": " : "", why);
 }
 
+static bool snapshot_open(const char *path, int *ret_fd, struct ctl_error *ret_error)
+{
+    if (layout_is_store_file(path))
+        return ctl_store_copy_export(path, ret_fd, ret_error);
+    *ret_fd = open(path, O_RDONLY | O_CLOEXEC);
+    return *ret_fd >= 0 ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot open %s: %s", path, strerror(errno));
+}
+
 /* Opens the file named by the only argument. The caller closes *ret_fd. */
 static bool file_open(const struct ctl *ctl, const struct ctl_printer *printer,
                       struct etcd_file *file, int *ret_fd, struct ctl_error *ret_error)
@@ -133,10 +144,9 @@ static bool file_open(const struct ctl *ctl, const struct ctl_printer *printer,
                         ctl->args.command->name);
     if (!ctl_printer_check(ctl, printer, ret_error))
         return false;
-    int fd = open(ctl_argument(ctl, 0), O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot open %s: %s", ctl_argument(ctl, 0),
-                        strerror(errno));
+    int fd;
+    if (!snapshot_open(ctl_argument(ctl, 0), &fd, ret_error))
+        return false;
     enum bolt_err err = etcd_file_open(file, plain_files_io(), fd);
     if (err == BOLT_OK) {
         *ret_fd = fd;
@@ -187,7 +197,7 @@ const struct ctl_command ctl_snapshot_status_command = {
     .arguments = "<file>",
     .summary = "Prints the revision, key count and size of a snapshot file",
     .details = "The columns are: hash, revision, total keys, total size, version. <file> is a\n"
-               "Holdfast or etcd snapshot, or an etcd database.",
+               "Holdfast or etcd snapshot, or a copy of member/snap/db.",
     .run = status_run,
 };
 

@@ -2,11 +2,14 @@
 #include "server/backup/restore/snapshot_restore.h"
 
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "rpc/loop/loop.h"
+#include "storage/disk/layout.h"
 #include "tools/ctl/backup/new_member.h"
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/etcd/store_copy.h"
 
 static const struct flag keep_revisions_flag =
     FLAG("keep-revisions", FLAG_BOOL, "false",
@@ -47,6 +50,22 @@ static bool bump_choose(const struct ctl *ctl, uint64_t *ret_bump, struct ctl_er
     return true;
 }
 
+static bool store_copy_export(const struct ctl *ctl, int *ret_fd, struct ctl_error *ret_error)
+{
+    const char *path = ctl_argument(ctl, 0);
+    if (!ctl_flag_bool(&ctl->args, &skip_hash_check_flag))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "%s is a copy of a database file, and has no SHA-256 at its end; use "
+                        "--skip-hash-check",
+                        path);
+    if (!ctl_store_copy_export(path, ret_fd, ret_error))
+        return false;
+    fprintf(stderr,
+            "Warning: %s lacks the latest writes, unless its member had been stopped cleanly\n",
+            path);
+    return true;
+}
+
 static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_result *ret_result,
                     const char *data_dir, struct ctl_error *ret_error)
 {
@@ -63,9 +82,17 @@ static bool restore(const struct ctl *ctl, struct loop *loop, struct restore_res
     if (!bump_choose(ctl, &options.bump_revisions, ret_error) ||
         !new_member_path(data_dir, member_dir, ret_error))
         return false;
+    int exported_fd = -1;
+    if (layout_is_store_file(options.source)) {
+        if (!store_copy_export(ctl, &exported_fd, ret_error))
+            return false;
+        options.exported_fd = &exported_fd;
+    }
     ctl_progress_init(&progress);
     bool ok = restore_run(&options, ret_result, &error);
     ctl_progress_end(&progress);
+    if (exported_fd >= 0)
+        close(exported_fd);
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
@@ -104,8 +131,8 @@ const struct ctl_command ctl_snapshot_restore_command = {
     .summary = "Restores a snapshot into the data directory of a new cluster's member",
     .details =
         "Run it once per member with the same file and the same --initial-cluster, then start\n"
-        "the members with the same flags. <file> is a Holdfast or etcd snapshot, or the data\n"
-        "directory of a stopped etcd.",
+        "the members with the same flags. <file> is a Holdfast or etcd snapshot, a copy of\n"
+        "member/snap/db (with --skip-hash-check), or the data directory of a stopped etcd.",
     .run = snapshot_restore_run,
     .flags = CTL_COMMAND_FLAGS(
         &new_member_data_dir_flag, &new_member_name_flag, &new_member_cluster_flag,

@@ -262,8 +262,7 @@ Test(store_switch, damaged_snapshot_is_discarded)
 {
     install_prepare();
     char path[2 * STORE_RIG_PATH_BYTES];
-    IGNORE(snprintf(path, sizeof path, "%s/store.new/data.mdb", snapshot_rig_dir(&rig)) < 0,
-           "fits");
+    IGNORE(snprintf(path, sizeof path, "%s/store.new/db", snapshot_rig_dir(&rig)) < 0, "fits");
     int fd = open(path, O_RDWR | O_CLOEXEC);
     cr_assert_geq(fd, 0);
     uint8_t zeros[8192] = { 0 };
@@ -336,8 +335,7 @@ Test(store_switch, partly_removed_lost_store_is_not_restored)
     cr_assert_eq(store_quarantine(snapshot_rig_dir(&rig)), STORE_OK);
     environment_create(STORE_DIR, 7);
     char path[2 * STORE_RIG_PATH_BYTES];
-    IGNORE(snprintf(path, sizeof path, "%s/store.lost/data.mdb", snapshot_rig_dir(&rig)) < 0,
-           "fits");
+    IGNORE(snprintf(path, sizeof path, "%s/store.lost/db", snapshot_rig_dir(&rig)) < 0, "fits");
     cr_assert_eq(unlink(path), 0);
     bool restored;
     cr_assert_eq(store_quarantine_undo(snapshot_rig_dir(&rig), &restored), STORE_OK);

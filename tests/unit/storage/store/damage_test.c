@@ -32,7 +32,7 @@ static char file_path[2 * STORE_RIG_PATH_BYTES];
 
 static void file_get(void)
 {
-    IGNORE(snprintf(file_path, sizeof file_path, "%s/data.mdb", rig.path) < 0, "it fits");
+    IGNORE(snprintf(file_path, sizeof file_path, "%s/db", rig.path) < 0, "it fits");
     int fd = open(file_path, O_RDONLY | O_CLOEXEC);
     struct stat stat;
     cr_assert_eq(fstat(fd, &stat), 0);

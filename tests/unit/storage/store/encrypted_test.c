@@ -77,7 +77,7 @@ static uint8_t *file_read(size_t *ret_size)
 {
     char path[STORE_RIG_PATH_BYTES + 16];
     struct stat st;
-    snprintf(path, sizeof path, "%s/data.mdb", rig.path);
+    snprintf(path, sizeof path, "%s/db", rig.path);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     cr_assert_eq(fstat(fd, &st), 0);
     uint8_t *bytes = malloc((size_t)st.st_size);

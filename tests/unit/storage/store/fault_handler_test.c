@@ -121,7 +121,7 @@ static void expect_died(int status)
 static void file_truncate(off_t size)
 {
     char path[2 * STORE_RIG_PATH_BYTES];
-    int length = snprintf(path, sizeof path, "%s/data.mdb", rig.path);
+    int length = snprintf(path, sizeof path, "%s/db", rig.path);
     if (length < 0 || truncate(path, size) != 0)
         _exit(1);
 }

@@ -215,7 +215,7 @@ static void lose_last_commit(size_t page_bytes)
     enum { TXN_OFFSET = 16 + 24 + 2 * 48 + 8 }; /* page header, MDB_meta up to mm_txnid */
     char path[STORE_RIG_PATH_BYTES + 16];
     static uint8_t pages[2][LMDB_PAGE_BYTES_MAX];
-    snprintf(path, sizeof path, "%s/data.mdb", rig.path);
+    snprintf(path, sizeof path, "%s/db", rig.path);
     int fd = open(path, O_RDWR);
     uint64_t txns[2];
     for (int i = 0; i < 2; i++) {

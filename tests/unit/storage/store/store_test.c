@@ -40,7 +40,9 @@ static void raw_begin(void)
     cr_assert_eq(mdb_env_create(&raw_env), 0);
     cr_assert_eq(mdb_env_set_maxdbs(raw_env, 8), 0);
     cr_assert_eq(mdb_env_set_mapsize(raw_env, 1 << 30), 0);
-    cr_assert_eq(mdb_env_open(raw_env, rig.path, 0, 0600), 0);
+    char name[sizeof rig.path + 16];
+    cr_assert_lt(snprintf(name, sizeof name, "%s/db", rig.path), (int)sizeof name);
+    cr_assert_eq(mdb_env_open(raw_env, name, MDB_NOSUBDIR, 0600), 0);
     cr_assert_eq(mdb_txn_begin(raw_env, NULL, 0, &raw_txn), 0);
 }
 
@@ -293,7 +295,7 @@ Test(store, rejects_a_file_that_is_not_lmdb)
 {
     store_create();
     char name[STORE_RIG_PATH_BYTES + 16];
-    cr_assert_lt(snprintf(name, sizeof name, "%s/data.mdb", rig.path), (int)sizeof name);
+    cr_assert_lt(snprintf(name, sizeof name, "%s/db", rig.path), (int)sizeof name);
     int fd = open(name, O_WRONLY | O_CLOEXEC);
     static const uint8_t noise[8192] = { 1, 2, 3 };
     cr_assert_eq(pwrite(fd, noise, sizeof noise, 0), (ssize_t)sizeof noise);
@@ -303,12 +305,12 @@ Test(store, rejects_a_file_that_is_not_lmdb)
 }
 
 /* The file gets its final name only when complete. An unfinished file from an earlier start is
- * recreated, whereas an empty data.mdb must have been truncated by something else. */
+ * recreated, whereas an empty db must have been truncated by something else. */
 Test(store, recreates_an_unfinished_file_but_not_an_empty_one)
 {
     char name[STORE_RIG_PATH_BYTES + 16];
     char next[STORE_RIG_PATH_BYTES + 16];
-    cr_assert_lt(snprintf(name, sizeof name, "%s/data.mdb", rig.path), (int)sizeof name);
+    cr_assert_lt(snprintf(name, sizeof name, "%s/db", rig.path), (int)sizeof name);
     cr_assert_lt(snprintf(next, sizeof next, "%s/new.mdb", rig.path), (int)sizeof next);
     cr_assert_eq(mkdir(rig.path, 0700), 0);
     int fd = open(next, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
@@ -327,7 +329,7 @@ Test(store, truncated_file_is_corruption)
 {
     store_create();
     char path[STORE_RIG_PATH_BYTES + 16];
-    cr_assert_gt(snprintf(path, sizeof path, "%s/data.mdb", rig.path), 0);
+    cr_assert_gt(snprintf(path, sizeof path, "%s/db", rig.path), 0);
     cr_assert_eq(truncate(path, 2 * 4096), 0); /* only the two meta pages remain */
     cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT, "%s", rig.error.message);
 }

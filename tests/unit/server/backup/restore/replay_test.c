@@ -163,7 +163,7 @@ Test(replay, flushes_when_few_entries_fill_the_memtable)
     command.put->value = (ProtobufCBinaryData){ sizeof value, value };
     for (int i = 0; i < 4; i++)
         apply(&command);
-    snprintf(path, sizeof path, "%s/store/data.mdb", dir);
+    snprintf(path, sizeof path, "%s/snap/db", dir);
     cr_assert_eq(stat(path, &file), 0);
     cr_assert_gt((size_t)file.st_size, sizeof value);
 }
