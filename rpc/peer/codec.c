@@ -74,6 +74,18 @@ struct peer_out *peer_encode_ping(void)
     return out_of_head(NULL);
 }
 
+struct peer_out *peer_encode_raw(struct slice bytes)
+{
+    struct peer_out *out = calloc(1, sizeof *out + bytes.size);
+    if (!out)
+        return NULL;
+    list_init(&out->link);
+    list_init(&out->append_link);
+    out->size = bytes.size;
+    slice_copy(out->bytes, bytes);
+    return out;
+}
+
 Holdfastpb__PeerMessage *peer_decode(struct slice head, struct arena *a)
 {
     return (Holdfastpb__PeerMessage *)pb_arena_unpack(a, &holdfastpb__peer_message__descriptor,

@@ -28,6 +28,7 @@ struct peer_out {
 };
 
 struct peer_out *peer_encode_ping(void);
+struct peer_out *peer_encode_raw(struct slice bytes); /* sent without a frame */
 /* `refusal` is the reason for refusing the connection, or NULL to accept it. */
 struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *refusal,
                                    enum peer_rejection why);

@@ -231,6 +231,7 @@ void peer_conn_free(struct peer_conn *c)
     block_unref(c->body);
     free(c->out_frame);
     free(c->gather);
+    buffer_done(&c->request);
     free(c);
 }
 
@@ -517,6 +518,11 @@ static bool conn_take_header(struct peer_conn *c, struct slice *bytes)
     memcpy(c->header + c->header_have_bytes, bytes->data, take);
     c->header_have_bytes += take;
     *bytes = slice_of(bytes->data + take, bytes->size - take);
+    if (peer_get_has_begun(c)) {
+        struct slice rest = *bytes;
+        *bytes = (struct slice){ 0 };
+        return peer_get_feed(c, rest);
+    }
     if (take < want)
         return true;
     enum peer_frame_err err = peer_frame_decode(c->header, frame_cap(c), &c->frame);
@@ -544,13 +550,15 @@ static void conn_take_body(struct peer_conn *c, struct slice *bytes)
 
 static bool frame_is_complete(const struct peer_conn *c)
 {
-    return c->header_have_bytes == PEER_FRAME_HEADER_BYTES &&
+    return c->header_have_bytes == PEER_FRAME_HEADER_BYTES && c->request.size == 0 &&
            (!c->body || c->body_have_bytes == c->body->capacity_bytes);
 }
 
 /* Returns false on an invalid frame. */
 static bool conn_feed(struct peer_conn *c, struct slice bytes)
 {
+    if (peer_get_has_begun(c))
+        return peer_get_feed(c, bytes);
     while (bytes.size > 0 && (c->state == PEER_CONN_HELLO || c->state == PEER_CONN_UP)) {
         if (c->header_have_bytes < PEER_FRAME_HEADER_BYTES) {
             if (!conn_take_header(c, &bytes))

@@ -1,8 +1,9 @@
 /* Handles the first frame of a connection, and verifies the sender's claimed identity.
  *
- * peer_handshake_on_message is the only path from an accepted connection to a handler, a member or
- * the log. It decodes the request, authenticates it, and only then dispatches it. On a dialled
- * connection, the TLS handshake has already authenticated the peer against the host in its URL. */
+ * peer_handshake_on_message is the only path from an accepted connection to a member, the log or
+ * any handler but on_get (get.c). It decodes the request, authenticates it, and only then
+ * dispatches it. On a dialled connection, the TLS handshake has already authenticated the peer
+ * against the host in its URL. */
 #include <stdio.h>
 
 #include "rpc/peer/internal.h"
@@ -98,11 +99,17 @@ static const char *join_authenticate(const struct peer_conn *c, const struct pee
     return refusal;
 }
 
+/* The TLS handshake has already verified the sender's certificate. */
+const char *peer_handshake_check_transport(const struct peer_conn *c)
+{
+    return !is_tls(c) && requires_tls(c->net) ? needs_tls : NULL;
+}
+
 /* Returns NULL if the sender is who it claims to be, or else the reason. Has no side effects. */
 static const char *authenticate(const struct peer_conn *c, const struct request *request)
 {
     if (!is_tls(c))
-        return requires_tls(c->net) ? needs_tls : NULL;
+        return peer_handshake_check_transport(c);
     switch (request->type) {
     case REQUEST_HELLO:
         return hello_authenticate(c, &request->hello);

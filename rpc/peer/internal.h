@@ -113,6 +113,7 @@ struct peer_conn {
     struct block *body; /* allocated at the frame's size once its header is verified */
     size_t body_have_bytes;
     const char *error_text; /* details about a bad frame, or NULL */
+    struct buffer request;  /* an HTTP request in place of the first frame */
 
     /* The queued frames, and the bytes being sent: one frame, or several coalesced. */
     struct list waiting;
@@ -338,7 +339,17 @@ void peer_accept_on_ciphertext(struct wire_stream *s);
 void peer_accept_stop(struct peer_net *net);
 bool peer_accept_is_idle(const struct peer_net *net);
 
+/* ---- get.c ---- */
+
+/* Whether the bytes in c->header begin an HTTP GET. All further input then goes to peer_get_feed,
+ * which returns false if the request is invalid. */
+bool peer_get_has_begun(const struct peer_conn *c);
+bool peer_get_feed(struct peer_conn *c, struct slice bytes);
+
 /* ---- handshake.c ---- */
+
+/* Returns why a sender that announces no hosts is refused, or NULL. */
+const char *peer_handshake_check_transport(const struct peer_conn *c);
 
 /* Handles a frame on an accepted connection with no member. Returns false if it is invalid. */
 bool peer_handshake_on_message(struct peer_conn *c, const Holdfastpb__PeerMessage *message);

@@ -7,7 +7,8 @@
  *
  * The first frame in each direction is a Hello, with the protocol version, cluster ID, both member
  * IDs, data directory incarnation (I7a), history and run ID. The owner accepts or refuses it in
- * on_hello; the reason for a refusal is sent back as text.
+ * on_hello; the reason for a refusal is sent back as text. An accepted connection may carry one
+ * HTTP GET request instead (get.c).
  *
  * Trust:    no handler runs for an unauthenticated sender, and the refusal it gets contains no IDs.
  *           With TLS, a member's certificate must be valid for a host at which we dial it, and any
@@ -39,6 +40,7 @@
 #ifndef RPC_PEER_PEER_H
 #define RPC_PEER_PEER_H
 
+#include "base/buffer.h"
 #include "base/error.h"
 #include "base/histogram.h"
 #include "base/io.h"
@@ -271,6 +273,8 @@ struct peer_handlers {
                                     const struct peer_forward_query_result *result);
     void (*on_join)(void *owner, const struct peer_join_query *query,
                     struct peer_join_response *ret_response);
+    /* Optional. Appends the response to an HTTP GET, or returns false for an unknown path. */
+    bool (*on_get)(void *owner, struct slice path, struct buffer *json);
     void (*on_rpc_request)(void *owner, uint64_t member, const struct peer_rpc_request *request);
     void (*on_rpc_response)(void *owner, uint64_t member, const struct peer_rpc_response *response);
     void (*on_snapshot_chunk)(void *owner, uint64_t member,

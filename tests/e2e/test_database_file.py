@@ -1,6 +1,7 @@
 """Scripts test for member/snap/db and member/wal/*.wal, and back a member up by copying the former."""
 
 import json
+import os
 import pathlib
 import shutil
 
@@ -11,6 +12,7 @@ from harness.membership import get, put
 
 PAGE_BYTES = 4096
 FOREIGN_DATA = 4
+needs_new_etcd = pytest.mark.skipif(not os.path.exists(NewEtcd.program), reason="needs `make peers`")
 
 
 def database(node):
@@ -104,7 +106,7 @@ def test_a_member_has_a_log_once_it_belongs_to_a_cluster():
         assert all(has_log(node) and database(node).is_file() for node in cluster.start().nodes)
 
 
-@pytest.mark.parametrize("etcd_class", [Etcd, NewEtcd])
+@pytest.mark.parametrize("etcd_class", [Etcd, pytest.param(NewEtcd, marks=needs_new_etcd)])
 @pytest.mark.parametrize("is_blank", [False, True])
 def test_etcd_refuses_the_directory_and_leaves_it_unchanged(etcd_class, is_blank):
     with Cluster(2 if is_blank else 1) as cluster:

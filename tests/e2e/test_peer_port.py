@@ -1,15 +1,22 @@
-"""Non-members at the peer port: what is audited, and what a flood can do."""
+"""Non-members at the peer port: what is audited, what scripts may read, and what a flood can do."""
 
 import concurrent.futures
 import contextlib
+import json
+import os
 import shutil
 import socket
 import ssl
 import threading
 
+import pytest
+
 from harness.auth import events
 from harness.certs import Authority
-from harness.cluster import HOLDFASTCTL, Cluster, Node, etcdctl, free_ports, leader_of, run, wait_until
+from harness.cluster import (HOLDFASTCTL, WAIT_S, Cluster, Etcd, NewEtcd, Node, etcdctl, free_ports, leader_of, run,
+                             wait_for_version, wait_until)
+
+needs_new_etcd = pytest.mark.skipif(not os.path.exists(NewEtcd.program), reason="needs `make peers`")
 
 
 class Member(Node):
@@ -111,3 +118,59 @@ def test_a_member_reconnects_during_a_flood(tmp_path):
         finally:
             stop_flood.set()
         flooding.result()
+
+
+def http_get(node, path, context=None, piece_bytes=1 << 20):
+    """Returns the head and the body of the response."""
+    request = f"GET {path} HTTP/1.0\r\n\r\n".encode()
+    s = socket.create_connection(("127.0.0.1", node.peer_port), WAIT_S)
+    s.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    with context.wrap_socket(s, server_hostname="127.0.0.1") if context else s as s:
+        for at in range(0, len(request), piece_bytes):
+            s.sendall(request[at:at + piece_bytes])
+        head, _, body = s.makefile("rb").read().partition(b"\r\n\r\n")
+    return head.decode().lower(), body
+
+
+@needs_new_etcd
+def test_members_and_version_are_answered_as_by_etcd():
+    ports, seen = free_ports(2), []
+    for node_class in NewEtcd, Node:
+        with Cluster(1, node_class=node_class, ports=ports) as cluster:
+            node, = cluster.start().nodes
+            wait_for_version(node)
+            added = etcdctl(node.endpoint, "member", "add", "l", "--learner", "--peer-urls=http://127.0.0.1:1", "-w=json")
+            head, body = http_get(node, "/members?ignored", piece_bytes=1)
+            assert " 200 ok" in head and "content-type: application/json" in head
+            assert ("x-etcd-cluster-id" in head) == (node_class is NewEtcd)
+            assert " 404 " in http_get(node, "/members/" + "long" * 100)[0]
+            members = {member["id"]: member for member in json.loads(body)}
+            learner = members.pop(json.loads(added.stdout)["member"]["ID"])
+            seen.append((members, {**learner, "id": "random"}, json.loads(http_get(node, "/version")[1])))
+    assert seen[0] == seen[1]
+
+
+def test_the_member_list_needs_a_peer_certificate(tmp_path):
+    authority = Authority(str(tmp_path))
+    with Cluster(size=1, flags=peer_flags(authority, "n1"), node_class=Member) as cluster:
+        node, plain_port = cluster.nodes[0], free_ports(1)[0]
+        node.flags += ["--listen-peer-urls", f"{node.peer_url},http://127.0.0.1:{plain_port}"]
+        cluster.start()
+        assert " 403 " in http_get(Node("plain", "", 0, plain_port, []), "/members")[0]
+        context = ssl.create_default_context(cafile=authority.cert)
+        with contextlib.suppress(OSError):
+            assert http_get(node, "/members", context) == ("", b"")
+        context.load_cert_chain(*authority.sign("script"))
+        assert json.loads(http_get(node, "/members", context)[1])[0]["name"] == "n1"
+
+
+@pytest.mark.parametrize("etcd_class", [Etcd, pytest.param(NewEtcd, marks=needs_new_etcd)])
+def test_etcd_cannot_join(etcd_class):
+    with Cluster(1) as cluster:
+        node, = cluster.start().nodes
+        etcd = etcd_class("etcd", cluster.directory, *free_ports(2), ["--initial-cluster-state", "existing"])
+        etcd.flags += ["--initial-cluster", f"n1={node.peer_url},etcd={etcd.peer_url}"]
+        etcdctl(node.endpoint, "member", "add", "etcd", "--peer-urls", etcd.peer_url)
+        cluster.nodes.append(etcd.start())
+        assert etcd.wait_exit() != 0 and "cannot fetch cluster info" in etcd.log
+        etcdctl(node.endpoint, "put", "key", "value")
