@@ -10,6 +10,7 @@
 #include "server/cluster/conflict.h"
 #include "server/cluster/forming.h"
 #include "server/cluster/leader_rpc.h"
+#include "server/cluster/move.h"
 #include "server/node/replica/state.h"
 
 enum { RPC_BYTES_MAX = 64 << 10 };
@@ -260,6 +261,7 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     if (!node->is_serving || node->is_draining ||
         (node->status.leader == 0 && !node_is_read_only(node)))
         return; /* the joining process retries */
+    node_move_on_join_request(node);
     const struct membership_member *member = member_of(&node->membership, query);
     if (member && member->has_incarnation && strcmp(member->name, query->name) != 0 &&
         member->name[0] != '\0')

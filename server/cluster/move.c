@@ -78,6 +78,11 @@ static bool has_other_voter(const struct node *node, const struct membership *m)
     return false;
 }
 
+void node_move_on_join_request(struct node *node)
+{
+    node->move->is_reached |= !has_other_voter(node, node_config_current(node));
+}
+
 /* This is what the original looks like after `member update` has made way for its copy. */
 static bool is_registered_elsewhere(const struct node *node)
 {

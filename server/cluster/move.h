@@ -10,7 +10,8 @@
  * - or by the operator, who deletes the file "location" or passes --force-new-cluster.
  *
  * Its peers also refuse it until one of them has dialled it, or it would keep displacing the
- * connections of the original.
+ * connections of the original. For a sole voter, a request to join counts as well, since a new
+ * member dials no peers until it has received the log.
  *
  * The file has the last confirmed name and peer URLs, one per line.
  *
@@ -27,6 +28,8 @@
 const char *node_move_objection(const struct node *node);
 
 bool node_move_is_unreached(const struct node *node);
+
+void node_move_on_join_request(struct node *node);
 
 extern const struct node_module node_move_module;
 

@@ -112,6 +112,15 @@ def test_bootstrap_flags_are_ignored_once_there_is_data(single, flags):
     assert get(node.start().wait_ready(), "key") == "later"
 
 
+def test_a_single_member_can_grow_after_a_restart_without_its_peer_url(single):
+    """RKE2 passes it only for the first start, so the default makes the member look moved."""
+    node, = single.nodes
+    node.flags = [*node.flags, "--initial-advertise-peer-urls", "http://localhost:2380"]
+    node.start().wait_ready()
+    single.nodes.append(Node("n2", single.directory, *free_ports(2), ["--join", node.peer_url]))
+    assert get(single.nodes[-1].start().wait_ready(), "key") == "later"
+
+
 def test_a_default_restore_is_refused_by_a_member_of_a_larger_cluster(single):
     with Cluster(3) as trio:
         node = trio.nodes[0]
