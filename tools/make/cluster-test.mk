@@ -70,7 +70,7 @@ jepsen-mutants: deps ## check that these tests catch deliberate defects; half an
 ##@ Conformance (docs/testing.md); most of it needs Go 1.26
 
 SUITES := common cli clients gateway operation compatibility fuzz patroni vitess kubernetes programs \
-	age s3 tls h2spec
+	deployers age s3 tls h2spec
 .PHONY: peers compatibility conformance $(SUITES:%=conformance-%)
 
 peers: deps ## build etcd 3.7 and etcdctl into build/peers
@@ -99,6 +99,9 @@ conformance-gateway: peers
 conformance-operation: SEED := 1
 conformance-operation: peers
 	@tests/interop/operation/run $(B)/holdfastd --seed $(SEED) $(if $(PATTERN),--pattern '$(PATTERN)')
+
+conformance-deployers: peers
+	@tests/interop/deployers/run $(B)/holdfastd $(if $(PATTERN),--pattern '$(PATTERN)')
 
 conformance-compatibility: peers
 	@tests/interop/compatibility/record --check
