@@ -317,6 +317,7 @@ static void test_stop_without_leader(struct scenario_run *s)
     scenario_heal(s);
     scenario_reconnect(s);
     revision = scenario_put(s, last, "key", "after the restart");
+    scenario_advance(s, 10 * STEP_MS); /* a follower may apply it before the leader does */
     wait_archived(s, TIMEOUT_MS);
     expect_restorable(s, revision);
     scenario_expect(s, fake_repository_timelines(s->sim->fake_repository) == 1,

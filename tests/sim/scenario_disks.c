@@ -372,6 +372,16 @@ static void test_partial_write(struct scenario_run *s)
     }
 }
 
+static void test_quiet_flush(struct scenario_run *s)
+{
+    scenario_start(s);
+    scenario_put(s, 0, "key", "value");
+    scenario_advance(s, 65000);
+    const struct node_debug_state *node = sim_host_inspect(scenario_host(s, 0));
+    scenario_expect(s, node && store_published(node->store)->revision == node->state->revision,
+                    "the store lacks a write that is over a minute old");
+}
+
 const struct scenario scenarios_of_disks[] = {
     { "wiped-disk", "a member with a blank disk does not vote under its old name", test_wiped, 0 },
     { "bit-rot", "bit rot in durable entries is repaired from the leader", test_bit_rot, 0 },
@@ -382,6 +392,7 @@ const struct scenario scenarios_of_disks[] = {
       test_quarantined_majority, 0 },
     { "bit-rot-single-member", "a single member reports bit rot and exits",
       test_bit_rot_single_member, 1 },
+    { "quiet-flush", "a write reaches the store within a minute", test_quiet_flush, 1 },
     { "torn-tail", "a write torn by a power loss is discarded", test_torn, 0 },
     { "partial-write", "a follower acknowledges only the entries that it has written",
       test_partial_write, 0 },

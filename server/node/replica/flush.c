@@ -17,6 +17,7 @@
 enum {
     MEMBERSHIP_ENCODED_BYTES_MAX = 1 << 20,
     IDLE_MS = 15000,
+    AGE_MS = 60000,
     DELAY_MS = 5000,  /* limit on waiting for the archive; usually 1-2 s */
     DELAY_FILL = 500, /* permille of the threshold for the next flush */
     /* A long key goes to the log store, the key tree and the rev tree, and needs a tombstone. */
@@ -44,6 +45,7 @@ struct node_flush {
     struct arena membership;    /* encoded */
     uint32_t fill;              /* memory_fill when the flush started */
     uint64_t began_us;
+    uint64_t clean_us;      /* when nothing was left to flush, or the last flush began */
     bool is_delayed;        /* prepared, but waiting for the archive */
     uint64_t archive_index; /* the index that the archive must reach */
     uint32_t progress;      /* last observed value, and when it changed */
@@ -183,6 +185,13 @@ static bool is_fully_archived(const struct node *node)
 {
     bool is_moved = machine_alarm_is_on(machine_alarms(node->machine), 0, MACHINE_ALARM_MOVED);
     return !has_slot(node) || (!is_moved && is_archived(node, node_log_progress(node).index));
+}
+
+/* Scripts copy the store's file as a backup, as they do etcd's, so it must not fall far behind. */
+static bool store_is_old(const struct node *node)
+{
+    return node->io->ops->now_us(node->io) - node->flush->clean_us > (uint64_t)AGE_MS * 1000 &&
+           !node_is_read_only(node) && is_fully_archived(node);
 }
 
 static void archive_wait_end(struct node *node)
@@ -546,7 +555,7 @@ static void flush_begin(struct node *node)
     }
     node_apply_on_flush_begun(node);
     work_begin(&node->work, WORK_FLUSH);
-    f->began_us = node->io->ops->now_us(node->io);
+    f->began_us = f->clean_us = node->io->ops->now_us(node->io);
     f->archive_index = node_log_progress(node).index;
     f->is_delayed = true;
     node_flush_pace(node);
@@ -579,11 +588,13 @@ void node_flush_if_due(struct node *node)
         return;
     uint64_t applied = machine_state(node->machine)->applied.index;
     uint64_t unflushed = applied - store_published(node->store)->applied.index;
-    if (unflushed == 0)
+    if (unflushed == 0) {
+        node->flush->clean_us = node->io->ops->now_us(node->io);
         reclaim_journal_space(node);
-    if (!memory_trim_due(node, unflushed) && !memtable_is_stale(node) && !pending_is_due(node) &&
-        !compaction_is_due(node) && list_is_empty(&node->flush->reclaims) &&
-        !node_modules_want_flush(node))
+    }
+    if (!memory_trim_due(node, unflushed) && !memtable_is_stale(node) && !store_is_old(node) &&
+        !pending_is_due(node) && !compaction_is_due(node) &&
+        list_is_empty(&node->flush->reclaims) && !node_modules_want_flush(node))
         return;
     flush_begin(node);
 }
@@ -653,6 +664,7 @@ static bool flush_open(struct node *node)
     retention_init(&node->flush->send_retention, UINT64_MAX, UINT64_MAX);
     if (node->options.repl_slot_count > 0)
         retention_init(&node->flush->slot_retention, UINT64_MAX, node->options.repl_slot_bytes_max);
+    node->flush->clean_us = node->io->ops->now_us(node->io);
     list_init(&node->flush->waits);
     list_init(&node->flush->reclaims);
     return true;
