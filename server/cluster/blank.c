@@ -306,7 +306,10 @@ static void blank_on_foreign(void *owner, const struct peer_hello *hello)
     struct node *node = owner;
     bool is_own = hello->cluster_id == node->options.listed_id ||
                   (hello->token_hash == node->options.token_hash && is_listed(node, hello));
-    if (is_own && node_is_blank(node) && must_be_kept(node, hello->history))
+    /* Data from etcd belongs to no history until its cluster has had a leader. */
+    bool has_data =
+        hello->history.id != 0 ? must_be_kept(node, hello->history) : hello->was_converted;
+    if (is_own && node_is_blank(node) && has_data)
         node_blank_on_rejected(node, hello);
 }
 

@@ -89,7 +89,7 @@ static void yield(struct node *node, const struct peer_hello *hello)
                   "another member has the original data, or has restored a later state");
         return;
     }
-    if (hello->history.id == node_history(node).id) {
+    if (!histories_differ(hello->history.id, node_history(node).id)) {
         node_fail(node, EXIT_CODE_BLANK_DISK, "this member yields to its restored cluster",
                   "its data directory is from before the restore");
         return;
@@ -169,6 +169,7 @@ static enum history_conflict conflict_of(const struct node *node, const struct p
     struct history_conflict_self self = {
         .origin = record->origin,
         .start_over = node->options.start_over,
+        .is_addressee = hello->to_member_id == node->identity.member_id,
         .is_replaced = is_for_a_successor(node, hello),
         .incarnation = slice_of(node->identity.incarnation, INCARNATION_BYTES),
         .epoch = epoch_of(node->status.term),

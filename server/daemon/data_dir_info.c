@@ -212,6 +212,12 @@ void data_dir_inspect(struct data_dir_info *s, struct io *io, const char *dir,
         refuse(s, "it cannot be opened", strerror(-fd));
         return;
     }
+    s->is_inaccessible = layout_has_etcd_data(s->member_dir);
+    if (s->is_inaccessible) {
+        refuse(s, "it has etcd's data", "start holdfastd on it once to convert it");
+        io->ops->file_close(io, fd);
+        return;
+    }
     enum identity_err err = identity_lock(io, fd, &lock_fd);
     if (err == IDENTITY_OK) {
         read_directory(s, io, fd, &identity, master);

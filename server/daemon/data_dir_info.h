@@ -18,7 +18,7 @@ struct data_dir_info {
     char member_dir[PATH_MAX];
     const char *dir;
     struct error why;     /* why the directory is unusable; unset if it is usable */
-    bool is_inaccessible; /* locked, or its key is missing: it could still be the best */
+    bool is_inaccessible; /* locked, etcd's, or its key is missing: it could still be the best */
     uint64_t cluster_id;
     uint64_t member_id;
     struct raft_pos last; /* of the log */

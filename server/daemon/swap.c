@@ -31,34 +31,60 @@ struct swap {
 
 /* ---- the other members ---- */
 
-/* etcd answers this on its peer URLs even without a quorum. */
-static bool etcd_answers(const char *url, struct wire_filter *filter, uint64_t cluster_id)
+/* Returns 0 unless etcd is running there. It answers this even without a quorum. */
+static uint64_t etcd_cluster_at(const char *url, struct wire_filter *filter)
 {
     static const char header[] = "\r\nX-Etcd-Cluster-ID:";
     char response[PROBE_RESPONSE_BYTES];
     peer_probe(url, filter, "GET /members HTTP/1.0\r\n\r\n", PROBE_TIMEOUT_MS, response,
                sizeof response);
     const char *id = strcasestr(response, header);
-    return id && strtoull(id + strlen(header), NULL, 16) == cluster_id;
+    return id ? strtoull(id + strlen(header), NULL, 16) : 0;
 }
 
-/* Safety does not depend on this check, since etcd and Holdfast cannot both have a majority. It
- * keeps a rolling update from taking members away from a working cluster. */
+/* A conversion is safe without this check, since etcd and Holdfast cannot both have a majority. It
+ * keeps a rolling update from taking members away from a working cluster. A cluster ID of 0 matches
+ * any. */
 static enum exit_code others_check(const struct swap *s, const struct convert_source *source)
 {
     struct tls_setup tls = { 0 };
     enum exit_code code = tls_setup_open(&tls, NULL, s->flags, s->error);
     for (uint32_t i = 0; i < source->members->member_count; i++) {
         const struct membership_member *member = &source->members->members[i];
-        for (uint32_t k = 0; code == EXIT_CODE_OK && k < member->peer.count; k++)
-            if (member->id != source->member_id &&
-                etcd_answers(member->peer.urls[k], tls_filter(tls.members), source->cluster_id))
+        for (uint32_t k = 0; code == EXIT_CODE_OK && k < member->peer.count; k++) {
+            uint64_t found = member->id != source->member_id
+                                 ? etcd_cluster_at(member->peer.urls[k], tls_filter(tls.members))
+                                 : 0;
+            if (found != 0 && (found == source->cluster_id || source->cluster_id == 0))
                 code = FAIL(s->error, EXIT_CODE_FOREIGN_DATA,
                             "etcd member %.128s is still running at %.300s. This is not a rolling "
                             "update: stop every etcd member first",
                             member->name, member->peer.urls[k]);
+        }
     }
     tls_setup_close(&tls);
+    return code;
+}
+
+/* A majority of blank members may bootstrap a cluster (server/cluster/blank.h), and a member that
+ * is still running etcd could not object. Invalid flags are reported later. */
+static enum exit_code blank_majority_check(const struct swap *s)
+{
+    const struct options *flags = s->flags;
+    struct membership listed;
+    struct error ignored;
+    enum exit_code code = EXIT_CODE_OK;
+    if ((flags->backup_repositories.count == 0 && !flags->bootstrap_with_majority) ||
+        layout_has_own_data(flags->member_dir))
+        return code;
+    membership_init(&listed);
+    if (membership_parse_initial(&listed, flags->initial_cluster, "", &ignored) == MEMBERSHIP_OK) {
+        const struct membership_member *own = membership_by_name(&listed, flags->name);
+        if (own && listed.member_count > 2)
+            code = others_check(
+                s, &(struct convert_source){ .members = &listed, .member_id = own->id });
+    }
+    membership_done(&listed);
     return code;
 }
 
@@ -192,8 +218,10 @@ enum exit_code swap_if_etcd(const struct options *flags, const struct operator_k
     if (snprintf(s.staged, sizeof s.staged, "%s/" STAGED_DIR, flags->data_dir) >= PATH_MAX)
         return FAIL(error, EXIT_CODE_USAGE, "the path of --data-dir is too long");
     bool is_etcd = layout_has_etcd_data(flags->member_dir);
-    if (!is_etcd && !layout_has_etcd_data(s.staged))
-        return stray_log_check(flags, error);
+    if (!is_etcd && !layout_has_etcd_data(s.staged)) {
+        enum exit_code code = stray_log_check(flags, error);
+        return code == EXIT_CODE_OK ? blank_majority_check(&s) : code;
+    }
     s.data_dir_fd = open(flags->data_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     enum exit_code code =
         s.data_dir_fd < 0 ? rename_fail(&s, "list the files") : etcd_files_keep(&s);

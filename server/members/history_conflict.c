@@ -9,11 +9,13 @@ static bool is_given_up(const struct history_conflict_self *self, struct peer_hi
            start_over_covers(self->start_over, theirs.id, theirs.timeline);
 }
 
+/* Data from etcd has no history ID until it has had a leader, so the member ID has to do. */
 static bool is_left_behind(const struct history_conflict_self *self, const struct peer_hello *peer)
 {
-    return self->follows_restores && self->is_formed && peer->has_leader &&
-           peer->history.id == self->origin.history && peer->epoch > self->epoch &&
-           peer->history.timeline > self->timeline &&
+    bool is_same_cluster = self->origin.history != 0 ? peer->history.id == self->origin.history
+                                                     : self->was_converted && self->is_addressee;
+    return self->follows_restores && self->is_formed && peer->has_leader && is_same_cluster &&
+           peer->epoch > self->epoch && peer->history.timeline > self->timeline &&
            !slice_equal(peer->to_incarnation, self->incarnation);
 }
 

@@ -31,7 +31,8 @@
 struct history_conflict_self {
     struct bootstrap_origin origin;
     struct start_over start_over; /* of this process */
-    bool is_replaced; /* the peer has dialled a member that its cluster has added in our place */
+    bool is_replaced;  /* the peer has dialled a member that its cluster has added in our place */
+    bool is_addressee; /* the peer has dialled our member ID */
     struct slice incarnation;
     uint64_t epoch;
     uint32_t timeline;

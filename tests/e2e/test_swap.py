@@ -595,3 +595,61 @@ def test_a_damaged_log_and_mixed_files_are_refused():
         pathlib.Path(node.member_dir, "identity").touch()
         code, log = refusal_of(node)
         assert code == FOREIGN_DATA and "both etcd's and Holdfast's" in log
+
+
+def test_the_recovery_plan_does_not_overlook_a_directory_that_is_still_etcds():
+    with Cluster(3, node_class=Etcd) as cluster:
+        first, second, third = cluster.start().nodes
+        etcdctl(second.endpoint, "put", "key", "value")
+        stop(second)
+        kill(first, third)
+        second.program = HOLDFASTD
+        second.start().wait_for("listening for peers")
+        second.kill()
+        plan = holdfastctl("", "recover", "plan", first.data_dir, second.data_dir, check=False)
+        assert plan.returncode != 0 and b"to convert it" in plan.stdout + plan.stderr
+
+
+def test_blank_members_do_not_bootstrap_beside_one_with_data_from_etcd():
+    with Cluster(2, node_class=Etcd) as cluster:
+        survivor = cluster.start().nodes[0]
+        added(cluster, Etcd).start().wait_ready()
+        etcdctl(survivor.endpoint, "put", "key", "value")
+        _, *blank = cluster.nodes
+        kill(*blank)
+        for node in cluster.nodes:
+            node.flags = [*cluster.nodes[2].flags[:2], "--initial-cluster-token", "test", "--bootstrap-with-majority"]
+        for node in blank:
+            shutil.rmtree(node.data_dir)
+            node.program = HOLDFASTD
+            assert node.start().wait_exit() == FOREIGN_DATA and "n1 is still running" in node.log
+        stop(survivor)
+        survivor.program = HOLDFASTD
+        survivor.start().wait_for("listening for peers")
+        for node in blank:
+            node.start()
+        for node in blank:
+            wait_until(lambda: "formed with another disk" in node.log or READY in node.log)
+            assert READY not in node.log
+
+
+def test_a_member_that_is_converted_after_an_automatic_restore_rejoins(backup):
+    with Cluster(2, node_class=Etcd) as cluster:
+        voters = list(cluster.start().nodes)
+        learner = added(cluster, Etcd, "--learner").start().wait_ready()
+        etcdctl(voters[0].endpoint, "put", "key", "early")
+        wait_until(lambda: b"early" in etcdctl(learner.endpoint, "get", "key", "--consistency=s", check=False).stdout)
+        stop(learner, *voters)
+        for node in cluster.nodes:
+            node.flags = [*node.flags, "--backup-repository", backup.url, "--backup-heartbeat-timeout=2s",
+                          "--restore-if-empty"]
+        swap(*voters)
+        holdfastctl(voters[0].endpoint, "put", "key", "kept")
+        wait_until(lambda: list(backup.root.glob("*/*/base/*/manifest")), "no base backup")
+        stop(*voters)
+        for node in voters:
+            shutil.rmtree(node.data_dir)
+        swap(*voters)
+        learner.program = HOLDFASTD
+        learner.start().wait_for("yields to its restored cluster")
+        assert state_of(learner.wait_ready()) == state_of(voters[0])
