@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "base/number.h"
+#include "storage/store/address_space.h"
 
 enum { RESERVED_FILES = 512 };
 
@@ -83,6 +84,10 @@ void machine_limits_fit_memory(struct daemon_sizes *sizes, const struct options 
 
 void machine_limits_warn(const struct daemon_sizes *sizes, uint64_t low_file_limit)
 {
+    if (store_map_bytes_max() < sizes->map_bytes)
+        LOG_WARNF("the address space limits the size of the store, as a full disk would; keep the "
+                  "quota well below it, or raise `ulimit -v`",
+                  log_number("store-bytes-max", store_map_bytes_max()));
     if (low_file_limit == 0)
         return;
     uint32_t connections = sizes->connections_max;

@@ -1,6 +1,8 @@
 /* Default sizes of queues, buffers and files. machine_limits.c adjusts some of them. */
 #include "server/daemon/daemon.h"
 
+#include "storage/store/address_space.h"
+
 struct daemon_sizes daemon_sizes_default(void)
 {
     return (struct daemon_sizes){
@@ -22,7 +24,7 @@ struct daemon_sizes daemon_sizes_default(void)
         .memtable_bytes_max = 32 << 20,
         .unflushed_bytes_max = 64 << 20,
         .slices = KEYSPACE_SLICES_DEFAULT,
-        .map_bytes = (uint64_t)4 << 40,
+        .map_bytes = STORE_MAP_BYTES_MAX,
         .log_retain_factor = 10,
         .log_retain_bytes_max = (uint64_t)1 << 30,
         .log_archive_bytes_max = (uint64_t)4 << 30,

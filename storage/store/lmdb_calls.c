@@ -1,5 +1,6 @@
 /* Interposes the calls with which LMDB 0.9 writes pages (mdb_page_flush): the dynamic linker finds
- * these symbols before libc's. They are linked only into the daemon; tests substitute their own. */
+ * these symbols before libc's. They are linked only into the daemon; tests substitute their own.
+ * An LMDB that writes by other means only loses the pacing, since it still syncs its commits. */
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>

@@ -167,8 +167,22 @@ static enum store_err free_pages_punch(struct store_writer *w, struct store_flus
     return err;
 }
 
+/* The free list is not part of LMDB's interface, and misreading it would destroy live pages. Its
+ * format is the same in all releases of 0.9; the development branch calls itself 0.9.70 or later.
+ */
+static bool free_list_is_known(void)
+{
+    int major, minor, patch;
+    mdb_version(&major, &minor, &patch);
+    return major == 0 && minor == 9 && patch < 70;
+}
+
 enum store_err store_reclaim(struct store_writer *w, struct store_flush *flush)
 {
+    if (!free_list_is_known()) {
+        flush->reclaim_errno = ENOTSUP;
+        return STORE_OK;
+    }
     enum store_err err = store_writer_renew(w);
     if (err == STORE_OK)
         err = store_writer_commit(w);

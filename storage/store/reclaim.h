@@ -12,8 +12,8 @@
  * freed by the last commit belong to a state that a crash could bring back. Punches a limited
  * number of holes, and resumes on the next call.
  *
- * Returns only store errors. If the filesystem cannot punch holes, nothing is reclaimed and
- * flush->reclaim_errno is set. */
+ * Returns only store errors. If the filesystem cannot punch holes, or LMDB is not a release of
+ * 0.9, nothing is reclaimed and flush->reclaim_errno is set. */
 enum store_err store_reclaim(struct store_writer *w, struct store_flush *flush) MUST_USE;
 
 #endif

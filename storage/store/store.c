@@ -10,9 +10,11 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "base/shortage.h"
 #include "storage/disk/cipher.h"
 #include "storage/disk/layout.h"
+#include "storage/store/address_space.h"
 #include "storage/store/fault_handler.h"
 #include "storage/store/write.h"
 #include "storage/tree/count.h"
@@ -96,7 +98,7 @@ static int env_open_once(struct store *s, const struct store_options *options, c
     if (rc == MDB_SUCCESS)
         rc = mdb_env_set_userctx(s->env, s->cipher);
     if (rc == MDB_SUCCESS)
-        rc = mdb_env_set_mapsize(s->env, options->map_bytes);
+        rc = mdb_env_set_mapsize(s->env, min_u64(options->map_bytes, store_map_bytes_max()));
     if (rc == MDB_SUCCESS)
         rc = mdb_env_set_maxdbs(s->env, STORE_TREES);
     if (rc == MDB_SUCCESS)

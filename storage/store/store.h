@@ -42,7 +42,7 @@ struct cipher_keys;
 struct store_options {
     struct io *io;            /* borrowed */
     const char *path;         /* a directory, created if missing */
-    uint64_t map_bytes;       /* address space, not memory: terabytes are fine */
+    uint64_t map_bytes;       /* address space; reduced to store_map_bytes_max */
     uint64_t dirty_bytes_max; /* per write transaction, [64 KiB, 256 MiB]; at least 16 pages */
     uint32_t readers_max;
     uint64_t cluster_id;

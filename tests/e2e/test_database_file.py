@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from harness.cluster import HOLDFASTCTL, Cluster, Etcd, NewEtcd, etcdctl, holdfastctl, run, status
+from harness.cluster import HOLDFASTCTL, Cluster, Etcd, NewEtcd, Node, etcdctl, holdfastctl, run, status
 from harness.membership import get, put
 
 PAGE_BYTES = 4096
@@ -135,3 +135,14 @@ def test_the_store_of_earlier_builds_is_moved_even_after_a_crash(node, steps_don
     assert run([HOLDFASTCTL, "recover", "plan", node.data_dir]).stdout == plan
     assert get(node.start().wait_ready(), "key7") == "7" * 500
     assert has_log(node) and not (member / "store").exists()
+
+
+def test_a_small_address_space_limits_the_store_instead_of_preventing_the_start():
+    class Limited(Node):
+        def command(self):
+            return ["prlimit", f"--as={400 << 30}", *super().command()]
+
+    with Cluster(1, node_class=Limited) as cluster:
+        node, = cluster.start().nodes
+        holdfastctl(node.endpoint, "put", "key", "value")
+        assert "the address space limits the size of the store" in node.log

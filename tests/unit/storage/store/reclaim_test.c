@@ -2,6 +2,7 @@
  * a restart, for readers of an older state, and in the state that a crash restores. */
 #include <criterion/criterion.h>
 #include <dlfcn.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,17 @@ enum { KEYS = 400, VALUE_BYTES = 6000, LMDB_PAGE_BYTES_MAX = 32 << 10 };
 
 static struct store_rig rig;
 static int64_t revision = 1;
+
+static int extra_patch_level;
+
+char *mdb_version(int *major, int *minor, int *patch)
+{
+    char *(*real)(int *, int *, int *) = dlsym(RTLD_NEXT, "mdb_version");
+    char *text = real(major, minor, patch);
+    if (patch)
+        *patch += extra_patch_level;
+    return text;
+}
 
 /* LMDB takes the page size of a new file from sysconf. 0: use the real page size. */
 static long kernel_page_bytes;
@@ -171,6 +183,16 @@ Test(store_reclaim, file_shrinks_with_4_kib_pages)
 {
     recreate_on_kernel(4 << 10);
     expect_reclaim_keeps_live_data();
+}
+
+Test(store_reclaim, an_unknown_version_of_lmdb_is_left_alone)
+{
+    make_free_pages();
+    uint64_t before = disk_bytes();
+    extra_patch_level = 70;
+    cr_assert_eq(flush(NULL, store_published(rig.store)->compact_revision, true).reclaim_errno,
+                 ENOTSUP);
+    cr_assert_geq(disk_bytes(), before);
 }
 
 Test(store_reclaim, file_shrinks_with_16_kib_pages)
