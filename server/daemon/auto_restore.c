@@ -116,13 +116,12 @@ static bool known_nodes_have_no_data(struct auto_restore *a)
     return counts[ANSWER_OBJECTS] == 0;
 }
 
-/* A learner has acknowledged nothing that the voters lacked, so it need not respond. */
+/* Learners count too, because one may have been promoted after the archive ends. */
 static bool archived_members_are_blank(struct auto_restore *a)
 {
     for (uint32_t i = 0; i < a->archived.member_count; i++) {
         const struct membership_member *member = &a->archived.members[i];
-        enum answer answer = member_ask(a, member->name, &member->peer);
-        if (answer == ANSWER_OBJECTS || (answer == ANSWER_NONE && member->roles != RAFT_LEARNER))
+        if (member_ask(a, member->name, &member->peer) != ANSWER_BLANK)
             return false;
     }
     return true;

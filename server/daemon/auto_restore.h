@@ -7,8 +7,8 @@
  *   2. It notes the heartbeat and the end of the archive, in the repository where that is furthest,
  *      and restores the latest state into the staging directory (staged_restore.h). That includes
  *      the membership, so the flags need not be up to date. A node that is no voter stops here.
- *   3. It waits until, in a single round, step 1 still holds and every archived voter responds that
- *      it has no data, and the archive has not changed for the heartbeat timeout.
+ *   3. It waits until, in a single round, step 1 still holds and every archived member responds
+ *      that it has no data, and the archive has not changed for the heartbeat timeout.
  *   4. The daemon's owner closes the daemon, installs the staging directory, and opens another.
  * If the archive changes, the staging directory is discarded, and the next one is only built once
  * the timeline is no longer live. Since no voter is left to extend the archive, all members restore

@@ -76,6 +76,10 @@ enum exit_code join_prepare_directory(struct io *io, const char *member_dir, str
                     "%.200s has snap/db, but no identity and no journal; move that file away, and "
                     "restore it with `holdfastctl snapshot restore --skip-hash-check`",
                     member_dir);
+    err = directory_drop_leftovers(io, member_dir);
+    if (err != 0)
+        return FAIL(error, EXIT_CODE_IO, "cannot prepare the restored data in %.200s: %s",
+                    member_dir, strerror(-err));
     directory_clear_if_unused(io, member_dir);
     char path[PATH_MAX];
     if (!has_file(member_dir, "identity") && path_in(member_dir, LAYOUT_STORE_DIR, path))

@@ -457,7 +457,8 @@ def test_a_voter_that_misses_the_restore_joins_under_its_archived_id(backup):
         wait_voters(cluster, 3)
 
 
-def test_a_learner_remains_one_and_is_not_waited_for(backup):
+def test_a_learner_is_waited_for_and_remains_one(backup):
+    """It may have been promoted after the archive ends."""
     with Cluster(1, flags_for(backup)) as cluster:
         first, = cluster.start().nodes
         learner = Node("n2", cluster.directory, *free_ports(2), [])
@@ -466,8 +467,9 @@ def test_a_learner_remains_one_and_is_not_waited_for(backup):
         holdfastctl(first.endpoint, "member", "add", "n2", "--learner", "--peer-urls", learner.peer_url)
         archive(cluster, backup, "kept")
         wipe(first)
-        assert get(first.start().wait_ready(), "key") == "kept"
+        holds_back(first.start(), f"({learner.peer_url}) to confirm that it is blank")
         cluster.nodes.append(learner.start().wait_ready())
+        assert get(first, "key") == "kept"
         assert members(cluster)["n2"]["isLearner"]
 
 

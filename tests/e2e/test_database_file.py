@@ -9,6 +9,7 @@ import pytest
 
 from harness.cluster import HOLDFASTCTL, Cluster, Etcd, NewEtcd, Node, etcdctl, holdfastctl, run, status
 from harness.membership import get, put
+from harness.rpc import Client, Put
 
 PAGE_BYTES = 4096
 FOREIGN_DATA = 4
@@ -146,3 +147,18 @@ def test_a_small_address_space_limits_the_store_instead_of_preventing_the_start(
         node, = cluster.start().nodes
         holdfastctl(node.endpoint, "put", "key", "value")
         assert "the address space limits the size of the store" in node.log
+
+
+def test_a_restore_can_be_copied_over_the_old_directory(node, tmp_path):
+    holdfastctl(node.start().wait_ready().endpoint, "put", "key", "saved")
+    holdfastctl(node.endpoint, "snapshot", "save", tmp_path / "saved.db")
+    holdfastctl("", "snapshot", "restore", tmp_path / "saved.db", "--data-dir", tmp_path / "restored",
+                "--name", node.name, "--initial-advertise-peer-urls", node.peer_url, *node.flags[:4])
+    for _ in range(2):
+        with Client(node.endpoint) as client:
+            for _ in range(40):
+                client.kv.Put(Put(key=b"key", value=bytes(1 << 20)))
+        node.stop()
+        assert len(list(pathlib.Path(node.member_dir).glob("journal/*.seg"))) > 2
+        shutil.copytree(tmp_path / "restored/member", node.member_dir, dirs_exist_ok=True)
+        assert get(node.start().wait_ready(), "key") == "saved"

@@ -649,7 +649,9 @@ def test_a_member_that_is_converted_after_an_automatic_restore_rejoins(backup):
         stop(*voters)
         for node in voters:
             shutil.rmtree(node.data_dir)
-        swap(*voters)
-        learner.program = HOLDFASTD
+        volume, learner.data_dir = learner.data_dir, f"{learner.data_dir}.unmounted"
+        swap(*cluster.nodes)
+        stop(learner)
+        learner.data_dir = volume
         learner.start().wait_for("yields to its restored cluster")
         assert state_of(learner.wait_ready()) == state_of(voters[0])

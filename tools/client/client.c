@@ -52,15 +52,14 @@ static void scheme_strip(char **rest, const struct client_tls *tls, bool *ret_tl
         const char *prefix;
         bool is_tls;
         bool is_unix;
-    } schemes[] = { { "http://", false, false },
-                    { "https://", true, false },
-                    { "unix://", false, true },
-                    { "unixs://", true, true } };
+    } schemes[] = { { "http://", false, false }, { "https://", true, false },
+                    { "unix://", false, true },  { "unixs://", true, true },
+                    { "unix:", false, true },    { "unixs:", true, true } };
     *ret_unix = false;
     *ret_tls = tls->is_default || is_given(tls->ca_file) || is_given(tls->cert_file);
     for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
         size_t size = strlen(schemes[i].prefix);
-        if (strncmp(*rest, schemes[i].prefix, size) != 0)
+        if (strncasecmp(*rest, schemes[i].prefix, size) != 0)
             continue;
         *rest += size;
         *ret_tls = schemes[i].is_tls;
@@ -69,11 +68,12 @@ static void scheme_strip(char **rest, const struct client_tls *tls, bool *ret_tl
     }
 }
 
+/* Like etcd's client, ignores the path and the user of a URL. An empty host is the local one. */
 static bool host_split(struct endpoint *e, char *rest)
 {
-    size_t size = strlen(rest);
-    while (size > 0 && rest[size - 1] == '/')
-        rest[--size] = '\0';
+    rest[strcspn(rest, "/?#")] = '\0';
+    char *at = strrchr(rest, '@');
+    rest = at ? at + 1 : rest;
     char *colon = strrchr(rest, ':');
     char *bracket = strrchr(rest, ']');
     if (colon == NULL || (bracket != NULL && colon != bracket + 1) || colon[1] == '\0')
@@ -86,12 +86,12 @@ static bool host_split(struct endpoint *e, char *rest)
             return false;
         *bracket = '\0';
         rest++;
-    } else if (strpbrk(rest, ":/") != NULL) {
+    } else if (strchr(rest, ':') != NULL) {
         return false;
     }
-    e->target.host = rest;
+    e->target.host = rest[0] != '\0' ? rest : "localhost";
     e->target.port = colon + 1;
-    return rest[0] != '\0';
+    return true;
 }
 
 static bool tls_ready(struct client *c, struct client_error *ret_error)
@@ -129,6 +129,10 @@ static bool endpoint_init(struct client *c, struct endpoint *e, const char *give
     memcpy(e->given, given, size + 1);
     memcpy(e->text, given, size + 1);
     char *rest = e->text;
+    if (size >= 2 && rest[0] == '"' && rest[size - 1] == '"') { /* etcdctl reads the list as CSV */
+        rest[size - 1] = '\0';
+        rest++;
+    }
     bool is_tls, is_unix;
     scheme_strip(&rest, &c->options.tls, &is_tls, &is_unix);
     e->target.host = rest;

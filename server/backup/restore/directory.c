@@ -1,5 +1,6 @@
 #include "server/backup/restore/directory.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -18,15 +19,18 @@
 #include "storage/disk/layout.h"
 #include "storage/disk/operator_keys.h"
 #include "storage/disk/role.h"
+#include "storage/disk/whole_file.h"
 #include "storage/journal/journal.h"
 
 enum {
     DIRECTORIES_OPEN = 8,
     SEGMENT_BYTES = 16 << 20, /* the journal keeps this size, which fits the largest requests */
     SEGMENTS_MAX = 4,
+    SEGMENTS_CREATED = 2, /* by a new journal */
 };
 
-#define UNFINISHED ".restoring"
+#define UNFINISHED    ".restoring"
+#define RESTORED_FILE "restored"
 
 /* ---- the flags ---- */
 
@@ -183,6 +187,52 @@ void directory_clear_if_blank(struct io *io, const char *member_dir)
     clear_if(io, member_dir, has_never_formed);
 }
 
+static bool is_unused_restore(const struct identity *identity)
+{
+    return !identity->was_created_empty && !identity->formed;
+}
+
+static bool is_leftover(const char *name)
+{
+    char *end;
+    return strtoul(name, &end, 10) > SEGMENTS_CREATED && strcmp(end, ".seg") == 0;
+}
+
+/* The marker goes last, so that this can be repeated, and before the journal can grow. */
+static int leftovers_remove(int dir_fd)
+{
+    static const char *const names[] = { "forced", "repair", "role", "yielded", RESTORED_FILE };
+    int journal_fd = openat(dir_fd, "journal", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *journal = journal_fd >= 0 ? fdopendir(journal_fd) : NULL;
+    if (!journal)
+        return -errno;
+    int err = 0;
+    for (const struct dirent *entry; err == 0 && (entry = readdir(journal));)
+        if (is_leftover(entry->d_name) && unlinkat(journal_fd, entry->d_name, 0) != 0)
+            err = -errno;
+    if (err == 0 && fsync(journal_fd) != 0)
+        err = -errno;
+    closedir(journal);
+    for (size_t i = 0; err == 0 && i < sizeof names / sizeof names[0]; i++)
+        if (unlinkat(dir_fd, names[i], 0) == 0 ? fsync(dir_fd) != 0 : errno != ENOENT)
+            err = -errno;
+    return err;
+}
+
+int directory_drop_leftovers(struct io *io, const char *member_dir)
+{
+    int dir_fd = open(member_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir_fd < 0)
+        return 0;
+    bool is_marked = faccessat(dir_fd, RESTORED_FILE, F_OK, 0) == 0;
+    int lock_fd = is_marked ? lock_if(io, member_dir, is_unused_restore) : -1;
+    int err = lock_fd >= 0 ? leftovers_remove(dir_fd) : 0;
+    if (lock_fd >= 0)
+        io->ops->file_close(io, lock_fd);
+    close(dir_fd);
+    return err;
+}
+
 static bool keys_make(struct directory *d)
 {
     struct operator_keys owner;
@@ -330,6 +380,9 @@ static bool files_make(const struct directory *d)
         err = role_save_at(d->io, d->dir_fd, &role);
     else if (!d->etcd_log)
         err = initial_members_save(d->io, d->dir_fd, &d->members);
+    if (err == 0 && !d->is_replica && !d->etcd_log)
+        err = whole_file_replace(d->io, d->dir_fd, RESTORED_FILE, RESTORED_FILE ".new",
+                                 slice_of_text(""));
     if (err == 0)
         err = layout_mark_log(d->path);
     return err == 0 || error_set(d->error, "cannot write %.200s: %s", d->path, strerror(-err));

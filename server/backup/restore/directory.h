@@ -97,6 +97,11 @@ void directory_done(struct directory *d);
 /* Removes a directory and everything in it. */
 void directory_remove(const char *path);
 
+/* Scripts copy a restored directory over the old one, after deleting what they take for its log.
+ * At the first start, this removes the old files that the copy has not replaced. Does nothing to
+ * any other directory. Blocks, and returns 0 or -errno. */
+int directory_drop_leftovers(struct io *io, const char *member_dir) MUST_USE;
+
 /* Removes the files of a blank member that refused to bootstrap, or was stopped first
  * (identity_is_unused). Does nothing to any other directory, or to one that is locked. Blocks. */
 void directory_clear_if_unused(struct io *io, const char *member_dir);

@@ -218,6 +218,36 @@ static void test_lost_again(struct scenario_run *s)
     end(w);
 }
 
+/* The archive ends while a member is rejoining, and that member then has the only disk. */
+static void test_promoted_unarchived(struct scenario_run *s)
+{
+    struct world *w = begin(s);
+    expect_healed(w);
+    struct world_host *lost = &w->hosts[0], *rejoins = &w->hosts[1], *other = &w->hosts[2];
+    const struct oracle_cluster *primary = w->oracle.primary;
+    world_wipe(rejoins);
+    start(rejoins);
+    for (uint32_t ms = 0; !scenario_has_failed(s) && rejoins->host->join.cluster_id == 0; ms++) {
+        scenario_expect(s, ms < HEAL_MS, "the member was not replaced");
+        world_advance(w, 1);
+    }
+    world_stop(rejoins, false);
+    world_advance(w, ORACLE_ARCHIVED_US / 1000);
+    WORLD_EACH (h, w)
+        world_fault_set(h, WORLD_CUT_OFF);
+    start(rejoins);
+    world_advance(w, STEP_MS * 4);
+    world_stop(rejoins, false);
+    world_wipe(lost);
+    world_wipe(other);
+    world_heal(w);
+    start(lost);
+    start(other);
+    world_advance(w, 3 * CALM_MS);
+    scenario_expect(s, w->oracle.primary == primary, "the cluster was restored without a voter");
+    world_close(w);
+}
+
 const struct scenario scenarios_of_restores[] = {
     { "all-disks-lost", "--restore-if-empty heals a cluster that has grown or replaced members",
       test_all_disks_lost, 4 },
@@ -229,5 +259,7 @@ const struct scenario scenarios_of_restores[] = {
     { "lost-again", "a restore that has not served does not prevent the next one", test_lost_again,
       2 },
     { "lost-again-of-three", "the same with three members", test_lost_again, 3 },
+    { "promoted-unarchived", "it waits for a learner too, which may have become a voter",
+      test_promoted_unarchived, 3 },
     { 0 },
 };

@@ -387,11 +387,15 @@ Test(client, endpoints_are_validated)
     static const struct {
         const char *endpoint;
         bool ok;
-    } rows[] = { { "a:1", true },         { "http://a:1/", true },  { "[::1]:2379", true },
-                 { "https://a:1", true }, { "unix:///a", true },    { "unix://", false },
-                 { "a", false },          { "a:", false },          { ":1", false },
-                 { "a:b", false },        { "::1:2379", false },    { "[::1]", false },
-                 { "", false },           { "http://a/b:1", false } };
+    } rows[] = { { "a:1", true },        { "http://a:1/", true },
+                 { "[::1]:2379", true }, { "https://a:1", true },
+                 { "unix:///a", true },  { "unix://", false },
+                 { "a", false },         { "a:", false },
+                 { ":1", true },         { "a:b", false },
+                 { "::1:2379", false },  { "[::1]", false },
+                 { "", false },          { "http://a/b:1", false },
+                 { "HTTP://:1", true },  { "http://u:p@a:1/v3", true },
+                 { "unix:/a", true },    { "\"a:1\"", true } };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct client *c = NULL;
         struct client_error error;
