@@ -76,6 +76,8 @@
       "holdfast: this is a fork at a past point in time: it serves only reads and watches")       \
     X(ETCD_E_OLD_MEMBERS, GRPC_FAILED_PRECONDITION,                                               \
       "holdfast: a member is down or of an older version: see `holdfastctl upgrade`")             \
+    X(ETCD_E_REPLACEMENT_PENDING, GRPC_FAILED_PRECONDITION,                                       \
+      "holdfast: that member is part of a pending replacement; wait, or remove the learner")      \
     X(ETCD_E_WITNESS_VOTERS, GRPC_FAILED_PRECONDITION,                                            \
       "holdfast: a witness needs an even number of voting members")                               \
     X(ETCD_E_WITNESS_UNWANTED, GRPC_FAILED_PRECONDITION,                                          \

@@ -127,10 +127,21 @@ static bool archived_members_are_blank(struct auto_restore *a)
     return true;
 }
 
+/* This node has not lost its data, but left a cluster whose membership the archive may lack. */
+static bool former_peers_are_blank(struct auto_restore *a)
+{
+    const struct former_peers *former = &a->options.cluster->former;
+    for (uint32_t i = 0; i < former->count; i++)
+        if (url_ask(a, former->urls[i]) != ANSWER_BLANK)
+            return false;
+    return true;
+}
+
 /* A member that has dialled this node had data then, and may be newer than the archive. */
 static bool all_are_blank(struct auto_restore *a)
 {
-    if (!known_nodes_have_no_data(a) || (a->is_staged && !archived_members_are_blank(a)))
+    if (!known_nodes_have_no_data(a) || !former_peers_are_blank(a) ||
+        (a->is_staged && !archived_members_are_blank(a)))
         return false;
     if (a->rejecter_url[0] == '\0' || url_ask(a, a->rejecter_url) == ANSWER_BLANK)
         return true;

@@ -2,8 +2,9 @@
  *
  * Each node that is empty, and whose first repository has the cluster's history, works on its own,
  * even if it has been told to join or has begun to:
- *   1. It asks the nodes that it knows of. None may report data, and one that has dialled it with
- * data must respond. Unless most are blank, it also waits until the timeline is no longer live.
+ *   1. It asks the nodes that it knows of, and none may report data. Its former peers must respond,
+ *      as must a member that has dialled it. Unless most are blank, it also waits until the
+ *      timeline is no longer live.
  *   2. It notes the heartbeat and the end of the archive, in the repository where that is furthest,
  *      and restores the latest state into the staging directory (staged_restore.h). That includes
  *      the membership, so the flags need not be up to date. A node that is no voter stops here.

@@ -53,6 +53,15 @@ static enum etcd_error urls_check(const struct membership *m, const struct membe
     return ETCD_OK;
 }
 
+/* Each replacement adds a voter and removes one, which fails if another has removed it first. */
+static bool is_being_replaced(const struct membership *m, uint64_t id)
+{
+    for (uint32_t i = 0; i < m->member_count; i++)
+        if (m->members[i].replaces == id || (m->members[i].id == id && m->members[i].replaces != 0))
+            return true;
+    return false;
+}
+
 static enum etcd_error member_add(struct membership *m, const struct member_change *change,
                                   unsigned role)
 {
@@ -61,6 +70,8 @@ static enum etcd_error member_add(struct membership *m, const struct member_chan
     enum etcd_error error = urls_check(m, change);
     if (error != ETCD_OK)
         return error;
+    if (change->replaces != 0 && is_being_replaced(m, change->replaces))
+        return ETCD_E_REPLACEMENT_PENDING;
     struct membership_member member = {
         .id = change->id,
         .name = "",

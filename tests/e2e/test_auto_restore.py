@@ -489,3 +489,20 @@ def test_a_member_whose_list_names_only_former_members_restores(backup):
             archive(cluster, backup, value)
             wipe(second)
             assert get(second.start().wait_ready(), "key") == value
+
+
+def test_a_removed_member_does_not_restore_an_archive_that_still_lists_it(backup, tmp_path):
+    with Cluster(1, flags_for(backup)) as cluster:
+        old, = cluster.start().nodes
+        new = Node("n2", cluster.directory, *free_ports(2), ["--join", old.peer_url])
+        archive(cluster, backup, "stale")
+        old.stop()
+        backup.root.rename(tmp_path / "away")
+        old.flags = [*old.flags, "--spare", f"http://127.0.0.1:{free_ports(1)[0]}"]
+        holdfastctl(old.start().wait_ready().endpoint, "member", "replace", "n1", new.peer_url)
+        cluster.nodes.append(new.start())
+        old.wait_for("restarting as a spare")
+        new.kill()
+        old.kill()
+        (tmp_path / "away").rename(backup.root)
+        holds_back(old.start(), f"waiting for another member ({new.peer_url}) to confirm that it is blank")

@@ -444,6 +444,22 @@ Test(membership_change, a_restore_keeps_the_members_but_not_their_disks_or_a_joi
     membership_done(&m);
 }
 
+Test(membership_change, a_member_takes_part_in_one_replacement_at_a_time)
+{
+    struct membership m, next;
+    membership_init(&next);
+    fill(&m, (struct roles){ { V, V, L } });
+    m.members[2].replaces = 2;
+    for (uint64_t id = 1; id <= 3; id++) {
+        struct member_change add = ADD_L(4);
+        add.replaces = id;
+        cr_assert_eq(membership_change(&m, &add, 1, 2, &next),
+                     id == 1 ? ETCD_OK : ETCD_E_REPLACEMENT_PENDING);
+    }
+    membership_done(&next);
+    membership_done(&m);
+}
+
 static bool is_first_or_second(void *has_witness, uint64_t id)
 {
     return id <= 2 || (id == WITNESS && has_witness);
