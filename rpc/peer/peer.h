@@ -232,6 +232,7 @@ struct peer_join_response {
     /* The responder's disk is empty, or restored to the end of the archive and not yet in use. */
     bool is_unformed;
     bool is_unstarted; /* no disk has been recorded for member_id */
+    bool has_left;     /* it set its data aside, and those that it left may still have theirs */
 };
 
 struct peer_handlers {

@@ -26,6 +26,7 @@ struct node_blank {
     struct peer_history reported;
     bool peer_has_leader;
     char peer_url[PEER_URL_BYTES_MAX + 1];
+    bool has_left;
     struct error join_outcome;
     struct error restore_status; /* unset without --restore-if-empty */
 };
@@ -182,6 +183,16 @@ void node_blank_on_join_attempt(struct node *node, const char *outcome)
 bool node_blank_may_restore(const struct node *node)
 {
     return node_is_empty(node) && is_archived(node);
+}
+
+bool node_blank_has_left(const struct node *node)
+{
+    return node->blank->has_left && node_is_empty(node);
+}
+
+void node_blank_set_has_left(struct node *node, bool has_left)
+{
+    node->blank->has_left = has_left;
 }
 
 void node_blank_on_restore_status(struct node *node, const char *status)

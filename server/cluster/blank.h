@@ -60,6 +60,11 @@ void node_blank_on_join_attempt(struct node *node, const char *outcome);
 /* Whether this node is empty, and the repository has its cluster's history. */
 bool node_blank_may_restore(const struct node *node);
 
+/* Whether this node has left members that are not known to be blank. They may be the cluster's
+ * current ones, so it must not vouch for a restore. */
+bool node_blank_has_left(const struct node *node);
+void node_blank_set_has_left(struct node *node, bool has_left);
+
 /* Records what --restore-if-empty is doing, for node_blank_describe. Copied. */
 void node_blank_on_restore_status(struct node *node, const char *status);
 

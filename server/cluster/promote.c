@@ -20,6 +20,7 @@ struct node_promote {
     struct node *node;
     struct timer timer; /* runs while there is a learner to promote */
     bool is_changing;
+    uint64_t tried_id;
     enum etcd_error last_error;
     uint64_t witness_deadline_ms; /* until when a promotion waits for a new witness; 0: none does */
     struct member_change changes[2];
@@ -31,12 +32,16 @@ static bool is_candidate(const struct membership_member *member)
     return (member->roles & RAFT_LEARNER) && member->auto_promote != AUTO_PROMOTE_NO;
 }
 
+/* Begins after the last one that was tried, which may be rejected for a long time. */
 static const struct membership_member *first_candidate(const struct node *node, bool must_be_ready)
 {
     uint64_t last = raft_last_pos(node->raft).index;
     uint64_t behind_max = last / 10 < BEHIND_MAX ? last / 10 : BEHIND_MAX;
-    for (uint32_t i = 0; i < node->membership.member_count; i++) {
-        const struct membership_member *member = &node->membership.members[i];
+    const struct membership *m = &node->membership;
+    const struct membership_member *tried = membership_by_id(m, node->promote->tried_id);
+    uint32_t first = tried ? (uint32_t)(tried - m->members) + 1 : 0;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        const struct membership_member *member = &m->members[(first + i) % m->member_count];
         struct raft_member_progress progress;
         if (is_candidate(member) &&
             (!must_be_ready ||
@@ -105,6 +110,7 @@ static void on_timer(void *owner)
     }
     p->witness_deadline_ms = 0;
     p->is_changing = true;
+    p->tried_id = ready->id;
     p->changes[0] = (struct member_change){ .type = MEMBER_PROMOTE, .id = ready->id };
     p->request = (struct member_change_request){
         .changes = p->changes,

@@ -48,6 +48,7 @@ struct auto_restore {
     struct recovery_result restored;
     struct membership archived; /* valid if is_staged */
     bool are_all_blank;
+    bool has_left;       /* as in node_blank_has_left */
     bool are_most_blank; /* of the nodes that this one knows without the archive */
     bool has_observed;
     struct observation observed;
@@ -93,6 +94,11 @@ static enum answer member_ask(struct auto_restore *a, const char *name,
     if (!response.is_unformed)
         return FAIL(&a->error, ANSWER_OBJECTS, "not restoring while %.60s (%.100s) has data", name,
                     peer->urls[0]);
+    if (response.has_left)
+        return FAIL(&a->error, ANSWER_NONE,
+                    "not restoring while %.60s (%.100s) has left members that may have data; its "
+                    "log names them",
+                    name, peer->urls[0]);
     return ANSWER_BLANK;
 }
 
@@ -140,8 +146,10 @@ static bool former_peers_are_blank(struct auto_restore *a)
 /* A member that has dialled this node had data then, and may be newer than the archive. */
 static bool all_are_blank(struct auto_restore *a)
 {
-    if (!known_nodes_have_no_data(a) || !former_peers_are_blank(a) ||
-        (a->is_staged && !archived_members_are_blank(a)))
+    if (!known_nodes_have_no_data(a))
+        return false;
+    a->has_left = !former_peers_are_blank(a);
+    if (a->has_left || (a->is_staged && !archived_members_are_blank(a)))
         return false;
     if (a->rejecter_url[0] == '\0' || url_ask(a, a->rejecter_url) == ANSWER_BLANK)
         return true;
@@ -335,6 +343,7 @@ static void check_done(struct io_job *job)
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
     if (!job_end(a))
         return;
+    node_blank_set_has_left(a->options.node, a->has_left);
     observation_record(a);
     if (a->is_staged && a->restored.member_id == 0)
         node_blank_on_restore_status(a->options.node,
@@ -382,6 +391,7 @@ struct auto_restore *auto_restore_open(const struct auto_restore_options *option
         return NULL;
     const struct membership_member *self = &options->cluster->alone.members[0];
     a->options = *options;
+    a->has_left = options->cluster->former.count > 0;
     a->query = (struct peer_join_query){
         .name = self->name, .zone = "", .peer_url_count = self->peer.count, .kind = PEER_JOIN_POLL
     };

@@ -335,7 +335,7 @@ static uint32_t shown_not_in(const struct membership *a, const struct membership
     uint32_t count = 0;
     for (uint32_t i = 0; i < a->member_count; i++) {
         const struct membership_member *other = membership_by_id(b, a->members[i].id);
-        count += is_voter_to_etcd(&a->members[i]) && !(other && is_voter_to_etcd(other));
+        count += is_voter_to_etcd(&a->members[i]) && !(other && membership_shows_as_voter(other));
     }
     return count;
 }

@@ -492,9 +492,9 @@ def test_a_member_whose_list_names_only_former_members_restores(backup):
 
 
 def test_a_removed_member_does_not_restore_an_archive_that_still_lists_it(backup, tmp_path):
-    with Cluster(1, flags_for(backup)) as cluster:
-        old, = cluster.start().nodes
-        new = Node("n2", cluster.directory, *free_ports(2), ["--join", old.peer_url])
+    with Cluster(2, flags_for(backup)) as cluster:
+        old, wiped = cluster.start().nodes
+        new = Node("n3", cluster.directory, *free_ports(2), ["--join", wiped.peer_url])
         archive(cluster, backup, "stale")
         old.stop()
         backup.root.rename(tmp_path / "away")
@@ -504,5 +504,8 @@ def test_a_removed_member_does_not_restore_an_archive_that_still_lists_it(backup
         old.wait_for("restarting as a spare")
         new.kill()
         old.kill()
+        wipe(wiped)
         (tmp_path / "away").rename(backup.root)
+        wiped.start().wait_for("listening for peers")
         holds_back(old.start(), f"waiting for another member ({new.peer_url}) to confirm that it is blank")
+        holds_back(wiped, f"not restoring while n1 ({old.peer_url}) has left members that may have data")

@@ -6,6 +6,7 @@ import pytest
 
 from harness.backup import restore_member, wait_archived
 from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
+from harness.membership import members
 from harness.metrics import metric
 from harness.witness import wait_healthy, witness_add
 
@@ -173,6 +174,28 @@ def test_the_only_survivor_is_not_replaced_until_the_other_site_is_back(pair, lo
     b.start()
     a.wait_exit()
     put(new, "replaced")
+
+
+def test_a_replacement_that_has_to_wait_does_not_hold_up_that_of_the_lost_site(pair):
+    a, b = pair.nodes
+    b.kill()
+    put(a, "alone")
+    waits, heals = (Node(name, pair.directory, *free_ports(2), [*a.flags[4:], "--join", a.peer_url])
+                    for name in ("n3", "n4"))
+
+    def waiting_one_sorts_first():
+        for old, new in (a, waits), (b, heals):
+            holdfastctl(a.endpoint, "member", "replace", old.name, new.peer_url)
+        ids = [members(pair)[new.peer_url]["ID"] for new in (waits, heals)]
+        for member_id in ids if ids[0] > ids[1] else ():
+            holdfastctl(a.endpoint, "member", "remove", f"{member_id:x}")
+        return ids[0] < ids[1]
+    wait_until(waiting_one_sorts_first)
+    pair.nodes.append(waits.start())
+    a.wait_for("cannot promote a learner yet")
+    pair.nodes.append(heals.start())
+    a.wait_exit()
+    put(heals, "replaced")
 
 
 def test_an_odd_number_of_voters_is_refused():

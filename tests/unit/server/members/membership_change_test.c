@@ -465,6 +465,21 @@ static bool is_first_or_second(void *has_witness, uint64_t id)
     return id <= 2 || (id == WITNESS && has_witness);
 }
 
+Test(membership_change, members_that_never_started_do_not_hold_up_one_that_joined_by_itself)
+{
+    struct membership m, next;
+    membership_init(&next);
+    fill(&m, (struct roles){ { V, L, L, L } });
+    for (uint32_t i = 1; i < 4; i++)
+        m.members[i].auto_promote = AUTO_PROMOTE_HIDDEN;
+    m.members[1].is_self_joined = true;
+    cr_assert_eq(membership_copy(&next, &m), MEMBERSHIP_OK);
+    cr_assert_eq(change_in_place(&next, MEMBER_PROMOTE, 2), ETCD_OK);
+    cr_assert_eq(membership_change_is_safe(&m, &next, 1, is_first_or_second, NULL), ETCD_OK);
+    membership_done(&next);
+    membership_done(&m);
+}
+
 Test(membership_change, the_witness_counts_towards_a_safe_change_only_if_it_is_usable)
 {
     struct membership m, next;
