@@ -390,7 +390,7 @@ struct peer_out *peer_encode_join_response(const struct peer_join_response *resp
     pb.cluster_id = response->cluster_id;
     pb.member_id = response->member_id;
     pb.is_unformed = response->is_unformed;
-    pb.has_left = response->has_left;
+    pb.removed_id = response->removed_id;
     pb.is_unstarted = response->is_unstarted;
     Holdfastpb__History history;
     pb.history = history_encode(response->history, &history);
@@ -405,7 +405,7 @@ bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
                                                  .history = history_decode(pb->history),
                                                  .is_unformed = pb->is_unformed,
                                                  .is_unstarted = pb->is_unstarted,
-                                                 .has_left = pb->has_left };
+                                                 .removed_id = pb->removed_id };
     text_copy(ret_response->refusal, PEER_REFUSAL_BYTES_MAX, slice_of_text(pb->refusal));
     return true;
 }

@@ -231,8 +231,8 @@ struct peer_join_response {
     struct peer_history history;
     /* The responder's disk is empty, or restored to the end of the archive and not yet in use. */
     bool is_unformed;
-    bool is_unstarted; /* no disk has been recorded for member_id */
-    bool has_left;     /* it set its data aside, and those that it left may still have theirs */
+    bool is_unstarted;   /* no disk has been recorded for member_id */
+    uint64_t removed_id; /* the responder is blank because this member was removed; or 0 */
 };
 
 struct peer_handlers {

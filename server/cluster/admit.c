@@ -244,7 +244,7 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     /* A disk that was restored to an earlier point does not count: the operator has chosen that
      * point, and the other members must not restore a different one. */
     ret_response->is_unformed = node_is_empty(node) || node_is_unused_restore(node);
-    ret_response->has_left = node_blank_has_left(node);
+    ret_response->removed_id = node_blank_removed_id(node);
     const char *conflict = node_conflict_refusal(node, query->history);
     if (conflict) {
         refuse(ret_response, "%s%s", conflict, "");

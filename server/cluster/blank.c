@@ -26,7 +26,7 @@ struct node_blank {
     struct peer_history reported;
     bool peer_has_leader;
     char peer_url[PEER_URL_BYTES_MAX + 1];
-    bool has_left;
+    uint64_t removed_id;
     struct error join_outcome;
     struct error restore_status; /* unset without --restore-if-empty */
 };
@@ -185,14 +185,14 @@ bool node_blank_may_restore(const struct node *node)
     return node_is_empty(node) && is_archived(node);
 }
 
-bool node_blank_has_left(const struct node *node)
+uint64_t node_blank_removed_id(const struct node *node)
 {
-    return node->blank->has_left && node_is_empty(node);
+    return node_is_empty(node) ? node->blank->removed_id : 0;
 }
 
-void node_blank_set_has_left(struct node *node, bool has_left)
+void node_blank_set_removed_id(struct node *node, uint64_t id)
 {
-    node->blank->has_left = has_left;
+    node->blank->removed_id = id;
 }
 
 void node_blank_on_restore_status(struct node *node, const char *status)

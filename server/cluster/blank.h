@@ -60,10 +60,10 @@ void node_blank_on_join_attempt(struct node *node, const char *outcome);
 /* Whether this node is empty, and the repository has its cluster's history. */
 bool node_blank_may_restore(const struct node *node);
 
-/* Whether this node has left members that are not known to be blank. They may be the cluster's
- * current ones, so it must not vouch for a restore. */
-bool node_blank_has_left(const struct node *node);
-void node_blank_set_has_left(struct node *node, bool has_left);
+/* The member whose removal made this node set its data aside. 0 if none, or if it has data again.
+ */
+uint64_t node_blank_removed_id(const struct node *node);
+void node_blank_set_removed_id(struct node *node, uint64_t id);
 
 /* Records what --restore-if-empty is doing, for node_blank_describe. Copied. */
 void node_blank_on_restore_status(struct node *node, const char *status);

@@ -48,7 +48,6 @@ struct auto_restore {
     struct recovery_result restored;
     struct membership archived; /* valid if is_staged */
     bool are_all_blank;
-    bool has_left;       /* as in node_blank_has_left */
     bool are_most_blank; /* of the nodes that this one knows without the archive */
     bool has_observed;
     struct observation observed;
@@ -75,13 +74,14 @@ static bool job_end(struct auto_restore *a)
 
 enum answer { ANSWER_BLANK, ANSWER_NONE, ANSWER_OBJECTS, ANSWER_COUNT };
 
-/* Sets the error unless the member is blank. */
+/* Sets the error unless the member is blank. *ret_removed_id is as in its response. */
 static enum answer member_ask(struct auto_restore *a, const char *name,
-                              const struct membership_urls *peer)
+                              const struct membership_urls *peer, uint64_t *ret_removed_id)
 {
     struct peer_join_response response;
     struct error why = { 0 };
     bool has_response = false;
+    *ret_removed_id = a->options.cluster->former.removed_id;
     if (membership_urls_overlap(&a->options.cluster->own_peer, peer))
         return ANSWER_BLANK;
     for (uint32_t i = 0; i < peer->count && !has_response && !a->is_stopped; i++)
@@ -94,18 +94,14 @@ static enum answer member_ask(struct auto_restore *a, const char *name,
     if (!response.is_unformed)
         return FAIL(&a->error, ANSWER_OBJECTS, "not restoring while %.60s (%.100s) has data", name,
                     peer->urls[0]);
-    if (response.has_left)
-        return FAIL(&a->error, ANSWER_NONE,
-                    "not restoring while %.60s (%.100s) has left members that may have data; its "
-                    "log names them",
-                    name, peer->urls[0]);
+    *ret_removed_id = response.removed_id;
     return ANSWER_BLANK;
 }
 
 static enum answer url_ask(struct auto_restore *a, const char *url)
 {
-    return member_ask(a, "another member",
-                      &(struct membership_urls){ .count = 1, .urls = { url } });
+    const struct membership_urls peer = { .count = 1, .urls = { url } };
+    return member_ask(a, "another member", &peer, &(uint64_t){ 0 });
 }
 
 /* Asks the nodes that this one knows without the archive. A silent one may have left the cluster
@@ -115,7 +111,8 @@ static bool known_nodes_have_no_data(struct auto_restore *a)
     const struct initial_cluster *c = a->options.cluster;
     uint32_t counts[ANSWER_COUNT] = { 0 };
     for (uint32_t i = 0; i < c->listed.member_count && counts[ANSWER_OBJECTS] == 0; i++)
-        counts[member_ask(a, c->listed.members[i].name, &c->listed.members[i].peer)]++;
+        counts[member_ask(a, c->listed.members[i].name, &c->listed.members[i].peer,
+                          &(uint64_t){ 0 })]++;
     for (uint32_t i = 0; i < c->contact_count && counts[ANSWER_OBJECTS] == 0; i++)
         counts[url_ask(a, c->contacts[i])]++;
     a->are_most_blank = counts[ANSWER_BLANK] > counts[ANSWER_NONE];
@@ -127,29 +124,24 @@ static bool archived_members_are_blank(struct auto_restore *a)
 {
     for (uint32_t i = 0; i < a->archived.member_count; i++) {
         const struct membership_member *member = &a->archived.members[i];
-        if (member_ask(a, member->name, &member->peer) != ANSWER_BLANK)
+        uint64_t removed_id;
+        if (member_ask(a, member->name, &member->peer, &removed_id) != ANSWER_BLANK)
             return false;
+        if (removed_id == member->id)
+            return error_set(
+                &a->error,
+                "not restoring, because %.60s was removed after the archive ends, so members that "
+                "the archive lacks may have later writes. If none is left, run `holdfastctl "
+                "restore` for each member",
+                member->name);
     }
-    return true;
-}
-
-/* This node has not lost its data, but left a cluster whose membership the archive may lack. */
-static bool former_peers_are_blank(struct auto_restore *a)
-{
-    const struct former_peers *former = &a->options.cluster->former;
-    for (uint32_t i = 0; i < former->count; i++)
-        if (url_ask(a, former->urls[i]) != ANSWER_BLANK)
-            return false;
     return true;
 }
 
 /* A member that has dialled this node had data then, and may be newer than the archive. */
 static bool all_are_blank(struct auto_restore *a)
 {
-    if (!known_nodes_have_no_data(a))
-        return false;
-    a->has_left = !former_peers_are_blank(a);
-    if (a->has_left || (a->is_staged && !archived_members_are_blank(a)))
+    if (!known_nodes_have_no_data(a) || (a->is_staged && !archived_members_are_blank(a)))
         return false;
     if (a->rejecter_url[0] == '\0' || url_ask(a, a->rejecter_url) == ANSWER_BLANK)
         return true;
@@ -343,7 +335,6 @@ static void check_done(struct io_job *job)
     struct auto_restore *a = LIST_ENTRY(job, struct auto_restore, job);
     if (!job_end(a))
         return;
-    node_blank_set_has_left(a->options.node, a->has_left);
     observation_record(a);
     if (a->is_staged && a->restored.member_id == 0)
         node_blank_on_restore_status(a->options.node,
@@ -391,7 +382,6 @@ struct auto_restore *auto_restore_open(const struct auto_restore_options *option
         return NULL;
     const struct membership_member *self = &options->cluster->alone.members[0];
     a->options = *options;
-    a->has_left = options->cluster->former.count > 0;
     a->query = (struct peer_join_query){
         .name = self->name, .zone = "", .peer_url_count = self->peer.count, .kind = PEER_JOIN_POLL
     };

@@ -2,14 +2,14 @@
  *
  * Each node that is empty, and whose first repository has the cluster's history, works on its own,
  * even if it has been told to join or has begun to:
- *   1. It asks the nodes that it knows of, and none may report data. Its former peers must respond,
- *      as must a member that has dialled it. Unless most are blank, it also waits until the
- *      timeline is no longer live.
+ *   1. It asks the nodes that it knows of, and none may report data. A member that has dialled it
+ *      must respond. Unless most are blank, it also waits until the timeline is no longer live.
  *   2. It notes the heartbeat and the end of the archive, in the repository where that is furthest,
  *      and restores the latest state into the staging directory (staged_restore.h). That includes
  *      the membership, so the flags need not be up to date. A node that is no voter stops here.
  *   3. It waits until, in a single round, step 1 still holds and every archived member responds
- *      that it has no data, and the archive has not changed for the heartbeat timeout.
+ *      that it has no data and was not removed, and the archive has not changed for the heartbeat
+ *      timeout.
  *   4. The daemon's owner closes the daemon, installs the staging directory, and opens another.
  * If the archive changes, the staging directory is discarded, and the next one is only built once
  * the timeline is no longer live. Since no voter is left to extend the archive, all members restore

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 
@@ -12,7 +13,9 @@
 #include "storage/disk/identity.h"
 #include "storage/disk/whole_file.h"
 
-enum { FILE_BYTES_MAX = sizeof((struct former_peers *)0)->urls };
+enum {
+    FILE_BYTES_MAX = sizeof((struct former_peers *)0)->urls + sizeof "removed=0123456789abcdef"
+};
 
 static const char file_name[] = "former-peers";
 static const char temp_name[] = "former-peers.new";
@@ -39,6 +42,8 @@ static int stage(struct io *io, const char *path, const struct former_peers *pee
     struct buffer text = buffer_text(storage, sizeof storage);
     for (uint32_t i = 0; i < peers->count; i++)
         buffer_add_format(&text, "%s\n", peers->urls[i]);
+    if (peers->removed_id != 0)
+        buffer_add_format(&text, "removed=%" PRIx64 "\n", peers->removed_id);
     int fd = identity_dir_open(io, path);
     if (fd < 0)
         return fd;
@@ -86,6 +91,9 @@ void former_peers_load(struct io *io, const char *member_dir, struct former_peer
     int64_t size = whole_file_load(io, fd, file_name, (uint8_t *)text, FILE_BYTES_MAX);
     io->ops->file_close(io, fd);
     ret_peers->exists = size != -ENOENT;
-    for (char *rest = size > 0 ? text : NULL; rest;)
-        former_peers_add(ret_peers, strsep(&rest, "\n"));
+    for (char *rest = size > 0 ? text : NULL; rest;) {
+        const char *line = strsep(&rest, "\n");
+        if (sscanf(line, "removed=%" SCNx64, &ret_peers->removed_id) != 1)
+            former_peers_add(ret_peers, line);
+    }
 }

@@ -3,7 +3,8 @@
  *
  * Its flags may name it as an initial member, or even the only one, and the cluster that has
  * removed it no longer dials it. It would thus bootstrap a second cluster. The file "former-peers"
- * prevents that, and has the peer URLs at which to ask for a new ID (join.h), one per line.
+ * prevents that, and has the peer URLs at which to ask for a new ID (join.h), one per line. After a
+ * removal, a last line has "removed=" and the old member ID in hexadecimal (auto_restore.h).
  *
  * Thread: any. Blocks, so use it before the loop runs or after it has stopped. */
 #ifndef SERVER_DAEMON_FORMER_PEERS_H
@@ -14,7 +15,8 @@
 #include "server/members/membership.h"
 
 struct former_peers {
-    bool exists; /* even without URLs */
+    bool exists;         /* even without URLs */
+    uint64_t removed_id; /* 0: it has yielded, and was not removed */
     uint32_t count;
     char urls[RAFT_MEMBERS_MAX][PEER_URL_BYTES_MAX + 1];
 };

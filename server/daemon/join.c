@@ -227,7 +227,7 @@ void join_open(struct join *j, const struct daemon_options *options, struct node
                                          .kind = kind_of(options->flags) };
     for (uint32_t i = 0; i < self->peer.count; i++)
         j->query.peer_urls[i] = self->peer.urls[i];
-    node_blank_set_has_left(node, cluster->former.count > 0);
+    node_blank_set_removed_id(node, cluster->former.removed_id);
 }
 
 static void join_stop(void *self)

@@ -107,7 +107,8 @@ static bool was_still_joining(const struct options *flags, const struct node *no
  * Returns only on failure. */
 static void restart_blank(struct main *m, const struct node *node)
 {
-    struct former_peers peers = { .count = 0 };
+    struct former_peers peers = { .removed_id = join_stored_member_id(loop_io(m->loop),
+                                                                      m->options.member_dir) };
     const struct membership *members = node ? node_membership(node) : NULL;
     for (uint32_t i = 0; members && i < members->member_count; i++)
         if (members->members[i].id != node_status(node).member_id)

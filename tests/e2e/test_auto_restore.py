@@ -506,6 +506,5 @@ def test_a_removed_member_does_not_restore_an_archive_that_still_lists_it(backup
         old.kill()
         wipe(wiped)
         (tmp_path / "away").rename(backup.root)
-        wiped.start().wait_for("listening for peers")
-        holds_back(old.start(), f"waiting for another member ({new.peer_url}) to confirm that it is blank")
-        holds_back(wiped, f"not restoring while n1 ({old.peer_url}) has left members that may have data")
+        for node in [wiped.start(), old.start()]:
+            holds_back(node, "n1 was removed after the archive ends")

@@ -104,6 +104,21 @@ def test_replace_with_one_command(trio):
     assert "no member has the name or ID n9" in unknown
 
 
+def test_a_replacement_never_adds_a_voter(trio):
+    first, _, third = trio.nodes
+    ctl(trio, "member", "replace", "n3", "http://127.0.0.1:1")
+    learner = ctl(trio, "member", "add", "n5", "--learner", "--peer-urls", "http://127.0.0.1:2").split()[1]
+    assert b"would become a voter" in holdfastctl(first.endpoint, "member", "replace", learner, "http://127.0.0.1:3",
+                                                  check=False).stderr
+    third.kill()
+    for url in [], ["http://127.0.0.1:3"]:
+        def refusal():
+            result = holdfastctl(first.endpoint, "member", "replace", "n3", *url, check=False)
+            assert result.returncode != 0
+            return b"pending replacement" in result.stderr
+        wait_until(refusal)
+
+
 def test_a_member_that_lost_its_disk_is_replaced(trio):
     """The replacement has the same address."""
     put(trio, "k", "v")

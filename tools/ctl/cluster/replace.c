@@ -77,6 +77,11 @@ static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterSta
         return ctl_fail(
             ret_error, CTL_EXIT_ERROR,
             "%s is still running: stop it first, or specify the peer URL of another machine", name);
+    for (size_t i = 0; i < state->n_members; i++)
+        if (state->members[i]->replaces == old->id || old->replaces != 0)
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "%s is part of a pending replacement; wait, or remove the learner",
+                            name);
     request.id = old->id;
     if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, NULL, ret_error))
         return false;
@@ -105,6 +110,13 @@ static enum ctl_exit member_replace_run(struct ctl *ctl)
         return ctl_report(ctl, &error);
     const char *url = count == 2 ? ctl_argument(ctl, 1) : NULL;
     const Holdfastpb__MemberState *old = ctl_state_find(state, ctl_argument(ctl, 0), &error);
+    if (old && !old->votes && !old->auto_promote) {
+        ctl_fail(&error, CTL_EXIT_ERROR,
+                 "%s is a learner, and its replacement would become a voter; use `member remove` "
+                 "and `member add --learner`",
+                 ctl_state_name(old));
+        old = NULL;
+    }
     bool ok = old && (!url || has_url(old, url) ? replace_in_place(ctl, state, old, &error)
                                                 : replace_elsewhere(ctl, old, url, &error));
     Etcdserverpb__MemberRemoveRequest change = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;

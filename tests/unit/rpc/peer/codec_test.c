@@ -672,7 +672,7 @@ Test(peer_codec, decoders_survive_corrupt_input)
     };
     decode_corrupted(peer_encode_join_query(&join), &prng);
     decode_corrupted(peer_encode_join_response(
-                         &(struct peer_join_response){ 7, 8, "no", { 9, 2 }, true, true, true }),
+                         &(struct peer_join_response){ 7, 8, "no", { 9, 2 }, true, true, 5 }),
                      &prng);
     decode_corrupted(
         peer_encode_rpc_request(&(struct peer_rpc_request){ 7, slice_of_text("question") }, 4096),
