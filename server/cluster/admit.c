@@ -76,7 +76,10 @@ static uint64_t id_for(const struct node *node, const struct peer_join_query *qu
     for (uint32_t i = 0; i < query->peer_url_count; i++)
         peer.urls[i] = query->peer_urls[i];
     uint64_t id = membership_member_id(&peer, query->name, node->identity.cluster_id);
-    for (uint64_t salt = 1; membership_is_removed(&node->membership, id); salt++)
+    /* A member that has the ID has moved to other URLs since. */
+    for (uint64_t salt = 1;
+         membership_is_removed(&node->membership, id) || membership_by_id(&node->membership, id);
+         salt++)
         id = membership_member_id(&peer, query->name, node->identity.cluster_id + salt);
     return id;
 }

@@ -127,7 +127,7 @@ static bool archived_members_are_blank(struct auto_restore *a)
         uint64_t removed_id;
         if (member_ask(a, member->name, &member->peer, &removed_id) != ANSWER_BLANK)
             return false;
-        if (removed_id == member->id)
+        if (removed_id != 0 && !membership_is_removed(&a->archived, removed_id))
             return error_set(
                 &a->error,
                 "not restoring, because %.60s was removed after the archive ends, so members that "

@@ -4,6 +4,8 @@ import os
 import pathlib
 import shutil
 
+import pytest
+
 from harness.backup import BUMP, RECIPIENT, records, restore_member, wait_archived
 from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, revision_of, wait_until
 from harness.membership import EXIT_USAGE, get, members, put
@@ -491,19 +493,28 @@ def test_a_member_whose_list_names_only_former_members_restores(backup):
             assert get(second.start().wait_ready(), "key") == value
 
 
-def test_a_removed_member_does_not_restore_an_archive_that_still_lists_it(backup, tmp_path):
+@pytest.mark.parametrize("has_new_id", [False, True])
+def test_a_removed_member_does_not_restore_an_archive_that_still_lists_it(backup, tmp_path, has_new_id):
     with Cluster(2, flags_for(backup)) as cluster:
         old, wiped = cluster.start().nodes
         new = Node("n3", cluster.directory, *free_ports(2), ["--join", wiped.peer_url])
         archive(cluster, backup, "stale")
-        old.stop()
         backup.root.rename(tmp_path / "away")
+        if has_new_id:
+            cluster.nodes.append(grown := Node("n4", cluster.directory, *free_ports(2), ["--join", wiped.peer_url]))
+            grown.start().wait_ready()
+            wait_voters(cluster, 3)
+            wipe(old)
+            old.flags = [*old.flags, "--initial-cluster-state=existing"]
+            old.start().wait_ready()
+            wait_voters(cluster, 3)
+        old.stop()
         old.flags = [*old.flags, "--spare", f"http://127.0.0.1:{free_ports(1)[0]}"]
         holdfastctl(old.start().wait_ready().endpoint, "member", "replace", "n1", new.peer_url)
         cluster.nodes.append(new.start())
         old.wait_for("restarting as a spare")
-        new.kill()
-        old.kill()
+        for node in cluster.nodes:
+            node.kill()
         wipe(wiped)
         (tmp_path / "away").rename(backup.root)
         for node in [wiped.start(), old.start()]:

@@ -96,6 +96,18 @@ def test_a_join_that_the_operator_cancels_stays_cancelled():
         node.wait_exit()
 
 
+def test_a_node_can_join_with_the_name_and_url_that_a_member_has_moved_from():
+    with Cluster(3) as cluster:
+        first = cluster.start().nodes[0]
+        node = add_node(cluster, ["--join", first.peer_url]).start().wait_ready()
+        wait_healthy(cluster)
+        node.kill()
+        moved = members(cluster)[node.name]["ID"]
+        holdfastctl(first.endpoint, "member", "update", f"{moved:x}", "--peer-urls", "http://127.0.0.1:1")
+        shutil.rmtree(node.data_dir)
+        assert status(node.start().wait_ready())["header"]["member_id"] != moved
+
+
 def test_a_pending_replacement_survives_the_loss_of_the_disk_that_it_replaces():
     with Cluster(3) as cluster:
         leader = leader_of(cluster.start())

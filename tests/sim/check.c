@@ -166,6 +166,33 @@ static void check_entry(struct sim_host *h, const struct node_debug_state *node,
         check_state(h, entry->pos, seen.hash);
 }
 
+/* The flush that completes a large entry may commit just before its process dies, so that the
+ * entry is first seen as applied after the restart. */
+static void partial_note(struct sim_host *h, const struct node_debug_state *node)
+{
+    const struct raft_entry *entry = raft_entry_at(node->raft, node->state->applied.index + 1);
+    if (!entry || entry->pos.index > raft_commit_index(node->raft) ||
+        entry->pos.index != check_timeline_of(h->sim->check, entry->pos.term)->log_count + 1)
+        return;
+    h->sim->check->partial.index = entry->pos.index;
+    h->sim->check->partial.entry = (struct applied_entry){ .term = entry->pos.term,
+                                                           .checksum = checksum(entry->bytes, 0),
+                                                           .by = node->status.term,
+                                                           .at_us = h->sim->now_us };
+}
+
+static void partial_take(struct sim_host *h, struct raft_pos applied)
+{
+    struct sim_check *check = h->sim->check;
+    struct check_timeline *timeline = check_timeline_of(check, applied.term);
+    if (applied.index != timeline->log_count + 1 || applied.index != check->partial.index ||
+        applied.term != check->partial.entry.term)
+        return;
+    timeline->log_count++;
+    *check_timeline_at(timeline, applied.index) = check->partial.entry;
+    check_commit(h, timeline, applied);
+}
+
 static void check_progress(struct sim_host *h, const struct node_debug_state *node,
                            struct node_view *v)
 {
@@ -174,6 +201,7 @@ static void check_progress(struct sim_host *h, const struct node_debug_state *no
     if (!v->is_known) {
         struct machine_state published = machine_state_of(store_published(node->store));
         v->applied = published.applied.index;
+        partial_take(h, published.applied);
         if (v->applied > check_timeline_of(h->sim->check, published.applied.term)->log_count)
             sim_fail(h->sim, "%s started at index %" PRIu64 ", which no member has applied",
                      h->name, v->applied);
@@ -193,6 +221,7 @@ static void check_progress(struct sim_host *h, const struct node_debug_state *no
     if (state->applied.index > commit)
         sim_fail(h->sim, "%s applied index %" PRIu64 ", but its commit index is %" PRIu64, h->name,
                  state->applied.index, commit);
+    partial_note(h, node);
     v->commit = commit;
     v->applied = state->applied.index;
     v->revision = state->revision;

@@ -73,6 +73,11 @@ struct check_fence {
 };
 
 struct sim_check {
+    /* The first entry that no member has applied, once it is committed. */
+    struct {
+        uint64_t index;
+        struct applied_entry entry;
+    } partial;
     struct sim *sim;
     struct map leaders;                                   /* term -> host index + 1 */
     struct check_timeline timelines[CHECK_TIMELINES_MAX]; /* oldest first */

@@ -297,8 +297,9 @@ static bool is_due(struct archive *a, uint64_t now_ms)
         s->waits_since_ms = now_ms;
     s->is_slot_only = !has_changes;
     uint64_t due_ms = s->waits_since_ms + (s->is_slot_only ? ARCHIVE_IDLE_MS : ARCHIVE_SEGMENT_MS);
+    bool is_new_leader = s->shipped_term != s->term && s->previous.first_index != 0;
     if (waiting.bytes >= ARCHIVE_SEGMENT_BYTES || now_ms >= due_ms ||
-        (has_changes && (a->drain.step == DRAIN_RUNNING || s->shipped_term != s->term)))
+        (has_changes && (a->drain.step == DRAIN_RUNNING || is_new_leader)))
         return true;
     if (due_ms < a->wake_ms)
         a->wake_ms = due_ms;
