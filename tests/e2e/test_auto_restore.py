@@ -53,6 +53,16 @@ def ids(cluster):
     return {name: member["ID"] for name, member in members(cluster).items()}
 
 
+def second_member(cluster, backup, *flags):
+    """Adds it as etcd's procedure does, and returns it without starting it."""
+    first, = cluster.nodes
+    node = Node("n2", cluster.directory, *free_ports(2), [])
+    node.flags = [*flags_for(backup), "--initial-cluster-state", "existing",
+                  "--initial-cluster", f"{first.flags[1]},n2={node.peer_url}"]
+    holdfastctl(first.endpoint, "member", "add", "n2", "--peer-urls", node.peer_url, *flags)
+    return node
+
+
 def grow(cluster, count):
     """Adds members beyond --initial-cluster."""
     for _ in range(count):
@@ -463,10 +473,7 @@ def test_a_learner_is_waited_for_and_remains_one(backup):
     """It may have been promoted after the archive ends."""
     with Cluster(1, flags_for(backup)) as cluster:
         first, = cluster.start().nodes
-        learner = Node("n2", cluster.directory, *free_ports(2), [])
-        learner.flags = [*flags_for(backup), "--initial-cluster-state", "existing",
-                         "--initial-cluster", f"{first.flags[1]},n2={learner.peer_url}"]
-        holdfastctl(first.endpoint, "member", "add", "n2", "--learner", "--peer-urls", learner.peer_url)
+        learner = second_member(cluster, backup, "--learner")
         archive(cluster, backup, "kept")
         wipe(first)
         holds_back(first.start(), f"({learner.peer_url}) to confirm that it is blank")
@@ -478,10 +485,7 @@ def test_a_learner_is_waited_for_and_remains_one(backup):
 def test_a_member_whose_list_names_only_former_members_restores(backup):
     with Cluster(1, flags_for(backup)) as cluster:
         first, = cluster.start().nodes
-        second = Node("n2", cluster.directory, *free_ports(2), [])
-        second.flags = [*flags_for(backup), "--initial-cluster-state", "existing",
-                        "--initial-cluster", f"{first.flags[1]},n2={second.peer_url}"]
-        holdfastctl(first.endpoint, "member", "add", "n2", "--peer-urls", second.peer_url)
+        second = second_member(cluster, backup)
         cluster.nodes.append(second.start().wait_ready())
         wait_until(lambda: holdfastctl(second.endpoint, "member", "remove", "n1", check=False) and
                    list(members(cluster)) == ["n2"])

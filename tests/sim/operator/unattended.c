@@ -21,6 +21,17 @@ static void start(struct world_host *h)
     world_start(h, (struct world_flags){ .follows = false });
 }
 
+/* The hosts restart at the next step. `survivor` may be NULL. */
+static void disks_lose(struct world *w, const struct world_host *survivor)
+{
+    WORLD_EACH (h, w)
+        if (h != survivor)
+            world_wipe(h);
+    WORLD_EACH (h, w)
+        if (h != survivor)
+            start(h);
+}
+
 static struct world *begin(struct scenario_run *s)
 {
     uint32_t count = s->sim->options.node_count;
@@ -97,10 +108,7 @@ static void test_all_disks_lost(struct scenario_run *s)
         world_wipe(first);
         start(first);
         world_advance(w, below(w, 2) ? below(w, 1000) : below(w, CALM_MS));
-        WORLD_EACH (h, w)
-            world_wipe(h);
-        WORLD_EACH (h, w)
-            start(h);
+        disks_lose(w, NULL);
         for (uint64_t events = below(w, EVENTS_MAX); events > 0; events--)
             disturb(w);
     }
@@ -141,11 +149,8 @@ static void test_late_for_restore(struct scenario_run *s)
 {
     struct world *w = begin(s);
     expect_healed(w);
-    WORLD_EACH (h, w)
-        world_wipe(h);
+    disks_lose(w, NULL);
     world_fault_set(&w->hosts[below(w, w->host_count)], WORLD_CUT_OFF);
-    WORLD_EACH (h, w)
-        start(h);
     world_advance(w, 3 * CALM_MS);
     end(w);
 }
@@ -160,10 +165,7 @@ static void test_volumes_return(struct scenario_run *s)
         return;
     const struct oracle_cluster *original = w->oracle.primary;
     world_disks_copy(w, 0, volumes);
-    WORLD_EACH (h, w)
-        world_wipe(h);
-    WORLD_EACH (h, w)
-        start(h);
+    disks_lose(w, NULL);
     world_advance(w, below(w, 2 * CALM_MS));
     bool was_restored = w->oracle.primary != original;
     uint32_t first = (uint32_t)below(w, w->host_count);
@@ -196,10 +198,7 @@ static void test_lost_again(struct scenario_run *s)
 {
     struct world *w = begin(s);
     expect_healed(w);
-    WORLD_EACH (h, w)
-        world_wipe(h);
-    WORLD_EACH (h, w)
-        start(h);
+    disks_lose(w, NULL);
     const struct node_debug_state *node = NULL;
     for (uint32_t ms = 0; !scenario_has_failed(s) && !(node && node->status.leader != 0);
          ms += STEP_MS) {
@@ -209,12 +208,7 @@ static void test_lost_again(struct scenario_run *s)
     }
     world_advance(w, below(w, ORACLE_HEARTBEAT_TIMEOUT_MS / 2));
     struct world_host *survivor = &w->hosts[below(w, w->host_count)];
-    WORLD_EACH (h, w)
-        if (h != survivor)
-            world_wipe(h);
-    WORLD_EACH (h, w)
-        if (h != survivor)
-            start(h);
+    disks_lose(w, survivor);
     end(w);
 }
 
