@@ -65,7 +65,8 @@ static bool has_responded(const struct node *node, const struct raft_member_prog
 static bool should_retry(const struct node *node, enum etcd_error error)
 {
     uint64_t wait_max_ms = 2ull * node->options.election_timeout_ms;
-    return (error == ETCD_E_UNHEALTHY || error == ETCD_E_NOT_ENOUGH_STARTED) &&
+    return (error == ETCD_E_UNHEALTHY || error == ETCD_E_NOT_ENOUGH_STARTED ||
+            error == ETCD_E_MEMBER_UNARCHIVED) &&
            io_now_ms(node->io) <= node->change->requested_ms + wait_max_ms;
 }
 
@@ -104,6 +105,25 @@ static bool removes_whole_half(const struct node *node, const struct membership 
     return half != NULL;
 }
 
+/* Returns how far --restore-if-empty could restore, which uses the repository that goes furthest.
+ */
+static uint64_t restorable_index(const struct node *node)
+{
+    uint64_t index = node->options.may_restore ? 0 : UINT64_MAX;
+    for (size_t i = 0; i < node->options.repl_slot_count; i++) {
+        const struct replication_slot *slot =
+            replication_slot_find(node_repl_slots(node), node->options.repl_slots[i]);
+        if (slot && !slot->has_ended && slot->base_index != 0 && slot->index > index)
+            index = slot->index;
+    }
+    return index;
+}
+
+bool node_member_is_unarchived(const struct node *node, const struct membership_member *member)
+{
+    return member->unarchived_index > restorable_index(node);
+}
+
 static enum etcd_error next_membership(struct node *node,
                                        const struct member_change_request *request,
                                        struct membership *ret_next)
@@ -121,6 +141,9 @@ static enum etcd_error next_membership(struct node *node,
     if (error == ETCD_OK)
         error = membership_change_is_safe(&node->membership, ret_next, request->change_count,
                                           is_active, node);
+    if (error == ETCD_OK)
+        error = membership_change_is_archived(
+            &node->membership, ret_next, raft_next_pos(node->raft).index, restorable_index(node));
     return error;
 }
 

@@ -62,14 +62,15 @@ static struct slot *allowance_of(struct node *node, const struct membership_memb
     return slot_claim(node->replace->allowances, checksum(slice_of_text(member->peer.urls[0]), 0));
 }
 
-/* A learner that has gone silent or stalled must not hold up the others. Nor must one that cannot
- * replace this member until the other site is back (change.c). */
+/* A learner that has gone silent or stalled must not hold up the others. Nor must one that waits
+ * for the archive, or cannot replace this member until the other site is back (change.c). */
 static bool is_another_catching_up(const struct node *node, uint64_t except)
 {
     const struct slot *added = &node->replace->added;
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
         const struct membership_member *member = &node->membership.members[i];
         if (member->id == except || member->auto_promote == AUTO_PROMOTE_NO ||
+            node_member_is_unarchived(node, member) ||
             (member->replaces == node->identity.member_id && raft_witness_half(node->raft)))
             continue;
         if ((member->id == added->key && io_now_ms(node->io) < added->until_ms) ||

@@ -348,6 +348,7 @@ static Holdfastpb__MemberRecord *member_to_pb(const struct membership_member *fr
     pb->leader_priority = from->leader_priority;
     pb->in_maintenance = from->is_in_maintenance;
     pb->from_etcd = from->is_from_etcd;
+    pb->unarchived_index = from->unarchived_index;
     if (from->has_incarnation) {
         memcpy(incarnation, from->incarnation, MEMBERSHIP_INCARNATION_BYTES);
         pb->incarnation = (ProtobufCBinaryData){ MEMBERSHIP_INCARNATION_BYTES, incarnation };
@@ -411,6 +412,7 @@ static bool member_of_pb(const Holdfastpb__MemberRecord *pb, uint64_t id_before,
         .leader_priority = pb->leader_priority,
         .is_in_maintenance = pb->in_maintenance,
         .is_from_etcd = pb->from_etcd,
+        .unarchived_index = pb->unarchived_index,
     };
     ret_member->has_incarnation = pb->incarnation.len != 0;
     if (ret_member->has_incarnation)

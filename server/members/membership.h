@@ -66,8 +66,9 @@ struct membership_member {
     bool is_self_joined; /* a learner that was added at its own request, and not by an operator */
     const char *zone;    /* NULL and "": none */
     uint32_t leader_priority;
-    bool is_in_maintenance; /* under maintenance: must not lead or be replaced */
-    bool is_from_etcd;      /* it was a member when the cluster was converted */
+    bool is_in_maintenance;    /* under maintenance: must not lead or be replaced */
+    bool is_from_etcd;         /* it was a member when the cluster was converted */
+    uint64_t unarchived_index; /* see membership_change_is_archived; 0: none */
 };
 
 struct membership {

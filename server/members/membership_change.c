@@ -318,8 +318,10 @@ enum membership_err membership_restored(const struct membership *archived,
     if (err != MEMBERSHIP_OK)
         return err;
     ret_next->config_index = 0;
-    for (uint32_t i = 0; i < ret_next->member_count; i++)
+    for (uint32_t i = 0; i < ret_next->member_count; i++) {
         ret_next->members[i].has_incarnation = ret_next->members[i].is_from_etcd = false;
+        ret_next->members[i].unarchived_index = 0;
+    }
     return MEMBERSHIP_OK;
 }
 
@@ -390,6 +392,37 @@ enum etcd_error membership_change_is_safe(const struct membership *current,
     if (error == ETCD_OK && voters_not_in(next, current) + voters_not_in(current, next) > 0)
         error = majority_check(next, is_voter, is_active, owner);
     return error;
+}
+
+/* ---- waiting for the archive ---- */
+
+/* Returns the entry that the archive needs to list exactly these URLs, or 0 if it has it. */
+static uint64_t needed_index(const struct membership *current, const struct membership_urls *peer,
+                             uint64_t index)
+{
+    const struct membership_member *known = membership_by_peer_urls(current, peer);
+    if (!known || known->peer.count != peer->count)
+        return index;
+    for (uint32_t i = 0; i < peer->count; i++)
+        if (strcmp(known->peer.urls[i], peer->urls[i]) != 0)
+            return index;
+    return known->unarchived_index;
+}
+
+enum etcd_error membership_change_is_archived(const struct membership *current,
+                                              struct membership *next, uint64_t index,
+                                              uint64_t archived_index)
+{
+    uint32_t moved_count = 0;
+    for (uint32_t i = 0; i < next->member_count; i++) {
+        struct membership_member *member = &next->members[i];
+        uint64_t needed = needed_index(current, &member->peer, index);
+        member->unarchived_index = needed > archived_index ? needed : 0;
+        if (member->unarchived_index != 0 && (member->roles & RAFT_VOTER) &&
+            (!(roles_of(current, member->id) & RAFT_VOTER) || ++moved_count > 1))
+            return ETCD_E_MEMBER_UNARCHIVED;
+    }
+    return ETCD_OK;
 }
 
 /* ---- applying a configuration entry ---- */

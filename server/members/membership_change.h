@@ -75,6 +75,18 @@ enum etcd_error membership_change_is_safe(const struct membership *current,
                                           bool (*is_active)(void *owner, uint64_t id), void *owner)
     MUST_USE;
 
+/* An automatic restore proceeds once every archived peer URL responds with a blank disk. That only
+ * proves that no voter has data if the archive knows the URLs of all voters. So this rejects a
+ * change that gives a vote to a member whose URLs are not archived yet, with
+ * ETCD_E_MEMBER_UNARCHIVED. A member that replaces another at the same URLs need not wait. A voter
+ * cannot announce its new URLs before it moves, so voters move one at a time instead.
+ *
+ * The change will be entry `index`, and the archive can restore entries up to `archived_index`,
+ * which is UINT64_MAX to disable the rule. Updates `unarchived_index` in the members of `next`. */
+enum etcd_error membership_change_is_archived(const struct membership *current,
+                                              struct membership *next, uint64_t index,
+                                              uint64_t archived_index) MUST_USE;
+
 /* Applies a RAFT_ENTRY_CONFIG, which is an encoded membership, to the current membership. The entry
  * determines the members, their roles and their peer URLs. Attributes that members have already
  * published (name, client URLs, disk) are preserved. */

@@ -499,7 +499,8 @@ def test_a_member_whose_list_names_only_former_members_restores(backup):
 
 @pytest.mark.parametrize("has_new_id", [False, True])
 def test_a_removed_member_does_not_restore_an_archive_that_still_lists_it(backup, tmp_path, has_new_id):
-    with Cluster(2, flags_for(backup)) as cluster:
+    """Only a cluster that ran without the flag can have voters that the archive lacks."""
+    with Cluster(2, [flag for flag in flags_for(backup) if flag != FLAG]) as cluster:
         old, wiped = cluster.start().nodes
         new = Node("n3", cluster.directory, *free_ports(2), ["--join", wiped.peer_url])
         archive(cluster, backup, "stale")
@@ -521,5 +522,20 @@ def test_a_removed_member_does_not_restore_an_archive_that_still_lists_it(backup
             node.kill()
         wipe(wiped)
         (tmp_path / "away").rename(backup.root)
-        for node in [wiped.start(), old.start()]:
+        for node in [wiped, old]:
+            node.flags = [*node.flags, FLAG]
+            node.start()
+        for node in [wiped, old]:
             holds_back(node, "n1 was removed after the archive ends")
+
+
+def test_a_learner_is_promoted_only_once_it_is_archived(backup, tmp_path):
+    with Cluster(1, flags_for(backup)) as cluster:
+        first, = cluster.start().nodes
+        archive(cluster, backup, "value")
+        backup.root.rename(tmp_path / "away")
+        cluster.nodes.append(second_member(cluster, backup, "--learner").start().wait_ready())
+        promote = [first.endpoint, "member", "promote", f"{ids(cluster)['n2']:x}"]
+        wait_until(lambda: b"to be archived first" in holdfastctl(*promote, check=False).stderr)
+        (tmp_path / "away").rename(backup.root)
+        wait_until(lambda: holdfastctl(*promote, check=False).returncode == 0)

@@ -41,12 +41,18 @@ static struct world *begin(struct scenario_run *s)
                                                     1 + (uint32_t)prng_below(&s->rng, count) });
 }
 
-static bool is_voter(const struct world_host *h)
+static bool has_vote(const struct world_host *h)
 {
     const struct node_debug_state *node = sim_host_inspect(h->host);
     const struct membership_member *own =
         node ? membership_by_id(node->membership, node->member_id) : NULL;
-    return own && own->roles == RAFT_VOTER && node->is_serving &&
+    return own && own->roles == RAFT_VOTER;
+}
+
+static bool is_voter(const struct world_host *h)
+{
+    const struct node_debug_state *node = sim_host_inspect(h->host);
+    return has_vote(h) && node->is_serving &&
            node->membership->member_count == h->world->host_count;
 }
 
@@ -242,6 +248,36 @@ static void test_promoted_unarchived(struct scenario_run *s)
     world_close(w);
 }
 
+/* While archiving fails, a lost disk heals, but a node that the archive lacks gets no vote. */
+static void test_grown_unarchived(struct scenario_run *s)
+{
+    struct world *w =
+        world_open(s, &(struct world_shape){ .sizes = { 4 }, .restoring_initial_count = 3 });
+    struct world_host *known = &w->hosts[below(w, 3)], *added = &w->hosts[3];
+    expect_healed(w);
+    if (scenario_has_failed(s))
+        return;
+    uint64_t id = sim_host_inspect(added->host)->member_id;
+    world_wipe(added);
+    world_advance(w, CALM_MS);
+    enum etcd_error error = ETCD_E_NOT_LEADER;
+    for (uint32_t i = 0; i < 3 && error == ETCD_E_NOT_LEADER; i++)
+        error = scenario_change(s, i, (struct member_change){ .type = MEMBER_REMOVE, .id = id });
+    scenario_expect(s, error == ETCD_OK, "the removal failed: %s", etcd_error_text(error));
+    world_advance(w, CALM_MS);
+    WORLD_EACH (h, w)
+        world_fault_set(h, WORLD_CUT_OFF);
+    start(added);
+    world_advance(w, CALM_MS);
+    world_wipe(known);
+    start(known);
+    world_advance(w, 3 * CALM_MS);
+    scenario_expect(s, added->host->join.cluster_id != 0, "the new node has not joined");
+    scenario_expect(s, !has_vote(added), "a member votes, but the archive lacks its peer URL");
+    scenario_expect(s, has_vote(known), "the lost disk has not healed");
+    end(w);
+}
+
 const struct scenario scenarios_of_restores[] = {
     { "all-disks-lost", "--restore-if-empty heals a cluster that has grown or replaced members",
       test_all_disks_lost, 4 },
@@ -255,5 +291,7 @@ const struct scenario scenarios_of_restores[] = {
     { "lost-again-of-three", "the same with three members", test_lost_again, 3 },
     { "promoted-unarchived", "it waits for a learner too, which may have become a voter",
       test_promoted_unarchived, 3 },
+    { "grown-unarchived", "a member votes only once the archive has its peer URL",
+      test_grown_unarchived, 4 },
     { 0 },
 };

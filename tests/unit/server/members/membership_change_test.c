@@ -460,6 +460,55 @@ Test(membership_change, a_member_takes_part_in_one_replacement_at_a_time)
     membership_done(&m);
 }
 
+/* Makes the changes as entry `index`, if the archive allows them. */
+static enum etcd_error change_archived(struct membership *m, const struct member_change *changes,
+                                       size_t count, uint64_t index, uint64_t archived_index)
+{
+    struct membership next;
+    membership_init(&next);
+    cr_assert_eq(membership_change(m, changes, count, 2, &next), ETCD_OK);
+    enum etcd_error error = membership_change_is_archived(m, &next, index, archived_index);
+    if (error == ETCD_OK)
+        cr_assert_eq(membership_leave_joint(&next, m), MEMBERSHIP_OK);
+    membership_done(&next);
+    return error;
+}
+
+Test(membership_change, a_member_votes_only_once_its_peer_urls_are_archived)
+{
+    struct membership m;
+    struct member_change add = ADD_L(4);
+    struct member_change promote = { .type = MEMBER_PROMOTE, .id = 5 };
+    struct member_change replace[] = { { .type = MEMBER_REMOVE, .id = 4 }, add };
+    replace[1].id = 5;
+    fill(&m, (struct roles){ { V, V, V } });
+    cr_assert_eq(change_archived(&m, &add, 1, 10, 5), ETCD_OK);
+    cr_assert_eq(change_archived(&m, replace, 2, 20, 5), ETCD_OK);
+    cr_assert_eq(change_archived(&m, &promote, 1, 30, 9), ETCD_E_MEMBER_UNARCHIVED);
+    cr_assert_eq(change_archived(&m, &promote, 1, 30, 10), ETCD_OK, "the URLs date from entry 10");
+    replace[0].id = 5;
+    replace[1].id = promote.id = 6;
+    cr_assert_eq(change_archived(&m, replace, 2, 40, 0), ETCD_OK);
+    cr_assert_eq(change_archived(&m, &promote, 1, 50, 0), ETCD_OK, "a new disk at a known URL");
+    membership_done(&m);
+}
+
+Test(membership_change, a_voter_moves_only_once_the_previous_move_is_archived)
+{
+    struct membership m;
+    struct member_change moves[] = {
+        { .type = MEMBER_SET_PEER_URLS, .id = 1, .peer = { 1, { "http://moved:1" } } },
+        { .type = MEMBER_SET_PEER_URLS, .id = 2, .peer = { 1, { "http://moved:2" } } },
+        { .type = MEMBER_SET_PEER_URLS, .id = 3, .peer = { 1, { "http://moved:3" } } },
+    };
+    fill(&m, (struct roles){ { V, V, V } });
+    cr_assert_eq(change_archived(&m, &moves[0], 1, 10, 5), ETCD_OK);
+    cr_assert_eq(change_archived(&m, &moves[1], 1, 20, 9), ETCD_E_MEMBER_UNARCHIVED);
+    cr_assert_eq(change_archived(&m, &moves[1], 1, 20, 10), ETCD_OK);
+    cr_assert_eq(change_archived(&m, &moves[2], 1, 30, UINT64_MAX), ETCD_OK);
+    membership_done(&m);
+}
+
 static bool is_first_or_second(void *has_witness, uint64_t id)
 {
     return id <= 2 || (id == WITNESS && has_witness);
