@@ -2,7 +2,7 @@
  * standby cluster).
  *
  * A consumer reads committed entries by index and stores them elsewhere. Entries that it has not
- * consumed yet are retained in the log (server/node/replica/flush.c), up to a cap. The slot is
+ * consumed yet are retained in the log (server/node/replica/log_keep.c), up to a cap. The slot is
  * replicated, so that the next leader knows where to continue.
  *
  * `timeline` names the timeline that the consumer writes. A slot is created, and moved to another

@@ -292,7 +292,8 @@ const struct machine_alarms *node_alarms(const struct node *node);
 const struct replication_slots *node_repl_slots(const struct node *node);
 const struct succession *node_succession(const struct node *node);
 const struct lineage *node_lineage(const struct node *node);
-bool node_was_restored_to_latest(const struct node *node);         /* storage/disk/identity.h */
+bool node_was_restored_to_latest(const struct node *node); /* storage/disk/identity.h */
+bool node_restores_itself(const struct node *node);        /* that, and it has --restore-if-empty */
 const struct membership *node_membership(const struct node *node); /* as applied */
 
 /* Stops the node after a failed read from `kv` (NULL for the current store). If a snapshot has
@@ -313,8 +314,9 @@ struct node_status {
     uint64_t last_index;
     uint64_t db_bytes;
     uint64_t db_in_use_bytes;
-    uint64_t quota_bytes; /* 0: none */
-    bool is_corrupt;      /* a state hash differed from another member's (I5) */
+    uint64_t db_log_bytes; /* of the Raft log in the same file */
+    uint64_t quota_bytes;  /* 0: none */
+    bool is_corrupt;       /* a state hash differed from another member's (I5) */
     bool is_serving;
     bool is_read_only;    /* a standby or fork */
     bool new_cluster_due; /* --force-new-cluster or a promotion is in progress */

@@ -89,6 +89,11 @@ bool node_was_restored_to_latest(const struct node *node)
     return node->identity.was_restored_to_latest;
 }
 
+bool node_restores_itself(const struct node *node)
+{
+    return node->options.may_restore && node_was_restored_to_latest(node);
+}
+
 const struct lineage *node_lineage(const struct node *node)
 {
     return &node_succession(node)->lineage;
@@ -144,8 +149,9 @@ struct node_status node_status(const struct node *node)
         .commit_index = raft_commit_index(node->raft),
         .applied_index = machine_state(node->machine)->applied.index,
         .last_index = raft_last_pos(node->raft).index,
-        .db_bytes = usage.file_bytes,
-        .db_in_use_bytes = usage.in_use_bytes,
+        .db_bytes = node_used_bytes(node) + (usage.file_bytes - usage.in_use_bytes),
+        .db_in_use_bytes = node_used_bytes(node),
+        .db_log_bytes = usage.log_bytes,
         .quota_bytes = node->options.quota_bytes,
         .is_corrupt = node->is_corrupt,
         .is_serving = node->is_serving && node_auth_refusal(node) == ETCD_OK,

@@ -195,6 +195,7 @@ static enum store_err remove_next(struct store_writer *w, struct store_sweep *sw
     enum store_err err = rev_tree_remove(w->txn, tree, sweep->superseded[sweep->at++]);
     if (err != STORE_OK)
         return err;
+    store_repack_on_removed(w->store, 2); /* its row in the key tree follows */
     return store_writer_reserve(w, removal_cost(w, tree, sweep->superseded_count));
 }
 

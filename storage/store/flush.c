@@ -8,6 +8,9 @@
 #include "storage/tree/key.h"
 #include "storage/tree/rev.h"
 
+/* A busy store cycles through this much without any compaction, as flushes replace its pages. */
+enum { SPARSE_BYTES_MIN = 32 << 20 };
+
 /* Returns the run that a change belongs to. A run covers KEY_TREE_RUN_MAX consecutive revisions. An
  * unpublished change gets its own run, because it is written again after a crash and runs must not
  * overlap. */
@@ -149,6 +152,24 @@ static uint64_t tables_clean_max(const struct store_flush *flush)
     return row_count(flush->memtable) + (more < INT64_MAX ? more : INT64_MAX);
 }
 
+/* Waits for compaction, which would make the same leaves sparse again. */
+static enum store_err cleanup(struct store_writer *w, struct store_flush *flush)
+{
+    struct store *s = w->store;
+    if (flush->reclaim && !s->is_reclaiming)
+        store_repack_all(s);
+    s->is_reclaiming = flush->reclaim_pending = flush->reclaim;
+    if (flush->compaction_pending)
+        return STORE_OK;
+    enum store_err err = store_repack(w, flush->compact_rows_max);
+    if (err != STORE_OK || !flush->reclaim || s->repack.rows_owed > 0)
+        return err;
+    flush->reclaim_pending = false;
+    err = store_reclaim(w, flush);
+    s->is_reclaiming = flush->reclaim_pending;
+    return err;
+}
+
 static enum store_err flush_write(struct store_writer *w, struct store_flush *flush)
 {
     enum store_err err = store_writer_begin(w, flush->store);
@@ -162,8 +183,8 @@ static enum store_err flush_write(struct store_writer *w, struct store_flush *fl
         err = store_compact(w, flush->compact_rows_max, &flush->compaction_pending);
     if (err == STORE_OK)
         err = store_writer_commit(w);
-    if (err == STORE_OK && flush->reclaim)
-        err = store_reclaim(w, flush);
+    if (err == STORE_OK)
+        err = cleanup(w, flush);
     store_writer_abort(w);
     return err;
 }
@@ -227,6 +248,27 @@ static bool membership_copy(struct store *s)
     return true;
 }
 
+/* Free pages are worth keeping if the writes between two compactions will reuse them. */
+static void cleanup_schedule(struct store *s, const struct store_flush *flush)
+{
+    uint64_t free_bytes = s->usage.file_bytes - s->usage.in_use_bytes;
+    s->has_cleanup = s->repack.rows_owed > 0 || s->is_reclaiming;
+    if (flush->reclaim || free_bytes <= s->usage.in_use_bytes / 8 + SPARSE_BYTES_MIN)
+        s->reclaim_us = 0;
+    else if (s->reclaim_us == 0)
+        s->reclaim_us = s->began_us + STORE_SPARSE_US;
+}
+
+static bool reclaim_is_due(const struct store *s)
+{
+    return s->reclaim_us != 0 && s->io->ops->now_us(s->io) >= s->reclaim_us;
+}
+
+bool store_wants_cleanup(const struct store *s)
+{
+    return s->has_cleanup || reclaim_is_due(s);
+}
+
 static void flush_done(struct io_job *job)
 {
     struct store_flush *flush = LIST_ENTRY(job, struct store_flush, job);
@@ -237,6 +279,7 @@ static void flush_done(struct io_job *job)
         s->published = s->next;
         s->usage = s->next_usage;
         s->commit_times = s->next_commit_times;
+        cleanup_schedule(s, flush);
     }
     s->busy = false;
     flush->took_us = s->io->ops->now_us(s->io) - s->began_us;
@@ -278,6 +321,7 @@ void store_flush_begin(struct store *s, struct store_flush *flush)
     flush->store = s;
     flush->err = STORE_OK;
     flush->compaction_pending = false;
+    flush->reclaim |= s->is_reclaiming || reclaim_is_due(s);
     flush->reclaim_pending = false;
     flush->reclaim_errno = 0;
     flush->job.run = flush_run;

@@ -6,8 +6,6 @@
 
 enum {
     META_PAGES = 2,
-    /* Shorter runs of free pages are kept, to limit fragmentation. */
-    RUN_PAGES_MIN = 4,
     HOLES_MAX = 8192, /* per call: about 100 ms, during which no flush can write */
 };
 
@@ -117,7 +115,7 @@ static uint64_t run_next(const struct free_pages *pages, uint64_t *at)
         uint64_t end = *at;
         while (end < pages->page_count && is_free(pages, end))
             end++;
-        if (end - *at >= RUN_PAGES_MIN)
+        if (end > *at)
             return end - *at;
         *at = end + 1;
     }

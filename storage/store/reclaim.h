@@ -1,7 +1,7 @@
 /* reclaim.h: returns free pages to the filesystem while the store is in use.
  *
  * LMDB reuses the pages that it frees, but its file never shrinks. This punches holes where LMDB is
- * currently free to overwrite, and moves no data. LMDB writes to a hole like any other free page,
+ * currently free to overwrite. LMDB writes to a hole like any other free page,
  * which allocates the disk space again. */
 #ifndef STORAGE_STORE_RECLAIM_H
 #define STORAGE_STORE_RECLAIM_H

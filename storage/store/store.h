@@ -34,6 +34,9 @@
 enum {
     STORE_TERM_STARTS_MAX = 256,
     STORE_PINS_MAX = 8, /* outgoing snapshots (storage/snapshot/source.h) */
+    /* Pages that stay free for this long are reclaimed: three of Kubernetes' compaction intervals.
+     */
+    STORE_SPARSE_US = 15 * 60 * 1000000,
 };
 
 struct store;
@@ -102,14 +105,16 @@ struct store_flush {
     bool ends_spill;
     uint64_t log_keep_index; /* entries from this index on are kept */
     uint64_t compact_rows_max;
-    bool reclaim;                            /* afterwards, return free pages to the filesystem */
+    /* Afterwards, repack all trees and return the free pages to the filesystem. The store sets this
+     * itself until that is complete, and after STORE_SPARSE_US. */
+    bool reclaim;
     enum io_pool pool;                       /* determines its priority on a busy machine */
     void (*done)(struct store_flush *flush); /* called on the loop */
     void *owner;
     /* Set on completion. */
     enum store_err err;
     bool compaction_pending; /* more remains to be removed: flush again when idle */
-    bool reclaim_pending;    /* more free pages remain: flush again with reclaim */
+    bool reclaim_pending;    /* reclaiming is not complete: flush again */
     int reclaim_errno;       /* if nonzero, why nothing more can be reclaimed */
     uint64_t took_us;
     /* Internal. */
@@ -131,15 +136,19 @@ uint32_t store_flush_progress(const struct store *s);
  * compact_revision, and no outgoing snapshot holds it back. Event loop only. */
 bool store_may_compact(const struct store *s, int64_t compact_revision);
 
+/* Returns whether a flush would repack leaves or reclaim free pages. Event loop only. */
+bool store_wants_cleanup(const struct store *s);
+
 /* Returns the state published by the last completed flush, valid until the next one completes.
  * Event loop only. */
 const struct store_state *store_published(const struct store *s);
 
-/* For Status: the file's disk usage, and how much of that is in use. Event loop only; does no
- * I/O. */
+/* The file's disk usage, and how much of that is in use. As in etcd, neither includes the Raft log,
+ * which has its own limits and is not freed by compaction. Event loop only; does no I/O. */
 struct store_usage {
     uint64_t file_bytes;
-    uint64_t in_use_bytes; /* excluding the log */
+    uint64_t in_use_bytes; /* at most file_bytes */
+    uint64_t log_bytes;
 };
 struct store_usage store_usage(const struct store *s);
 

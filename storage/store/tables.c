@@ -76,6 +76,7 @@ enum store_err store_tables_clean(struct store_writer *w, uint64_t count_max)
             err = store_writer_reserve(w, removed * store_leaf_dirty_bytes(w->store));
         if (err != STORE_OK)
             return err;
+        store_repack_on_removed(w->store, removed);
     }
     return STORE_OK;
 }

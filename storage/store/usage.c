@@ -36,8 +36,6 @@ static uint64_t disk_bytes(const struct store *s, uint64_t file_bytes, uint64_t 
     return bytes < file_bytes ? bytes : file_bytes;
 }
 
-/* The log does not count as in use, because it has its own size limit and compaction does not free
- * it. */
 static uint64_t log_pages_count(const struct store *s, MDB_txn *txn)
 {
     MDB_stat stat;
@@ -59,9 +57,11 @@ struct store_usage store_usage_measure(struct store *s)
     uint64_t log_pages = log_pages_count(s, txn);
     mdb_txn_abort(txn);
     uint64_t in_use_bytes = (pages - (free_pages < pages ? free_pages : pages)) * stat.ms_psize;
+    uint64_t log_bytes = log_pages * stat.ms_psize;
     return (struct store_usage){
-        .file_bytes = disk_bytes(s, pages * stat.ms_psize, in_use_bytes),
-        .in_use_bytes = in_use_bytes - log_pages * stat.ms_psize,
+        .file_bytes = disk_bytes(s, pages * stat.ms_psize, in_use_bytes) - log_bytes,
+        .in_use_bytes = in_use_bytes - log_bytes,
+        .log_bytes = log_bytes,
     };
 }
 

@@ -12,13 +12,14 @@
 #include "storage/store/meta.h"
 #include "storage/store/pace.h"
 #include "storage/tree/key.h"
+#include "storage/tree/pack.h"
 
 enum {
     STORE_DIRTY_BYTES_MAX = 256 << 20, /* half the number of pages at which LMDB 0.9.24 spills */
     STORE_DIRTY_BYTES_MIN = 64 << 10,
     STORE_DIRTY_PAGES_MIN = 16, /* raises the limit for a store with large pages */
     STORE_MEMBERSHIP_BYTES_MAX = 192 << 10,
-    STORE_OWN_READERS = 2, /* beyond the caller's: store_log_read, counting free pages */
+    STORE_OWN_READERS = 2, /* beyond the caller's: store_log_read, and one for the write job */
     STORE_TREES = 6,
 };
 
@@ -29,6 +30,14 @@ struct store_trees {
     MDB_dbi key;
     MDB_dbi count;
     MDB_dbi table; /* named "part" on disk */
+};
+
+/* The progress of repacking (repack.c). */
+struct store_repack {
+    uint32_t tree;
+    struct pack_key next;
+    uint64_t rows_owed;
+    bool is_thorough; /* the pass was requested */
 };
 
 struct store {
@@ -50,7 +59,9 @@ struct store {
     struct store_state published;
     struct store_usage usage;
     struct histogram commit_times;
-    struct list pins; /* list of store_pin */
+    uint64_t reclaim_us; /* when free pages are reclaimed unless they are reused; 0: too few */
+    bool has_cleanup;    /* the last flush has left repacking or reclaiming unfinished */
+    struct list pins;    /* list of store_pin */
     uint32_t pin_count;
     uint8_t *membership;     /* backs published.membership; NULL: it is in open_arena */
     struct arena open_arena; /* backs the state that store_open returned */
@@ -62,7 +73,9 @@ struct store {
     int64_t table_limit;       /* a log index, for system table rows */
     struct store_sweep *sweep; /* compaction in progress (compact.c); NULL: none */
     uint64_t next_layer_id;
-    uint64_t reclaim_page; /* where reclaiming resumes (reclaim.h) */
+    struct store_repack repack;
+    bool is_reclaiming;    /* a reclaim has begun, and is not complete */
+    uint64_t reclaim_page; /* where it resumes (reclaim.h) */
     struct store_state next;
     struct store_usage next_usage;
     struct histogram next_commit_times;
@@ -200,5 +213,16 @@ enum store_err store_compact(struct store_writer *w, uint64_t rows_max, bool *re
 
 /* Discards the state of a compaction in progress, so that the next one starts over. */
 void store_sweep_drop(struct store *s);
+
+/* ---- repacking ---- */
+
+void store_repack_on_removed(struct store *s, uint64_t row_count);
+
+/* Begins a complete pass. */
+void store_repack_all(struct store *s);
+
+/* Continues the pass, for about as long as compacting cost_max rows would take. No transaction may
+ * be open, and none is open after STORE_OK. Work remains while s->repack.rows_owed is not 0. */
+enum store_err store_repack(struct store_writer *w, uint64_t cost_max) MUST_USE;
 
 #endif

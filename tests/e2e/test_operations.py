@@ -9,7 +9,7 @@ import sys
 
 import pytest
 
-from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, leader_of, run, wait_until
+from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, leader_of, run, status, wait_until
 from harness.membership import EXIT_REMOVED, get, members, put
 
 
@@ -257,3 +257,14 @@ def test_recover_plan_selects_the_newest_data_directory(trio):
     survivor.flags.append("--force-new-cluster")
     survivor.start().wait_ready()
     assert get(survivor, "last") == "2" and get(survivor, "first") == "1"
+
+
+def test_compaction_and_defrag_return_the_space_of_overwritten_values():
+    with Cluster(1) as cluster:
+        node, = cluster.start().nodes
+        for i in range(300):
+            holdfastctl(node.endpoint, "put", f"key{i % 3}", 100_000 * "v")
+        holdfastctl(node.endpoint, "compact", "--physical", str(status(node)["header"]["revision"]))
+        holdfastctl(node.endpoint, "defrag")
+        assert status(node)["dbSizeInUse"] <= status(node)["dbSize"] < 1_000_000
+        assert os.stat(f"{node.data_dir}/member/snap/db").st_blocks * 512 < 8_000_000

@@ -7,9 +7,9 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/node/flow/flush_capacity.h"
-#include "server/node/flow/retention.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/core.h"
+#include "server/node/replica/log_keep.h"
 #include "server/node/replica/persist.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
@@ -23,22 +23,13 @@ enum {
     /* A long key goes to the log store, the key tree and the rev tree, and needs a tombstone. */
     COPIES_ON_DISK = 4,
     IDLE_DIVISOR = 4, /* divisor: an idle node flushes above 1/4 of a memtable */
-    /* Retained for a working archive or member even on a full disk. Three times this (the limit,
-     * its rounding, and the next flush) must fit between the low-disk threshold and the alarm
-     * (server/daemon/disk_space.c). */
-    LOG_KEPT_BYTES_MIN = 8 << 20,
 };
 
 /* At most one flush runs at a time, while WORK_FLUSH is busy. */
 struct node_flush {
-    struct retention retention;      /* for lagging or unreachable members */
-    struct retention recent;         /* for members that may fall behind; bytes only */
-    struct retention slot_retention; /* for replication slots */
-    struct retention send_retention; /* for snapshot receivers; limited only by the disk */
-    struct list waits;               /* of struct node_wait, waiting for compaction */
-    struct list reclaims;            /* of struct node_wait, waiting to reclaim free pages */
-    bool knows_disk_space;
-    uint64_t disk_space_bytes;
+    struct log_keep keep;
+    struct list waits;    /* of struct node_wait, waiting for compaction */
+    struct list reclaims; /* of struct node_wait, waiting to reclaim free pages */
     bool had_memtable;
     struct store_flush flush;
     struct raft_entry *entries; /* each with a block reference */
@@ -407,13 +398,7 @@ uint64_t node_reserved_bytes(const struct node *node)
 
 uint64_t node_flush_disk_space(const struct node *node)
 {
-    return node->flush->knows_disk_space ? node->flush->disk_space_bytes : UINT64_MAX;
-}
-
-static uint64_t log_bytes_max(uint64_t limit, uint64_t free_bytes)
-{
-    uint64_t minimum = limit < LOG_KEPT_BYTES_MIN ? limit : LOG_KEPT_BYTES_MIN;
-    return free_bytes > limit ? limit : free_bytes < minimum ? minimum : free_bytes;
+    return node->flush->keep.free_bytes;
 }
 
 /* The log does not count against the quota, and keeps growing under NOSPACE. */
@@ -422,66 +407,7 @@ void node_flush_on_disk_space(struct node *node, uint64_t free_bytes)
     struct node_flush *f = node->flush;
     uint64_t reserved = store_published(node->store)->tombstone_bytes;
     free_bytes -= reserved < free_bytes ? reserved : free_bytes;
-    f->knows_disk_space = true;
-    f->disk_space_bytes = free_bytes;
-    f->slot_retention.bytes_max = log_bytes_max(node->options.repl_slot_bytes_max, free_bytes);
-    f->retention.bytes_max = log_bytes_max(node->options.log_retain_bytes_max, free_bytes);
-    f->recent.bytes_max = f->retention.bytes_max;
-    f->send_retention.bytes_max = log_bytes_max(UINT64_MAX, free_bytes);
-}
-
-/* Whether the unflushed entries from `first` onwards fit on the disk. The retention limit does not
- * ensure that: it is rounded up to whole flushes, and a flush cannot reuse the pages that it
- * frees. */
-static bool log_fits_disk(const struct node *node, uint64_t first, uint64_t applied_index)
-{
-    uint64_t free_space = node_flush_disk_space(node);
-    uint64_t flushed = store_published(node->store)->applied.index;
-    uint64_t bytes = 0;
-    if (node_apply_unflushed_bytes(node) <= free_space)
-        return true;
-    for (uint64_t index = applied_index; index >= first && index > flushed; index--)
-        bytes += raft_entry_at(node->raft, index)->bytes.size;
-    return bytes <= free_space || bytes <= LOG_KEPT_BYTES_MIN;
-}
-
-/* Returns the first index that a replication slot still needs, within the retention limit. */
-static uint64_t slot_keep_index(const struct node *node, uint64_t applied_index)
-{
-    const struct node_options *o = &node->options;
-    if (o->repl_slot_count == 0)
-        return UINT64_MAX;
-    uint64_t keep =
-        replication_slots_next(replication_slots(node->machine), o->repl_slots, o->repl_slot_count);
-    if (!log_fits_disk(node, keep, applied_index))
-        return UINT64_MAX;
-    uint64_t floor = retention_floor(&node->flush->slot_retention, applied_index);
-    return keep < floor ? floor : keep;
-}
-
-/* Retains the log for lagging members, within limits, and for snapshot receivers as far as the disk
- * allows. A little more is kept for members that may fall behind later. */
-static uint64_t log_keep_index(const struct node *node, uint64_t applied_index)
-{
-    uint64_t keep = raft_keep_index(node->raft);
-    uint64_t floor = retention_floor(&node->flush->retention, applied_index);
-    if (keep < floor)
-        keep = floor;
-    uint64_t sent = node_modules_keep_index(node);
-    uint64_t sent_floor = retention_floor(&node->flush->send_retention, applied_index);
-    if (sent < sent_floor)
-        sent = sent_floor;
-    if (keep > sent)
-        keep = sent;
-    uint64_t slot_index = slot_keep_index(node, applied_index);
-    if (keep > slot_index)
-        keep = slot_index;
-    uint64_t behind = node->options.log_keep_entries;
-    uint64_t recent = applied_index > behind ? applied_index - behind : 1;
-    uint64_t recent_floor = retention_floor(&node->flush->recent, applied_index);
-    if (recent < recent_floor)
-        recent = recent_floor;
-    return keep < recent ? keep : recent;
+    log_keep_on_disk_space(&f->keep, &node->options, free_bytes);
 }
 
 /* Takes references to the entries that the log store lacks and must retain. Entries that it would
@@ -514,15 +440,12 @@ static bool flush_prepare(struct node *node, struct node_flush *f)
 {
     uint64_t index = machine_flush_pos(node->machine).index;
     const struct store_state *published = store_published(node->store);
-    uint64_t flushed_bytes = node_apply_unflushed_bytes(node);
-    retention_on_flush(&f->retention, index, flushed_bytes);
-    retention_on_flush(&f->recent, index, flushed_bytes);
-    retention_on_flush(&f->slot_retention, index, flushed_bytes);
-    retention_on_flush(&f->send_retention, index, flushed_bytes);
+    log_keep_on_flush(&f->keep, index, node_apply_unflushed_bytes(node));
     /* Replication slots may have advanced past a background delete, whose flush does not publish
      * that. After a crash, their consumers resume from the position in the published state. */
-    f->flush.log_keep_index = kv_has_older_memtable(node->kv) ? published->log_start.index + 1
-                                                              : log_keep_index(node, index);
+    f->flush.log_keep_index = kv_has_older_memtable(node->kv)
+                                  ? published->log_start.index + 1
+                                  : log_keep_index(&f->keep, node, index);
     if (!take_entries(node, f))
         return false;
     struct slice membership;
@@ -593,7 +516,7 @@ void node_flush_if_due(struct node *node)
         reclaim_journal_space(node);
     }
     if (!memory_trim_due(node, unflushed) && !memtable_is_stale(node) && !store_is_old(node) &&
-        !pending_is_due(node) && !compaction_is_due(node) &&
+        !pending_is_due(node) && !compaction_is_due(node) && !store_wants_cleanup(node->store) &&
         list_is_empty(&node->flush->reclaims) && !node_modules_want_flush(node))
         return;
     flush_begin(node);
@@ -646,10 +569,7 @@ void node_flush_final(struct node *node)
 static void flush_on_snapshot_installed(struct node *node, struct raft_pos pos)
 {
     (void)pos;
-    retention_reset(&node->flush->retention);
-    retention_reset(&node->flush->recent);
-    retention_reset(&node->flush->slot_retention);
-    retention_reset(&node->flush->send_retention);
+    log_keep_reset(&node->flush->keep);
     complete_waits(&node->flush->waits, store_published(node->store)->compacted_revision);
 }
 
@@ -658,12 +578,7 @@ static bool flush_open(struct node *node)
     node->flush = calloc(1, sizeof *node->flush);
     if (!node->flush)
         return false;
-    retention_init(&node->flush->retention, node->options.log_retain_entries_max,
-                   node->options.log_retain_bytes_max);
-    retention_init(&node->flush->recent, UINT64_MAX, node->options.log_retain_bytes_max);
-    retention_init(&node->flush->send_retention, UINT64_MAX, UINT64_MAX);
-    if (node->options.repl_slot_count > 0)
-        retention_init(&node->flush->slot_retention, UINT64_MAX, node->options.repl_slot_bytes_max);
+    log_keep_init(&node->flush->keep, &node->options);
     node->flush->clean_us = node->io->ops->now_us(node->io);
     list_init(&node->flush->waits);
     list_init(&node->flush->reclaims);

@@ -221,8 +221,9 @@ Test(store_flush, log_does_not_count_as_in_use)
     struct store_flush flush = store_rig_flush_of(&rig, NULL, entries, ENTRIES);
     cr_assert_eq(store_rig_flush(&rig, &flush), STORE_OK);
     struct store_usage after = store_usage(rig.store);
-    cr_assert_gt(after.file_bytes, before.file_bytes + ENTRIES * ENTRY_BYTES);
+    cr_assert_gt(after.log_bytes, before.log_bytes + ENTRIES * ENTRY_BYTES);
     cr_assert_lt(after.in_use_bytes, before.in_use_bytes + ENTRY_BYTES);
+    cr_assert_lt(after.file_bytes, before.file_bytes + 2 * ENTRY_BYTES);
     for (size_t i = 0; i < ENTRIES; i++)
         block_unref(entries[i].block);
 }

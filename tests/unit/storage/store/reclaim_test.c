@@ -268,3 +268,114 @@ Test(store_reclaim, previous_commit_stays_readable_after_a_crash)
         cr_assert_eq(hash_now(), hash);
     }
 }
+
+/* ---- repacking ---- */
+
+struct pattern {
+    size_t value_bytes_min;
+    size_t value_bytes_max;
+    uint32_t stride; /* one key in this many survives */
+};
+
+/* Puts the keys whose number is a multiple of `stride`, or deletes the others. The keys are in
+ * random order, and each always gets the same revision. */
+static void pattern_write(const struct pattern *p, uint32_t stride, bool deletes)
+{
+    enum { TOTAL_BYTES = 12 << 20, ROW_BYTES = 120 };
+    static uint8_t value[32 << 10];
+    uint32_t count = (uint32_t)(TOTAL_BYTES / (p->value_bytes_max + ROW_BYTES));
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
+    for (uint32_t i = 0; i < count; i++) {
+        char text[32];
+        uint64_t hash = checksum(slice_of(&i, sizeof i), 0);
+        struct slice key = slice_of(text, (size_t)snprintf(text, sizeof text, "/registry/%016llx",
+                                                           (unsigned long long)hash));
+        size_t bytes = p->value_bytes_min + hash % (p->value_bytes_max - p->value_bytes_min + 1);
+        struct kv_revision mod = { 2 + i + (deletes ? count : 0), 0 };
+        struct kv_record record = deletes ? store_rig_tombstone(key, mod)
+                                          : store_rig_record(key, slice_of(value, bytes), mod);
+        if ((i % stride == 0) != deletes)
+            cr_assert(memtable_insert(memtable, &record));
+    }
+    revision = 2 + (deletes ? 2 : 1) * (int64_t)count;
+    flush(memtable, 0, false);
+    memtable_unref(memtable);
+}
+
+static uint64_t records_hash(void)
+{
+    MDB_txn *txn = reader();
+    uint64_t hash = rows_hash(txn, rig.store->trees.key, rows_hash(txn, rig.store->trees.rev, 0));
+    mdb_txn_abort(txn);
+    return hash;
+}
+
+/* Flushes as a node would, in small steps. */
+static void clean_up(void)
+{
+    struct store_flush f;
+    do {
+        f = store_rig_flush_of(&rig, NULL, NULL, 0);
+        f.state.compact_revision = revision;
+        f.compact_rows_max = 20000;
+        cr_assert_eq(store_rig_flush(&rig, &f), STORE_OK);
+    } while (f.compaction_pending || store_wants_cleanup(rig.store));
+}
+
+static void expect_repacked(const struct pattern *p, long page_bytes)
+{
+    recreate_on_kernel(page_bytes);
+    pattern_write(p, p->stride, false);
+    uint64_t bytes_max = store_usage(rig.store).in_use_bytes * 5 / 4;
+    uint64_t hash = records_hash();
+    recreate_on_kernel(page_bytes);
+    pattern_write(p, 1, false);
+    pattern_write(p, p->stride, true);
+    clean_up();
+    cr_expect_leq(store_usage(rig.store).in_use_bytes, bytes_max, "%zu bytes", p->value_bytes_max);
+    reclaim();
+    cr_expect_leq(disk_bytes(), bytes_max, "%zu bytes", p->value_bytes_max);
+    cr_assert_eq(records_hash(), hash);
+}
+
+static void expect_all_repacked(long page_bytes)
+{
+    static const struct pattern patterns[] = {
+        { 8, 8, 3 },       { 256, 256, 2 },  { 600, 600, 3 },   { 1000, 1000, 3 },
+        { 1900, 1900, 2 }, { 100, 2500, 3 }, { 5000, 5000, 2 }, { 10, 30000, 3 },
+    };
+    for (size_t i = 0; i < sizeof patterns / sizeof *patterns; i++)
+        expect_repacked(&patterns[i], page_bytes);
+}
+
+Test(store_reclaim, sparse_leaves_are_repacked_with_4_kib_pages)
+{
+    expect_all_repacked(4 << 10);
+}
+
+Test(store_reclaim, slow_sparse_leaves_are_repacked_with_larger_pages)
+{
+    expect_all_repacked(16 << 10);
+    expect_all_repacked(64 << 10);
+}
+
+/* At some of these sizes, three rows leave no space for a spacer. */
+Test(store_reclaim, slow_rows_that_fill_a_leaf_exactly_are_repacked)
+{
+    for (size_t bytes = 1270; bytes < 1300; bytes += 4)
+        expect_repacked(&(struct pattern){ bytes, bytes, 3 }, 4 << 10);
+}
+
+Test(store_reclaim, pages_that_stay_free_are_reclaimed_without_a_request)
+{
+    for (char letter = 'a'; letter <= 'p'; letter++)
+        fill(letter);
+    clean_up();
+    uint64_t before = disk_bytes();
+    rig.io.now_us += STORE_SPARSE_US / 2;
+    cr_assert_not(store_wants_cleanup(rig.store));
+    rig.io.now_us += STORE_SPARSE_US;
+    cr_assert(store_wants_cleanup(rig.store));
+    clean_up();
+    cr_expect_lt(disk_bytes(), before / 8);
+}
