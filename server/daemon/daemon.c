@@ -473,11 +473,11 @@ static bool open_auto_compaction(struct daemon *d)
                                 flags->compacts_by_revision, flags->compaction_retention);
 }
 
-static enum console_mode console_mode_of(const char *text)
+static enum console_mode console_mode_of(const struct options *flags)
 {
-    if (strcmp(text, "auto") == 0)
-        return CONSOLE_AUTO;
-    return strcmp(text, "on") == 0 ? CONSOLE_ON : CONSOLE_OFF;
+    if (!flags->enable_grpc_gateway || strcmp(flags->console, "off") == 0)
+        return CONSOLE_OFF;
+    return strcmp(flags->console, "on") == 0 ? CONSOLE_ON : CONSOLE_AUTO;
 }
 
 static void server_turn_end(void *self)
@@ -560,7 +560,8 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
     d->monitor.hosts = d->options.flags->host_whitelist;
     d->monitor.tls_clients = d->tls_setup.clients;
     d->monitor.tls_members = d->tls_setup.members;
-    d->monitor.console = console_mode_of(d->options.flags->console);
+    d->monitor.has_gateway = d->options.flags->enable_grpc_gateway;
+    d->monitor.console = console_mode_of(d->options.flags);
     struct grpc_options options = grpc_options_of(d);
     if (is_open && grpc_server_open(&d->grpc, &options) == GRPC_SERVER_OK) {
         api_set_limits(&d->services.api, grpc_server_budget(d->grpc));

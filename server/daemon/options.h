@@ -159,6 +159,7 @@ struct options {
     uint64_t audit_keep;
     const char *io_engine; /* "auto", "io_uring" or "epoll" */
     const char *console;   /* "auto", "on" or "off" */
+    bool enable_grpc_gateway;
     const char *log_level_text;
     enum log_level log_level;
     const char *log_format;

@@ -231,7 +231,8 @@ static void on_request(struct http_request *h)
         http_respond_text(h, 200, NULL, NULL, slice_of("", 0));
     else if (redirect(h))
         return;
-    else if (is_client_port && (path_has_prefix(h, "/v3/") || path_has_prefix(h, "/v3beta/")))
+    else if (is_client_port && p->has_gateway &&
+             (path_has_prefix(h, "/v3/") || path_has_prefix(h, "/v3beta/")))
         gateway_on_request(&p->gateway, h);
     else if (is_client_port && console_on_request(console_mode_now(p), h))
         return;
@@ -255,6 +256,7 @@ bool monitor_init(struct monitor *p, struct services *services, const struct loo
         .services = services,
         .api = api,
         .loop = loop,
+        .has_gateway = true,
         .origins = "*",
         .hosts = "*",
         .started_s = api->options.io->ops->wall_ms(api->options.io) / 1000,

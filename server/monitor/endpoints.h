@@ -33,6 +33,7 @@ struct monitor {
     struct gateway gateway;
     struct probes probes;
     enum console_mode console;
+    bool has_gateway;
     struct services *services;
     struct api *api;                  /* of these services */
     const struct loop_counters *loop; /* may be NULL */

@@ -374,3 +374,9 @@ def test_pipelined_requests_are_answered_in_order(node):
     heads = [m.start() for m in re.finditer(rb"HTTP/1.1 200 OK\r\n", data)]
     assert len(heads) == 4, data[:2000]
     assert data.endswith(b'"storage":"3.7.0"}')
+
+
+def test_the_gateway_can_be_disabled_along_with_the_console():
+    with Cluster(1, [*FAST, "--enable-grpc-gateway=false"]) as cluster:
+        port = cluster.start().nodes[0].client_port
+        assert [fetch(port, path)[0] for path in ("/v3/kv/range", "/console", "/health")] == [404, 403, 200]

@@ -113,16 +113,18 @@ static bool is_local(const struct http_request *h)
 
 static void refuse(struct http_request *h, enum console_mode mode)
 {
-    http_respond_text(h, 403, text_type, headers,
-                      slice_of_text(mode == CONSOLE_OFF
-                                        ? "The console is disabled by --console=off.\n"
-                                        : "The console accepts only local connections, because "
-                                          "authentication is disabled.\n"
-                                          "Open it through an SSH tunnel, where ADDRESS is this "
-                                          "member's client address:\n\n"
-                                          "    ssh -L 2379:ADDRESS:2379 ADDRESS\n"
-                                          "    http://127.0.0.1:2379/console\n\n"
-                                          "Alternatively, start this member with --console=on.\n"));
+    http_respond_text(
+        h, 403, text_type, headers,
+        slice_of_text(
+            mode == CONSOLE_OFF
+                ? "The console is disabled by --console=off or --enable-grpc-gateway=false.\n"
+                : "The console accepts only local connections, because "
+                  "authentication is disabled.\n"
+                  "Open it through an SSH tunnel, where ADDRESS is this "
+                  "member's client address:\n\n"
+                  "    ssh -L 2379:ADDRESS:2379 ADDRESS\n"
+                  "    http://127.0.0.1:2379/console\n\n"
+                  "Alternatively, start this member with --console=on.\n"));
 }
 
 bool console_on_request(enum console_mode mode, struct http_request *h)
