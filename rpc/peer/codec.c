@@ -392,6 +392,11 @@ struct peer_out *peer_encode_join_response(const struct peer_join_response *resp
     pb.is_unformed = response->is_unformed;
     pb.removed_id = response->removed_id;
     pb.is_unstarted = response->is_unstarted;
+    char *urls[RAFT_MEMBERS_MAX];
+    for (uint32_t i = 0; i < response->member_url_count; i++)
+        urls[i] = pb_string(response->member_urls[i]);
+    pb.member_urls = urls;
+    pb.n_member_urls = response->member_url_count;
     Holdfastpb__History history;
     pb.history = history_encode(response->history, &history);
     return out_of_head(&PEER_MESSAGE(JOIN_RESPONSE, join_response, &pb));
@@ -407,6 +412,9 @@ bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
                                                  .is_unstarted = pb->is_unstarted,
                                                  .removed_id = pb->removed_id };
     text_copy(ret_response->refusal, PEER_REFUSAL_BYTES_MAX, slice_of_text(pb->refusal));
+    for (size_t i = 0; i < pb->n_member_urls && i < RAFT_MEMBERS_MAX; i++)
+        text_copy(ret_response->member_urls[ret_response->member_url_count++], PEER_URL_BYTES_MAX,
+                  slice_of_text(pb->member_urls[i]));
     return true;
 }
 

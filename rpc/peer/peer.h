@@ -233,6 +233,10 @@ struct peer_join_response {
     bool is_unformed;
     bool is_unstarted;   /* no disk has been recorded for member_id */
     uint64_t removed_id; /* the responder is blank because this member was removed; or 0 */
+    /* If the sender was refused as unknown: a URL of each member, which may be an alias of its own.
+     */
+    uint32_t member_url_count;
+    char member_urls[RAFT_MEMBERS_MAX][PEER_URL_BYTES_MAX + 1];
 };
 
 struct peer_handlers {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/log_limit.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "server/cluster/blank.h"
@@ -25,6 +26,7 @@ struct node_admit {
     uint64_t id;         /* ID that the new member will have */
     uint64_t refused_id; /* the last ID that the leader rejected, and why */
     enum etcd_error error;
+    struct log_limit log_limit;
 };
 
 static bool has_url(const struct membership_member *member, const struct peer_join_query *query)
@@ -98,8 +100,40 @@ static void send_rpc(struct node *node, const Holdfastpb__LeaderRequest *request
     node_call_leader(node, &a->rpc);
 }
 
+/* A node that returns under a member's name at another address, as a pod does, has lost that
+ * member's disk. Adding it beside the dead member would raise the quorum. Nodes without --name are
+ * unrelated. */
+static const struct membership_member *namesake_of(const struct node *node,
+                                                   const struct peer_join_query *query)
+{
+    bool is_named = strcmp(query->name, "default") != 0 && query->name[0] != '\0';
+    return is_named ? membership_by_name(&node->membership, query->name) : NULL;
+}
+
+/* Returns NULL if nothing prevents it. */
+static const char *replacement_obstacle(const struct node *node,
+                                        const struct membership_member *member)
+{
+    if (member->id == node->identity.member_id || peer_net_is_up(node->peers, member->id))
+        return "that member is running; stop it, or give the new node another --name";
+    if (!node->options.auto_replace || member->is_in_maintenance)
+        return "that member is in maintenance, or --auto-replace is off; run `holdfastctl member "
+               "replace NAME PEER_URL`";
+    return NULL;
+}
+
 static void add(struct node *node, const struct peer_join_query *query, uint64_t id)
 {
+    const struct membership_member *namesake = namesake_of(node, query);
+    const char *obstacle = namesake ? replacement_obstacle(node, namesake) : NULL;
+    if (obstacle) {
+        if (log_limit_allows(&node->admit->log_limit, slice_of_text(query->name),
+                             io_now_ms(node->io)))
+            LOG_WARNF("cannot add a node that has the name of a member",
+                      log_text("name", query->name), log_text("peer-url", query->peer_urls[0]),
+                      log_text("why", obstacle));
+        return;
+    }
     Holdfastpb__MemberChange change = HOLDFASTPB__MEMBER_CHANGE__INIT;
     Holdfastpb__MemberChange *changes[] = { &change };
     Holdfastpb__ChangeMembers all = HOLDFASTPB__CHANGE_MEMBERS__INIT;
@@ -107,6 +141,7 @@ static void add(struct node *node, const struct peer_join_query *query, uint64_t
     change.type = MEMBER_ADD_LEARNER;
     change.auto_promote = AUTO_PROMOTE_HIDDEN;
     change.self_joined = true;
+    change.replaces = namesake ? namesake->id : 0;
     change.id = id;
     change.n_peer_urls = query->peer_url_count;
     change.peer_urls = (char **)(uintptr_t)query->peer_urls; /* packing only reads them */
@@ -147,16 +182,28 @@ static bool may_confirm_member(const struct node *node)
     return node->is_serving && !node_is_read_only(node) && !node->new_cluster_due;
 }
 
+/* Names are compared by the sender, since resolving them would block. */
+static void refuse_unknown(const struct node *node, const struct peer_join_query *query,
+                           struct peer_join_response *response)
+{
+    refuse(response,
+           "no member of the cluster has the peer URL %.150s; start this node with --auto-join, or "
+           "add it first: holdfastctl member add %.60s --peer-urls=URL",
+           query->peer_urls[0], query->name);
+    for (uint32_t i = 0; i < node->membership.member_count; i++) {
+        const struct membership_urls *peer = &node->membership.members[i].peer;
+        if (peer->count > 0)
+            snprintf(response->member_urls[response->member_url_count++],
+                     sizeof response->member_urls[0], "%s", peer->urls[0]);
+    }
+}
+
 static void handle_unknown_peer(struct node *node, const struct peer_join_query *query,
                                 struct peer_join_response *response)
 {
     uint64_t id = id_for(node, query);
     if (query->kind == PEER_JOIN_EXISTING)
-        refuse(response,
-               "no member of the cluster has the peer URL %.150s; start this node with "
-               "--auto-join, or "
-               "add it first: holdfastctl member add %.60s --peer-urls=URL",
-               query->peer_urls[0], query->name);
+        refuse_unknown(node, query, response);
     else if (node->admit->refused_id == id)
         refuse(response, "%s%s",
                "the cluster rejected the new member: ", etcd_error_text(node->admit->error));

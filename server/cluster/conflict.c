@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "proto/entry.h"
 #include "server/cluster/blank.h"
 #include "server/cluster/forming.h"
 #include "server/cluster/move.h"
@@ -58,9 +59,8 @@ static bool is_provisional(const struct node *node)
 {
     const struct succession *own = node_succession(node);
     const struct machine_state *state = machine_state(node->machine);
-    return node->options.may_restore && node->identity.was_restored_to_latest &&
-           node->options.start.kind == START_MEMBER && !node->new_cluster_due &&
-           state->applied.index >= raft_commit_index(node->raft) &&
+    return node_restores_itself(node) && node->options.start.kind == START_MEMBER &&
+           !node->new_cluster_due && state->applied.index >= raft_commit_index(node->raft) &&
            (own->is_restored || (own->reason == EPOCH_RESTORE && own->lineage.unrecorded > 0 &&
                                  !succession_has_writes(own, state->revision)));
 }
@@ -106,6 +106,22 @@ static void yield(struct node *node, const struct peer_hello *hello)
               why.message);
 }
 
+/* Another leader may have committed such an entry, and acknowledged it. */
+static bool has_unapplied_request(const struct node *node)
+{
+    uint64_t index = machine_state(node->machine)->applied.index;
+    while (index++ < raft_last_pos(node->raft).index) {
+        const struct raft_entry *entry = raft_entry_at(node->raft, index);
+        struct entry_header header;
+        struct slice payload;
+        size_t size;
+        if (!entry || entry_decode(entry->bytes, &header, &payload, &size) != ENTRY_OK ||
+            (entry->type == RAFT_ENTRY_COMMAND && !machine_is_bookkeeping(payload)))
+            return true;
+    }
+    return false;
+}
+
 /* A restored cluster that loses its quorum before it has served has nothing that the archive lacks,
  * so its remaining members must not keep the blank ones from restoring again. */
 void node_conflict_on_blank_member(struct node *node, const struct membership_member *member)
@@ -115,7 +131,7 @@ void node_conflict_on_blank_member(struct node *node, const struct membership_me
     uint32_t voters = 0;
     uint32_t left = 0;
     if (node->has_failed || !node_is_bootstrapped(node) || !is_provisional(node) ||
-        raft_last_pos(node->raft).index > machine_state(node->machine)->applied.index)
+        has_unapplied_request(node))
         return;
     node->conflict->blank_until_ms[member - m->members] = now_ms + POLL_TTL_MS;
     for (uint32_t i = 0; i < m->member_count; i++) {

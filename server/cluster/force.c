@@ -168,7 +168,7 @@ static enum exit_code force_check(struct node *node, struct error *error)
                 continue;
             error_set(error,
                       "--force-new-cluster: member %.100s is still running at %.150s; stop it "
-                      "first, or start without the flag",
+                      "first, even if it has lost its data, or start without the flag",
                       member->name, member->peer.urls[k]);
             return EXIT_CODE_USAGE;
         }

@@ -90,7 +90,7 @@ static bool is_registered_elsewhere(const struct node *node)
     const struct membership_member *own = membership_by_id(m, node->identity.member_id);
     for (uint32_t i = 0; own && i < own->peer.count; i++)
         for (size_t k = 0; k < node->options.peer_url_count; k++)
-            if (strcmp(own->peer.urls[i], node->options.peer_urls[k]) == 0)
+            if (membership_url_is_same(own->peer.urls[i], node->options.peer_urls[k]))
                 return false;
     return own && has_other_voter(node, m);
 }

@@ -143,44 +143,6 @@ static uint64_t patience_ms(const struct node *node, const struct membership_mem
                : UINT64_MAX;
 }
 
-/* Members that have been silent for longer than that. */
-struct overdue {
-    const struct membership_member *voter;   /* NULL: none, or one is being replaced */
-    const struct membership_member *learner; /* to be removed again; NULL: none */
-};
-
-/* Always scans all members: otherwise one that came back in the meantime would keep its old
- * timestamp, and be replaced after its next brief silence. */
-static struct overdue overdue_find(struct node *node, uint64_t now_ms)
-{
-    struct overdue found = { NULL, NULL };
-    const struct membership_member *successor = NULL; /* of this member */
-    bool is_adding = false;
-    forget_removed(node);
-    for (uint32_t i = 0; i < node->membership.member_count; i++) {
-        const struct membership_member *member = &node->membership.members[i];
-        bool is_silent = !is_active(node, member);
-        uint64_t since_ms = lost_since(node->spare, member->id, is_silent, now_ms);
-        if (member->replaces == node->identity.member_id)
-            successor = member;
-        is_adding |=
-            member->replaces != 0 || (member->auto_promote != AUTO_PROMOTE_NO && !is_silent);
-        if (since_ms == UINT64_MAX || now_ms - since_ms < patience_ms(node, member))
-            continue;
-        if (member->replaces != 0 || member->is_self_joined)
-            found.learner = member;
-        else if (membership_shows_as_voter(member) &&
-                 !(found.voter && (found.voter->roles & RAFT_VOTER)))
-            found.voter = member;
-    }
-    /* This member has come back, and cannot be replaced while it is all that the witness trusts. */
-    if (successor && found.voter && raft_witness_half(node->raft))
-        found.learner = successor;
-    if (is_adding)
-        found.voter = NULL;
-    return found;
-}
-
 /* ---- choosing a replacement ---- */
 
 static bool keeps_fault_tolerance(const struct node *node, const struct membership_member *lost,
@@ -236,6 +198,47 @@ static const struct membership_member *spare_for(const struct node *node,
             found_cost = cost;
         }
     }
+    return found;
+}
+
+/* Members that have been silent for longer than that. */
+struct overdue {
+    const struct membership_member *voter;   /* NULL: none has a spare, or one is being replaced */
+    const struct membership_member *learner; /* to be removed again; NULL: none */
+};
+
+/* Always scans all members: otherwise one that came back in the meantime would keep its old
+ * timestamp, and be replaced after its next brief silence. */
+static struct overdue overdue_find(struct node *node, uint64_t now_ms)
+{
+    struct overdue found = { NULL, NULL };
+    const struct membership_member *successor = NULL; /* of this member */
+    bool is_adding = false;
+    bool has_lost_voter = false;
+    forget_removed(node);
+    for (uint32_t i = 0; i < node->membership.member_count; i++) {
+        const struct membership_member *member = &node->membership.members[i];
+        bool is_silent = !is_active(node, member);
+        uint64_t since_ms = lost_since(node->spare, member->id, is_silent, now_ms);
+        if (member->replaces == node->identity.member_id)
+            successor = member;
+        is_adding |=
+            member->replaces != 0 || (member->auto_promote != AUTO_PROMOTE_NO && !is_silent);
+        if (since_ms == UINT64_MAX || now_ms - since_ms < patience_ms(node, member))
+            continue;
+        if (member->replaces != 0 || member->is_self_joined) {
+            found.learner = member;
+        } else if (membership_shows_as_voter(member)) {
+            has_lost_voter = true;
+            if (spare_for(node, member) && !(found.voter && (found.voter->roles & RAFT_VOTER)))
+                found.voter = member;
+        }
+    }
+    /* This member has come back, and cannot be replaced while it is all that the witness trusts. */
+    if (successor && has_lost_voter && raft_witness_half(node->raft))
+        found.learner = successor;
+    if (is_adding)
+        found.voter = NULL;
     return found;
 }
 
@@ -317,13 +320,12 @@ static void on_timer(void *owner)
     struct overdue overdue = { NULL, NULL };
     if (node->status.role == RAFT_LEADER && !node->spare->is_changing)
         overdue = overdue_find(node, now_ms);
-    const struct membership_member *spare = overdue.voter ? spare_for(node, overdue.voter) : NULL;
     if (overdue.learner && overdue.learner->is_self_joined)
         join_abandon(node, overdue.learner);
     else if (overdue.learner)
         replacement_abandon(node, overdue.learner);
-    else if (spare)
-        replace(node, overdue.voter, spare);
+    else if (overdue.voter)
+        replace(node, overdue.voter, spare_for(node, overdue.voter));
     schedule_check(node);
 }
 

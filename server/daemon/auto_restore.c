@@ -122,6 +122,10 @@ static bool known_nodes_have_no_data(struct auto_restore *a)
 /* Learners count too, because one may have been promoted after the archive ends. */
 static bool archived_members_are_blank(struct auto_restore *a)
 {
+    if (a->last.end.is_empty && !membership_by_id(&a->archived, a->last.current.writer_id))
+        return error_set(&a->error,
+                         "not restoring, because %s has other members, and no base backup yet",
+                         timeline_summarize(&a->last.current).text);
     for (uint32_t i = 0; i < a->archived.member_count; i++) {
         const struct membership_member *member = &a->archived.members[i];
         uint64_t removed_id;

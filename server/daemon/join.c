@@ -113,8 +113,10 @@ static const char *configured_url(const struct join *j, uint32_t round)
         return given->texts[round % given->count];
     for (uint32_t i = 0; i < m->member_count; i++) {
         const struct membership_member *member = &m->members[(round + i) % m->member_count];
+        /* Successive rounds also vary the URL, since the same network may fail for all members. */
+        uint32_t turn = round / m->member_count + round % m->member_count;
         if (strcmp(member->name, flags->name) != 0)
-            return member->peer.urls[round / m->member_count % member->peer.count];
+            return member->peer.urls[turn % member->peer.count];
     }
     return NULL;
 }
@@ -135,11 +137,36 @@ static const char *next_url(const struct join *j)
 
 /* ---- a request ---- */
 
+/* Finds a member that was added under another name or address for one of this node's URLs. */
+static bool alias_find(const struct join *j, char ret_url[PEER_URL_BYTES_MAX + 1])
+{
+    for (uint32_t i = 0; i < j->response.member_url_count; i++) {
+        for (uint32_t k = 0; k < j->query.peer_url_count; k++) {
+            if (!membership_url_is_same(j->response.member_urls[i], j->query.peer_urls[k]))
+                continue;
+            memcpy(ret_url, j->response.member_urls[i], PEER_URL_BYTES_MAX + 1);
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool request_send(struct join *j, const struct peer_join_query *query)
+{
+    return j->options->send_request(j->url, j->filter, query, TIMEOUT_MS, &j->response, &j->error);
+}
+
 static void request_run(struct io_job *job)
 {
     struct join *j = LIST_ENTRY(job, struct join, job);
-    j->has_response =
-        j->options->send_request(j->url, j->filter, &j->query, TIMEOUT_MS, &j->response, &j->error);
+    char alias[PEER_URL_BYTES_MAX + 1];
+    j->has_response = request_send(j, &j->query);
+    if (!j->has_response || !alias_find(j, alias))
+        return;
+    struct peer_join_query query = j->query;
+    query.peer_url_count = 1;
+    query.peer_urls[0] = alias;
+    j->has_response = request_send(j, &query);
 }
 
 static const char *pending_text(const struct join *j)
@@ -150,8 +177,9 @@ static const char *pending_text(const struct join *j)
         return j->response.refusal;
     if (j->response.member_id != 0)
         return "the leader has not replaced this member yet; its log says why";
-    return j->query.kind == PEER_JOIN_SPARE ? "waiting as a spare until a member is lost"
-                                            : "the cluster has not added this node yet";
+    return j->query.kind == PEER_JOIN_SPARE
+               ? "waiting as a spare until a member is lost"
+               : "the cluster has not added this node yet; the members' logs say why";
 }
 
 /* A node that was not told to join merely found its cluster running, and waits for the operator. */

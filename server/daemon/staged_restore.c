@@ -89,7 +89,7 @@ static bool build(const struct options *flags,
     bool ok =
         catalog_open(&catalog, handles[0], cluster, "", error) &&
         plan_make(&catalog, &latest, &plan, error) &&
-        plan_check_timeline(&catalog, &latest, error) &&
+        plan_check_repeatable(&catalog, &plan, error) &&
         catalog_bump_find(&catalog, plan.base, SUCCESSION_REVISION_BUMP, &options.bump_revisions) &&
         recovery_run(&options, ret_result, error);
     if (ok)

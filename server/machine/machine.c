@@ -552,3 +552,11 @@ enum machine_err machine_reset(struct machine *m, uint64_t bump_revisions)
     state_advance(&m->state, pos, keyspace_commit(m->keyspace));
     return err;
 }
+
+bool machine_is_bookkeeping(struct slice payload)
+{
+    return machine_payload_is(payload, HOLDFASTPB__COMMAND__COMMAND_MEMBER_ATTRIBUTES) ||
+           machine_payload_is(payload, HOLDFASTPB__COMMAND__COMMAND_FEATURE_LEVEL) ||
+           machine_payload_is(payload, HOLDFASTPB__COMMAND__COMMAND_ADOPT_TIMELINE) ||
+           machine_payload_is(payload, HOLDFASTPB__COMMAND__COMMAND_TOKEN_KEY);
+}

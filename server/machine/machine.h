@@ -164,6 +164,10 @@ bool machine_flush_membership(const struct machine *m, struct arena *a, struct s
 void machine_on_flush_begun(struct machine *m);
 bool machine_on_flushed(struct machine *m) MUST_USE;
 
+/* Whether an entry is one that members propose on their own as a cluster starts, and that no client
+ * waits for. The payload may be arbitrary bytes. */
+bool machine_is_bookkeeping(struct slice payload);
+
 /* ---- background deletes (server/keyspace/background_delete.h) ---- */
 
 /* Call between batches, after MACHINE_MORE. Returns true if the entry has become a background

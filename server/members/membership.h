@@ -7,7 +7,7 @@
  * promoted standbys get those, as did the initial members of earlier builds.
  *
  * Owner:    the caller; strings are valid until the membership is changed or freed.
- * Thread:   the owner's. membership_check_own may resolve names, so call it before the loop runs.
+ * Thread:   the owner's. membership_check_own may resolve names, so never call it on the loop.
  * Bounds:   RAFT_MEMBERS_MAX members, MEMBERSHIP_URLS_MAX URLs of each kind, and the lengths below.
  * Errors:   as listed; `error` names the member or URL, using etcd's wording where it exists. */
 #ifndef SERVER_MEMBERS_MEMBERSHIP_H
@@ -146,6 +146,9 @@ enum membership_err membership_decode(struct membership *m, struct slice bytes) 
  * membership_decode. */
 enum membership_err membership_parse_initial(struct membership *m, const char *text,
                                              const char *token, struct error *error) MUST_USE;
+
+/* Like etcd, treats a name and its address as equal. Blocks while it resolves them. */
+bool membership_url_is_same(const char *a, const char *b);
 
 /* Checks that --initial-cluster names this member with the URLs of
  * --initial-advertise-peer-urls. */

@@ -147,7 +147,6 @@ static enum etcd_error witness_add(struct membership *m, uint64_t id)
     if (!membership_needs_witness(m))
         return ETCD_E_WITNESS_UNWANTED;
     m->witness = (struct raft_member){ id, RAFT_VOTER };
-    m->former_witness = 0;
     return ETCD_OK;
 }
 
@@ -174,6 +173,9 @@ static enum etcd_error change_one(struct membership *m, const struct member_chan
         return witness_remove(m);
     case MEMBER_ADD_WITNESS:
         return witness_add(m, change->id);
+    case MEMBER_FORGET_WITNESS:
+        m->former_witness = 0;
+        return ETCD_OK;
     }
     return ETCD_E_MEMBER_NOT_FOUND;
 }
@@ -258,7 +260,7 @@ static enum etcd_error change_all(const struct membership *current,
         return ETCD_E_TOO_MANY_LEARNERS;
     if (count_of(target, RAFT_VOTER) == 0)
         return ETCD_E_NOT_ENOUGH_STARTED;
-    if (count_of(target, RAFT_VOTER) == 1)
+    if (!membership_can_tie(target)) /* it would only raise the quorum */
         target->witness = (struct raft_member){ 0 };
     if (voters_not_in(current, target) + voters_not_in(target, current) <= 1)
         return ETCD_OK;

@@ -32,6 +32,7 @@ enum member_change_type {
     MEMBER_WANT_WITNESS,   /* ignores `id`; the leader then creates and adds one */
     MEMBER_REMOVE_WITNESS, /* ignores `id`; it is no longer wanted either */
     MEMBER_ADD_WITNESS,    /* only by the leader itself, which has stored its record 0 */
+    MEMBER_FORGET_WITNESS, /* only by the leader itself, which has closed the former witness */
 };
 
 struct member_change {

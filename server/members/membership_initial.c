@@ -256,8 +256,7 @@ static bool url_resolves(const char *text, bool *ret_tls, char ret_addr[ADDR_TEX
     return true;
 }
 
-/* Like etcd, treats a name and its address as equal. */
-static bool url_is_same(const char *a, const char *b)
+bool membership_url_is_same(const char *a, const char *b)
 {
     if (strcmp(a, b) == 0)
         return true;
@@ -277,7 +276,7 @@ static const char *url_missing(const struct membership_urls *urls, const struct 
         for (uint32_t k = 0; k < in->count && !found; k++)
             found = strcmp(urls->urls[i], in->urls[k]) == 0;
         for (uint32_t k = 0; k < in->count && !found; k++)
-            found = url_is_same(urls->urls[i], in->urls[k]);
+            found = membership_url_is_same(urls->urls[i], in->urls[k]);
         if (!found)
             return urls->urls[i];
     }

@@ -95,8 +95,14 @@ void node_witness_offer_new(struct node *node, uint64_t id)
 
 bool node_witness_may_replace(const struct node *node)
 {
-    return node->membership.witness.id == 0 && !node->has_failed && !node->new_cluster_due &&
-           node_leads(node) && !node_succession_is_undecided(node);
+    return !node->has_failed && !node->new_cluster_due && node_leads(node) &&
+           !node_succession_is_undecided(node);
+}
+
+bool node_witness_may_add_early(const struct node *node)
+{
+    return !node->has_failed && !node->new_cluster_due && node_leads(node) &&
+           node_restores_itself(node) && node_succession(node)->reason == EPOCH_RESTORE;
 }
 
 bool node_witness_may_close(const struct node *node)

@@ -64,9 +64,13 @@ bool node_witness_wants_new(const struct node *node);
 /* Completes that request, with 0 if no witness could be created. */
 void node_witness_offer_new(struct node *node, uint64_t id);
 
-/* Whether this member leads a cluster that has no witness, and may now close a predecessor's or add
- * its own. A restored, promoted or forced cluster may not until it has superseded the old one. */
+/* Whether this member leads, and may now close a predecessor's witness or add its
+ * own. A restored, promoted or forced cluster may not until it has superseded the old one. */
 bool node_witness_may_replace(const struct node *node);
+
+/* Whether it may add its own before that. A cluster that has restored itself is no clone, and
+ * nobody would be there to help if it lost a member just after it began to serve. */
+bool node_witness_may_add_early(const struct node *node);
 
 /* Whether the predecessor's witness is this cluster's to close. A cluster that was restored without
  * superseding its predecessor in the first repository may be a clone of a running one. */

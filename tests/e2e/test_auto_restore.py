@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from harness.backup import BUMP, RECIPIENT, records, restore_member, wait_archived
-from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, revision_of, wait_until
+from harness.cluster import WAIT_S, Cluster, Node, free_ports, holdfastctl, leader_of, revision_of, wait_until
 from harness.membership import EXIT_USAGE, get, members, put
 from harness.witness import witness_add
 
@@ -437,6 +437,17 @@ def test_two_sites_are_restored_after_spares_have_replaced_both_initial_members(
         wipe(*cluster.nodes)
         assert [get(node, "key") for node in cluster.start().nodes] == 2 * ["kept"]
         wait_voters(cluster, 2)
+
+
+def test_two_restored_sites_have_a_witness_when_they_serve(backup, tmp_path):
+    (tmp_path / "witness").mkdir()
+    with Cluster(2, [*flags_for(backup), f"--witness=file://{tmp_path}/witness"]) as cluster:
+        witness_add(cluster.start())
+        archive(cluster, backup, "kept")
+        wipe(*cluster.nodes)
+        leader = leader_of(cluster.start())
+        leader.wait_for("closed the previous cluster's witness")
+        assert "added the witness" in leader.log.partition("closed the previous")[0]
 
 
 def test_a_cluster_that_has_shrunk_is_restored_without_its_former_members(backup):

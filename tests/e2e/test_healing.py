@@ -96,6 +96,45 @@ def test_a_join_that_the_operator_cancels_stays_cancelled():
         node.wait_exit()
 
 
+def test_a_node_that_returns_under_its_name_at_another_address_replaces_its_predecessor():
+    with Cluster(3) as cluster:
+        first, _, old = cluster.start().nodes
+        (directory := pathlib.Path(cluster.directory) / "elsewhere").mkdir()
+        new = Node(old.name, str(directory), *free_ports(2), ["--join", first.peer_url])
+        cluster.nodes.append(new.start())
+        first.wait_for("that member is running")
+        cluster.nodes.remove(wipe(old))
+        new.wait_ready()
+        wait_healthy(cluster)
+
+
+def test_a_member_joins_under_another_name_for_the_address_that_was_added():
+    with Cluster(1) as cluster:
+        first, = cluster.start().nodes
+        node = add_node(cluster, ["--initial-cluster-state", "existing"])
+        node.flags += ["--initial-cluster", f"{first.flags[1]},n2={node.peer_url}"]
+        holdfastctl(first.endpoint, "member", "add", "n2", "--peer-urls", node.peer_url.replace("127.0.0.1", "localhost"))
+        node.start().wait_ready()
+        wait_healthy(cluster)
+        node.stop()
+        assert "confirms its move" not in node.start().wait_ready().log
+
+
+def test_a_member_without_a_suitable_spare_does_not_hold_up_the_others():
+    with Cluster(5, ["--replace-after=1s"]) as cluster:
+        for node, zone in zip(cluster.nodes, "aabbc"):
+            node.flags = [*node.flags, "--zone", zone]
+        nodes = list(cluster.start().nodes)
+        wait_healthy(cluster)
+        unsuited, suited = sorted(nodes[1:3], key=lambda node: members(cluster)[node.name]["ID"])
+        for node in (unsuited, suited):
+            node.kill()
+            cluster.nodes.remove(node)
+        cluster.nodes.append(Node("spare", cluster.directory, *free_ports(2),
+                                  ["--spare", nodes[4].peer_url, "--zone", suited.flags[-1]]).start())
+        wait_until(lambda: suited.name not in members(cluster), "the spare was not used")
+
+
 def test_a_node_can_join_with_the_name_and_url_that_a_member_has_moved_from():
     with Cluster(3) as cluster:
         first = cluster.start().nodes[0]

@@ -81,6 +81,25 @@ def test_a_lost_disk_is_replaced_along_with_the_witness(pair):
     put(b, "replaced")
 
 
+def test_a_site_heals_although_the_records_were_lost_with_its_disks(tmp_path):
+    with Cluster(4, flags=["--witness", f"file://{tmp_path}"]) as cluster:
+        witness_add(cluster.start())
+        for node in cluster.nodes[2:]:
+            node.kill()
+            shutil.rmtree(node.data_dir)
+        put(cluster.nodes[0], "alone")
+        shutil.rmtree(tmp_path / "witness")
+        for node in cluster.nodes[2:]:
+            node.start()
+        assert [value_at(node.wait_ready()) for node in cluster.nodes[2:]] == 2 * ["alone"]
+        wait_healthy(cluster.nodes[0])
+
+
+def test_a_site_is_not_healthy_while_a_member_has_yet_to_catch_up(pair):
+    holdfastctl(pair.endpoints, "member", "replace", "n2", "http://127.0.0.1:1")
+    assert "Degraded" in output(pair.nodes[0], "witness", "status")
+
+
 def test_a_witness_that_lost_its_records_can_be_replaced(pair, tmp_path):
     leader = leader_of(pair)
     follower, = [n for n in pair.nodes if n is not leader]

@@ -550,8 +550,8 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
     put_frame(peer_encode_lease_response(&(struct peer_lease_response){ 1, false, true, 2, 1 }));
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
     put_frame(peer_encode_forward_query_result(&(struct peer_forward_query_result){ 1, 1, 1 }));
-    put_frame(peer_encode_join_response(
-        &(struct peer_join_response){ CLUSTER, 4, "no", { 9, 2 }, true, true, 5 }));
+    put_frame(peer_encode_join_response(&(struct peer_join_response){
+        CLUSTER, 4, "no", { 9, 2 }, true, true, 5, 1, { "http://a:1" } }));
     fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
     put_frame(peer_encode_join_query(&query));

@@ -358,6 +358,7 @@ static struct chain_view view_of(const struct archive *a)
                             .last_index = node_status(a->options.node).last_index,
                             .has_timeline = slot && !slot->has_ended,
                             .needs_timeline = needs_timeline(a),
+                            .restores_itself = node_restores_itself(a->options.node),
                             .was_restored_to_latest = node_was_restored_to_latest(a->options.node),
                             .decides = decides(a),
                             .is_confirmed = first && first->chain.now.is_current &&

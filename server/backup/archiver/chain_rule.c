@@ -26,6 +26,13 @@ static bool is_parent(const struct chain_view *v, const struct timeline_record *
            (record->epoch == epoch_of(v->own.fork.term) || is_slot_timeline(v, record));
 }
 
+static bool is_earlier_attempt(const struct chain_view *v, const struct timeline_record *record)
+{
+    return v->restores_itself && !is_recorded(v) && v->own.reason == EPOCH_RESTORE &&
+           record->reason == EPOCH_RESTORE && record->history == v->own.lineage.history &&
+           record->parent_index == v->own.fork.index && record->parent_term == v->own.fork.term;
+}
+
 /* Returns the highest number that this cluster has seen in this repository. */
 static uint32_t known_number(const struct chain_view *v)
 {
@@ -139,7 +146,7 @@ static enum chain_verdict foreign_rule(const struct chain_view *v,
                           : is_tie(v, current) && heartbeat->number == 0;
     if (is_authorised(v, current))
         return v->has_timeline ? CHAIN_NEW_EPOCH : CHAIN_START;
-    if (!is_earlier && !is_parent(v, current))
+    if (!is_earlier && !is_parent(v, current) && !is_earlier_attempt(v, current))
         return CHAIN_SUPERSEDED;
     if (is_held(v))
         return CHAIN_FENCED;
@@ -166,6 +173,8 @@ enum chain_verdict chain_rule_if_dead(const struct chain_view *v,
     if (!v->decides)
         return (own->reason == EPOCH_RESTORE ? lacks_revisions : lacks_entries) ? CHAIN_UNKNOWN
                                                                                 : CHAIN_START;
+    if (is_earlier_attempt(v, current))
+        return end->is_empty ? CHAIN_START : CHAIN_SUPERSEDED;
     bool is_behind = own->reason == EPOCH_RESTORE ? v->was_restored_to_latest && lacks_revisions
                                                   : own->reason == EPOCH_FORCE && lacks_entries;
     return !is_recorded(v) && is_behind ? CHAIN_SUPERSEDED : CHAIN_START;

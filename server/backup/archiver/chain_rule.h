@@ -9,6 +9,9 @@
  *   of the epoch that it forked from   appends        appends if that is not live
  *   any other                          is fenced, unless the operator has named what to supersede
  *
+ * An automatic restore also supersedes an earlier restore of the same state, if that is not live
+ * and has archived nothing.
+ *
  * A current record with a lower number than the cluster has seen means that the repository was
  * rolled back. That must not stop the cluster, which appends a record again, unless the current one
  * is new to it: then another cluster has started since the rollback. A repository with neither
@@ -46,6 +49,7 @@ struct chain_view {
     bool has_timeline;             /* that timeline belongs to this epoch */
     bool needs_timeline;           /* it cannot be continued */
     bool was_restored_to_latest;   /* the leader's data directory */
+    bool restores_itself;          /* that, and the leader has --restore-if-empty */
     bool decides;                  /* this is the first repository */
     bool is_confirmed;             /* otherwise: this epoch is current in the first one */
     /* --supersede-timeline is a number or a name. Each repository numbers its own chain, so a

@@ -8,6 +8,7 @@
 #include "command.pb-c.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/format/tail.h"
+#include "server/backup/format/timelines.h"
 #include "server/backup/restore/timestamps.h"
 #include "server/backup/restore/wait.h"
 #include "storage/kv/changes.h"
@@ -79,6 +80,17 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
                      "restore --timeline %s` to restore the previous timeline (for a fork, choose "
                      "an earlier time)",
                      time_spec_format(c->first_newer.began_ms, time), c->timeline.id.name);
+}
+
+bool plan_check_repeatable(const struct catalog *c, const struct plan *plan, struct error *error)
+{
+    const struct timeline_record *newer = &c->first_newer;
+    struct timeline_end end = { .is_empty = false };
+    if (c->newer.name[0] != '\0' && strcmp(c->newer.name, newer->id.name) == 0 &&
+        newer->reason == EPOCH_RESTORE && newer->parent_index == plan->end.index &&
+        !timelines_end_find(c->repository, newer, &end, error))
+        return false;
+    return end.is_empty || plan_check_timeline(c, &plan->recovery_target, error);
 }
 
 void plan_warn(const struct catalog *c, const struct plan *plan,

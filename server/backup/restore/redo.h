@@ -36,6 +36,11 @@ bool plan_make(const struct catalog *catalog, const struct recovery_target *targ
 bool plan_check_timeline(const struct catalog *catalog, const struct recovery_target *target,
                          struct error *error) MUST_USE;
 
+/* Like plan_check_timeline for the latest state, but also accepts a newer timeline that has nothing
+ * archived and began with a restore of that same state. Blocks. */
+bool plan_check_repeatable(const struct catalog *catalog, const struct plan *plan,
+                           struct error *error) MUST_USE;
+
 /* Calls `warn` for each reason why the result may be less than the operator expects. */
 void plan_warn(const struct catalog *catalog, const struct plan *plan,
                void (*warn)(void *owner, const char *text), void *owner);

@@ -237,6 +237,8 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
         return;
     }
     w->replace_ms = 0;
+    if (w->changes[0].type == MEMBER_FORGET_WITNESS)
+        return;
     if (w->changes[0].type == MEMBER_ADD_WITNESS)
         LOG_INFOF("added the witness", log_id("witness", w->changes[0].id));
     else if (node_membership(w->node)->wants_witness)
@@ -290,9 +292,12 @@ static void create_done(struct repository_job *job, bool ok)
 static void replace_if_due(struct witness *w, const struct membership *m, uint64_t now_ms)
 {
     struct io *io = w->job.options.io;
-    bool must_close = m->former_witness != 0 && m->former_witness != w->closed_id;
-    bool must_create = membership_needs_witness(m) || node_witness_wants_new(w->node);
-    if (w->is_changing || (!must_close && !must_create) || !node_witness_may_replace(w->node))
+    bool has_former = m->former_witness != 0 && node_witness_may_replace(w->node);
+    bool must_close = has_former && m->former_witness != w->closed_id;
+    bool must_create = m->witness.id == 0 &&
+                       (membership_needs_witness(m) || node_witness_wants_new(w->node)) &&
+                       (node_witness_may_replace(w->node) || node_witness_may_add_early(w->node));
+    if (w->is_changing || (!has_former && !must_create))
         return;
     if (now_ms < w->replace_ms) {
         io_wake_at(io, w->replace_ms);
@@ -303,8 +308,10 @@ static void replace_if_due(struct witness *w, const struct membership *m, uint64
         change_begin(w, MEMBER_REMOVE_WITNESS, m->former_witness);
     else if (must_close)
         job_begin(w, m->former_witness, close_run, close_done);
-    else
+    else if (must_create)
         job_begin(w, io->ops->random(io) | 1, create_run, create_done);
+    else
+        change_begin(w, MEMBER_FORGET_WITNESS, m->former_witness);
 }
 
 /* ---- the registration ---- */
@@ -381,9 +388,9 @@ static void job_choose(struct witness *w, uint64_t now_ms)
     } else if (m->witness.id != 0) {
         remove_if_obstructed(w, m->witness.id, now_ms);
         probe_if_due(w, now_ms);
-    } else if (m->wants_witness) {
-        replace_if_due(w, m, now_ms);
     }
+    if (!w->job.is_running && m->wants_witness)
+        replace_if_due(w, m, now_ms);
     if (!w->job.is_running)
         registration_if_due(w, now_ms);
 }

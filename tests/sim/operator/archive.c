@@ -176,7 +176,8 @@ static bool restore_store_make(void *owner, const char *dir, const struct cipher
     struct redo_result result;
     bool ok = source_open(s) && recovery_target_timeline_find(&target, &s->catalog) &&
               plan_make(&s->catalog, &target, &plan, &s->error) &&
-              plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error);
+              (s->archived ? plan_check_repeatable(&s->catalog, &plan, &s->error)
+                           : plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error));
     if (ok)
         plan_warn(&s->catalog, &plan, on_warning, s);
     const struct replay_options options = {

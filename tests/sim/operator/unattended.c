@@ -199,8 +199,8 @@ static void test_volumes_return(struct scenario_run *s)
     world_close(w);
 }
 
-/* The restored cluster loses a majority of its disks while it observes the old timeline. */
-static void test_lost_again(struct scenario_run *s)
+/* Returns once the restored cluster has a leader, which still observes the old timeline. */
+static struct world *restore_begin(struct scenario_run *s)
 {
     struct world *w = begin(s);
     expect_healed(w);
@@ -212,9 +212,31 @@ static void test_lost_again(struct scenario_run *s)
         world_advance(w, STEP_MS);
         node = sim_host_inspect(w->hosts->host);
     }
+    return w;
+}
+
+static void test_lost_again(struct scenario_run *s)
+{
+    struct world *w = restore_begin(s);
     world_advance(w, below(w, ORACLE_HEARTBEAT_TIMEOUT_MS / 2));
     struct world_host *survivor = &w->hosts[below(w, w->host_count)];
     disks_lose(w, survivor);
+    end(w);
+}
+
+/* The leader stores its timeline record, but can no longer commit the entry that adopts it. */
+static void test_lost_while_superseding(struct scenario_run *s)
+{
+    struct world *w = restore_begin(s);
+    uint32_t number = archive_current(w).number;
+    const struct node_debug_state *first = sim_host_inspect(w->hosts->host);
+    struct world_host *follower = &w->hosts[first && first->status.role == RAFT_LEADER];
+    world_advance(w, ORACLE_HEARTBEAT_TIMEOUT_MS - STEP_MS - below(w, STEP_MS));
+    if (archive_current(w).number == number) {
+        world_wipe(follower);
+        world_advance(w, CALM_MS);
+        start(follower);
+    }
     end(w);
 }
 
@@ -289,6 +311,7 @@ const struct scenario scenarios_of_restores[] = {
     { "lost-again", "a restore that has not served does not prevent the next one", test_lost_again,
       2 },
     { "lost-again-of-three", "the same with three members", test_lost_again, 3 },
+    { "lost-while-superseding", "nor does its timeline record", test_lost_while_superseding, 2 },
     { "promoted-unarchived", "it waits for a learner too, which may have become a voter",
       test_promoted_unarchived, 3 },
     { "grown-unarchived", "a member votes only once the archive has its peer URL",

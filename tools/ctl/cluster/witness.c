@@ -22,9 +22,12 @@ static bool wanted_set(const struct ctl *ctl, bool is_wanted, struct ctl_error *
 
 /* ---- status ---- */
 
+/* A member that is still to be promoted leaves its site short of a voter. */
 static bool member_is_ready(const struct ctl *ctl, const Holdfastpb__MemberState *m)
 {
-    return !m->votes || (ctl_state_is_healthy(m) && ctl_state_reaches_witness(ctl, m->id));
+    if (!m->votes)
+        return !m->auto_promote;
+    return (ctl_state_is_healthy(m) && ctl_state_reaches_witness(ctl, m->id));
 }
 
 static bool is_ready(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state)

@@ -671,8 +671,8 @@ Test(peer_codec, decoders_survive_corrupt_input)
         { 9, 2 }, 5
     };
     decode_corrupted(peer_encode_join_query(&join), &prng);
-    decode_corrupted(peer_encode_join_response(
-                         &(struct peer_join_response){ 7, 8, "no", { 9, 2 }, true, true, 5 }),
+    decode_corrupted(peer_encode_join_response(&(struct peer_join_response){
+                         7, 8, "no", { 9, 2 }, true, true, 5, 1, { "http://a:1" } }),
                      &prng);
     decode_corrupted(
         peer_encode_rpc_request(&(struct peer_rpc_request){ 7, slice_of_text("question") }, 4096),

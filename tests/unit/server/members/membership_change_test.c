@@ -429,6 +429,15 @@ Test(membership_change, the_witness_leaves_with_the_second_voter_and_is_still_wa
     membership_done(&m);
 }
 
+Test(membership_change, the_witness_also_leaves_with_the_fourth_voter)
+{
+    struct membership m;
+    fill_with_witness(&m, (struct roles){ { V, V, V, V } });
+    cr_assert_eq(change_in_place(&m, MEMBER_REMOVE, 4), ETCD_OK);
+    cr_assert(m.witness.roles == OUT && m.wants_witness);
+    membership_done(&m);
+}
+
 Test(membership_change, a_restore_keeps_the_members_but_not_their_disks_or_a_joint_change)
 {
     struct membership m, restored;
