@@ -541,9 +541,8 @@ Test(membership_change, members_that_never_started_do_not_hold_up_one_that_joine
 Test(membership_change, the_witness_counts_towards_a_safe_change_only_if_it_is_usable)
 {
     struct membership m, next;
-    fill_with_witness(&m, (struct roles){ { V, V, V, V } });
+    fill(&m, (struct roles){ { V, V, V, V } });
     fill_with_witness(&next, (struct roles){ { V, V, V, V } });
-    cr_assert_eq(change_in_place(&next, MEMBER_REMOVE, 4), ETCD_OK);
     cr_assert_eq(membership_change_is_safe(&m, &next, 1, is_first_or_second, &m), ETCD_OK);
     cr_assert_eq(membership_change_is_safe(&m, &next, 1, is_first_or_second, NULL),
                  ETCD_E_UNHEALTHY);
