@@ -105,7 +105,7 @@ static const struct flag *const flags[] = {
             "the log retains 10 times this many entries for an unreachable member", .min = 1,
             .max = UINT64_MAX / 10),
     CLAMPED(snapshot_catchup_entries, "snapshot-catchup-entries", FLAG_UINT, "5000",
-            "log entries to retain even after all members have them, at up to 1 KiB on average",
+            "number of log entries to retain even after all members have them",
             .min = 1, .max = UINT64_MAX),
     CLAMPED(max_txn_ops, "max-txn-ops", FLAG_UINT, "128",
             "maximum number of operations in a transaction", .min = 1, .max = CHECK_TXN_OPS_MAX),
