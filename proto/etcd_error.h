@@ -83,6 +83,8 @@
       "retry, or see `holdfastctl backup status`")                                                \
     X(ETCD_E_WITNESS_VOTERS, GRPC_FAILED_PRECONDITION,                                            \
       "holdfast: a witness needs an even number of voting members")                               \
+    X(ETCD_E_SITE_ALONE, GRPC_FAILED_PRECONDITION,                                                \
+      "holdfast: one site is running alone, and keeps its leader until the other is back")        \
     X(ETCD_E_WITNESS_UNWANTED, GRPC_FAILED_PRECONDITION,                                          \
       "holdfast: the cluster does not need another witness")                                      \
     X(ETCD_E_NOT_NEXT_REVISION, GRPC_FAILED_PRECONDITION,                                         \

@@ -103,8 +103,9 @@ static void on_timer(void *owner)
     struct node *node = owner;
     struct node_prefer *p = node->prefer;
     uint64_t now_ms = io_now_ms(node->io);
-    const struct membership_member *best =
-        node->status.role == RAFT_LEADER && !node->is_draining ? successor(node, true) : NULL;
+    bool may_transfer =
+        node->status.role == RAFT_LEADER && !node->is_draining && !node_transfer_is_risky(node);
+    const struct membership_member *best = may_transfer ? successor(node, true) : NULL;
     if (!best || best->id != p->chosen) {
         p->chosen = best ? best->id : 0;
         p->since_ms = now_ms;

@@ -30,6 +30,11 @@ static void on_timeout(void *owner)
     finish(owner, ETCD_E_TIMEOUT_TRANSFER);
 }
 
+bool node_transfer_is_risky(const struct node *node)
+{
+    return raft_witness_half(node->raft) != NULL;
+}
+
 /* Returns the same errors as etcd's MoveLeader, checked in the same order. */
 static enum etcd_error refusal(const struct node *node, uint64_t to)
 {
@@ -48,6 +53,10 @@ void node_transfer(struct node *node, struct node_transfer *transfer)
     enum etcd_error error = refusal(node, transfer->to);
     if (error != ETCD_OK || transfer->to == node->identity.member_id) {
         transfer->done(transfer, error);
+        return;
+    }
+    if (node_transfer_is_risky(node) && !transfer->is_essential) {
+        transfer->done(transfer, ETCD_E_SITE_ALONE);
         return;
     }
     /* The Raft core gives up after one election timeout, but the target may still be campaigning at

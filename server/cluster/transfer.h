@@ -9,6 +9,7 @@
  * may run inside node_transfer. */
 struct node_transfer {
     uint64_t to;
+    bool is_essential; /* this leader cannot serve, so node_transfer_is_risky does not prevent it */
     void (*done)(struct node_transfer *transfer, enum etcd_error error);
     /* Internal. */
     struct node *node; /* NULL: not in progress */
@@ -17,6 +18,10 @@ struct node_transfer {
 };
 void node_transfer(struct node *node, struct node_transfer *transfer);
 void node_cancel_transfer(struct node *node, struct node_transfer *transfer);
+
+/* Whether the leader depends on the witness. Its vote holds for this term only, so a transfer would
+ * stop the cluster if the successor could not reach it. */
+bool node_transfer_is_risky(const struct node *node);
 
 extern const struct node_module node_transfer_module;
 

@@ -276,6 +276,8 @@ static const struct metric metrics[] = {
       "Whether the cluster is meant to have a witness (1 or 0)." },
     { "holdfast_witness_usable", GAUGE, AT(witness_usable),
       "Whether there is a witness, and this member's last request to it succeeded (1 or 0)." },
+    { "holdfast_witness_probe_pending", GAUGE, AT(witness_probe_pending),
+      "Whether a command or a membership change is waiting for this member to probe the witness." },
     { "holdfast_witness_in_use", GAUGE, AT(witness_in_use),
       "Whether this member leads with the witness's vote, without the other site (1 or 0)." },
     { "holdfast_witness_votes_total", COUNTER, AT(witness.votes),

@@ -30,6 +30,7 @@ static void read_witness(struct values *v, const struct node *node)
     struct node_witness_status status = node_witness_status(node);
     v->witness_wanted = status.is_wanted;
     v->witness_usable = status.is_usable;
+    v->witness_probe_pending = status.is_probe_pending;
     v->witness_in_use = status.is_in_use;
     v->witness = status.counters;
 }

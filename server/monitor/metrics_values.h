@@ -70,6 +70,7 @@ struct values {
     struct log_sender_counters log_sender;
     uint64_t witness_wanted;
     uint64_t witness_usable;
+    uint64_t witness_probe_pending;
     uint64_t witness_in_use;
     struct node_witness_counters witness;
     uint64_t archive_base_age_us;

@@ -9,6 +9,7 @@
 #include "server/cluster/leader_rpc.h"
 #include "server/monitor/history.h"
 #include "server/monitor/metrics.h"
+#include "server/node/witness.h"
 
 static uint64_t failures_of(const struct grpc_method_counters *c)
 {
@@ -92,25 +93,26 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     return true;
 }
 
-static bool fill(void *owner, uint64_t after_ms, struct arena *a,
+static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, struct arena *a,
                  Holdfastpb__MemberStatsResponse *to)
 {
     const struct monitor *p = owner;
     const struct api *api = p->api;
+    if (request->probes_witness)
+        node_witness_refresh(api->options.node);
     to->id = node_status(api->options.node).member_id;
     to->history = node_history(api->options.node).id;
     to->unix_ms = api->options.io->ops->wall_ms(api->options.io);
     to->version = (char *)(uintptr_t)HOLDFAST_VERSION;
     return metrics_fill(p, a, to) && fill_methods(p, a, to) && fill_slowest(api, a, to) &&
-           fill_backup(p->archive, a, to) && history_fill(p->history, after_ms, a, to);
+           fill_backup(p->archive, a, to) && history_fill(p->history, request->after_ms, a, to);
 }
 
 static bool on_peer_request(void *owner, const Holdfastpb__MemberStatsRequest *request,
                             struct arena *a, struct slice *ret_bytes)
 {
     Holdfastpb__MemberStatsResponse response = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
-    return fill(owner, request->after_ms, a, &response) &&
-           pb_arena_pack(a, &response.base, ret_bytes);
+    return fill(owner, request, a, &response) && pb_arena_pack(a, &response.base, ret_bytes);
 }
 
 void stats_begin(struct monitor *p)

@@ -69,6 +69,14 @@ bool node_witness_check(struct node *node, uint64_t since_ms)
     return is_usable(node) && !node_witness_wants_check(node);
 }
 
+void node_witness_refresh(struct node *node)
+{
+    enum { FRESH_MS = 1000 };
+    uint64_t now_ms = io_now_ms(node->io);
+    if (is_usable(node) && now_ms > node->witness.checked_ms + FRESH_MS)
+        node->witness.check_wanted_ms = now_ms;
+}
+
 bool node_witness_wants_check(const struct node *node)
 {
     return node->witness.checked_ms < node->witness.check_wanted_ms;
@@ -133,6 +141,7 @@ struct node_witness_status node_witness_status(const struct node *node)
         .id = m->witness.id,
         .is_wanted = m->wants_witness,
         .is_usable = is_usable(node),
+        .is_probe_pending = is_usable(node) && node_witness_wants_check(node),
         .is_in_use = raft_witness_is_in_use(node->raft),
         .is_excluded = is_excluded(node),
         .half = raft_witness_half(node->raft),

@@ -52,7 +52,10 @@ void node_witness_report(struct node *node, uint64_t id, uint64_t began_ms,
  * operation that began no earlier than `since_ms`. If there has been none, it requests one. */
 bool node_witness_check(struct node *node, uint64_t since_ms);
 
-/* Whether node_witness_check is waiting for an operation. */
+/* Requests an operation if the witness counts as usable, but the last one is over a second old. */
+void node_witness_refresh(struct node *node);
+
+/* Whether either of them is waiting for an operation. */
 bool node_witness_wants_check(const struct node *node);
 
 /* Returns the ID of a new witness for MEMBER_ADD_WITNESS, or else requests one and returns 0. Each
@@ -80,8 +83,9 @@ struct node_witness_status {
     uint64_t id; /* 0: none */
     bool is_wanted;
     bool is_usable;
-    bool is_in_use;   /* raft_witness_is_in_use */
-    bool is_excluded; /* the newest vote leaves this member out, or has not been read yet */
+    bool is_probe_pending; /* is_usable is about to be confirmed */
+    bool is_in_use;        /* raft_witness_is_in_use */
+    bool is_excluded;      /* the newest vote leaves this member out, or has not been read yet */
     const struct raft_half *half; /* raft_witness_half */
     const char *problem;          /* why it is not usable, or cannot be added; "": none */
     struct node_witness_counters counters;

@@ -25,12 +25,12 @@ static void reply(struct api_call *call, Holdfastpb__MemberStatsResponse *respon
     api_call_reply(call, &response->base);
 }
 
-static void reply_own(struct api_call *call, uint64_t after_ms)
+static void reply_own(struct api_call *call, const Holdfastpb__MemberStatsRequest *request)
 {
     struct arena a;
     Holdfastpb__MemberStatsResponse response = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
     arena_init(&a, RESPONSE_BYTES_MAX);
-    if (services_of(call)->fill_stats(services_of(call)->stats_owner, after_ms, &a, &response))
+    if (services_of(call)->fill_stats(services_of(call)->stats_owner, request, &a, &response))
         reply(call, &response);
     else
         api_call_finish(call, ETCD_E_RESPONSE_TOO_LARGE);
@@ -87,6 +87,7 @@ static void query_other(struct api_call *call, const Holdfastpb__MemberStatsRequ
     Holdfastpb__MemberStatsRequest known = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
     known.id = request->id;
     known.after_ms = request->after_ms;
+    known.probes_witness = request->probes_witness;
     Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
     forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS;
     forwarded.member_stats = &known;
@@ -115,5 +116,5 @@ void service_operations_member_stats(struct api_call *call, const ProtobufCMessa
     else if (r->id != 0 && r->id != node_status(api->options.node).member_id)
         query_other(call, r);
     else
-        reply_own(call, r->after_ms);
+        reply_own(call, r);
 }

@@ -53,8 +53,8 @@ struct services {
     struct reflection *reflection;  /* NULL: not built yet */
     /* Fills in this member's statistics for MemberStats; returns false if the arena is full. The
      * monitoring endpoints set it before the first call. */
-    bool (*fill_stats)(void *owner, uint64_t after_ms, struct arena *arena,
-                       Holdfastpb__MemberStatsResponse *response);
+    bool (*fill_stats)(void *owner, const Holdfastpb__MemberStatsRequest *request,
+                       struct arena *arena, Holdfastpb__MemberStatsResponse *response);
     void *stats_owner;
 };
 

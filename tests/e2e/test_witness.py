@@ -95,6 +95,24 @@ def test_a_site_heals_although_the_records_were_lost_with_its_disks(tmp_path):
         wait_healthy(cluster.nodes[0])
 
 
+def test_a_site_that_runs_alone_keeps_its_leader(tmp_path):
+    with Cluster(4, flags=["--witness", f"file://{tmp_path}"]) as cluster:
+        witness_add(cluster.start())
+        listed = members(cluster)
+        for node in cluster.nodes[2:]:
+            node.kill()
+        put(cluster.nodes[0], "alone")
+        leader, other = sorted(cluster.nodes[:2], key=lambda node: -metric(node, "etcd_server_is_leader"))
+        assert "running alone" in output(leader, "move-leader", f"{listed[other.name]['ID']:x}")
+
+
+def test_status_probes_the_witness(pair, tmp_path):
+    shutil.rmtree(tmp_path / "witness" / "witness")
+    lease = output(pair.nodes[0], "lease", "grant", "2").split()[1]  # outlasts the reuse of the last probe
+    wait_until(lambda: lease not in output(pair.nodes[0], "lease", "list"))
+    assert output(pair.nodes[0], "witness", "status").count("UNUSABLE") == 2
+
+
 def test_a_site_is_not_healthy_while_a_member_has_yet_to_catch_up(pair):
     holdfastctl(pair.endpoints, "member", "replace", "n2", "http://127.0.0.1:1")
     assert "Degraded" in output(pair.nodes[0], "witness", "status")

@@ -46,6 +46,8 @@ extern const struct scenario scenarios_of_restores[];    /* likewise */
 
 /* Submits a membership change directly to a node, and waits for the outcome. */
 enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what);
+enum etcd_error scenario_change_both(struct scenario_run *s, uint32_t node,
+                                     struct member_change what, struct member_change also);
 extern const struct scenario scenarios_of_sites[]; /* with a witness */
 
 /* Adds the users root and guest, and enables authentication. */

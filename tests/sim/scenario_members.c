@@ -63,7 +63,7 @@ static void test_snapshot_killed(struct scenario_run *s)
 
 struct change {
     struct member_change_request request; /* must be the first field */
-    struct member_change what;
+    struct member_change what[2];
     enum etcd_error error;
     bool is_done;
 };
@@ -80,19 +80,27 @@ static uint64_t id_of(struct scenario_run *s, uint32_t node)
     return sim_host_inspect(scenario_host(s, node))->member_id;
 }
 
-static void change_begin(struct scenario_run *s, struct change *c, uint32_t node,
-                         struct member_change what)
+static void changes_begin(struct scenario_run *s, struct change *c, uint32_t node,
+                          struct member_change what, struct member_change also)
 {
     struct sim_host *h = scenario_host(s, node);
-    *c = (struct change){ .request = { .changes = &c->what, .change_count = 1, .done = on_changed },
-                          .what = what,
-                          .error = ETCD_E_STOPPED };
+    *c = (struct change){
+        .request = { .changes = c->what, .change_count = also.id != 0 ? 2 : 1, .done = on_changed },
+        .what = { what, also },
+        .error = ETCD_E_STOPPED
+    };
     if (scenario_has_failed(s))
         return;
     struct sim_proc *before = sim_proc_enter(h->proc);
     node_change_members(sim_host_node(h), &c->request);
     sim_proc_enter(before);
     sim_proc_wake(h->proc, s->sim->now_us);
+}
+
+static void change_begin(struct scenario_run *s, struct change *c, uint32_t node,
+                         struct member_change what)
+{
+    changes_begin(s, c, node, what, (struct member_change){ .id = 0 });
 }
 
 /* Waits for the change. Returns false if it was rejected. */
@@ -105,12 +113,18 @@ static bool change_end(struct scenario_run *s, const struct change *c)
     return c->error == ETCD_OK;
 }
 
-enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what)
+enum etcd_error scenario_change_both(struct scenario_run *s, uint32_t node,
+                                     struct member_change what, struct member_change also)
 {
     struct change c;
-    change_begin(s, &c, node, what);
+    changes_begin(s, &c, node, what, also);
     change_end(s, &c);
     return c.error;
+}
+
+enum etcd_error scenario_change(struct scenario_run *s, uint32_t node, struct member_change what)
+{
+    return scenario_change_both(s, node, what, (struct member_change){ .id = 0 });
 }
 
 /* Retries the change, because a leader rejects it right after its election, or until it has heard

@@ -417,17 +417,40 @@ static void test_ready_means_tolerant(struct scenario_run *s)
 static void test_removal_needs_witness(struct scenario_run *s)
 {
     uint32_t leader = begin(s);
-    uint32_t dead = scenario_other(s, leader, leader);
-    const struct member_change removal = {
-        .type = MEMBER_REMOVE, .id = scenario_host(s, scenario_other(s, leader, dead))->member_id
-    };
+    uint32_t dead = (leader + 1) % 4;
+    struct member_change removals[2]; /* of the other two, which leaves a tie */
+    for (uint32_t i = 0; i < 2; i++)
+        removals[i] =
+            (struct member_change){ .type = MEMBER_REMOVE,
+                                    .id = scenario_host(s, (dead + 1 + i) % 4)->member_id };
     sim_host_cut_power(scenario_host(s, dead));
     scenario_advance_us(s, 4 * ONE_WAY_US); /* for its last messages */
     witness_cut(s, true);
-    scenario_expect(s, scenario_change(s, leader, removal) == ETCD_E_UNHEALTHY,
+    scenario_expect(s,
+                    scenario_change_both(s, leader, removals[0], removals[1]) == ETCD_E_UNHEALTHY,
                     "the removal was not refused");
     scenario_put(s, leader, "key", "after");
     witness_cut(s, false);
+    scenario_heal(s);
+}
+
+/* Maintenance would normally move the leader at once. */
+static void test_alone_keeps_leader(struct scenario_run *s)
+{
+    uint32_t lost = begin(s);
+    site_power_off(s, lost);
+    uint32_t leader = expect_continues(s, lost + 1, TIMEOUT_MS);
+    if (scenario_has_failed(s))
+        return;
+    witness_cut(s, true);
+    struct member_change change = { .type = MEMBER_SET_MAINTENANCE,
+                                    .id = sim_host_inspect(scenario_host(s, leader))->member_id,
+                                    .is_in_maintenance = true };
+    scenario_expect(s, scenario_change(s, leader, change) == ETCD_OK, "maintenance was refused");
+    scenario_advance(s, LONG_MS);
+    scenario_expect(s, serving_leader(s, leader, 0) == leader, "the site has given up its leader");
+    witness_cut(s, false);
+    site_start(s, lost);
     scenario_heal(s);
 }
 
@@ -439,6 +462,8 @@ const struct scenario scenarios_of_sites[] = {
     { "site-link-4", "the same with two members per site", test_link_broken, 4 },
     { "site-half-lost", "a site that has missed writes is refused", test_half_lost, 2 },
     { "site-half-lost-4", "the same with two members per site", test_half_lost, 4 },
+    { "site-keeps-leader", "a site that runs alone does not risk an election",
+      test_alone_keeps_leader, 4 },
     { "site-forced", "--force-new-cluster closes the witness", test_half_forced, 2 },
     { "site-blank", "one of two members is replaced after losing its disk", test_disk_lost, 2 },
     { "site-blank-4", "the same with two members per site", test_disk_lost, 4 },

@@ -230,6 +230,12 @@ static const struct candidate *round_end(struct handover *h)
     return best;
 }
 
+/* With the lease, a leader that cannot archive does not serve either. */
+static bool is_essential(const struct handover *h)
+{
+    return h->archives[0]->options.has_lease && is_stalled(h->archives[0], io_now_ms(h->io));
+}
+
 static void transfer_begin(struct handover *h, const struct candidate *to)
 {
     uint32_t gained = to->reach & ~leader_reach(h);
@@ -240,7 +246,9 @@ static void transfer_begin(struct handover *h, const struct candidate *to)
     LOG_WARNF("transferring leadership to a member that can reach the backup repository",
               log_id("member", to->id), log_number("repository", position + 1),
               log_text("why", error_is_set(why) ? why->message : "the repository did not respond"));
-    h->transfer = (struct node_transfer){ .to = to->id, .done = on_transferred };
+    h->transfer = (struct node_transfer){ .to = to->id,
+                                          .is_essential = is_essential(h),
+                                          .done = on_transferred };
     rounds_stop(h);
     node_transfer(h->node, &h->transfer);
     io_wake_at(h->io, 0);
@@ -248,7 +256,8 @@ static void transfer_begin(struct handover *h, const struct candidate *to)
 
 static void rounds_turn(struct handover *h, uint64_t now_ms)
 {
-    bool leads = node_leads(h->node) && !h->transfer.node;
+    bool leads = node_leads(h->node) && !h->transfer.node &&
+                 (!node_transfer_is_risky(h->node) || is_essential(h));
     uint64_t term = leads ? node_status(h->node).raft.term : 0;
     if (h->term != term)
         rounds_stop(h);

@@ -24,8 +24,8 @@ static uint64_t recent_count(const struct node_options *o)
     return o->log_keep_entries < UINT32_MAX ? o->log_keep_entries + 1 : UINT32_MAX;
 }
 
-/* Members say what they need, but standbys do not, and rely on these entries while the repository is
- * unreachable. Only a cluster with a repository can have standbys. */
+/* Members say what they need, but standbys do not, and rely on these entries while the repository
+ * is unreachable. Only a cluster with a repository can have standbys. */
 static uint64_t recent_bytes_max(const struct node_options *o)
 {
     uint64_t bytes = o->repl_slot_count > 0 ? UINT64_MAX : recent_count(o) * RECENT_ENTRY_BYTES;

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
+
 static const struct client_method cluster_state = {
     .path = "/holdfastpb.Operations/ClusterState",
     .response = &holdfastpb__cluster_state_response__descriptor,
@@ -119,29 +121,48 @@ uint64_t ctl_state_statistic(const Holdfastpb__MemberStatsResponse *r, const cha
     return 0;
 }
 
-/* Returns 0 if the member does not respond. */
-static uint64_t statistic_fetch(const struct ctl *ctl, uint64_t id, const char *name)
+/* Returns NULL if the member does not respond. */
+static Holdfastpb__MemberStatsResponse *statistics_fetch(const struct ctl *ctl, uint64_t id,
+                                                         bool probes_witness)
 {
     Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
     ProtobufCMessage *response = NULL;
     struct ctl_error ignored;
     request.id = id;
     request.after_ms = UINT64_MAX;
-    if (!ctl_call(ctl, &ctl_member_stats, &request.base, &response, &ignored))
-        return 0;
-    uint64_t value = ctl_state_statistic((const Holdfastpb__MemberStatsResponse *)response, name);
-    protobuf_c_message_free_unpacked(response, NULL);
-    return value;
+    request.probes_witness = probes_witness;
+    return ctl_call(ctl, &ctl_member_stats, &request.base, &response, &ignored)
+               ? (Holdfastpb__MemberStatsResponse *)response
+               : NULL;
 }
 
 uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id)
 {
-    return statistic_fetch(ctl, id, "process_start_time_seconds");
+    Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, false);
+    if (!r)
+        return 0;
+    uint64_t time_s = ctl_state_statistic(r, "process_start_time_seconds");
+    protobuf_c_message_free_unpacked(&r->base, NULL);
+    return time_s;
 }
 
+/* A member's own probes are half a minute apart, and the operator may just have changed something.
+ */
 bool ctl_state_reaches_witness(const struct ctl *ctl, uint64_t id)
 {
-    return statistic_fetch(ctl, id, "holdfast_witness_usable") != 0;
+    enum { POLL_MS = 20, POLLS_MAX = 500 };
+    for (int i = 0; i < POLLS_MAX; i++) {
+        Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, i == 0);
+        if (!r)
+            break;
+        bool is_pending = ctl_state_statistic(r, "holdfast_witness_probe_pending") != 0;
+        bool is_usable = ctl_state_statistic(r, "holdfast_witness_usable") != 0;
+        protobuf_c_message_free_unpacked(&r->base, NULL);
+        if (!is_pending)
+            return is_usable;
+        clock_sleep_ms(POLL_MS);
+    }
+    return false;
 }
 
 bool ctl_maintenance_set(const struct ctl *ctl, uint64_t id, bool is_on,
