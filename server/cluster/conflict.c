@@ -59,7 +59,8 @@ static bool is_provisional(const struct node *node)
 {
     const struct succession *own = node_succession(node);
     const struct machine_state *state = machine_state(node->machine);
-    return node_restores_itself(node) && node->options.start.kind == START_MEMBER &&
+    return node_restores_itself(node) &&
+           (node->options.start.kind == START_MEMBER || node->options.start.kind == START_JOIN) &&
            !node->new_cluster_due && state->applied.index >= raft_commit_index(node->raft) &&
            (own->is_restored || (own->reason == EPOCH_RESTORE && own->lineage.unrecorded > 0 &&
                                  !succession_has_writes(own, state->revision)));
@@ -128,8 +129,8 @@ void node_conflict_on_blank_member(struct node *node, const struct membership_me
 {
     const struct membership *m = &node->membership;
     uint64_t now_ms = io_now_ms(node->io);
-    uint32_t voters = 0;
-    uint32_t left = 0;
+    uint32_t voters = m->witness.id != 0;
+    uint32_t left = voters;
     if (node->has_failed || !node_is_bootstrapped(node) || !is_provisional(node) ||
         has_unapplied_request(node))
         return;
@@ -139,7 +140,7 @@ void node_conflict_on_blank_member(struct node *node, const struct membership_me
         voters += is_voter;
         left += is_voter && now_ms >= node->conflict->blank_until_ms[i];
     }
-    if (left > voters / 2 || m->witness.id != 0 || node->status.leader != 0)
+    if (left > voters / 2 || node->status.leader != 0)
         return;
     yield_record(node, "");
     node_fail(node, EXIT_CODE_BLANK_DISK, "this member gives up its restored data",

@@ -70,6 +70,9 @@ static enum etcd_error member_add(struct membership *m, const struct member_chan
     enum etcd_error error = urls_check(m, change);
     if (error != ETCD_OK)
         return error;
+    /* Another change may have replaced it while this one was queued. */
+    if (change->replaces != 0 && change->succeeds == 0 && !membership_by_id(m, change->replaces))
+        return ETCD_E_MEMBER_NOT_FOUND;
     if (change->replaces != 0 && is_being_replaced(m, change->replaces))
         return ETCD_E_REPLACEMENT_PENDING;
     struct membership_member member = {

@@ -293,7 +293,9 @@ const struct replication_slots *node_repl_slots(const struct node *node);
 const struct succession *node_succession(const struct node *node);
 const struct lineage *node_lineage(const struct node *node);
 bool node_was_restored_to_latest(const struct node *node); /* storage/disk/identity.h */
-bool node_restores_itself(const struct node *node);        /* that, and it has --restore-if-empty */
+/* Whether a restored state, if the node has one, may come from --restore-if-empty. A member that
+ * has joined since cannot tell, but holds only a copy. */
+bool node_restores_itself(const struct node *node);
 const struct membership *node_membership(const struct node *node); /* as applied */
 
 /* Stops the node after a failed read from `kv` (NULL for the current store). If a snapshot has

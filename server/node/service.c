@@ -91,7 +91,8 @@ bool node_was_restored_to_latest(const struct node *node)
 
 bool node_restores_itself(const struct node *node)
 {
-    return node->options.may_restore && node_was_restored_to_latest(node);
+    return node->options.may_restore &&
+           (node_was_restored_to_latest(node) || node->identity.joined);
 }
 
 const struct lineage *node_lineage(const struct node *node)

@@ -439,6 +439,24 @@ def test_two_sites_are_restored_after_spares_have_replaced_both_initial_members(
         wait_voters(cluster, 2)
 
 
+def test_the_witness_does_not_keep_a_lone_member_from_giving_up_an_unused_restore(backup, tmp_path):
+    (tmp_path / "witness").mkdir()
+    with Cluster(4, [*flags_for(backup), f"--witness=file://{tmp_path}/witness"]) as cluster:
+        witness_add(cluster.start())
+        archive(cluster, backup, "kept")
+        wipe(*cluster.nodes)
+        for node in cluster.nodes:
+            node.start()
+        wait_until(lambda: any("added the witness" in node.log for node in cluster.nodes))
+        wipe(*cluster.nodes[1:])
+        if len(records(backup.root)) > 1:  # a slow machine: it may have served, and then needs its quorum
+            wipe(cluster.nodes[0])
+            cluster.nodes[0].start()
+        for node in cluster.nodes[1:]:
+            node.start()
+        assert [get(node.wait_ready(), "key") for node in cluster.nodes[1:]] == 3 * ["kept"]
+
+
 def test_two_restored_sites_have_a_witness_when_they_serve(backup, tmp_path):
     (tmp_path / "witness").mkdir()
     with Cluster(2, [*flags_for(backup), f"--witness=file://{tmp_path}/witness"]) as cluster:

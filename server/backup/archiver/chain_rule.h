@@ -49,7 +49,7 @@ struct chain_view {
     bool has_timeline;             /* that timeline belongs to this epoch */
     bool needs_timeline;           /* it cannot be continued */
     bool was_restored_to_latest;   /* the leader's data directory */
-    bool restores_itself;          /* that, and the leader has --restore-if-empty */
+    bool restores_itself;          /* node_restores_itself */
     bool decides;                  /* this is the first repository */
     bool is_confirmed;             /* otherwise: this epoch is current in the first one */
     /* --supersede-timeline is a number or a name. Each repository numbers its own chain, so a

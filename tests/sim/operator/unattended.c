@@ -224,6 +224,21 @@ static void test_lost_again(struct scenario_run *s)
     end(w);
 }
 
+/* The only disk that is left has received the restored state from the leader. */
+static void test_rejoined_survives(struct scenario_run *s)
+{
+    struct world *w = restore_begin(s);
+    struct world_host *survivor = &w->hosts[below(w, w->host_count)];
+    uint32_t number = archive_current(w).number;
+    world_wipe(survivor);
+    start(survivor);
+    while (!scenario_has_failed(s) && !has_vote(survivor) && archive_current(w).number == number)
+        world_advance(w, 1);
+    if (archive_current(w).number == number)
+        disks_lose(w, survivor);
+    end(w);
+}
+
 /* The leader stores its timeline record, but can no longer commit the entry that adopts it. */
 static void test_lost_while_superseding(struct scenario_run *s)
 {
@@ -311,6 +326,7 @@ const struct scenario scenarios_of_restores[] = {
     { "lost-again", "a restore that has not served does not prevent the next one", test_lost_again,
       2 },
     { "lost-again-of-three", "the same with three members", test_lost_again, 3 },
+    { "rejoined-survives", "nor does a member that has joined it", test_rejoined_survives, 3 },
     { "lost-while-superseding", "nor does its timeline record", test_lost_while_superseding, 2 },
     { "promoted-unarchived", "it waits for a learner too, which may have become a voter",
       test_promoted_unarchived, 3 },

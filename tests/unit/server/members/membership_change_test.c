@@ -465,6 +465,9 @@ Test(membership_change, a_member_takes_part_in_one_replacement_at_a_time)
         cr_assert_eq(membership_change(&m, &add, 1, 2, &next),
                      id == 1 ? ETCD_OK : ETCD_E_REPLACEMENT_PENDING);
     }
+    struct member_change late = ADD_L(4);
+    late.replaces = 9;
+    cr_assert_eq(membership_change(&m, &late, 1, 2, &next), ETCD_E_MEMBER_NOT_FOUND);
     membership_done(&next);
     membership_done(&m);
 }
