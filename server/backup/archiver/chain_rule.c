@@ -175,8 +175,12 @@ enum chain_verdict chain_rule_if_dead(const struct chain_view *v,
                                                                                 : CHAIN_START;
     if (is_earlier_attempt(v, current))
         return end->is_empty ? CHAIN_START : CHAIN_SUPERSEDED;
-    bool is_behind = own->reason == EPOCH_RESTORE ? v->was_restored_to_latest && lacks_revisions
-                                                  : own->reason == EPOCH_FORCE && lacks_entries;
+    /* Changes to users and leases raise no revision. An operator may restore while the old cluster
+     * is still idling, but an automatic restore began only once the timeline had ended. */
+    bool is_behind =
+        own->reason == EPOCH_RESTORE && !v->restores_itself
+            ? v->was_restored_to_latest && lacks_revisions
+            : (own->reason == EPOCH_RESTORE || own->reason == EPOCH_FORCE) && lacks_entries;
     return !is_recorded(v) && is_behind ? CHAIN_SUPERSEDED : CHAIN_START;
 }
 

@@ -183,6 +183,11 @@ Test(chain_rule, only_a_recovery_target_gives_up_archived_writes)
     cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_SUPERSEDED);
     v.own.restored_revision = 50;
     cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_START);
+    v.restores_itself = true;
+    end.pos = (struct raft_pos){ v.own.fork.term, FORK + 1 };
+    cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_SUPERSEDED, "it may delete a user");
+    end.pos = v.own.fork;
+    cr_assert_eq(chain_rule_if_dead(&v, &parent, &end), CHAIN_START);
 }
 
 Test(chain_rule, an_unmounted_repository_gets_no_record)
