@@ -98,16 +98,13 @@ bool node_blank_may_bootstrap(const struct node *node)
     return node->blank->may_bootstrap;
 }
 
-void node_blank_on_repository(struct node *node, struct peer_history current, bool has_marker)
+void node_blank_on_repository(struct node *node, struct peer_history current)
 {
     node->blank->awaits_repository = false;
     node->blank->archived = current;
     node->blank->awaits_witness &= current.id == 0; /* --start-over can only name one history */
-    if (!node->blank->may_bootstrap)
-        return;
-    if (current.id == 0 && has_marker)
-        majority_allow_soon(node);
-    decide(node);
+    if (node->blank->may_bootstrap)
+        decide(node);
 }
 
 bool node_blank_awaits_witness(const struct node *node)

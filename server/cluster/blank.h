@@ -7,8 +7,9 @@
  * one that this disk does not belong to.
  *
  * It then waits for all initial members, because two that were wiped must not form an empty cluster
- * while the third is away. A majority is enough if the repository has confirmed that there is no
- * history, with --bootstrap-with-majority, or after --restore-if-empty has restored their disks.
+ * while the third is away. An empty repository does not rule that out, since the cluster may have
+ * run before it could archive there. A majority is enough with --bootstrap-with-majority, or after
+ * --restore-if-empty has restored their disks.
  *
  * If a peer or a repository has a history that --start-over does not name, the member never
  * bootstraps. It keeps running, tells the members that dial it that it is blank, so that their
@@ -26,9 +27,8 @@
 bool node_blank_awaits_repository(const struct node *node);
 bool node_blank_may_bootstrap(const struct node *node);
 
-/* Reports the cluster's current history in the repository; its ID is 0 if there is none.
- * Only a repository with the marker of `backup init` can confirm that. */
-void node_blank_on_repository(struct node *node, struct peer_history current, bool has_marker);
+/* Reports the cluster's current history in the repository; its ID is 0 if there is none. */
+void node_blank_on_repository(struct node *node, struct peer_history current);
 
 bool node_blank_awaits_witness(const struct node *node);
 

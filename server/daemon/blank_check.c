@@ -154,8 +154,8 @@ static void look_done(struct repository_job *job, bool ok)
         LOG_WARNF(
             "the backup repository has no history of this cluster, but it lacks the marker of "
             "`holdfastctl backup init`, so it may be unmounted or mistyped; bootstrapping an "
-            "empty cluster once all initial members are present");
-    node_blank_on_repository(c->node, c->current, c->has_marker);
+            "empty cluster regardless");
+    node_blank_on_repository(c->node, c->current);
 }
 
 static void blank_check_turn_end(void *self)

@@ -74,8 +74,7 @@ static enum exit_code blank_majority_check(const struct swap *s)
     struct membership listed;
     struct error ignored;
     enum exit_code code = EXIT_CODE_OK;
-    if ((flags->backup_repositories.count == 0 && !flags->bootstrap_with_majority) ||
-        layout_has_own_data(flags->member_dir))
+    if (!flags->bootstrap_with_majority || layout_has_own_data(flags->member_dir))
         return code;
     membership_init(&listed);
     if (membership_parse_initial(&listed, flags->initial_cluster, "", &ignored) == MEMBERSHIP_OK) {

@@ -274,16 +274,18 @@ def test_a_member_without_a_leader_refuses_no_one():
         node.start().wait_for("the cluster has not added this node yet")
 
 
-def test_a_majority_bootstraps_if_the_repository_confirms_that_there_is_no_history(tmp_path):
+def test_an_empty_repository_does_not_let_a_majority_bootstrap_without_the_flag(tmp_path):
     backup = Backup(tmp_path)
-    with Cluster(3, flags=["--backup-repository", backup.url]) as cluster:
+    holdfastctl("", "backup", "init", "--repository", backup.url)
+    with Cluster(3, flags=["--backup-repository", backup.url, "--election-timeout=200", "--heartbeat-interval=20"]) as cluster:
         *early, late = cluster.nodes
         for node in early:
             node.start()
-        early[0].wait_for(f"waiting for {late.name} ({late.peer_url})")  # the repository has no marker
-        holdfastctl("", "backup", "init", "--repository", backup.url)
+        early[0].wait_for(f"waiting for {late.name} ({late.peer_url})")
+        assert "the cluster has formed" not in early[0].log
         for node in early:
             node.stop()
+            node.flags = [*node.flags, "--bootstrap-with-majority"]
             node.start()
         holdfastctl(early[0].wait_ready().endpoint, "put", "key", "kept")
         assert get(late.start().wait_ready(), "key") == "kept"

@@ -549,9 +549,8 @@ Test(membership_change, the_witness_counts_towards_a_safe_change_only_if_it_is_u
     cr_assert_eq(membership_change_is_safe(&m, &next, 1, is_first_or_second, &m), ETCD_OK);
     cr_assert_eq(membership_change_is_safe(&m, &next, 1, is_first_or_second, NULL),
                  ETCD_E_UNHEALTHY);
-    cr_assert_eq(membership_copy(&next, &m), MEMBERSHIP_OK);
-    cr_assert_eq(change_in_place(&next, MEMBER_REMOVE_WITNESS, 1), ETCD_OK);
-    cr_assert_eq(membership_change_is_safe(&m, &next, 1, is_first_or_second, &m), ETCD_E_UNHEALTHY);
+    cr_assert_eq(membership_change_is_safe(&next, &m, 1, is_first_or_second, &m), ETCD_E_UNHEALTHY,
+                 "removing it needs a majority of the members");
     membership_done(&next);
     membership_done(&m);
 }
