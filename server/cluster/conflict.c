@@ -14,6 +14,7 @@
 #include "server/members/history_conflict.h"
 #include "server/node/peers.h"
 #include "server/node/replica/state.h"
+#include "server/node/witness.h"
 #include "storage/disk/whole_file.h"
 
 static const char file_name[] = "yielded";
@@ -123,6 +124,21 @@ static bool has_unapplied_request(const struct node *node)
     return false;
 }
 
+/* The witness then refuses all others (raft/witness.c). */
+static bool witness_half_is_blank(const struct node *node, uint64_t now_ms)
+{
+    const struct membership *m = &node->membership;
+    const struct raft_witness_vote *vote = &node->witness.newest;
+    if (!node_witness_status(node).is_usable || vote->term < raft_last_pos(node->raft).term)
+        return false;
+    for (uint32_t i = 0; i < vote->half.count; i++) {
+        const struct membership_member *member = membership_by_id(m, vote->half.ids[i]);
+        if (member && now_ms >= node->conflict->blank_until_ms[member - m->members])
+            return false;
+    }
+    return vote->half.count > 0;
+}
+
 /* A restored cluster that loses its quorum before it has served has nothing that the archive lacks,
  * so its remaining members must not keep the blank ones from restoring again. */
 void node_conflict_on_blank_member(struct node *node, const struct membership_member *member)
@@ -130,7 +146,7 @@ void node_conflict_on_blank_member(struct node *node, const struct membership_me
     const struct membership *m = &node->membership;
     uint64_t now_ms = io_now_ms(node->io);
     uint32_t voters = m->witness.id != 0;
-    uint32_t left = voters;
+    uint32_t left = voters > 0 && !witness_half_is_blank(node, now_ms);
     if (node->has_failed || !node_is_bootstrapped(node) || !is_provisional(node) ||
         has_unapplied_request(node))
         return;

@@ -140,6 +140,7 @@ static void replace(struct node *node, const struct membership_member *member)
         .replaces = member->replaces,
         .is_self_joined = member->is_self_joined,
         .succeeds = member->id,
+        .name = r->old.members[0].name,
     };
     r->request = (struct member_change_request){ .changes = r->changes,
                                                  .change_count = 2,

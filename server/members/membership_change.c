@@ -77,7 +77,7 @@ static enum etcd_error member_add(struct membership *m, const struct member_chan
         return ETCD_E_REPLACEMENT_PENDING;
     struct membership_member member = {
         .id = change->id,
-        .name = "",
+        .name = change->name ? change->name : "",
         .peer = change->peer,
         .roles = role,
         .auto_promote = change->auto_promote,

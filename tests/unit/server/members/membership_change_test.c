@@ -468,6 +468,10 @@ Test(membership_change, a_member_takes_part_in_one_replacement_at_a_time)
     struct member_change late = ADD_L(4);
     late.replaces = 9;
     cr_assert_eq(membership_change(&m, &late, 1, 2, &next), ETCD_E_MEMBER_NOT_FOUND);
+    late.succeeds = 8;
+    late.name = "kept";
+    cr_assert_eq(membership_change(&m, &late, 1, 2, &next), ETCD_OK, "a new disk inherits both");
+    cr_assert_eq(membership_by_name(&next, "kept")->id, 4);
     membership_done(&next);
     membership_done(&m);
 }
