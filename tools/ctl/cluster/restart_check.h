@@ -18,7 +18,9 @@ struct restart_check {
 };
 
 /* If several voters are unhealthy, reports one that is down in preference to one that is
- * lagging. */
-struct restart_check restart_check_of(const Holdfastpb__ClusterStateResponse *state);
+ * lagging. A member that is to be promoted counts as an unhealthy voter. Any other learner matters
+ * only if it has just been restarted; restarted_id is 0 for none. */
+struct restart_check restart_check_of(const Holdfastpb__ClusterStateResponse *state,
+                                      uint64_t restarted_id);
 
 #endif

@@ -67,7 +67,7 @@ static bool cluster_check(const struct ctl *ctl, struct restarted *r,
     Holdfastpb__ClusterStateResponse *state = NULL;
     if (!ctl_state_get(ctl, &state, ret_error))
         return false;
-    *ret_restart_check = restart_check_of(state);
+    *ret_restart_check = restart_check_of(state, r ? r->id : 0);
     for (size_t i = 0; i < state->n_members && r; i++)
         if (state->members[i]->id == r->id && !state->members[i]->is_up)
             r->was_down = true;
