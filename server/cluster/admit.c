@@ -47,12 +47,11 @@ static const struct membership_member *member_of(const struct membership *m,
     return NULL;
 }
 
-/* Whether a retry with the same flags would fail again. */
-/* ETCD_E_MEMBER_EXIST is not: it means that this member has yet to apply an earlier attempt. */
+/* Whether a retry with the same flags would fail again. An ID or URL that exists means only that
+ * this member has yet to apply an earlier attempt. */
 static bool is_final(enum etcd_error error)
 {
-    return error == ETCD_E_MEMBER_BAD_URLS || error == ETCD_E_PEER_URL_EXIST ||
-           error == ETCD_E_TOO_MANY_MEMBERS;
+    return error == ETCD_E_MEMBER_BAD_URLS || error == ETCD_E_TOO_MANY_MEMBERS;
 }
 
 /* ---- leader RPCs ---- */
@@ -71,19 +70,12 @@ static void on_rpc_done(struct node_rpc *rpc, enum etcd_error error, struct slic
     a->id = 0;
 }
 
-/* The same URLs yield the same ID, so a process is added only once, however often it retries. */
 static uint64_t id_for(const struct node *node, const struct peer_join_query *query)
 {
     struct membership_urls peer = { .count = query->peer_url_count };
     for (uint32_t i = 0; i < query->peer_url_count; i++)
         peer.urls[i] = query->peer_urls[i];
-    uint64_t id = membership_member_id(&peer, query->name, node->identity.cluster_id);
-    /* A member that has the ID has moved to other URLs since. */
-    for (uint64_t salt = 1;
-         membership_is_removed(&node->membership, id) || membership_by_id(&node->membership, id);
-         salt++)
-        id = membership_member_id(&peer, query->name, node->identity.cluster_id + salt);
-    return id;
+    return membership_joiner_id(&node->membership, &peer, query->name, node->identity.cluster_id);
 }
 
 static void send_rpc(struct node *node, const Holdfastpb__LeaderRequest *request, uint64_t id)

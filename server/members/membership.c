@@ -317,6 +317,20 @@ uint64_t membership_member_id(const struct membership_urls *peer, const char *to
     return hash != 0 ? hash : 1;
 }
 
+/* Once removed IDs may have been forgotten, the latest one serves as a salt that never repeats. */
+uint64_t membership_joiner_id(const struct membership *m, const struct membership_urls *peer,
+                              const char *name, uint64_t cluster_id)
+{
+    bool has_forgotten =
+        m->removed_count >= MEMBERSHIP_REMOVED_MAX - RAFT_MEMBERS_MAX; /* see make_joint */
+    uint64_t salt = cluster_id + (has_forgotten ? m->removed_ids[m->removed_count - 1] : 0);
+    uint64_t id;
+    do
+        id = membership_member_id(peer, name, salt++);
+    while (membership_is_removed(m, id) || membership_by_id(m, id));
+    return id;
+}
+
 /* ---- holdfastpb.Membership ---- */
 
 static char **pb_urls(const struct membership_urls *from, struct arena *a)

@@ -165,6 +165,11 @@ enum membership_err membership_copy_native(struct membership *to, const struct m
  * must be sorted by strcmp. */
 uint64_t membership_member_id(const struct membership_urls *peer, const char *token, uint64_t salt);
 
+/* Computes an ID that no member of the cluster has ever had. It is the same on all members, so a
+ * node is added only once, however often it asks. */
+uint64_t membership_joiner_id(const struct membership *m, const struct membership_urls *peer,
+                              const char *name, uint64_t cluster_id);
+
 /* Compute the cluster ID from the member IDs; never 0. */
 uint64_t membership_cluster_id(const struct membership *m);
 uint64_t membership_native_cluster_id(const struct membership *m);

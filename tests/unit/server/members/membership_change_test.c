@@ -476,6 +476,22 @@ Test(membership_change, a_member_takes_part_in_one_replacement_at_a_time)
     membership_done(&m);
 }
 
+Test(membership_change, a_node_that_keeps_joining_never_gets_an_earlier_id)
+{
+    enum { ROUNDS = 3 * MEMBERSHIP_REMOVED_MAX };
+    uint64_t ids[ROUNDS];
+    struct membership m;
+    struct membership_member joiner = { .name = "j", .peer = { 1, { "http://j:1" } }, .roles = L };
+    fill(&m, (struct roles){ { V } });
+    for (size_t i = 0; i < ROUNDS; i++) {
+        joiner.id = ids[i] = membership_joiner_id(&m, &joiner.peer, joiner.name, 7);
+        for (size_t k = 0; k < i; k++)
+            cr_assert_neq(ids[i], ids[k]);
+        cr_assert(membership_put(&m, &joiner) == MEMBERSHIP_OK && membership_remove(&m, joiner.id));
+    }
+    membership_done(&m);
+}
+
 /* Makes the changes as entry `index`, if the archive allows them. */
 static enum etcd_error change_archived(struct membership *m, const struct member_change *changes,
                                        size_t count, uint64_t index, uint64_t archived_index)
