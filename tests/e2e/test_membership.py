@@ -338,7 +338,7 @@ def test_force_new_cluster_recovers_from_a_lost_quorum():
         survivor.flags.append("--force-new-cluster")
         survivor.stop()
         assert survivor.start().wait_exit() == EXIT_USAGE
-        assert "; stop it first, or start without the flag" in survivor.log
+        assert "; stop it first, even if it has lost its data, or start without the flag" in survivor.log
         for n in lost:
             n.kill()
         survivor.start().wait_ready()

@@ -74,12 +74,12 @@ bool plan_check_timeline(const struct catalog *c, const struct recovery_target *
         return true;
     if (target->kind == RECOVERY_TARGET_TIME && target->wall_ms < c->first_newer.began_ms)
         return true;
-    return error_set(error,
-                     "the cluster started a new timeline at %s, which has no base backup yet. If "
-                     "it is still running, try again in a few minutes; otherwise run `holdfastctl "
-                     "restore --timeline %s` to restore the previous timeline (for a fork, choose "
-                     "an earlier time)",
-                     time_spec_format(c->first_newer.began_ms, time), c->timeline.id.name);
+    return error_set(
+        error,
+        "the cluster started a new timeline at %s, which has no base backup yet. If it is still "
+        "running, try again in a few minutes; otherwise give `holdfastctl restore` --timeline %s "
+        "to restore the previous timeline (for a fork, choose an earlier time)",
+        time_spec_format(c->first_newer.began_ms, time), c->timeline.id.name);
 }
 
 bool plan_check_repeatable(const struct catalog *c, const struct plan *plan, struct error *error)
