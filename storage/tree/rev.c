@@ -1,12 +1,20 @@
 #include "storage/tree/rev.h"
 
+#include <stdlib.h>
+
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "storage/tree/compress.h"
 #include "storage/tree/readahead.h"
 #include "storage/tree/row.h"
 
 enum { ROW_AT_SUB = 8, ROW_AT_CHUNK = 12, ROW_KEY_BYTES = 16 };
 enum { SIZE_PREFIX_BYTES = 4 }; /* precedes a ciphertext */
+
+/* What precedes the header of a compressed record. */
+enum { FORMAT_COMPRESSED = 4, AT_FRAME_BYTES = 1, FRAME_PREFIX_BYTES = 5 };
+_Static_assert(REV_TREE_HEADER_BYTES_MAX == FRAME_PREFIX_BYTES + RECORD_ROW_BYTES_MAX,
+               "header size");
 
 /* How much of a row to prefetch. The hardware prefetcher handles the rest of a longer one. */
 enum { PREFETCH_BYTES_MAX = 512, CACHE_LINE_BYTES = 64 };
@@ -82,15 +90,9 @@ static void blob_copy(const struct slice parts[3], size_t offset, uint8_t *to, s
     }
 }
 
-enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record)
+static enum store_err blob_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record,
+                               struct slice parts[3])
 {
-    ASSERT(record->mod.main > 0);
-    ASSERT(record->value_bytes == record->value.size);
-    ASSERT(record->key.size <= REV_TREE_RECORD_BYTES_MAX);
-    ASSERT(record->value.size <= REV_TREE_RECORD_BYTES_MAX - record->key.size);
-    uint8_t header[REV_TREE_HEADER_BYTES_MAX];
-    size_t header_bytes = record_row_encode(record, (uint32_t)record->key.size, header);
-    struct slice parts[3] = { slice_of(header, header_bytes), record->key, record->value };
     struct cipher *cipher = store_row_cipher(txn);
     uint8_t size_prefix[SIZE_PREFIX_BYTES];
     if (cipher != NULL && !blob_encrypt(cipher, record->mod, parts, size_prefix))
@@ -109,6 +111,29 @@ enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *r
         blob_copy(parts, offset, to_row, size);
     }
     return STORE_OK;
+}
+
+enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record)
+{
+    ASSERT(record->mod.main > 0);
+    ASSERT(record->value_bytes == record->value.size);
+    ASSERT(record->key.size <= REV_TREE_RECORD_BYTES_MAX);
+    ASSERT(record->value.size <= REV_TREE_RECORD_BYTES_MAX - record->key.size);
+    uint8_t header[REV_TREE_HEADER_BYTES_MAX];
+    size_t header_bytes = 0;
+    size_t frame_bytes = 0;
+    uint8_t *frame = compress_value(record->value, &frame_bytes);
+    if (frame != NULL) {
+        header[0] = FORMAT_COMPRESSED;
+        put_le32(header + AT_FRAME_BYTES, (uint32_t)frame_bytes);
+        header_bytes = FRAME_PREFIX_BYTES;
+    }
+    header_bytes += record_row_encode(record, (uint32_t)record->key.size, header + header_bytes);
+    struct slice parts[3] = { slice_of(header, header_bytes), record->key,
+                              frame != NULL ? slice_of(frame, frame_bytes) : record->value };
+    enum store_err err = blob_put(txn, dbi, record, parts);
+    free(frame);
+    return err;
 }
 
 /* ---- reading ---- */
@@ -221,32 +246,71 @@ static enum store_err blob_decrypt(MDB_cursor *cursor, const struct cipher *ciph
                : STORE_E_CORRUPT;
 }
 
+/* Gets the `size` bytes that follow the header. `row` is the whole blob if it was decrypted. */
+static enum store_err body_get(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
+                               size_t header_bytes, size_t size, struct arena *arena,
+                               const uint8_t **ret_bytes)
+{
+    if (store_row_cipher(mdb_cursor_txn(cursor)) == NULL)
+        return blob_get(cursor, mod, row, header_bytes + size, header_bytes, arena, ret_bytes);
+    *ret_bytes = row.data + header_bytes;
+    return row.size == header_bytes + size ? STORE_OK : STORE_E_CORRUPT;
+}
+
+static enum store_err plain_load(MDB_cursor *cursor, struct slice row, struct arena *arena,
+                                 struct kv_record *record)
+{
+    size_t header_bytes;
+    enum store_err err = header_get(row, record, &header_bytes);
+    if (err == STORE_OK)
+        err = body_get(cursor, record->mod, row, header_bytes,
+                       record->key.size + record->value.size, arena, &record->key.data);
+    if (err == STORE_OK)
+        record->value.data = record->key.data + record->key.size;
+    return err;
+}
+
+/* The frame states the value's size too, so that one damaged number cannot cause an oversized
+ * allocation. It is joined in an arena of its own, because the caller's may be a response's. */
+static enum store_err compressed_load(MDB_cursor *cursor, struct slice row, struct arena *arena,
+                                      struct kv_record *record)
+{
+    struct slice frame = slice_of(NULL, get_le32(row.data + AT_FRAME_BYTES));
+    size_t header_bytes;
+    const uint8_t *body;
+    struct arena joined;
+    enum store_err err =
+        header_get(slice_of(row.data + FRAME_PREFIX_BYTES, row.size - FRAME_PREFIX_BYTES), record,
+                   &header_bytes);
+    if (err != STORE_OK || frame.size >= record->value.size)
+        return STORE_E_CORRUPT;
+    arena_init(&joined, 2 * REV_TREE_RECORD_BYTES_MAX);
+    err = body_get(cursor, record->mod, row, FRAME_PREFIX_BYTES + header_bytes,
+                   record->key.size + frame.size, &joined, &body);
+    if (err == STORE_OK) {
+        frame.data = body + record->key.size;
+        err = compress_restore(frame, record->value.size, arena, &record->value);
+    }
+    if (err == STORE_OK && !arena_copy(arena, slice_of(body, record->key.size), &record->key))
+        err = STORE_E_NOMEM;
+    arena_done(&joined);
+    return err;
+}
+
 /* `row` is chunk 0 of the record at mod. */
 enum store_err rev_tree_load(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
                              struct arena *arena, struct kv_record *ret_record)
 {
     struct kv_record record = { .mod = mod };
     const struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
-    size_t header_bytes;
-    const uint8_t *bytes;
-    enum store_err err = STORE_OK;
-    if (cipher != NULL)
-        err = blob_decrypt(cursor, cipher, mod, row, arena, &row);
+    enum store_err err =
+        cipher != NULL ? blob_decrypt(cursor, cipher, mod, row, arena, &row) : STORE_OK;
     if (err == STORE_OK)
-        err = header_get(row, &record, &header_bytes);
+        err = row.size > FRAME_PREFIX_BYTES && row.data[0] == FORMAT_COMPRESSED
+                  ? compressed_load(cursor, row, arena, &record)
+                  : plain_load(cursor, row, arena, &record);
     if (err != STORE_OK)
         return err;
-    size_t blob_bytes = header_bytes + record.key.size + record.value.size;
-    if (cipher != NULL) {
-        bytes = row.data + header_bytes;
-        err = row.size == blob_bytes ? STORE_OK : STORE_E_CORRUPT;
-    } else {
-        err = blob_get(cursor, mod, row, blob_bytes, header_bytes, arena, &bytes);
-    }
-    if (err != STORE_OK)
-        return err;
-    record.key.data = bytes;
-    record.value.data = bytes + record.key.size;
     if (kv_record_checksum(&record) != record.checksum)
         return STORE_E_CORRUPT;
     *ret_record = record;

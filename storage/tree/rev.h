@@ -2,7 +2,8 @@
  *
  *   LMDB key:  revision (8, BE) | sub (4, BE) | chunk (4, BE)
  *   chunk 0:   header (record_row.h, 14 to 48 bytes, with the key size) | key | value ...
- * A row holds at most REV_TREE_CHUNK_BYTES, to fit in a page; key and value continue in later
+ *   or:        4 (1) | frame size (4, LE) | header | key | the value as a zstd frame (compress.h)
+ * ... A row holds at most REV_TREE_CHUNK_BYTES, to fit in a page; key and value continue in later
  * chunks. In an encrypted store, all these bytes form one ciphertext (storage/disk/cipher.h),
  * preceded by its size (4), with the LMDB key of chunk 0 as associated data.
  *
@@ -20,8 +21,8 @@
 
 enum {
     REV_TREE_CHUNK_BYTES = 4080,
-    REV_TREE_HEADER_BYTES_MAX = RECORD_ROW_BYTES_MAX, /* precedes key and value */
-    REV_TREE_ENCRYPTED_BYTES = 4 + CIPHER_BYTES,      /* overhead of encryption */
+    REV_TREE_HEADER_BYTES_MAX = 5 + RECORD_ROW_BYTES_MAX, /* precedes key and value */
+    REV_TREE_ENCRYPTED_BYTES = 4 + CIPHER_BYTES,          /* overhead of encryption */
     REV_TREE_RECORD_BYTES_MAX = 128 << 20, /* of key and value; requests are limited to far less */
 };
 
@@ -33,7 +34,7 @@ enum store_err rev_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) MUST_USE;
 enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record) MUST_USE;
 
 /* Reads the record at mod, and verifies its checksum. Key and value point into the map if the
- * record is a single unencrypted row, and into the arena otherwise. A missing record is
+ * record is a single plain row, and into the arena otherwise. A missing record is
  * STORE_E_CORRUPT, because the key tree refers to it. Reuse one cursor for many records, so that
  * one on the same page as the last needs no search from the root. */
 enum store_err rev_tree_get(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,

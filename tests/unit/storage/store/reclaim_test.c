@@ -64,11 +64,19 @@ static struct store_flush flush(struct memtable *memtable, int64_t compact_revis
     return f;
 }
 
+/* So that values are not compressed. */
+static void random_fill(uint8_t *bytes, size_t size, uint64_t seed)
+{
+    struct prng prng = prng_seeded(seed);
+    for (size_t i = 0; i < size; i++)
+        bytes[i] = (uint8_t)prng_next(&prng);
+}
+
 /* Puts all keys once. */
 static void fill(char letter)
 {
     static uint8_t value[VALUE_BYTES];
-    memset(value, letter, sizeof value);
+    random_fill(value, sizeof value, (uint64_t)letter);
     struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     revision++;
     for (int i = 0; i < KEYS; i++) {
@@ -283,6 +291,7 @@ static void pattern_write(const struct pattern *p, uint32_t stride, bool deletes
 {
     enum { TOTAL_BYTES = 12 << 20, ROW_BYTES = 120 };
     static uint8_t value[32 << 10];
+    random_fill(value, sizeof value, 1);
     uint32_t count = (uint32_t)(TOTAL_BYTES / (p->value_bytes_max + ROW_BYTES));
     struct memtable *memtable = memtable_new(hash_seed_fixed(1));
     for (uint32_t i = 0; i < count; i++) {

@@ -327,3 +327,51 @@ Test(rev_tree, bogus_length_allocates_no_memory)
     cr_assert_eq(record_get(record.mod, &arena, &got), STORE_E_CORRUPT);
     cr_assert_eq(arena.total_bytes, 0);
 }
+
+/* Half of the bytes are random, so the frame is about half as large. */
+static struct kv_record compressible(size_t size, int64_t revision)
+{
+    struct slice value = fill(size, 3);
+    for (size_t i = 0; i < size; i++)
+        filler[i] &= 0x0f;
+    return store_rig_record(slice_of_text("key"), value, (struct kv_revision){ revision, 0 });
+}
+
+Test(rev_tree, large_values_are_compressed)
+{
+    static const size_t sizes[] = { 1023, 1024, 3000, 8100, 8200, 60000 };
+    for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
+        struct kv_record got;
+        struct kv_record record = compressible(sizes[i], 2 + (int64_t)i);
+        cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
+        cr_assert_eq(record_get(record.mod, &arena, &got), STORE_OK);
+        record_expect(&got, &record);
+    }
+    MDB_stat stat;
+    cr_assert_eq(mdb_stat(txn, dbi, &stat), 0);
+    cr_assert_lt(stat.ms_overflow_pages * stat.ms_psize, 48 << 10);
+}
+
+Test(rev_tree, any_damage_to_a_compressed_record_is_detected_or_harmless)
+{
+    struct kv_record record = compressible(2000, 2);
+    MDB_cursor *cursor;
+    MDB_val key;
+    MDB_val row;
+    cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
+    cr_assert_eq(mdb_cursor_open(txn, dbi, &cursor), 0);
+    cr_assert_eq(mdb_cursor_get(cursor, &key, &row, MDB_FIRST), 0);
+    uint8_t *bytes = row.mv_data; /* in a dirty page, and so writable */
+    for (size_t bit = 0; bit < 8 * row.mv_size; bit++) {
+        struct kv_record got;
+        bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
+        arena_reset(&arena);
+        enum store_err err = record_get(record.mod, &arena, &got);
+        if (err == STORE_OK)
+            record_expect(&got, &record);
+        else
+            cr_assert_eq(err, STORE_E_CORRUPT, "bit %zu", bit);
+        bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
+    }
+    mdb_cursor_close(cursor);
+}
