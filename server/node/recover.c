@@ -299,10 +299,34 @@ static enum exit_code open_machine(struct node *node, const struct store_state *
     node_apply_begin(node, &machine);
     enum machine_err err = machine_open(&node->machine, node->kv, &node->membership, &machine);
     if (err != MACHINE_OK)
-        return node_error_set(error, EXIT_CODE_FAILURE, "cannot start", "", machine_strerror(err));
+        return node_error_set(
+            error, err == MACHINE_E_CORRUPT ? EXIT_CODE_CORRUPT : EXIT_CODE_FAILURE,
+            "cannot load the tables in", node->options.data_dir, machine_strerror(err));
     node->keyspace = machine_keyspace(node->machine);
     keyspace_set_slices(node->keyspace, &node->options.slices);
     return EXIT_CODE_OK;
+}
+
+/* A store that opens may still have damage in the rows that are loaded from it. */
+static enum exit_code open_state(struct node *node, struct store_state *state, struct error *error)
+{
+    enum exit_code code = open_store(node, state, error);
+    if (code == EXIT_CODE_OK)
+        code = open_membership(node, state, error);
+    if (code != EXIT_CODE_OK)
+        return code;
+    code = open_machine(node, state, error);
+    if (code != EXIT_CODE_CORRUPT || node->repair.state == REPAIR_QUARANTINE)
+        return code;
+    LOG_WARNF("the store is damaged", log_text("why", error->message));
+    kv_close(node->kv);
+    store_close(node->store);
+    node->kv = NULL;
+    node->store = NULL;
+    membership_done(&node->membership);
+    membership_init(&node->membership);
+    code = quarantine_store(node, REPAIR_CAUSE_ROW, error);
+    return code == EXIT_CODE_OK ? open_state(node, state, error) : code;
 }
 
 enum exit_code node_recover(struct node *node, struct error *error)
@@ -310,11 +334,7 @@ enum exit_code node_recover(struct node *node, struct error *error)
     struct store_state state;
     enum exit_code code = finish_interrupted(node, error);
     if (code == EXIT_CODE_OK)
-        code = open_store(node, &state, error);
-    if (code == EXIT_CODE_OK)
-        code = open_membership(node, &state, error);
-    if (code == EXIT_CODE_OK)
-        code = open_machine(node, &state, error);
+        code = open_state(node, &state, error);
     if (code != EXIT_CODE_OK)
         return code;
     struct journal_recovery recovery = { 0 };
