@@ -147,6 +147,14 @@ groups:
           summary: "{{ $labels.instance }} detected corrupt data on its disk and started a repair"
           runbook: docs/runbook.md#holdfastdatarepaired
 
+      - alert: HoldfastDataDamaged
+        expr: holdfast_scrub_damage_found{job="holdfast"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has corrupt data on its disk, and cannot be spared for a repair"
+          runbook: docs/runbook.md#holdfastdatadamaged
+
       - alert: HoldfastSnapshotsFail
         expr: increase(holdfast_snapshots_failed_total{job="holdfast"}[1h]) > 3
         labels: {severity: warning}

@@ -217,6 +217,7 @@ static struct node_options node_options_of(const struct daemon *d)
         .bootstraps_with_majority = o->bootstrap_with_majority,
         .auto_replace = o->auto_replace,
         .replace_after_ms = o->replace_after_ms,
+        .scrub_interval_ms = o->scrub_interval_ms,
         .learners_max = (uint32_t)o->max_learners,
         .on_fatal = d->options.on_fatal,
         .on_serving = d->options.on_serving,

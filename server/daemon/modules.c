@@ -15,6 +15,7 @@
 #include "server/cluster/publish.h"
 #include "server/cluster/removal.h"
 #include "server/cluster/replace.h"
+#include "server/cluster/scrub.h"
 #include "server/cluster/spare.h"
 #include "server/cluster/transfer.h"
 #include "server/cluster/waiting.h"
@@ -78,6 +79,7 @@ const struct node_module *const daemon_modules[] = {
     &node_publish_module,
     &node_removal_module,
     &node_waiting_module,
+    &node_scrub_module,
     &node_export_module,
     &node_peer_endpoints_module,
     &node_propose_module,

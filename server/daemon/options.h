@@ -87,6 +87,7 @@ struct options {
     struct options_urls spare; /* peer URLs of members */
     uint64_t leader_priority;
     uint64_t replace_after_ms;
+    uint64_t scrub_interval_ms;
     bool auto_replace;
     bool auto_join;
     bool bootstrap_with_majority;

@@ -104,6 +104,8 @@ static const struct flag *const flags[] = {
     CLAMPED(snapshot_count, "snapshot-count", FLAG_UINT, "10000",
             "the log retains 10 times this many entries for an unreachable member", .min = 1,
             .max = UINT64_MAX / 10),
+    OPTION(scrub_interval_ms, "scrub-interval", FLAG_DURATION, "24h",
+           "how often to verify all data on disk, at 8 MiB/s; 0 disables it", .max = UINT32_MAX),
     CLAMPED(snapshot_catchup_entries, "snapshot-catchup-entries", FLAG_UINT, "5000",
             "number of log entries to retain even after all members have them", .min = 1,
             .max = UINT64_MAX),

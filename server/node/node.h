@@ -57,6 +57,7 @@ struct node_options {
     bool bootstraps_with_majority;  /* of the initial members, instead of all */
     bool auto_replace;              /* the leader replaces a member that has lost its disk */
     uint64_t replace_after_ms;      /* a spare replaces a voter silent for this long; 0: never */
+    uint64_t scrub_interval_ms;     /* between the starts of two passes over the store; 0: never */
     uint32_t learners_max;          /* limit on the number of learners */
     const char *const *client_urls; /* advertised to other members and clients */
     size_t client_url_count;
@@ -342,6 +343,8 @@ struct node_counters {
     uint64_t heartbeats_late;       /* by a full interval or more, as the leader */
     uint64_t raft_refused;          /* rejected events: no capacity, or invalid messages */
     uint64_t configs_applied;       /* membership changes; a joint one counts twice */
+    uint64_t scrub_completed_s;     /* Unix time of the last complete pass; 0: none yet */
+    uint64_t scrub_is_damaged;      /* 1 while the scrub is stopped at damage */
     uint64_t members_replaced;      /* by this leader, because they had lost their disks */
     uint64_t replacements_deferred; /* times that it could not do so yet */
     uint64_t transfers;             /* successful leadership transfers from this member */

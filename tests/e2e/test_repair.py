@@ -6,9 +6,10 @@ import re
 
 import pytest
 
-from harness.cluster import WAIT_S, Cluster, leader_of, wait_until
+from harness.cluster import WAIT_S, Cluster, holdfastctl, leader_of, wait_until
 from harness.disks import damage_store, flip, reads_everything
 from harness.faults import FAST, Rpc, Writers, flush, verify_all
+from harness.metrics import metric
 
 REPAIRED = "repaired: the lost data has been restored"
 DAMAGED = "this member's data is damaged"
@@ -184,3 +185,36 @@ def test_a_majority_whose_data_was_wrongly_set_aside_recovers(victim_count):
         for node in victims:
             for name in ("repair", "store.lost", "journal.lost"):
                 assert not os.path.exists(os.path.join(node.member_dir, name))
+
+
+def stop_and_damage(node, text):
+    """Changes one byte of each copy of the text in the member's store."""
+    node.stop()
+    path = os.path.join(node.member_dir, "snap", "db")
+    with open(path, "rb") as file:
+        for match in re.finditer(text, file.read()):
+            flip(path, match.start(), 1)
+
+
+def test_damage_in_a_table_that_is_loaded_at_startup_is_repaired():
+    with Cluster(3, FAST) as cluster:
+        node = cluster.start().nodes[0]
+        holdfastctl(node.endpoint, "role", "add", "a-damaged-role")
+        stop_and_damage(node, b"damaged-role")
+        node.start().wait_for(REPAIRED).wait_ready()
+        assert b"a-damaged-role" in holdfastctl(node.endpoint, "role", "list").stdout
+
+
+def test_the_scrub_repairs_cold_damage_once_the_others_can_spare_the_member():
+    with Cluster(3, [*FAST, "--scrub-interval=1s"]) as cluster:
+        node, absent, _ = cluster.start().nodes
+        node.wait_for("scrubbed the store")
+        assert metric(node, "holdfast_scrub_completed_timestamp_seconds") > 0
+        Rpc(node).put(b"cold", b"a value that nobody reads")
+        stop_and_damage(node, b"nobody reads")
+        absent.stop()
+        node.start().wait_for("the store is damaged")
+        Rpc(node.wait_ready()).put(b"key", b"it still serves")
+        assert metric(node, "holdfast_scrub_damage_found") == 1
+        absent.start()
+        node.wait_for("the scrub has found damage").wait_for(REPAIRED).wait_for("scrubbed the store")

@@ -76,6 +76,8 @@ static void args_fill(struct args *a, const struct sim_host *h)
     uint32_t log_entries = o->log_entries ? o->log_entries : 500;
     arg_add(a, "--snapshot-count=%u", log_entries);
     arg_add(a, "--snapshot-catchup-entries=%u", log_entries);
+    if (o->scrubs)
+        arg_add(a, "--scrub-interval=5s");
     if (o->has_witness)
         arg_add(a, "--witness=" FAKE_WITNESS_URL);
     if (h->sim->fake_repository) {

@@ -465,6 +465,7 @@ static void open_sim(struct run *r)
         .is_wan = o->profile->is_wan,
         .clock_drift_ppm = o->profile->drift_ppm,
         .may_archive = true,
+        .scrubs = true,
         .has_witness = o->profile->has_witness,
         .is_traced = o->is_traced,
         .is_logged = o->is_logged,

@@ -61,6 +61,7 @@ struct sim_options {
     bool may_archive;         /* half of the seeds have an archive */
     bool must_archive;        /* all seeds have one, and members may become standbys */
     bool has_witness;         /* all nodes have --witness */
+    bool scrubs;              /* every few seconds */
     bool uses_defaults;       /* use the default sizes, and no disk encryption */
 };
 

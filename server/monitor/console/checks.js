@@ -76,6 +76,8 @@ function checkMember(m) {
     found.push(warn("HoldfastConnectionsRefused", `${m.name} has reached its connection limit.`));
   if (value("holdfast_repairs_started_total") > value("holdfast_repairs_finished_total"))
     found.push(warn("HoldfastDataRepaired", `${m.name} found damaged data and is repairing it from the other members.`));
+  if (value("holdfast_scrub_damage_found") > 0)
+    found.push(warn("HoldfastDataDamaged", `${m.name} has damaged data, and cannot be spared for a repair.`));
   return found;
 }
 

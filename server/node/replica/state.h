@@ -97,6 +97,7 @@ struct node {
     struct node_level *level;
     struct node_publish *publish;
     struct node_move *move;
+    struct node_scrub *scrub;
     struct node_removal *removal;
     struct node_transfers *transfers;
     struct node_repair *repairing;

@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "storage/store/access.h"
 #include "storage/store/fault_handler.h"
+#include "storage/store/scrub.h"
 #include "storage/tree/key.h"
 #include "storage/tree/rev.h"
 #include "tests/support/snapshot_rig.h"
@@ -167,6 +168,16 @@ static enum store_err change_more(uint64_t log_keep_index)
     return err;
 }
 
+static bool scrubs; /* instead of reading the rows itself */
+
+static void scrub_run(void)
+{
+    struct store_scrub scrub = { .phase = STORE_SCRUB_RECORDS };
+    while (scrub.phase != STORE_SCRUB_COMPLETE)
+        exit_unless_ok(store_scrub_step(rig.store, &scrub, 20000));
+    store_scrub_done(&scrub);
+}
+
 static _Noreturn void child(bool writes)
 {
     IGNORE(freopen("/dev/null", "w", stderr) == NULL, "that only adds noise");
@@ -177,6 +188,10 @@ static _Noreturn void child(bool writes)
     if (!store_fault_handler_install(&options))
         _exit(OTHER_ERROR);
     exit_unless_ok(store_rig_open(&rig));
+    if (scrubs) {
+        scrub_run();
+        _exit(INTACT);
+    }
     MDB_txn *txn;
     struct arena arena;
     struct store_handles handles = store_handles(rig.store);
@@ -234,6 +249,24 @@ Test(store_damage, slow_bit_flips_never_yield_wrong_data)
     file_put();
     cr_assert_eq(outcome_of(true), INTACT);
     runs(1, false, true);
+}
+
+/* Page headers are left alone, because a damaged row count can hide rows from any reader. */
+Test(store_damage, slow_a_scrub_finds_the_bit_flips_that_reads_find)
+{
+    struct prng prng = prng_seeded(4);
+    for (int i = 0; i < RUNS; i++) {
+        size_t at = prng_below(&prng, file_bytes / 4096) * 4096 + 2048 + prng_below(&prng, 2048);
+        file[at] ^= 1;
+        file_put();
+        scrubs = false;
+        bool reads_fail = outcome_of(false) != INTACT;
+        scrubs = true;
+        int outcome = outcome_of(false);
+        cr_assert(outcome == CORRUPT || outcome == MARKED || (outcome == INTACT && !reads_fail),
+                  "exit %d at %zu", outcome, at);
+        file[at] ^= 1;
+    }
 }
 
 Test(store_damage, slow_damaged_page_headers_never_yield_wrong_data)
