@@ -187,16 +187,34 @@ bool grpc_call_is_congested(const struct grpc_call *call)
 _Static_assert((int)GRPC_BLOCK_BYTES_BEFORE == (int)GRPC_PREFIX_BYTES,
                "a block must have space for the prefix");
 
-bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size)
+static bool block_refuse(struct grpc_call *call, uint8_t *block)
 {
-    if (!admits_response(call, size, grpc_call_is_congested(call))) {
-        call->server->counters.responses_refused++;
-        free(block);
-        return false;
-    }
+    call->server->counters.responses_refused++;
+    free(block);
+    return false;
+}
+
+bool grpc_call_accepts_parts(const struct grpc_call *call)
+{
+    return call->stream.session->ng != NULL;
+}
+
+bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size, uint64_t rest_bytes)
+{
+    ASSERT(rest_bytes == 0 || grpc_call_accepts_parts(call));
+    if (size + rest_bytes > GRPC_MESSAGE_BYTES_MAX ||
+        !admits_response(call, size, grpc_call_is_congested(call)))
+        return block_refuse(call, block);
     counters_of(call)->sent++;
-    grpc_prefix_put(block, (uint32_t)size);
+    grpc_prefix_put(block, (uint32_t)(size + rest_bytes));
     return http2_stream_adopt(&call->stream, block, GRPC_PREFIX_BYTES + size);
+}
+
+bool grpc_call_send_part(struct grpc_call *call, uint8_t *block, size_t size)
+{
+    if (!admits_response(call, size, grpc_call_is_congested(call)))
+        return block_refuse(call, block);
+    return http2_stream_adopt(&call->stream, block, size);
 }
 
 uint8_t *grpc_call_send(struct grpc_call *call, size_t size)

@@ -36,7 +36,8 @@
 
 enum {
     GRPC_LISTENERS_MAX = 32,
-    GRPC_BLOCK_BYTES_BEFORE = 5, /* the prefix of each message on the wire */
+    GRPC_MESSAGE_BYTES_MAX = INT32_MAX, /* the most that gRPC's libraries can receive */
+    GRPC_BLOCK_BYTES_BEFORE = 5,        /* the prefix of each message on the wire */
     /* The time limit for a call without valid credentials: enough for a login under load. */
     GRPC_ANONYMOUS_CALL_MS = 30 * 1000,
     /* Larger messages on such a call are not read, let alone decompressed or decoded. The scheduler
@@ -124,7 +125,7 @@ struct grpc_counters {
     uint64_t calls_malformed;   /* reset for invalid headers or length */
     uint64_t calls_stalled;     /* streams that timed out without progress */
     uint64_t calls_anonymous;   /* timed out after GRPC_ANONYMOUS_CALL_MS */
-    uint64_t responses_refused; /* because of response_bytes_max */
+    uint64_t responses_refused; /* over response_bytes_max or GRPC_MESSAGE_BYTES_MAX */
     uint64_t calls_cancelled;   /* cancelled, deadline exceeded, or connection lost */
 };
 
@@ -274,8 +275,20 @@ struct conn_usage *grpc_call_usage(struct grpc_call *call);
 
 /* A zero-copy grpc_call_send for a message that is already packed. The server takes ownership of
  * the malloc'ed block, which must have GRPC_BLOCK_BYTES_BEFORE spare bytes before the message. The
- * call must have no other output queued. On failure, frees the block and returns false. */
-bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size) MUST_USE;
+ * call must have no other output queued. On failure, frees the block and returns false.
+ *
+ * If rest_bytes is not 0, the block is only the first part of the message. The handler must then
+ * send exactly that many bytes with grpc_call_send_part, or finish the call with an error. The
+ * whole message is limited to GRPC_MESSAGE_BYTES_MAX, and only the queued part to
+ * response_bytes_max. */
+bool grpc_call_send_block(struct grpc_call *call, uint8_t *block, size_t size, uint64_t rest_bytes)
+    MUST_USE;
+
+/* Like grpc_call_send_block, for a later part. This block has no spare bytes. */
+bool grpc_call_send_part(struct grpc_call *call, uint8_t *block, size_t size) MUST_USE;
+
+/* Whether a message may be sent in parts. In-process callers (grpc_local.h) need whole messages. */
+bool grpc_call_accepts_parts(const struct grpc_call *call);
 
 /* Returns the call's unsent bytes. A streaming handler checks this before sending more. */
 size_t grpc_call_waiting_bytes(const struct grpc_call *call);

@@ -7,7 +7,8 @@
  * Owner:    struct services.
  * Thread:   the event loop; long reads run as jobs on views.
  * Bounds:   up to jobs_max long reads run at a time, read_waits_max more are queued, and a response
- *           is limited to response_bytes_max. Beyond that: RESOURCE_EXHAUSTED. */
+ *           is limited to response_bytes_max, unless it is a range that is streamed. Beyond that:
+ *           RESOURCE_EXHAUSTED. */
 #ifndef SERVER_API_API_H
 #define SERVER_API_API_H
 

@@ -223,16 +223,26 @@ void api_call_reply_packed(struct api_call *call, struct slice response)
     api_call_finish(call, to ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE);
 }
 
-bool api_call_send_block(struct api_call *call, uint8_t *block, size_t size)
+bool api_call_accepts_parts(const struct api_call *call)
 {
-    call->response_bytes = size;
+    return grpc_call_accepts_parts(call->grpc);
+}
+
+bool api_call_send_block(struct api_call *call, uint8_t *block, size_t size, uint64_t rest_bytes)
+{
+    call->response_bytes = size + rest_bytes;
     api_audit_response(call, slice_of(block + GRPC_BLOCK_BYTES_BEFORE, size));
-    return grpc_call_send_block(call->grpc, block, size);
+    return grpc_call_send_block(call->grpc, block, size, rest_bytes);
+}
+
+bool api_call_send_part(struct api_call *call, uint8_t *block, size_t size)
+{
+    return grpc_call_send_part(call->grpc, block, size);
 }
 
 void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size)
 {
-    bool is_sent = api_call_send_block(call, block, size);
+    bool is_sent = api_call_send_block(call, block, size, 0);
     api_call_finish(call, is_sent ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE);
 }
 

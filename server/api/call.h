@@ -102,9 +102,15 @@ void api_call_reply_packed(struct api_call *call, struct slice response);
  * bytes of headroom. The call takes ownership of the block. */
 void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size);
 
-/* Sends one stream response from such a block. The send queue must be empty. Returns false if the
- * response does not fit; the handler must then finish the call. */
-bool api_call_send_block(struct api_call *call, uint8_t *block, size_t size) MUST_USE;
+/* Sends one response from such a block, or its first part if rest_bytes is not 0. The send queue
+ * must be empty. Returns false if the response does not fit; the handler must then finish the
+ * call. */
+bool api_call_send_block(struct api_call *call, uint8_t *block, size_t size, uint64_t rest_bytes)
+    MUST_USE;
+
+/* See grpc_call_send_part and grpc_call_accepts_parts. */
+bool api_call_send_part(struct api_call *call, uint8_t *block, size_t size) MUST_USE;
+bool api_call_accepts_parts(const struct api_call *call);
 
 /* Sends one stream response. Returns false if it does not fit; the handler must then finish the
  * call. */

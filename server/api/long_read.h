@@ -1,4 +1,4 @@
-/* long_read.h: shares the threads of IO_POOL_READ among long reads, lookups and RangeStream chunks.
+/* long_read.h: shares the threads of IO_POOL_READ among long reads, lookups and chunks of ranges.
  *
  * There is one permit per thread, so a job never queues in the pool. Permits are charged as
  * BUDGET_LONG_READS, which reserves one for root and one for the control socket, and gives no

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/number.h"
+#include "proto/field.h"
 #include "server/keyspace/key_range.h"
 
 /* A count step takes 0.1 us, and a typical count needs about a hundred. 16 of them are charged as
@@ -12,11 +13,8 @@ enum { COUNT_STEPS_MAX = 2048, COUNT_STEPS_PER_STEP = 16 };
 /* Loading, decrypting, copying or comparing this much of a value takes about one step. */
 enum { VALUE_BYTES_PER_STEP = 4096 };
 
-Mvccpb__KeyValue *range_key_value(struct arena *arena, const struct kv_record *record)
+static void key_value_init(Mvccpb__KeyValue *kv, const struct kv_record *record)
 {
-    Mvccpb__KeyValue *kv = arena_alloc(arena, sizeof *kv);
-    if (!kv)
-        return NULL;
     mvccpb__key_value__init(kv);
     kv->key = pb_of_slice(record->key);
     kv->value = pb_of_slice(record->value);
@@ -24,6 +22,13 @@ Mvccpb__KeyValue *range_key_value(struct arena *arena, const struct kv_record *r
     kv->mod_revision = record->mod.main;
     kv->version = record->version;
     kv->lease = record->lease;
+}
+
+Mvccpb__KeyValue *range_key_value(struct arena *arena, const struct kv_record *record)
+{
+    Mvccpb__KeyValue *kv = arena_alloc(arena, sizeof *kv);
+    if (kv)
+        key_value_init(kv, record);
     return kv;
 }
 
@@ -86,6 +91,7 @@ struct scan_result {
     size_t wanted; /* stop after this many; the rest is only counted */
     bool has_more; /* there is a record after the last wanted one */
     int64_t total;
+    uint64_t bytes;         /* of the records taken, as range_split counts them */
     struct kv_batch *batch; /* during a scan: records after kvs whose values are not loaded */
 };
 
@@ -95,8 +101,7 @@ static bool request_has_filters(const Etcdserverpb__RangeRequest *r)
            r->max_create_revision != 0;
 }
 
-/* Whether the requested order is that of a scan: ascending by key (etcd: IsDefaultOrdering). */
-static bool request_is_in_scan_order(const Etcdserverpb__RangeRequest *r)
+bool range_is_in_key_order(const Etcdserverpb__RangeRequest *r)
 {
     if (r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE)
         return r->sort_target == ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY;
@@ -104,13 +109,14 @@ static bool request_is_in_scan_order(const Etcdserverpb__RangeRequest *r)
            r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
 }
 
-/* Whether the limit can be applied during the scan. That includes any request with no sort order,
- * whatever its sort target: only the first limit + 1 keys are then sorted (etcd: rangeLimit). */
+/* Whether the limit can be applied during the scan. That includes an unfiltered request with no
+ * sort order, whatever its sort target: only the first limit + 1 keys are then sorted (etcd:
+ * rangeLimit). */
 static bool request_limits_scan(const Etcdserverpb__RangeRequest *r)
 {
-    return !request_has_filters(r) &&
-           (r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE ||
-            request_is_in_scan_order(r));
+    return range_is_in_key_order(r) ||
+           (r->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__NONE &&
+            !request_has_filters(r));
 }
 
 static bool request_matches(const Etcdserverpb__RangeRequest *r, const struct kv_record *record)
@@ -308,10 +314,36 @@ static inline enum range_outcome gather_record(struct range_context *c, struct s
     return g->batch->count == KV_BATCH_MAX ? batch_load(c, g, ret_kv_err) : RANGE_DONE;
 }
 
+/* Returns whether the response ends before this record, which `taken` others precede. */
+static bool is_left_out(struct range_context *c, struct scan_result *g,
+                        const struct kv_record *record, size_t taken)
+{
+    if (!c->split)
+        return false;
+    /* The record after the limit only takes part in a sort, and cannot begin a chunk. */
+    if (g->bytes >= c->split->bytes_max && taken != (size_t)g->request->limit)
+        return true;
+    g->bytes += sizeof(Mvccpb__KeyValue) + record->key.size +
+                (request_needs_values(g->request) ? record->value_bytes : 0);
+    return false;
+}
+
+/* Returns false if the arena is full. */
+static bool leave_out(struct range_context *c, const struct scan_result *g,
+                      const struct kv_record *record)
+{
+    struct range_split *split = c->split;
+    Mvccpb__KeyValue kv;
+    key_value_init(&kv, record);
+    kv.value.len = g->request->keys_only ? 0 : record->value_bytes;
+    split->rest_bytes += field_message_size(field_kv_size(&kv));
+    return split->next_key.size > 0 || arena_copy(c->arena, record->key, &split->next_key);
+}
+
 static enum range_outcome scan(struct range_context *c, struct scan_result *g,
                                struct kv_cursor *cursor, enum kv_err *ret_kv_err)
 {
-    for (;;) {
+    for (size_t taken = 0;;) {
         struct kv_record record;
         bool found;
         enum kv_err err = kv_cursor_next(cursor, &record, &found);
@@ -324,12 +356,19 @@ static enum range_outcome scan(struct range_context *c, struct scan_result *g,
             return RANGE_NO_STEPS;
         if (record.tombstone)
             continue;
-        g->has_more = g->count + g->batch->count >= g->wanted;
-        if (g->has_more)
-            return batch_load(c, g, ret_kv_err);
         g->total++;
         if (!request_matches(g->request, &record))
             continue;
+        g->has_more = taken >= g->wanted;
+        if (g->has_more)
+            return batch_load(c, g, ret_kv_err);
+        if (is_left_out(c, g, &record, taken++)) {
+            if (!leave_out(c, g, &record))
+                return RANGE_TOO_LARGE;
+            if (!c->split->measures_rest)
+                return batch_load(c, g, ret_kv_err);
+            continue;
+        }
         enum range_outcome outcome = gather_record(c, g, cursor, &record, ret_kv_err);
         if (outcome != RANGE_DONE)
             return outcome;
@@ -531,14 +570,14 @@ enum range_outcome range_execute(struct range_context *context,
     if (request->limit > 0 && request_limits_scan(request))
         g.wanted =
             /* sorted, then truncated */
-            (size_t)request->limit + !request_is_in_scan_order(request);
+            (size_t)request->limit + !range_is_in_key_order(request);
     enum range_outcome outcome = is_mid_txn ? gather_mid_txn(context, &g, ret_kv_err)
                                  : request->range_end.len == 0
                                      ? gather_point(context, &g, revision, ret_kv_err)
                                      : gather_range(context, &g, revision, ret_kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
-    if (!request_is_in_scan_order(request) && !result_sort(context, &g))
+    if (!range_is_in_key_order(request) && !result_sort(context, &g))
         return RANGE_NO_STEPS;
     *ret_response = assemble(context, &g);
     return *ret_response ? RANGE_DONE : RANGE_TOO_LARGE;

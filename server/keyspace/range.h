@@ -26,6 +26,20 @@ enum range_outcome {
     RANGE_FAILED,    /* the store cannot be read: see *ret_kv_err; the node stops */
 };
 
+/* Ends a response early, so that a range of any size can be read in chunks. Each chunk is sorted
+ * separately, so the chunks add up to the whole response only if range_is_in_key_order. */
+struct range_split {
+    /* No more records are added once their keys, values and structs reach this size, which must not
+     * be 0. */
+    uint64_t bytes_max;
+    /* Go on to visit the remaining keys, but not their values. Without this, `more` and `count` are
+     * meaningless in a response that was split; with it, they are those of the whole response. */
+    bool measures_rest;
+    /* The outcome; initially zero. */
+    struct slice next_key; /* of the first record left out, in the arena; empty: none was */
+    uint64_t rest_bytes;   /* with measures_rest: the packed size of the records left out */
+};
+
 struct range_context {
     struct kv_view *view;
     struct arena *arena;
@@ -35,9 +49,13 @@ struct range_context {
     uint64_t steps_overrun;          /* work done beyond steps_max: a key cannot be split */
     const atomic_bool *is_cancelled; /* optional; set when the job is cancelled */
     bool on_loop; /* runs on the event loop, where counting is faster (storage/kv/kv.h) */
-    uint32_t visible_changes; /* only this many changes of `revision` are visible; 0: all */
-    const int64_t *precount;  /* result of range_precount for the range, or NULL */
+    uint32_t visible_changes;  /* only this many changes of `revision` are visible; 0: all */
+    const int64_t *precount;   /* result of range_precount for the range, or NULL */
+    struct range_split *split; /* NULL: the whole response; not for transactions */
 };
+
+/* Whether the requested order is that of a scan: ascending by key. */
+bool range_is_in_key_order(const Etcdserverpb__RangeRequest *request);
 
 /* Counts the whole range of a paginated request before it goes to a job, which cannot use the
  * memtables' counts as the loop can. Returns -1 if the count is not needed or would be slow on the

@@ -85,6 +85,20 @@ void service_read_txn(struct api_call *call, const Etcdserverpb__TxnRequest *req
 void service_complete_write(struct api_call *call, const ProtobufCMessageDescriptor *type,
                             struct slice response, struct deferred_ops deferred);
 
+/* What a Range response lacks after its first chunk. */
+struct range_rest {
+    struct slice key; /* of the first record */
+    int64_t revision; /* that was current when the first chunk was read */
+    uint64_t bytes;   /* packed, including the two fields below */
+    bool more;
+    int64_t count;
+};
+
+/* range_stream.c: takes over a Range call. Sends the first chunk, which is the job's response and
+ * has `keys` records, and then the rest. `rest` is copied. */
+struct api_job;
+void service_range_continue(struct api_job *first, uint64_t keys, const struct range_rest *rest);
+
 /* As in etcd, this is the older version until an upgrade is finished. The string is static. */
 const char *service_storage_version(const struct node *node);
 

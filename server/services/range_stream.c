@@ -1,10 +1,11 @@
-/* etcdserverpb.KV/RangeStream: streams a range in chunks, all at one revision.
+/* Streams a range in chunks, all at one revision. For RangeStream, each chunk is a message. For a
+ * large Range, the chunks are the parts of one message, whose size read.c has measured while it
+ * built the first one.
  *
  * A chunk is built once the client has received the previous one, so a range of any size needs
- * memory for only one chunk. The first chunk is small and built on the loop, unless the store is
- * cold or the connection is congested; the rest are built by jobs. Nothing is pinned between
- * chunks, so if the revision is compacted in the meantime, the stream fails with that error, as in
- * etcd. */
+ * memory for only one chunk. A short RangeStream is built on the loop, unless the store is cold or
+ * the connection is congested; all other chunks are built by jobs. Nothing is pinned between
+ * chunks, so if the revision is compacted in the meantime, the call fails with that error. */
 #include <stdlib.h>
 
 #include "proto/field.h"
@@ -17,13 +18,12 @@
 #include "server/services/handlers.h"
 
 enum {
-    KEYS_FIRST = 10, /* in the first chunk, when key sizes are unknown */
-    KEYS_GROWTH = 16,
     LOOP_STEPS_MAX = 64,
-    CHUNK_BYTES = 512 << 10,    /* target size */
-    CHUNK_BYTES_MAX = 16 << 20, /* a larger chunk is split, unless it is a single key */
-    SMALL_KEY_BYTES = 1024,     /* not charged, like a request of this size */
-    STREAM_RESPONSE_RANGE = 1,  /* a field of RangeStreamResponse */
+    CHUNK_BYTES = 512 << 10,      /* a chunk ends with the record that reaches this size */
+    CHUNK_ARENA_BYTES = 16 << 20, /* ample, since a record may predate a lower request limit */
+    CHUNK_ARENA_REQUESTS = 4,  /* in addition: the two bounds, the last record and the next key */
+    SMALL_KEY_BYTES = 1024,    /* not charged, like a request of this size */
+    STREAM_RESPONSE_RANGE = 1, /* a field of RangeStreamResponse */
 };
 
 /* Allocated in the call's arena. */
@@ -34,68 +34,82 @@ struct range_stream {
     Etcdserverpb__RangeRequest request; /* of the next chunk */
     uint8_t *key;                       /* start of the next chunk; NULL: the client's start */
     uint64_t key_charged_bytes;         /* as BUDGET_REQUEST_BYTES */
-    int64_t left;                       /* keys left of the client's limit */
     int64_t sent;                       /* keys sent so far */
     int64_t revision;                   /* as of the first chunk; 0: no chunk yet */
     struct long_read long_read;
+    struct range_rest rest; /* of a Range: only bytes, more and count. bytes is 0 for RangeStream */
 };
 
 struct chunk {
     struct api_job base;
     Etcdserverpb__RangeRequest request; /* keys are in the arena */
     struct range_context context;
+    struct range_split split;
     int64_t sent_before;
-    bool may_be_last; /* the client's limit ends with this chunk */
+    struct range_rest rest;
     /* The outcome. */
     enum range_outcome outcome;
     enum kv_err kv_err;
-    bool is_last;
     size_t count;
-    struct slice last_key;
 };
+
+static bool is_part(const struct chunk *c)
+{
+    return c->rest.bytes > 0;
+}
+
+static bool is_last(const struct chunk *c)
+{
+    return c->split.next_key.size == 0;
+}
 
 /* ---- building a chunk (any thread) ---- */
 
-static enum range_outcome chunk_pack(struct chunk *c, const Etcdserverpb__RangeResponse *response)
+static bool message_pack(struct chunk *c, const Etcdserverpb__RangeResponse *response)
 {
     size_t range_bytes = range_response_size(response);
-    size_t size = field_message_size(range_bytes);
-    if (size > CHUNK_BYTES_MAX && response->n_kvs > 1)
-        return RANGE_TOO_LARGE;
-    c->base.response = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
+    c->base.response_bytes = field_message_size(range_bytes);
+    c->base.response = malloc(GRPC_BLOCK_BYTES_BEFORE + c->base.response_bytes);
     if (!c->base.response)
-        return RANGE_TOO_LARGE;
+        return false;
     uint8_t *to = c->base.response + GRPC_BLOCK_BYTES_BEFORE;
     range_response_pack(response, field_length_put(to, STREAM_RESPONSE_RANGE, range_bytes));
-    c->base.response_bytes = size;
-    return RANGE_DONE;
+    return true;
 }
 
-/* Only the last chunk carries the count, the `more` flag and the header. */
+/* A part has no prefix, and therefore no headroom. */
+static bool part_pack(struct chunk *c, const Etcdserverpb__RangeResponse *response)
+{
+    c->base.response_bytes = range_response_size(response);
+    c->base.response = malloc(c->base.response_bytes);
+    if (!c->base.response)
+        return false;
+    range_response_pack(response, c->base.response);
+    return true;
+}
+
+/* Only the last chunk carries the count and the `more` flag, and for RangeStream the header. */
 static enum range_outcome chunk_build(struct chunk *c)
 {
-    static const int64_t not_counted = 0;
     Etcdserverpb__RangeResponse *response;
-    c->context.precount = c->may_be_last ? NULL : &not_counted;
     enum range_outcome outcome =
         range_execute(&c->context, &c->request, &response, &c->base.error, &c->kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
     c->count = response->n_kvs;
-    c->is_last = !response->more || c->may_be_last;
-    if (c->count > 0)
-        c->last_key = slice_of_pb(response->kvs[c->count - 1]->key);
-    if (c->is_last) {
-        response->header = &c->base.header;
-        response->count =
-            c->sent_before +
-            (response->more || c->request.count_only ? response->count : (int64_t)c->count);
-    } else {
-        response->header = NULL;
+    response->header = NULL;
+    if (!is_last(c)) {
         response->more = false;
         response->count = 0;
+    } else if (is_part(c)) {
+        response->more = c->rest.more;
+        response->count = c->rest.count;
+    } else {
+        response->header = &c->base.header;
+        response->count += c->sent_before;
     }
-    return chunk_pack(c, response);
+    bool is_packed = is_part(c) ? part_pack(c, response) : message_pack(c, response);
+    return is_packed ? RANGE_DONE : RANGE_TOO_LARGE;
 }
 
 static void chunk_run(struct api_job *job)
@@ -126,42 +140,52 @@ static void on_drained(void *owner, struct api_call *call)
     long_read_begin(&s->long_read);
 }
 
-/* Advances past the last key sent, and sets the next chunk's limit from the size of this chunk's
- * keys. */
-static bool stream_advance(struct range_stream *s, const struct chunk *c)
+/* Advances past a chunk of `count` records. Some of the client's limit is always left. */
+static bool stream_advance(struct range_stream *s, uint64_t count, struct slice next_key)
 {
-    size_t charge = c->last_key.size > SMALL_KEY_BYTES ? c->last_key.size : 0;
+    size_t charge = next_key.size > SMALL_KEY_BYTES ? next_key.size : 0;
     if (!budget_resize(api_call_account(s->call), BUDGET_REQUEST_BYTES, &s->key_charged_bytes,
                        charge))
         return false;
-    uint8_t *key = malloc(c->last_key.size + 1);
+    uint8_t *key = malloc(next_key.size);
     if (!key)
         return false;
-    memcpy(key, c->last_key.data, c->last_key.size);
-    key[c->last_key.size] = 0;
+    memcpy(key, next_key.data, next_key.size);
     free(s->key);
     s->key = key;
-    s->request.key = (ProtobufCBinaryData){ .len = c->last_key.size + 1, .data = key };
-    s->sent += (int64_t)c->count;
-    s->left -= (int64_t)c->count;
-    int64_t fitting = (int64_t)((uint64_t)CHUNK_BYTES * c->count / c->base.response_bytes);
-    int64_t most = (int64_t)c->count * KEYS_GROWTH;
-    s->request.limit = fitting < 1 ? 1 : fitting < most ? fitting : most;
+    s->request.key = (ProtobufCBinaryData){ .len = next_key.size, .data = key };
+    s->sent += (int64_t)count;
+    if (s->request.limit > 0)
+        s->request.limit -= (int64_t)count;
     return true;
+}
+
+/* A revision's records never change, unless the store is damaged or is replaced by another history.
+ * The message must then stay incomplete, or the client could take it for a valid response. */
+static bool part_fits(const struct chunk *c)
+{
+    size_t size = c->base.response_bytes;
+    return is_last(c) ? size == c->rest.bytes : size < c->rest.bytes;
+}
+
+static bool chunk_send(struct range_stream *s, struct chunk *c)
+{
+    uint8_t *block = c->base.response;
+    c->base.response = NULL;
+    if (!is_part(c))
+        return api_call_send_block(s->call, block, c->base.response_bytes, 0);
+    s->rest.bytes -= c->base.response_bytes;
+    s->call->keys += c->count;
+    return api_call_send_part(s->call, block, c->base.response_bytes);
 }
 
 static void stream_on_chunk(struct range_stream *s, struct chunk *c)
 {
-    bool is_last = c->is_last;
-    if (!is_last && !stream_advance(s, c)) {
+    if (is_part(c) && !part_fits(c))
+        api_call_abort_unknown(s->call, "holdfast: the range changed while it was being sent");
+    else if ((!is_last(c) && !stream_advance(s, c->count, c->split.next_key)) || !chunk_send(s, c))
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
-        return;
-    }
-    uint8_t *block = c->base.response;
-    c->base.response = NULL;
-    if (!api_call_send_block(s->call, block, c->base.response_bytes))
-        stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
-    else if (is_last)
+    else if (is_last(c))
         stream_end(s, ETCD_OK);
     else
         api_call_on_drained(s->call, on_drained);
@@ -177,9 +201,6 @@ static void chunk_done(struct api_job *job)
         return;
     if (c->outcome == RANGE_DONE) {
         stream_on_chunk(s, c);
-    } else if (c->outcome == RANGE_TOO_LARGE && c->request.limit > 1) {
-        s->request.limit = 1 + c->request.limit / KEYS_GROWTH;
-        long_read_begin(&s->long_read);
     } else {
         stream_end(s, c->outcome == RANGE_REFUSED  ? job->error
                       : c->outcome == RANGE_FAILED ? ETCD_E_STOPPED
@@ -197,7 +218,8 @@ static struct chunk *chunk_new(struct range_stream *s)
     if (!c)
         return NULL;
     struct api_job *job = &c->base;
-    arena_init(&job->arena, CHUNK_BYTES_MAX + 2 * (size_t)job->api->options.request_bytes_max);
+    arena_init(&job->arena, CHUNK_ARENA_BYTES +
+                                CHUNK_ARENA_REQUESTS * (size_t)job->api->options.request_bytes_max);
     c->request = s->request;
     if (c->request.revision <= 0)
         c->request.revision = s->revision;
@@ -211,12 +233,18 @@ static struct chunk *chunk_new(struct range_stream *s)
     }
     c->request.key.data = (uint8_t *)(uintptr_t)key.data;
     c->request.range_end.data = (uint8_t *)(uintptr_t)end.data;
+    c->split.bytes_max = CHUNK_BYTES;
+    c->sent_before = s->sent;
+    c->rest = s->rest;
     c->context = (struct range_context){ .view = job->view,
                                          .arena = &job->arena,
                                          .is_cancelled = &job->is_cancelled,
                                          .revision = job->revision,
                                          .compact_revision = job->compact_revision,
-                                         .steps_max = UINT64_MAX };
+                                         .steps_max = UINT64_MAX,
+                                         /* The rest of a Range has been counted already. */
+                                         .precount = is_part(c) ? &c->rest.count : NULL,
+                                         .split = &c->split };
     job->header.revision = s->revision;
     return c;
 }
@@ -245,15 +273,9 @@ static struct chunk *chunk_next(struct range_stream *s)
 {
     if (!s->key && !revision_pin(s))
         return NULL;
-    if (s->request.limit >= s->left)
-        s->request.limit = s->left;
     struct chunk *c = chunk_new(s);
-    if (!c) {
+    if (!c)
         stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
-        return NULL;
-    }
-    c->sent_before = s->sent;
-    c->may_be_last = s->request.limit == s->left || s->request.count_only;
     return c;
 }
 
@@ -332,23 +354,51 @@ static void on_cancel(void *owner, struct api_call *call)
     key_free(s);
 }
 
-void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *request)
+/* Fails the call and returns NULL if its arena is full. */
+static struct range_stream *stream_new(struct api_call *call, const ProtobufCMessage *request)
 {
-    const Etcdserverpb__RangeRequest *r = (const Etcdserverpb__RangeRequest *)request;
-    enum etcd_error error = check_range_stream(r);
-    struct range_stream *s = error == ETCD_OK ? arena_zalloc(call->arena, sizeof *s) : NULL;
-    if (!s) {
-        api_call_finish(call, error != ETCD_OK ? error : ETCD_E_REQUEST_TOO_LARGE);
-        return;
-    }
+    struct range_stream *s = api_call_zalloc(call, sizeof *s);
+    if (!s)
+        return NULL;
     s->call = call;
-    s->request = *r;
-    s->left = r->limit > 0 ? r->limit : INT64_MAX;
-    s->request.limit = KEYS_FIRST;
+    s->request = *(const Etcdserverpb__RangeRequest *)request;
     s->read.done = on_confirmed;
     s->read.may_overtake = may_overtake;
     s->long_read = (struct long_read){ .call = call, .prepare = chunk_prepare };
     api_call_on_cancel(call, on_cancel, s);
+    return s;
+}
+
+void service_range_continue(struct api_job *first, uint64_t keys, const struct range_rest *rest)
+{
+    struct range_stream *s = stream_new(first->call, first->call->request);
+    if (!s)
+        return;
+    s->revision = rest->revision;
+    s->rest = (struct range_rest){ .bytes = rest->bytes, .more = rest->more, .count = rest->count };
+    if (!stream_advance(s, keys, rest->key)) {
+        stream_end(s, ETCD_E_TOO_MANY_REQUESTS);
+        return;
+    }
+    uint8_t *block = first->response;
+    first->response = NULL;
+    if (api_call_send_block(s->call, block, first->response_bytes, rest->bytes))
+        api_call_on_drained(s->call, on_drained);
+    else
+        stream_end(s, ETCD_E_RESPONSE_TOO_LARGE);
+}
+
+void service_kv_range_stream(struct api_call *call, const ProtobufCMessage *request)
+{
+    const Etcdserverpb__RangeRequest *r = (const Etcdserverpb__RangeRequest *)request;
+    enum etcd_error error = check_range_stream(r);
+    if (error != ETCD_OK) {
+        api_call_finish(call, error);
+        return;
+    }
+    struct range_stream *s = stream_new(call, request);
+    if (!s)
+        return;
     if (r->serializable) {
         stream_begin(s);
         return;

@@ -1,8 +1,11 @@
 /* Range, read-only Txn, Hash and HashKV. Short reads run on the event loop, and longer ones as jobs
  * (I10). A job keeps the request and the response in its own memory, because it may outlive the
- * call. */
+ * call. Of a large range it builds only the first chunk, and range_stream.c sends the rest. */
+#include <stdlib.h>
+
 #include "base/assert.h"
 #include "proto/pb_arena.h"
+#include "proto/range_response.h"
 #include "server/api/caller.h"
 #include "server/api/job.h"
 #include "server/api/long_read.h"
@@ -17,6 +20,10 @@ enum {
     LOOP_STEPS_MAX = 256, /* keys visited on the loop, about a quarter of a millisecond */
     LOOP_RESPONSE_BYTES_MAX = 512 << 10,
     COLD_ARENA_BYTES = 1 << 20, /* excluding the request; more makes it a long read */
+    /* A larger range is streamed. That takes a second pass over its keys, and a compaction can
+     * interrupt it, so ordinary pages should stay below this. */
+    FIRST_CHUNK_BYTES = 8 << 20,
+    FIRST_CHUNK_PARTS = 32, /* of response_bytes_max, if less: well within a job's allowance */
 };
 
 enum read_kind {
@@ -48,11 +55,14 @@ struct read_job {
     struct slice request; /* packed */
     struct slice partial; /* packed */
     struct deferred_ops deferred;
-    int64_t precount; /* -1: no count */
+    int64_t precount;         /* -1: no count */
+    struct range_split split; /* bytes_max is 0 if the response cannot be streamed */
     /* The outcome. */
     enum range_outcome outcome;
     enum kv_err kv_err;
-    uint64_t keys; /* in the response */
+    uint64_t keys;     /* in the response */
+    uint8_t *rest_key; /* malloc'd, since it outlives the arena; NULL: the response is whole */
+    struct range_rest rest;
 };
 
 /* Executes a read of any kind over a view. */
@@ -136,6 +146,26 @@ static enum range_outcome execute_deferred(struct read_job *job, struct range_co
     return outcome;
 }
 
+/* Reduces a response that was split to its first chunk: `more` and `count` follow the last record.
+ * Returns false if out of memory. */
+static bool rest_detach(struct read_job *job, Etcdserverpb__RangeResponse *response)
+{
+    struct slice key = job->split.next_key;
+    job->rest_key = malloc(key.size);
+    if (!job->rest_key)
+        return false;
+    memcpy(job->rest_key, key.data, key.size);
+    const Etcdserverpb__RangeResponse end = { .more = response->more, .count = response->count };
+    job->rest = (struct range_rest){ .key = slice_of(job->rest_key, key.size),
+                                     .revision = job->base.revision,
+                                     .bytes = job->split.rest_bytes + range_response_size(&end),
+                                     .more = end.more,
+                                     .count = end.count };
+    response->more = false;
+    response->count = 0;
+    return true;
+}
+
 static enum range_outcome job_execute(struct read_job *job)
 {
     const ProtobufCMessage *request =
@@ -150,6 +180,7 @@ static enum range_outcome job_execute(struct read_job *job)
         .steps_max = job->is_cold ? LOOP_STEPS_MAX : UINT64_MAX,
         .is_cancelled = &job->base.is_cancelled,
         .precount = job->precount >= 0 ? &job->precount : NULL,
+        .split = job->split.bytes_max > 0 ? &job->split : NULL,
     };
     ProtobufCMessage *response;
     Etcdserverpb__ResponseHeader *header;
@@ -159,6 +190,8 @@ static enum range_outcome job_execute(struct read_job *job)
                                                &job->base.error, &job->kv_err);
     if (outcome != RANGE_DONE)
         return outcome;
+    if (job->split.next_key.size > 0 && !rest_detach(job, (Etcdserverpb__RangeResponse *)response))
+        return RANGE_TOO_LARGE;
     header_set_ids(header, &job->base.header);
     job->keys = keys_of(job->kind, response);
     uint64_t bytes_max = job->base.api->options.response_bytes_max;
@@ -194,28 +227,47 @@ static void read_long_again(struct read_call *r)
         api_call_finish(r->call, refusal);
 }
 
-static void job_done(struct api_job *base)
+static void job_respond(struct read_job *job)
 {
-    struct read_job *job = (struct read_job *)base;
+    struct api_job *base = &job->base;
     struct read_call *r = base->owner;
-    base->api->short_reads.cold_running -= job->is_cold;
-    if (job->outcome == RANGE_FAILED)
-        node_fail_store(base->api->options.node, base->kv, job->kv_err);
-    if (!base->call)
-        return;
     r->long_read.needs_oversize |= base->needs_oversize;
     bool is_unfinished = job->outcome == RANGE_NO_STEPS || job->outcome == RANGE_TOO_LARGE;
     if (is_unfinished && (job->is_cold || base->needs_oversize)) {
         read_long_again(r);
         return;
     }
-    if (job->outcome == RANGE_DONE)
+    bool is_done = job->outcome == RANGE_DONE;
+    if (is_done)
         r->call->keys += job->keys;
-    if (job->outcome == RANGE_DONE && job->is_cold) /* api_call_is_blocked does not count blocks */
+    if (is_done && job->rest_key)
+        service_range_continue(base, job->keys, &job->rest);
+    else if (is_done && job->is_cold) /* api_call_is_blocked does not count blocks */
         api_call_reply_packed(
             r->call, slice_of(base->response + GRPC_BLOCK_BYTES_BEFORE, base->response_bytes));
     else
         api_job_reply(base);
+}
+
+static void job_done(struct api_job *base)
+{
+    struct read_job *job = (struct read_job *)base;
+    base->api->short_reads.cold_running -= job->is_cold;
+    if (job->outcome == RANGE_FAILED)
+        node_fail_store(base->api->options.node, base->kv, job->kv_err);
+    if (base->call)
+        job_respond(job);
+    free(job->rest_key);
+}
+
+static struct range_split split_of(const struct read_call *r)
+{
+    if (r->kind != READ_RANGE || !api_call_accepts_parts(r->call) ||
+        !range_is_in_key_order((const Etcdserverpb__RangeRequest *)r->request))
+        return (struct range_split){ 0 };
+    uint64_t share = r->call->api->options.response_bytes_max / FIRST_CHUNK_PARTS;
+    return (struct range_split){ .bytes_max = share < FIRST_CHUNK_BYTES ? share : FIRST_CHUNK_BYTES,
+                                 .measures_rest = true };
 }
 
 static int64_t precount(const struct read_job *job, const struct read_call *r)
@@ -271,6 +323,8 @@ static struct api_job *job_new(struct read_call *r, bool is_cold)
     if (has_request && api_job_open_view(base)) {
         api_job_limit_memory(base, r->long_read.needs_oversize);
         job->precount = base->api->cold.is_cold ? -1 : precount(job, r);
+        if (!is_cold)
+            job->split = split_of(r);
         return base;
     }
     api_job_free(base);

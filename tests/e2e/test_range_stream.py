@@ -44,6 +44,12 @@ def test_equals_range(filled):
         assert whole(filled, key=key).kvs == filled.send(Range(key=key)).kvs
 
 
+def test_a_sort_target_without_an_order_repeats_no_key(filled):
+    """Each chunk is sorted separately, so its last record need not have its highest key."""
+    merged = whole(filled, key=b"s/", range_end=prefix_end(b"s/"), sort_target=Range.VALUE)
+    assert sorted(kv.key for kv in merged.kvs) == [b"s/%06d" % i for i in range(3000)]
+
+
 def test_a_large_range_is_split_into_chunks(filled):
     """Chunks are about half a MiB each, however large the range is."""
     found = chunks(filled, key=b"s/", range_end=prefix_end(b"s/"))

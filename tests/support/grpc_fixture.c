@@ -136,7 +136,7 @@ static void on_block(void *owner, struct grpc_call *call, struct slice message)
     uint8_t *block = malloc(GRPC_BLOCK_BYTES_BEFORE + size);
     cr_assert(block);
     repeat_fill(block + GRPC_BLOCK_BYTES_BEFORE, size);
-    bool is_taken = grpc_call_send_block(call, block, size);
+    bool is_taken = grpc_call_send_block(call, block, size, 0);
     grpc_call_finish(call, is_taken ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, is_taken ? NULL : "no");
 }
 

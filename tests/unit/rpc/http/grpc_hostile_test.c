@@ -23,14 +23,15 @@ static struct grpc_server *server;
 static const struct grpc_counters *counters;
 static int served;
 static size_t block_bytes = MESSAGE_BYTES;
+static uint64_t rest_bytes; /* announced, but never sent */
 
 static void on_big(void *owner, struct grpc_call *call, struct slice message)
 {
     (void)owner, (void)message;
     uint8_t *block = calloc(1, GRPC_BLOCK_BYTES_BEFORE + block_bytes);
-    bool is_sent = grpc_call_send_block(call, block, block_bytes);
+    bool is_sent = grpc_call_send_block(call, block, block_bytes, rest_bytes);
     served += is_sent;
-    grpc_call_finish(call, is_sent ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
+    grpc_call_finish(call, is_sent && rest_bytes == 0 ? GRPC_OK : GRPC_RESOURCE_EXHAUSTED, NULL);
 }
 
 static void on_immediate(void *owner, struct grpc_call *call, struct slice message)
@@ -163,6 +164,19 @@ Test(grpc_hostile, small_unread_blocks_have_the_same_limit)
         request(&c, BYTES(FIELDS("B")), EMPTY);
     struct grpc_usage usage = grpc_server_usage(server);
     cr_assert_lt(usage.response_bytes, usage.response_bytes_max - MESSAGE_BYTES);
+}
+
+Test(grpc_hostile, a_message_in_parts_is_limited_by_grpc_and_not_by_memory)
+{
+    struct client c = client_open();
+    block_bytes = 100;
+    rest_bytes = INT32_MAX - block_bytes;
+    request(&c, BYTES(FIELDS("B")), EMPTY);
+    cr_assert_eq(served, 1);
+    rest_bytes++;
+    request(&c, BYTES(FIELDS("B")), EMPTY);
+    cr_assert_eq(served, 1);
+    cr_assert_eq(counters->responses_refused, 1);
 }
 
 /* Returns the arena size of the first connection's latest call. */

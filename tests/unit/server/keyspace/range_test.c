@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/range_response.h"
 #include "server/keyspace/key_range.h"
 #include "server/keyspace/range.h"
 #include "tests/support/kv_model.h"
@@ -215,6 +216,57 @@ static Etcdserverpb__RangeRequest *any_range(struct prng *prng)
         r->max_create_revision = any_revision(prng);
     }
     return r;
+}
+
+/* The first chunk announces the size of a gRPC message, so it must be exact. */
+Test(range, a_split_response_measures_what_it_leaves_out)
+{
+    struct prng prng = prng_seeded(4);
+    size_t splits = 0;
+    for (int i = 0; i < 400; i++) {
+        arena_reset(&arena);
+        Etcdserverpb__RangeRequest *r = any_range(&prng);
+        r->sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY;
+        r->sort_order = ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__ASCEND;
+        struct range_split split = { .bytes_max = 1 + prng_below(&prng, 2000),
+                                     .measures_rest = true };
+        struct range_context c = context();
+        Etcdserverpb__RangeResponse *whole;
+        Etcdserverpb__RangeResponse *first;
+        enum etcd_error error;
+        cr_assert_eq(run(c, r, &whole, &error), RANGE_DONE, "run %d", i);
+        c.split = &split;
+        cr_assert_eq(run(c, r, &first, &error), RANGE_DONE, "run %d", i);
+        cr_assert_eq(range_response_size(first) + split.rest_bytes, range_response_size(whole),
+                     "run %d", i);
+        cr_assert_eq(first->count, whole->count, "run %d", i);
+        cr_assert_eq(first->more, whole->more, "run %d", i);
+        cr_assert_eq(split.next_key.size > 0, first->n_kvs < whole->n_kvs, "run %d", i);
+        if (split.next_key.size == 0)
+            continue;
+        splits++;
+        cr_assert_gt(first->n_kvs, 0, "run %d", i);
+        cr_assert(slice_equal(split.next_key, slice_of_pb(whole->kvs[first->n_kvs]->key)), "run %d",
+                  i);
+    }
+    cr_assert_gt(splits, 40);
+}
+
+/* The next chunk would have a limit of 0, which means none. */
+Test(range, a_sorted_response_is_not_split_at_its_limit)
+{
+    Etcdserverpb__RangeRequest *r = make_range(&arena, "", NULL);
+    r->range_end = make_bytes(MAKE_NO_END);
+    r->sort_target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD;
+    r->limit = 1;
+    struct range_split split = { .bytes_max = 1 };
+    struct range_context c = context();
+    c.split = &split;
+    Etcdserverpb__RangeResponse *got;
+    enum etcd_error error;
+    cr_assert_eq(run(c, r, &got, &error), RANGE_DONE);
+    cr_assert(got->n_kvs == 1 && got->more);
+    cr_assert_eq(split.next_key.size, 0);
 }
 
 Test(range, slow_options_agree_with_the_model)
