@@ -41,12 +41,14 @@ struct keyspace_write {
     uint64_t password_epoch; /* of the user's token; 0: no token */
     bool has_no_space;       /* a NOSPACE alarm is active */
     bool allows_background;  /* a large delete may become a background delete */
+    /* A revocation hashes only its first KEYSPACE_REVOKE_HASHED_KEYS keys (a feature level). */
+    bool limits_revoke_hash;
     /* From etcd's log. It must have the same effect as on a member that found it in etcd's
      * database, so our own limits do not apply, and rows get no fields that etcd lacks. */
     bool is_translated;
     /* Internal; the caller zeroes them. */
     bool is_background; /* background delete: changes go to the older memtable */
-    bool hashes_count;  /* hash the number of changes instead of each change */
+    bool skips_hash;    /* the changes are not added to the hash one by one */
     uint32_t sub;       /* key changes so far */
     int64_t revision;   /* of these changes: the previous revision plus 1 */
 };
@@ -104,7 +106,8 @@ enum keyspace_err keyspace_reset(struct keyspace_write *w, uint64_t bump_revisio
 
 /* ---- background deletes (background_delete.h) ---- */
 
-/* Whether the partly applied entry is a delete that is large enough to run in the background. */
+/* Whether the partly applied entry is a range delete or a revocation that is large enough to run in
+ * the background. */
 bool keyspace_background_is_eligible(const struct keyspace *ks);
 
 /* Moves that delete to the background; call between batches. It then counts as complete and can be

@@ -10,13 +10,9 @@
 /* Short keys deleted per slice of a revocation; well under a millisecond (I10). */
 enum { KEYSPACE_REVOKE_SLICE_KEYS = 300 };
 
-/* A revocation that continues in the next slice. */
-struct keyspace_revoke {
-    bool is_running;
-    size_t lease;        /* index of the lease in the command */
-    struct slice resume; /* the lease's first key not yet deleted */
-    uint32_t deleted;    /* keys deleted so far */
-};
+/* The keys of a revocation that the state hash covers (limits_revoke_hash). That is all keys of a
+ * typical lease. Changing this number changes the hash of existing logs. */
+enum { KEYSPACE_REVOKE_HASHED_KEYS = 8 };
 
 /* A role deletion that continues in the next slice. */
 struct keyspace_role_delete {
@@ -89,9 +85,20 @@ enum keyspace_err keyspace_delete_range(struct keyspace_write *w,
 /* Completes the reply of a DeleteRange outside a transaction, after its last slice. */
 void keyspace_delete_reply(const struct keyspace_delete *state, struct command_reply *reply);
 
+/* Deletes the next slice of the keys of background_delete.leases. KEYSPACE_MORE: keys remain, and
+ * `state` records where to continue. */
+enum keyspace_err keyspace_delete_revoked(struct keyspace_write *w, struct keyspace_revoke *state)
+    MUST_USE;
+
 /* Executes a transaction, or its next slice; reply may be NULL. */
 enum keyspace_err keyspace_txn(struct keyspace_write *w, const Etcdserverpb__TxnRequest *r,
                                struct command_reply *reply, enum etcd_error *ret_error) MUST_USE;
+
+/* Returns the arena for the position at which this delete or revocation continues. */
+static inline struct arena *keyspace_resume_arena(const struct keyspace_write *w)
+{
+    return w->is_background ? &w->ks->background_delete.resume : &w->ks->resume;
+}
 
 /* Resets the arena and saves in it the key at which the next slice continues. Returns KEYSPACE_MORE
  * or KEYSPACE_E_NOMEM. */

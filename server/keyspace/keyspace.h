@@ -141,8 +141,8 @@ const struct keyspace_counts *keyspace_counts(const struct keyspace *ks);
 /* How a delete is divided into slices. This never affects a result. */
 struct keyspace_slices {
     uint32_t delete_keys; /* keys that one slice visits */
-    /* A delete moves to the background if this many keys remain after its first slice, or if it
-     * takes many slices. */
+    /* A delete or a revocation moves to the background if this many keys remain after its first
+     * slice, or if it takes many slices. */
     uint64_t background_keys_min;
     uint32_t pause_ms; /* pause between background slices, for tests */
 };

@@ -26,7 +26,7 @@ enum keyspace_err keyspace_write_record(struct keyspace_write *w, struct kv_reco
     if (err != KV_OK)
         return keyspace_err_of_kv(err);
     w->sub++;
-    if (!w->hashes_count)
+    if (!w->skips_hash)
         w->ks->next.hash = checksum_u64(w->ks->next.hash, record->checksum);
     return KEYSPACE_OK;
 }
@@ -196,9 +196,7 @@ static enum keyspace_err delete_scan(struct keyspace_write *w, struct kv_cursor 
         if (!found)
             return KEYSPACE_OK;
         if (is_slice_over)
-            return keyspace_resume_at(w->is_background ? &w->ks->background_delete.resume
-                                                       : &w->ks->resume,
-                                      record.key, &state->resume);
+            return keyspace_resume_at(keyspace_resume_arena(w), record.key, &state->resume);
         if (record.tombstone)
             continue;
         /* The tombstone sorts before the cursor's position and is written before the cursor
@@ -312,13 +310,13 @@ enum keyspace_err keyspace_apply_delete_range(struct keyspace_write *w,
     const Etcdserverpb__DeleteRangeRequest *r = command->delete_range;
     struct keyspace *ks = w->ks;
     w->sub = (uint32_t)ks->deletion.deleted;
-    w->hashes_count = r->range_end.len > 0;
+    w->skips_hash = r->range_end.len > 0;
     enum keyspace_err err =
         keyspace_delete_range(w, r, ks->slices.delete_keys, &ks->deletion,
                               reply ? reply->arena : NULL, reply ? &reply->delete_range : NULL);
     if (err == KEYSPACE_MORE)
-        return w->hashes_count ? background_delete_consider(w, r) : err;
-    if (err == KEYSPACE_OK && w->hashes_count)
+        return w->skips_hash ? background_delete_consider(w, r) : err;
+    if (err == KEYSPACE_OK && w->skips_hash)
         hash_add_count(ks, ks->deletion.deleted);
     if (reply)
         keyspace_delete_reply(&ks->deletion, reply);

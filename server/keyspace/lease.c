@@ -152,12 +152,16 @@ static enum keyspace_err attached_delete(struct keyspace_write *w, int64_t lease
 {
     struct kv_record record;
     bool found;
+    w->skips_hash = w->limits_revoke_hash && w->sub >= KEYSPACE_REVOKE_HASHED_KEYS;
     enum keyspace_err err = keyspace_get(w, key, false, &w->ks->scratch, &record, &found);
     if (err == KEYSPACE_OK && found) {
         struct kv_record tombstone = { .key = key, .tombstone = true };
         err = keyspace_write_record(w, &tombstone);
     }
-    return err == KEYSPACE_OK ? key_detach(w, lease, key) : err;
+    if (err == KEYSPACE_OK)
+        err = key_detach(w, lease, key);
+    w->skips_hash = false;
+    return err;
 }
 
 /* KEYSPACE_MORE: continue at state->resume. */
@@ -172,14 +176,37 @@ static enum keyspace_err attached_delete_all(struct keyspace_write *w, int64_t l
     while (err == KEYSPACE_OK) {
         err = keyspace_lease_keys_next(&scan, &attached, &found);
         if (err == KEYSPACE_MORE)
-            err = keyspace_resume_at(&w->ks->resume, attached.position, &state->resume);
+            err = keyspace_resume_at(keyspace_resume_arena(w), attached.position, &state->resume);
         if (err != KEYSPACE_OK || !found)
             break;
         if (!background_delete_covers(w->ks, attached.key))
             err = attached_delete(w, lease, attached.key);
     }
     keyspace_rows_close(&scan);
+    if (err == KEYSPACE_OK)
+        state->resume = slice_of(NULL, 0);
     return err;
+}
+
+static uint64_t slice_steps(const struct keyspace *ks)
+{
+    uint32_t keys = ks->slices.delete_keys;
+    return keys < KEYSPACE_REVOKE_SLICE_KEYS ? keys : KEYSPACE_REVOKE_SLICE_KEYS;
+}
+
+enum keyspace_err keyspace_delete_revoked(struct keyspace_write *w, struct keyspace_revoke *state)
+{
+    const struct background_delete *d = &w->ks->background_delete;
+    uint64_t steps_left = slice_steps(w->ks);
+    w->sub = state->deleted;
+    for (; state->lease < d->lease_count; state->lease++) {
+        enum keyspace_err err =
+            attached_delete_all(w, d->leases[state->lease].id, &steps_left, state);
+        state->deleted = w->sub;
+        if (err != KEYSPACE_OK)
+            return err;
+    }
+    return KEYSPACE_OK;
 }
 
 /* Finds the lease that the leader's timer saw, ignoring one granted later with the same ID. */
@@ -192,21 +219,24 @@ static enum keyspace_err lease_find_seen(struct keyspace_write *w, int64_t id, u
     return err;
 }
 
+/* Ends the lease with this index in the command, after deleting its keys. If steps_left is NULL,
+ * the keys are left to the caller. */
 static enum keyspace_err lease_remove(struct keyspace_write *w, const Holdfastpb__LeaseRevoke *r,
-                                      uint64_t *steps_left, struct keyspace_revoke *state,
-                                      bool *ret_found)
+                                      size_t index, uint64_t *steps_left,
+                                      struct command_reply *reply)
 {
     struct keyspace *ks = w->ks;
-    int64_t id = r->ids[state->lease];
+    int64_t id = r->ids[index];
     struct keyspace_lease lease;
     uint8_t key[LEASE_KEY_BYTES];
-    enum keyspace_err err = lease_find_seen(w, id, r->seen_index, &lease, ret_found);
-    if (err != KEYSPACE_OK || !*ret_found)
+    bool found;
+    enum keyspace_err err = lease_find_seen(w, id, r->seen_index, &lease, &found);
+    if (err == KEYSPACE_OK && !found && reply)
+        reply->error = ETCD_E_LEASE_NOT_FOUND;
+    if (err == KEYSPACE_OK && found && steps_left)
+        err = attached_delete_all(w, id, steps_left, &ks->revoke);
+    if (err != KEYSPACE_OK || !found)
         return err;
-    err = attached_delete_all(w, id, steps_left, state);
-    if (err != KEYSPACE_OK)
-        return err;
-    state->resume = slice_of(NULL, 0);
     ks->counts.leases_ended++;
     if (ks->lease_events.ended)
         ks->lease_events.ended(ks->lease_events.owner, id);
@@ -214,29 +244,55 @@ static enum keyspace_err lease_remove(struct keyspace_write *w, const Holdfastpb
     return keyspace_row_remove(w, KEYSPACE_TABLE_LEASES, slice_of(key, sizeof key));
 }
 
+/* If the revocation is large, ends its remaining leases at once, so that only keys are left. The
+ * hash skips those keys, and is therefore the same as if each lease had ended after its keys. */
+static enum keyspace_err revoke_consider(struct keyspace_write *w, const Holdfastpb__LeaseRevoke *r,
+                                         struct command_reply *reply)
+{
+    bool is_due;
+    enum keyspace_err err = background_revoke_is_due(w, r, &is_due);
+    if (err == KEYSPACE_OK && !is_due)
+        return KEYSPACE_MORE;
+    for (size_t i = w->ks->revoke.lease; err == KEYSPACE_OK && i < r->n_ids; i++)
+        err = lease_remove(w, r, i, NULL, reply);
+    return err == KEYSPACE_OK ? background_revoke_prepare(w, r) : err;
+}
+
+static enum keyspace_err revoke_slice(struct keyspace_write *w, const Holdfastpb__LeaseRevoke *r,
+                                      struct command_reply *reply)
+{
+    struct keyspace_revoke *state = &w->ks->revoke;
+    uint64_t steps_left = slice_steps(w->ks);
+    w->sub = state->deleted;
+    for (; state->lease < r->n_ids; state->lease++) {
+        enum keyspace_err err =
+            steps_left > 0 ? lease_remove(w, r, state->lease, &steps_left, reply) : KEYSPACE_MORE;
+        state->deleted = w->sub;
+        if (err != KEYSPACE_OK)
+            return err == KEYSPACE_MORE ? revoke_consider(w, r, reply) : err;
+    }
+    return KEYSPACE_OK;
+}
+
 enum keyspace_err keyspace_apply_lease_revoke(struct keyspace_write *w,
                                               const Holdfastpb__Command *command,
                                               struct command_reply *reply)
 {
     const Holdfastpb__LeaseRevoke *r = command->lease_revoke;
-    struct keyspace_revoke *state = &w->ks->revoke;
-    uint64_t steps_left = KEYSPACE_REVOKE_SLICE_KEYS;
+    struct keyspace *ks = w->ks;
     if (r->expired_in_term != 0 && r->expired_in_term != w->pos.term)
         return KEYSPACE_OK;
-    w->sub = state->deleted;
-    for (; state->lease < r->n_ids; state->lease++) {
-        bool found;
-        enum keyspace_err err =
-            steps_left > 0 ? lease_remove(w, r, &steps_left, state, &found) : KEYSPACE_MORE;
-        state->deleted = w->sub;
-        state->is_running = err == KEYSPACE_MORE;
-        if (err != KEYSPACE_OK)
-            return err;
-        if (!found && reply)
-            reply->error = ETCD_E_LEASE_NOT_FOUND;
-    }
-    *state = (struct keyspace_revoke){ 0 };
-    return KEYSPACE_OK;
+    enum keyspace_err err = ks->background_delete.is_eligible
+                                ? keyspace_delete_revoked(w, &ks->revoke)
+                                : revoke_slice(w, r, reply);
+    if (reply)
+        reply->revoke_revision = keyspace_write_revision(w);
+    ks->revoke.is_running = true;
+    if (err == KEYSPACE_MORE)
+        return err;
+    ks->background_delete.is_eligible = false; /* it completed in the foreground */
+    ks->revoke = (struct keyspace_revoke){ 0 };
+    return err;
 }
 
 enum keyspace_err keyspace_apply_lease_checkpoint(struct keyspace_write *w,

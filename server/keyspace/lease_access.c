@@ -21,9 +21,11 @@ static void charge_seek(uint64_t *steps_left)
 enum keyspace_err lease_access_check(struct lease_access *a, struct kv_view *view, int64_t lease,
                                      uint64_t *steps_left, bool *ret_is_allowed)
 {
+    *ret_is_allowed = true;
+    if (a->applying && background_delete_revokes(a->applying, lease))
+        return KEYSPACE_OK;
     struct keyspace_rows scan;
     enum keyspace_err err = keyspace_lease_keys_open(&scan, view, lease, a->next, steps_left);
-    *ret_is_allowed = true;
     while (err == KEYSPACE_OK && *ret_is_allowed) {
         struct keyspace_lease_key attached;
         bool found;

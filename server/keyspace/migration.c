@@ -88,6 +88,7 @@ static enum keyspace_err step_apply(struct keyspace_write *w, const Holdfastpb__
         inner = PB_COMMAND(LEASE_GRANT, lease_grant, r->lease_grant);
         return keyspace_apply_lease_grant(w, &inner, reply);
     case HOLDFASTPB__REPLAY__STEP_LEASE_REVOKE:
+        w->allows_background = false; /* the step is recorded after its last key */
         inner = PB_COMMAND(LEASE_REVOKE, lease_revoke, r->lease_revoke);
         return keyspace_apply_lease_revoke(w, &inner, reply);
     case HOLDFASTPB__REPLAY__STEP_COMPACTION:

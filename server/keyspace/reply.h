@@ -13,6 +13,7 @@ struct command_reply {
     struct arena *arena;
     enum etcd_error error;
     struct deferred_ops deferred; /* operations of `txn` or `delete_range` that lack their values */
+    int64_t revoke_revision;      /* the revision right after a lease revocation */
     union {
         Etcdserverpb__PutResponse *put;
         Etcdserverpb__DeleteRangeResponse *delete_range;

@@ -28,7 +28,7 @@ enum keyspace_err keyspace_row_write(struct keyspace_write *w, uint32_t table, s
     row.mod.main = (int64_t)w->pos.index;
     enum kv_err err =
         w->is_background ? kv_insert_row_older(w->ks->kv, &row) : kv_insert_row(w->ks->kv, &row);
-    if (!w->hashes_count)
+    if (!w->skips_hash)
         *hash = checksum_u64(*hash, row.checksum);
     return keyspace_err_of_kv(err);
 }
@@ -44,6 +44,14 @@ enum keyspace_err keyspace_row_remove(struct keyspace_write *w, enum keyspace_ta
 {
     struct kv_record tombstone = { .tombstone = true };
     return keyspace_row_write(w, table, key, tombstone, &w->ks->next.hash);
+}
+
+bool keyspace_row_tombstone(const struct keyspace_write *w, enum keyspace_table table,
+                            struct slice key, struct arena *arena, struct kv_record *ret_row)
+{
+    struct row_key row_key;
+    *ret_row = (struct kv_record){ .tombstone = true, .mod.main = (int64_t)w->pos.index };
+    return arena_copy(arena, row_key_make(&row_key, table, key), &ret_row->key);
 }
 
 /* ---- reading ---- */

@@ -47,6 +47,12 @@ enum keyspace_err keyspace_row_remove(struct keyspace_write *w, enum keyspace_ta
 enum keyspace_err keyspace_row_write(struct keyspace_write *w, uint32_t table, struct slice key,
                                      struct kv_record row, uint64_t *hash) MUST_USE;
 
+/* Builds in the arena the change that keyspace_row_remove makes, without making it. Returns false
+ * if the arena is full. */
+bool keyspace_row_tombstone(const struct keyspace_write *w, enum keyspace_table table,
+                            struct slice key, struct arena *arena, struct kv_record *ret_row)
+    MUST_USE;
+
 /* The row is valid until the next keyspace_row_get with that view. */
 enum keyspace_err keyspace_row_get(struct kv_view *view, enum keyspace_table table,
                                    struct slice key, struct slice *ret_row, bool *ret_found)

@@ -30,6 +30,7 @@
 #include "base/log.h"
 #include "command.pb-c.h"
 #include "proto/pb_value.h"
+#include "server/keyspace/background_delete.h"
 #include "server/keyspace/lease.h"
 #include "server/keyspace/migration.h"
 #include "server/node/replica/apply.h"
@@ -43,6 +44,8 @@ enum {
     MIGRATION_GRACE_MS = 60 * 60 * 1000,
     MS_PER_S = 1000,
 };
+
+_Static_assert((int)BATCH_MAX <= (int)BACKGROUND_LEASES_MAX, "a batch may run in the background");
 
 /* Leases that are proposed in one log entry. */
 struct lease_batch {

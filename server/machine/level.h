@@ -14,6 +14,10 @@
 
 #include "command.pb-c.h"
 
+/* From this level on, the state hash covers only the first keys that a lease revocation deletes, so
+ * that it can become a background delete (server/keyspace/background_delete.h). */
+enum { MACHINE_LEVEL_BACKGROUND_REVOKE = 2 };
+
 uint32_t machine_level_max(void);
 
 /* Returns the lowest level at which a known command may be proposed and applied. */

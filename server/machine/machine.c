@@ -512,6 +512,7 @@ enum machine_err machine_apply(struct machine *m, const struct entry_header *hea
             .password_epoch = header->password_epoch,
             .has_no_space = machine_alarm_is_on(&m->alarms, 0, MACHINE_ALARM_NOSPACE),
             .allows_background = p->phase == PENDING_NONE && !is_translated,
+            .limits_revoke_hash = m->state.feature_level >= MACHINE_LEVEL_BACKGROUND_REVOKE,
             .is_translated = is_translated,
         },
     };

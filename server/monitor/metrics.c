@@ -89,7 +89,7 @@ static const struct metric metrics[] = {
     { "holdfast_flush_duration_seconds", HISTOGRAM, AT(node.flush_times),
       "Duration of memtable flushes, which are paced and run in the background." },
     { "holdfast_background_deletes_total", COUNTER, AT(node.background_deletes),
-      "Number of large range deletes that continued while later writes were applied." },
+      "Number of large range deletes and lease revocations that later writes could overtake." },
     { "holdfast_flushes_total", COUNTER, AT(node.flushes), "Number of memtable flushes." },
     { "holdfast_journal_writes_total", COUNTER, AT(node.journal_writes),
       "Number of journal writes." },

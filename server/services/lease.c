@@ -54,8 +54,8 @@ void service_lease_grant(struct api_call *call, const ProtobufCMessage *request)
 
 static void on_revoked(struct api_call *call, const struct command_reply *reply)
 {
-    (void)reply;
     Etcdserverpb__ResponseHeader header = api_header(call->api);
+    header.revision = reply->revoke_revision; /* later entries may have overtaken it */
     Etcdserverpb__LeaseRevokeResponse response = ETCDSERVERPB__LEASE_REVOKE_RESPONSE__INIT;
     response.header = &header;
     api_call_reply(call, &response.base);

@@ -53,6 +53,9 @@ struct kv_view {
 
 enum kv_err kv_err_of_store(enum store_err err);
 
+/* Like kv_insert_row, for any memtable. */
+enum kv_err kv_insert_row_into(struct memtable *memtable, struct kv_record *row) MUST_USE;
+
 /* Loads the key and value of a record from the key tree, and checks that they match it. */
 enum kv_err kv_view_load(struct kv_view *view, struct arena *arena, struct kv_record *record)
     MUST_USE;

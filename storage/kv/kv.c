@@ -186,12 +186,18 @@ bool kv_freeze(struct kv *kv)
     return true;
 }
 
-bool kv_begin_older_memtable(struct kv *kv)
+bool kv_begin_older_memtable(struct kv *kv, struct kv_record *rows, size_t row_count)
 {
     ASSERT(!kv->older);
     struct memtable *next = memtable_new_pooled(kv_hash_seed_new(kv), &kv->pool);
     if (!next)
         return false;
+    for (size_t i = 0; i < row_count; i++) {
+        if (kv_insert_row_into(next, &rows[i]) != KV_OK) {
+            memtable_unref(next);
+            return false;
+        }
+    }
     kv->older = kv->active;
     kv->older_is_ended = false;
     kv->active = next;

@@ -70,8 +70,12 @@ bool kv_freeze(struct kv *kv) MUST_USE;
  * rows. kv_freeze freezes what the older memtable holds so far; after kv_end_older_memtable, it
  * freezes the remainder and the older memtable disappears. There must not be an older memtable yet.
  * Views that are already open do not see the new active memtable. Returns false, changing nothing,
- * if out of memory. */
-bool kv_begin_older_memtable(struct kv *kv) MUST_USE;
+ * if out of memory.
+ *
+ * What a flush writes of an incomplete revision is invisible until it is published. `rows` are row
+ * changes that the revision has made and that must stay visible meanwhile. They are repeated in the
+ * new active memtable. */
+bool kv_begin_older_memtable(struct kv *kv, struct kv_record *rows, size_t row_count) MUST_USE;
 enum kv_err kv_insert_older(struct kv *kv, struct kv_record *record) MUST_USE;
 enum kv_err kv_insert_row_older(struct kv *kv, struct kv_record *row) MUST_USE;
 void kv_end_older_memtable(struct kv *kv);

@@ -8,7 +8,7 @@
 _Static_assert((int)KV_ROW_KEY_BYTES_MAX == (int)TABLE_TREE_KEY_BYTES_MAX, "key limits must match");
 _Static_assert((int)KV_ROW_BYTES_MAX == (int)TABLE_TREE_ROW_BYTES_MAX, "row limits must match");
 
-static enum kv_err insert_row(struct memtable *memtable, struct kv_record *row)
+enum kv_err kv_insert_row_into(struct memtable *memtable, struct kv_record *row)
 {
     struct kv_record plain = { .key = row->key, .value = row->value, .tombstone = row->tombstone };
     row->value_bytes = (uint32_t)row->value.size;
@@ -18,13 +18,13 @@ static enum kv_err insert_row(struct memtable *memtable, struct kv_record *row)
 
 enum kv_err kv_insert_row(struct kv *kv, struct kv_record *row)
 {
-    return insert_row(kv->active, row);
+    return kv_insert_row_into(kv->active, row);
 }
 
 enum kv_err kv_insert_row_older(struct kv *kv, struct kv_record *row)
 {
     ASSERT(kv->older && !kv->older_is_ended);
-    return insert_row(kv->older, row);
+    return kv_insert_row_into(kv->older, row);
 }
 
 enum kv_err kv_view_row(struct kv_view *view, struct slice key, struct slice *ret_row,

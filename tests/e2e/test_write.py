@@ -57,11 +57,12 @@ def test_lease_not_found(client, prefix, lease):
     assert client.prefix(prefix).count == 0
 
 
-def fill(client, prefix, count):
+def fill(client, prefix, count, lease=0):
     """Writes the keys in concurrent transactions of 100 puts."""
     firsts = range(0, count, 100)
     for future in [client.kv.Txn.future(txn(success=[
-            Put(key=prefix + b"%07d" % i) for i in range(first, first + 100)])) for first in firsts]:
+            Put(key=prefix + b"%07d" % i, lease=lease) for i in range(first, first + 100)]))
+            for first in firsts]:
         future.result()
 
 
@@ -96,6 +97,23 @@ def test_writes_overtake_a_background_delete(cluster, client, prefix):
     assert other.header.revision == delete.header.revision + 1
     assert within.header.revision == other.header.revision + 1
     assert client.prefix(many).kvs[0].version == 1
+
+
+def test_writes_overtake_the_revocation_of_a_large_lease(cluster, client, prefix):
+    """Even a put between the lease's keys completes first."""
+    keys = 30000
+    lease = pb.LeaseStub(client.channel).LeaseGrant(pb.LeaseGrantRequest(TTL=600)).ID
+    fill(client, prefix, keys, lease)
+    responses = responses_to(cluster.nodes[-1], [
+        ("Lease/LeaseRevoke", pb.LeaseRevokeRequest(ID=lease)),
+        ("KV/Put", Put(key=prefix + b"0000001/between")),
+        ("KV/Put", Put(key=prefix + b"0000001"))])
+    assert [index for index, _ in responses] == [1, 0, 2]
+    revision = pb.LeaseRevokeResponse.FromString(responses[1][1]).header.revision
+    assert pb.PutResponse.FromString(responses[0][1]).header.revision == revision + 1
+    assert client.prefix(prefix, revision=revision - 1, count_only=True).count == keys
+    assert client.prefix(prefix, revision=revision).count == 0
+    assert [kv.version for kv in client.prefix(prefix).kvs] == [1, 1]
 
 
 @pytest.mark.sanitized

@@ -16,7 +16,9 @@ enum {
     STEP_US_MAX = 700000,
     TTL_S_MAX = 8,
     REPLY_BYTES_MAX = 1 << 16,
-    COMMAND_BYTES_MAX = 128,
+    COMMAND_BYTES_MAX = 1024,
+    KEYS_MAX = 24, /* of one lease; enough for its revocation to run in the background */
+    KEY_SETS = 5,
     EXPIRES_US_MAX = 150000, /* from a lease's deadline until the leader proposes its expiry */
 };
 
@@ -50,7 +52,6 @@ struct lease_client {
     struct lease_client_call call;
     struct lease_client_call revoke;
     struct lease_rpc renewal;
-    char key[32];
 };
 
 struct lease_clients {
@@ -161,15 +162,31 @@ static void on_put(struct request *request)
             LEASE_CLIENT_ABANDONS; /* lease_clients_on_command checks whether that is too early */
 }
 
+/* The key sets interleave, and leases take keys from each other, so a put may overtake a
+ * revocation or conflict with it. */
 static void put(struct lease_client *l, struct sim_host *h)
 {
-    int size = snprintf(l->key, sizeof l->key, "~lease/%" PRId64, l->id);
-    Etcdserverpb__PutRequest r = ETCDSERVERPB__PUT_REQUEST__INIT;
-    r.key = (ProtobufCBinaryData){ (size_t)size, (uint8_t *)l->key };
-    r.lease = l->id;
+    char keys[KEYS_MAX][16];
+    Etcdserverpb__PutRequest puts[KEYS_MAX];
+    Etcdserverpb__RequestOp ops[KEYS_MAX];
+    Etcdserverpb__RequestOp *success[KEYS_MAX];
+    Etcdserverpb__TxnRequest r = ETCDSERVERPB__TXN_REQUEST__INIT;
+    r.success = success;
+    r.n_success = l->id % 3 == 0 ? 1 : KEYS_MAX;
+    for (size_t i = 0; i < r.n_success; i++) {
+        int size = snprintf(keys[i], sizeof keys[i], "~lease/%02d/%d", (int)(KEYS_MAX - i),
+                            (int)(l->id % KEY_SETS));
+        etcdserverpb__put_request__init(&puts[i]);
+        puts[i].key = (ProtobufCBinaryData){ (size_t)size, (uint8_t *)keys[i] };
+        puts[i].lease = l->id;
+        etcdserverpb__request_op__init(&ops[i]);
+        ops[i].request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+        ops[i].request_put = &puts[i];
+        success[i] = &ops[i];
+    }
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
-    command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
-    command.put = &r;
+    command.command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
+    command.txn = &r;
     request_begin(l);
     submit(&l->call, h, &command, on_put);
 }

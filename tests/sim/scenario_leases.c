@@ -207,6 +207,62 @@ static void test_mass_expiry(struct scenario_run *s)
     scenario_heal(s);
 }
 
+static struct scenario_op *attach_begin(struct scenario_run *s, uint32_t node, int number)
+{
+    char key[16];
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    put.key.len = (size_t)snprintf(key, sizeof key, "k%04d", number);
+    put.key.data = (uint8_t *)key;
+    put.lease = LEASE;
+    return scenario_begin(s, node, "/etcdserverpb.KV/Put", &put.base);
+}
+
+/* A large lease expires, and the leader dies once the expiry has spilled. Its successor loads the
+ * leases while keys are still being deleted, and must not find that one among them. */
+static void test_background_expiry(struct scenario_run *s)
+{
+    enum { TTL_S = 10, KEYS = 2000, EXPIRY_MS = 10 * 1000 };
+    static struct scenario_op *puts[KEYS];
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        scenario_host(s, i)->memtable_bytes_max = 64 << 10;
+        scenario_host(s, i)->slices = (struct keyspace_slices){ .delete_keys = 10,
+                                                                .background_keys_min = 100,
+                                                                .pause_ms = EXPIRY_MS * 10 / KEYS };
+    }
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t follower = (leader + 1) % s->sim->options.node_count;
+    lock_take(s, leader, LEASE, TTL_S, "k");
+    for (int i = 0; i < KEYS && !scenario_has_failed(s); i++)
+        puts[i] = attach_begin(s, leader, 2 * i);
+    for (int i = 0; i < KEYS && !scenario_has_failed(s); i++)
+        scenario_expect(s, scenario_await(s, puts[i])->is_ok, "put: %s", puts[i]->response.text);
+    const struct node *node = sim_host_node(scenario_host(s, follower));
+    for (int ms = 0; ms < 2 * TTL_S * 1000 && node_counters(node).background_deletes == 0; ms++)
+        scenario_advance(s, 1);
+    scenario_advance(s, EXPIRY_MS / 3);
+    struct scenario_op *get = scenario_begin_get(s, follower, "k3998"); /* deleted last */
+    sim_host_kill(scenario_host(s, leader));
+    int64_t revision = scenario_put(s, follower, "k0001", "between the keys of the lease");
+    scenario_expect(s, scenario_get(s, follower, "k0001").mod_revision == revision,
+                    "the put was lost");
+    renewal_expect(s, renewal_begin(s, follower, LEASE), 0);
+    scenario_expect(s, scenario_await(s, attach_begin(s, follower, 3))->status == GRPC_NOT_FOUND,
+                    "a key was attached to the expired lease");
+    scenario_expect(s, node_machine_state(node)->revision < revision,
+                    "the requests waited for the expiry");
+    scenario_expect(s, !scenario_await(s, get)->is_ok || get->response.count == 0,
+                    "a key of the expired lease was read");
+    scenario_start_node(s, leader);
+    scenario_advance(s, 2 * EXPIRY_MS); /* it starts the expiry over */
+    scenario_heal(s);
+    scenario_reconnect(s);
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scenario_expect(
+            s, scenario_get(s, i, "k3998").count == 0 && scenario_get(s, i, "k0001").count == 1,
+            "node %u has the wrong keys", i);
+}
+
 const struct scenario scenarios_of_leases[] = {
     { "lease-slow-load", "leases are renewed, and do not age, while a leader loads them",
       test_slow_load, 0 },
@@ -216,5 +272,7 @@ const struct scenario scenarios_of_leases[] = {
       test_slow_apply, 0 },
     { "lease-mass-expiry", "one user's expired leases do not delay another's", test_mass_expiry,
       0 },
+    { "lease-background-expiry", "a large lease stays expired while its keys are deleted",
+      test_background_expiry, 0 },
     { 0 },
 };

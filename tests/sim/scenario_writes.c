@@ -431,11 +431,12 @@ static void test_huge_revoke(struct scenario_run *s)
 
 /* ---- background deletes ---- */
 
-static struct scenario_op *begin_background_delete(struct scenario_run *s, uint32_t node)
+static struct scenario_op *begin_background_delete(struct scenario_run *s, uint32_t node,
+                                                   int64_t lease)
 {
     const struct node *n = sim_host_node(scenario_host(s, node));
     uint64_t before = node_counters(n).background_deletes;
-    struct scenario_op *op = scenario_begin_delete(s, node, "k", "l");
+    struct scenario_op *op = begin_huge(s, node, lease);
     for (int i = 0;
          i < 10000 && !scenario_has_failed(s) && node_counters(n).background_deletes == before; i++)
         scenario_advance_us(s, 100);
@@ -446,9 +447,9 @@ static struct scenario_op *begin_background_delete(struct scenario_run *s, uint3
 
 /* Requests for other keys overtake the delete. Requests for its keys get the same result as if it
  * had been instantaneous. */
-static void overtake_delete(struct scenario_run *s, uint32_t node)
+static void overtake_delete(struct scenario_run *s, uint32_t node, int64_t lease)
 {
-    struct scenario_op *del = begin_background_delete(s, node);
+    struct scenario_op *del = begin_background_delete(s, node, lease);
     int64_t revision = scenario_put(s, node, "other", "value");
     scenario_expect(s, !del->is_done, "the put waited for the delete");
     struct scenario_response a = scenario_get(s, node, "other");
@@ -474,9 +475,9 @@ static void overtake_delete(struct scenario_run *s, uint32_t node)
 }
 
 /* Kills a member while writes overtake the delete, so that it has to reapply both. */
-static void overtake_and_kill(struct scenario_run *s, uint32_t node)
+static void overtake_and_kill(struct scenario_run *s, uint32_t node, int64_t lease)
 {
-    struct scenario_op *del = begin_background_delete(s, node);
+    struct scenario_op *del = begin_background_delete(s, node, lease);
     int64_t revision = scenario_put(s, node, "other", "again");
     uint32_t victim = any_node(s);
     sim_host_kill_within(scenario_host(s, victim), 1 + prng_below(&s->rng, 10), false);
@@ -506,19 +507,29 @@ static void start_with_background_deletes(struct scenario_run *s, uint32_t apart
     scenario_start(s);
 }
 
-static void test_background_delete(struct scenario_run *s)
+static void test_background(struct scenario_run *s, bool has_leases)
 {
     start_with_background_deletes(s, 5);
-    for (int round = 0; round < 3 && !scenario_has_failed(s); round++) {
-        fill_many(s, 0);
+    for (int round = 0; round < 6 && !scenario_has_failed(s); round++) {
+        int64_t lease = has_leases ? 1 + round : 0;
+        if (has_leases)
+            lease_begin(s, lease);
+        fill_many(s, lease);
         uint32_t leader = scenario_leader(s);
         if (!scenario_has_failed(s))
-            overtake_delete(s, leader);
-        fill_many(s, 0);
-        if (!scenario_has_failed(s))
-            overtake_and_kill(s, leader);
+            (round % 2 == 0 ? overtake_delete : overtake_and_kill)(s, leader, lease);
     }
     scenario_heal(s); /* compares the state hashes */
+}
+
+static void test_background_delete(struct scenario_run *s)
+{
+    test_background(s, false);
+}
+
+static void test_background_revoke(struct scenario_run *s)
+{
+    test_background(s, true);
 }
 
 /* The leader dies while its followers are also busy with a delete. The next leader must serve
@@ -532,7 +543,7 @@ static void test_background_delete_failover(struct scenario_run *s)
     uint32_t follower = (leader + 1) % s->sim->options.node_count;
     if (scenario_has_failed(s))
         return;
-    struct scenario_op *del = begin_background_delete(s, follower);
+    struct scenario_op *del = begin_background_delete(s, follower, 0);
     sim_host_kill(scenario_host(s, leader));
     uint64_t died_ms = s->sim->now_us / 1000;
     int64_t revision = scenario_put(s, follower, "other", "value");
@@ -625,6 +636,8 @@ const struct scenario scenarios_of_writes[] = {
       test_background_delete, 0 },
     { "background-delete-failover", "a new leader does not wait for a background delete",
       test_background_delete_failover, 0 },
+    { "background-revoke", "writes and reads continue while a large lease is revoked",
+      test_background_revoke, 0 },
     { "backpressure", "excess requests wait in the client", test_backpressure, 0 },
     { "busy-loop", "long turns do not starve apply", test_busy_loop, 1 },
     { "kill-all", "kill -9 of all members loses nothing", test_kill_all, 0 },

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "maintenance.pb-c.h"
+#include "tests/support/command_maker.h"
 #include "tests/support/counts_check.h"
 #include "tests/support/machine_rig.h"
 
@@ -32,74 +33,6 @@ TestSuite(background_delete, .init = setup, .fini = done);
 
 /* ---- commands ---- */
 
-static Holdfastpb__Command *command_new(struct arena *a)
-{
-    Holdfastpb__Command *c = arena_alloc(a, sizeof *c);
-    cr_assert_not_null(c);
-    holdfastpb__command__init(c);
-    return c;
-}
-
-static Holdfastpb__Command *put_of(struct arena *a, const char *key, int64_t lease)
-{
-    Holdfastpb__Command *c = command_new(a);
-    c->command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
-    c->put = make_put(a, key, "v");
-    c->put->lease = lease;
-    return c;
-}
-
-static Holdfastpb__Command *delete_of(struct arena *a, const char *key, const char *end)
-{
-    Holdfastpb__Command *c = command_new(a);
-    c->command_case = HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE;
-    c->delete_range = make_delete(a, key, end);
-    return c;
-}
-
-static Holdfastpb__Command *txn_of(struct arena *a, make_op *then, make_op *or_else)
-{
-    Holdfastpb__Command *c = command_new(a);
-    c->command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
-    c->txn = make_txn_empty(a);
-    make_then(a, c->txn, then);
-    make_else(a, c->txn, or_else);
-    return c;
-}
-
-static Holdfastpb__Command *grant_of(struct arena *a, int64_t id)
-{
-    Holdfastpb__Command *c = command_new(a);
-    c->command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT;
-    c->lease_grant = arena_alloc(a, sizeof *c->lease_grant);
-    holdfastpb__lease_grant__init(c->lease_grant);
-    c->lease_grant->id = id;
-    c->lease_grant->ttl_s = 60;
-    return c;
-}
-
-static Holdfastpb__Command *revoke_of(struct arena *a, int64_t id)
-{
-    Holdfastpb__Command *c = command_new(a);
-    c->command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
-    c->lease_revoke = arena_alloc(a, sizeof *c->lease_revoke);
-    holdfastpb__lease_revoke__init(c->lease_revoke);
-    c->lease_revoke->n_ids = 1;
-    c->lease_revoke->ids = arena_alloc(a, sizeof *c->lease_revoke->ids);
-    c->lease_revoke->ids[0] = id;
-    return c;
-}
-
-static Holdfastpb__Command *compaction_of(struct arena *a, int64_t revision)
-{
-    Holdfastpb__Command *c = command_new(a);
-    c->command_case = HOLDFASTPB__COMMAND__COMMAND_COMPACTION;
-    c->compaction = arena_alloc(a, sizeof *c->compaction);
-    etcdserverpb__compaction_request__init(c->compaction);
-    c->compaction->revision = revision;
-    return c;
-}
-
 static Holdfastpb__Command *alarm_of(struct arena *a)
 {
     Holdfastpb__Command *c = command_new(a);
@@ -120,13 +53,27 @@ static const char *key_of(struct arena *a, uint64_t number)
     return text;
 }
 
+/* Attaches every other key, so that the keys of different leases interleave. */
+static Holdfastpb__Command *attach_of(struct arena *a, uint64_t first, int64_t lease)
+{
+    Holdfastpb__Command *c = command_new(a);
+    c->command_case = HOLDFASTPB__COMMAND__COMMAND_TXN;
+    c->txn = make_txn_empty(a);
+    for (uint64_t i = first; i < KEYS + first; i += 2) {
+        make_op *put = make_op_put(a, key_of(a, i), "v");
+        put->request_put->lease = lease;
+        make_then(a, c->txn, put);
+    }
+    return c;
+}
+
 static Holdfastpb__Command *any_command(struct arena *a, struct prng *prng, int64_t revision)
 {
     uint64_t first = prng_below(prng, KEYS);
     uint64_t end = first + 1 + prng_below(prng, KEYS / 2);
     const char *key = key_of(a, first);
     int64_t lease = 1 + (int64_t)prng_below(prng, LEASES);
-    switch (prng_below(prng, 16)) {
+    switch (prng_below(prng, 21)) {
     case 0:
     case 1:
         return delete_of(a, key, key_of(a, end));
@@ -145,6 +92,14 @@ static Holdfastpb__Command *any_command(struct arena *a, struct prng *prng, int6
         return put_of(a, key, lease);
     case 9:
         return compaction_of(a, revision - (int64_t)prng_below(prng, 8));
+    case 10:
+    case 11:
+        return grant_of(a, lease);
+    case 12:
+    case 13:
+        return attach_of(a, first, lease);
+    case 14:
+        return revoke_also(revoke_of(a, lease), 1 + lease % LEASES);
     default:
         return put_of(a, key, 0);
     }
@@ -391,6 +346,9 @@ Test(background_delete, is_overtaken_by_a_revoke_that_takes_several_slices)
     cr_assert_eq(machine_rig_apply(&rig, revoke_of(&rig.arena, 1), NULL), MACHINE_OK);
     cr_assert_eq(machine_state_hash(machine_newest(rig.machine)),
                  machine_state_hash(machine_newest(plain.machine)));
+    finish_delete();
+    cr_assert_eq(keys_hash(&rig, machine_state(rig.machine)),
+                 keys_hash(&plain, machine_state(plain.machine)));
 }
 
 /* A flush publishes the state from before the delete, so it needs the membership from that
@@ -543,6 +501,7 @@ static void run(uint64_t seed)
     struct prng prng = prng_seeded(seed);
     struct arena commands;
     size_t overtaken = 0;
+    size_t overtaken_revokes = 0;
     arena_init(&commands, 64 << 20);
     entries_make(&commands, &prng);
     for (int crashes = 6; machine_state(rig.machine)->applied.index < ENTRIES;) {
@@ -555,6 +514,7 @@ static void run(uint64_t seed)
         else if (!deletes)
             machine_rig_flush(&rig);
         overtaken += deletes;
+        overtaken_revokes += deletes && rig.keyspace->background_delete.lease_count > 0;
         if (prng_below(&prng, 8) == 0 && may_flush()) {
             machine_rig_flush(&rig);
             expect_flushed();
@@ -568,6 +528,7 @@ static void run(uint64_t seed)
     }
     expect_visible();
     cr_assert_gt(overtaken, ENTRIES / 20, "too few deletes were overtaken");
+    cr_assert_gt(overtaken_revokes, 0, "no revocation was overtaken");
     arena_done(&commands);
 }
 
