@@ -66,7 +66,7 @@ uint64_t machine_state_hash(const struct machine_state *state);
 uint64_t machine_converted_hash(struct raft_pos applied, int64_t revision);
 
 /* Their feature level, which must not depend on the version that converts a member. */
-enum { MACHINE_LEVEL_CONVERTED = 1 };
+enum { MACHINE_LEVEL_CONVERTED = 2 };
 
 struct machine;
 

@@ -165,7 +165,11 @@ Test(store, golden_meta_row)
     };
     uint8_t row[256];
     size_t size = meta_row_get(row, sizeof row);
+    cr_assert_eq(row[17], STORE_FORMAT);
+    row[17] = STORE_FORMAT_MIN; /* which has the same meta row, and is still read */
+    meta_row_checksum(row, size);
     cr_assert(slice_equal(slice_of(row, size), slice_of(golden, sizeof golden)));
+    meta_row_set(row, size);
     golden_state_expect();
     cr_assert_eq(rig.state.cluster_hash, 8);
 }
@@ -188,8 +192,8 @@ Test(store, rejects_any_other_format)
     size_t size = meta_row_get(row, sizeof row);
     cr_assert_eq(row[16], 0x08);
     cr_assert_eq(row[17], STORE_FORMAT);
-    for (int step = -1; step <= 1; step += 2) {
-        row[17] = (uint8_t)(STORE_FORMAT + step);
+    for (int is_newer = 0; is_newer <= 1; is_newer++) {
+        row[17] = is_newer ? STORE_FORMAT + 1 : STORE_FORMAT_MIN - 1;
         meta_row_checksum(row, size);
         meta_row_set(row, size);
         cr_assert_eq(store_rig_open(&rig), STORE_E_VERSION);
