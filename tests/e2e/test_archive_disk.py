@@ -22,7 +22,7 @@ def free_mib(disk):
 def overwrite(node, mib, compacts=True):
     kv = Rpc(node).kv
     for i in range(mib):
-        revision = kv.Put(pb.PutRequest(key=b"key", value=bytes(MIB))).header.revision
+        revision = kv.Put(pb.PutRequest(key=b"key", value=os.urandom(MIB))).header.revision
         if compacts and i % 4 == 3:
             kv.Compact(pb.CompactionRequest(revision=revision))
 

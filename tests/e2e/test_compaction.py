@@ -1,5 +1,7 @@
 """Compaction: invalid requests, and reads below, at and above the compacted revision."""
 
+import os
+
 import pytest
 
 from harness.rpc import Compaction, Put, Range, Txn, op, pb, prefix_end, txn
@@ -56,7 +58,7 @@ def test_the_file_shrinks(client, prefix):
     """Defragment reclaims the space of compacted values and keeps the live ones."""
     def size():
         return client.maintenance.Status(pb.StatusRequest()).dbSize
-    value = bytes(range(256)) * 400
+    value = os.urandom(102400)
     for round_ in range(3):
         for i in range(100):
             newest = client.put(prefix + b"%03d" % i, value + b"%d" % round_).header.revision

@@ -43,7 +43,7 @@ def test_small_transactions_that_copy_large_values_do_not_fill_the_disk(members,
         follower = min(cluster.nodes, key=lambda node: node is leader_of(cluster))
         with Client(follower.endpoint) as client:
             for key in keys:
-                client.put(key, bytes(1400000))
+                client.put(key, os.urandom(1400000))
             assert send_all(client.kv.Txn, [txn] * 200) < 20
         wait_until(lambda: lacks_space(follower))
         restart_and_recover(cluster)

@@ -263,7 +263,7 @@ def test_compaction_and_defrag_return_the_space_of_overwritten_values():
     with Cluster(1) as cluster:
         node, = cluster.start().nodes
         for i in range(300):
-            holdfastctl(node.endpoint, "put", f"key{i % 3}", 100_000 * "v")
+            holdfastctl(node.endpoint, "put", f"key{i % 3}", os.urandom(50_000).hex())
         holdfastctl(node.endpoint, "compact", "--physical", str(status(node)["header"]["revision"]))
         holdfastctl(node.endpoint, "defrag")
         assert status(node)["dbSizeInUse"] <= status(node)["dbSize"] < 1_000_000

@@ -1,5 +1,7 @@
 """The flags that limit the store: --quota-backend-bytes and --auto-compaction-*."""
 
+import os
+
 import grpc
 
 from harness.cluster import Cluster, etcdctl, wait_until
@@ -22,12 +24,13 @@ def test_puts_are_rejected_at_the_quota_until_space_is_freed():
     with Cluster(1, ["--quota-backend-bytes", str(4 * MIB)]) as cluster, \
             Client(cluster.start().endpoints) as client:
         node = cluster.nodes[0]
+        value = os.urandom(MIB)
         for _ in range(6):
-            is_refused(client, Put(key=b"large", value=bytes(MIB)), "database space exceeded")
+            is_refused(client, Put(key=b"large", value=value), "database space exceeded")
         flush(node)
         wait_until(lambda: is_refused(client, Put(key=b"k"), "database space exceeded"))
         wait_until(lambda: b"NOSPACE" in etcdctl(node.endpoint, "alarm", "list").stdout)
-        assert client.get(b"large") == bytes(MIB)
+        assert client.get(b"large") == value
         client.compact(client.delete(b"large").header.revision, physical=True)
         flush(node)
         etcdctl(node.endpoint, "alarm", "disarm")

@@ -20,6 +20,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/prng.h"
 #include "base/slice.h"
 #include "rpc.pb-c.h"
 #include "tools/client/client.h"
@@ -83,10 +84,15 @@ static void key_format(char *ret_key, uint32_t writer, uint32_t number)
     ASSERT(length > 0 && length < KEY_BYTES_MAX);
 }
 
-/* The value starts with the key; the rest is filler. */
+/* The value starts with the key; the rest is filler, which the store cannot compress. */
 static void value_format(char *ret_value, uint32_t writer, uint32_t number)
 {
-    memset(ret_value, 'v', load.value_bytes);
+    struct prng prng = prng_seeded(1);
+    for (size_t at = 0; at < load.value_bytes; at += sizeof(uint64_t)) {
+        uint64_t word = prng_next(&prng);
+        memcpy(ret_value + at, &word,
+               load.value_bytes - at < sizeof word ? load.value_bytes - at : sizeof word);
+    }
     char head[KEY_BYTES_MAX];
     key_format(head, writer, number);
     memcpy(ret_value, head, strlen(head));
