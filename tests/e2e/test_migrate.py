@@ -245,7 +245,7 @@ def test_a_full_target_is_refused_before_writes_stop():
     with Cluster(1) as source, Cluster(1, flags=["--quota-backend-bytes", str(2 << 20)]) as target:
         old_node, new_node = source.start().nodes[0], target.start().nodes[0]
         for i in range(4):
-            etcdctl(old_node.endpoint, "put", str(i), stdin=b"v" * (900 << 10))
+            etcdctl(old_node.endpoint, "put", str(i), stdin=os.urandom(900 << 10))
         result = holdfastctl(new_node.endpoint, "migrate", "--from", old_node.endpoint, "--take-over", check=False)
         assert result.returncode == 1 and b"migrate again" in result.stderr
         assert b"Stopping writes" not in result.stdout
