@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/prng.h"
 #include "proto/pb_arena.h"
 #include "storage/snapshot/format.h"
 #include "tests/support/archive_rig.h"
@@ -157,6 +158,9 @@ Test(replay, flushes_when_few_entries_fill_the_memtable)
     static uint8_t value[1 << 20];
     char path[sizeof dir + 32];
     struct stat file;
+    struct prng prng = prng_seeded(1);
+    for (size_t i = 0; i < sizeof value; i++) /* so that it is not compressed */
+        value[i] = (uint8_t)prng_next(&prng);
     Holdfastpb__Command command = HOLDFASTPB__COMMAND__INIT;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_PUT;
     command.put = make_put(&member.arena, "large", "");
