@@ -50,12 +50,25 @@ void node_prefer_set_condition(struct node *node, node_prefer_condition_fn *fn, 
     node->prefer->condition_owner = owner;
 }
 
+/* A transfer would restart the repair, and the successor may have just failed at it. */
+static bool is_repairing_member(const struct node *node)
+{
+    struct raft_member_progress progress;
+    for (uint32_t i = 0; i < node->membership.member_count; i++)
+        if (raft_member_progress(node->raft, node->membership.members[i].id, &progress) &&
+            progress.active && progress.repairing)
+            return true;
+    return false;
+}
+
 static bool may_succeed(const struct node *node, const struct membership_member *own,
                         const struct membership_member *member)
 {
     const struct node_prefer *p = node->prefer;
-    return node_prefer_is_eligible(node, member) && (own->is_in_maintenance || !p->condition ||
-                                                     p->condition(p->condition_owner, member->id));
+    return node_prefer_is_eligible(node, member) &&
+           (own->is_in_maintenance ||
+            (!is_repairing_member(node) &&
+             (!p->condition || p->condition(p->condition_owner, member->id))));
 }
 
 /* Returns the highest-ranking member that outranks us, or NULL. */

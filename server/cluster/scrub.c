@@ -106,8 +106,9 @@ static void pass_end(struct node_scrub *s)
     node->counters.scrub_completed_s = node->io->ops->wall_ms(node->io) / 1000;
     store_scrub_done(&s->pass);
     s->began_ms = 0;
-    schedule(s,
-             node->options.scrub_interval_ms - min_u64(took_ms, node->options.scrub_interval_ms));
+    uint64_t interval_ms = node->options.scrub_interval_ms;
+    if (interval_ms > 0)
+        schedule(s, interval_ms - min_u64(took_ms, interval_ms));
 }
 
 static void step_run(struct io_job *job)
@@ -164,6 +165,15 @@ static void scrub_begin(struct node *node)
         schedule(node->scrub, first_ms + node->identity.member_id % first_ms);
 }
 
+/* This pass runs even if the regular ones are disabled. */
+static void scrub_on_turn(struct node *node)
+{
+    if (!node->suspects_damage || node->scrub->began_ms != 0)
+        return;
+    node->suspects_damage = false;
+    schedule(node->scrub, 0);
+}
+
 static bool scrub_open(struct node *node)
 {
     node->scrub = calloc(1, sizeof *node->scrub);
@@ -192,6 +202,7 @@ static void scrub_done(struct node *node)
 const struct node_module node_scrub_module = {
     .open = scrub_open,
     .on_peers_open = scrub_begin,
+    .on_turn = scrub_on_turn,
     .drain = scrub_stop,
     .done = scrub_done,
 };

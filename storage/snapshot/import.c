@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/checksum.h"
 
@@ -57,11 +58,58 @@ static void row_account(struct snapshot_import *import, const struct kv_record *
     import->meta.bytes_estimate += SNAPSHOT_ROW_HEADER_BYTES + row->key.size + row->value.size;
 }
 
+/* The hashes of the keys that one revision changes. */
+struct revision_keys {
+    int64_t revision;
+    uint64_t *hashes;
+    size_t count;
+    size_t capacity;
+};
+
+static int hash_order(const void *a, const void *b)
+{
+    return (*(const uint64_t *)a > *(const uint64_t *)b) -
+           (*(const uint64_t *)a < *(const uint64_t *)b);
+}
+
+/* etcd misses some duplicate keys in nested transactions, but the key tree has one row per key and
+ * revision. */
+static enum bolt_err revision_check(struct snapshot_import *import, struct revision_keys *keys)
+{
+    if (keys->count > 1)
+        qsort(keys->hashes, keys->count, sizeof *keys->hashes, hash_order);
+    for (size_t i = 1; i < keys->count; i++) {
+        if (keys->hashes[i] != keys->hashes[i - 1])
+            continue;
+        error_set(&import->file->bolt.error,
+                  "revision %lld changes one key twice, which is not supported; run `etcdctl "
+                  "compact --physical` on etcd with a later revision, and try again",
+                  (long long)keys->revision);
+        return BOLT_E_DAMAGED;
+    }
+    keys->count = 0;
+    return BOLT_OK;
+}
+
+static enum bolt_err revision_add(struct snapshot_import *import, struct revision_keys *keys,
+                                  const struct kv_record *record)
+{
+    enum bolt_err err = record->mod.main != keys->revision ? revision_check(import, keys) : BOLT_OK;
+    if (err != BOLT_OK)
+        return err;
+    if (!ARRAY_RESERVE(keys->hashes, keys->capacity, keys->count + 1))
+        return BOLT_E_NOMEM;
+    keys->revision = record->mod.main;
+    keys->hashes[keys->count++] = checksum(record->key, 0);
+    return BOLT_OK;
+}
+
 /* Computes the values that depend on all rows: the revision, and a checksum that serves as the
  * state hash. */
 static enum bolt_err rows_scan(struct snapshot_import *import)
 {
     struct etcd_walk walk;
+    struct revision_keys keys = { .revision = 0 };
     for (const struct memtable_node *at = import->table_row; at; at = memtable_next(at)) {
         struct kv_record row = table_record(at);
         row_account(import, &row);
@@ -70,6 +118,8 @@ static enum bolt_err rows_scan(struct snapshot_import *import)
     for (bool found = err == BOLT_OK; found;) {
         struct kv_record record;
         err = etcd_walk_next(&walk, &record, &found);
+        if (err == BOLT_OK)
+            err = found ? revision_add(import, &keys, &record) : revision_check(import, &keys);
         found = found && err == BOLT_OK;
         if (!found)
             break;
@@ -79,6 +129,7 @@ static enum bolt_err rows_scan(struct snapshot_import *import)
     import->meta.state.revision = etcd_file_revision(import->file, &walk);
     progress_report(import, walk.read_bytes, true);
     etcd_walk_close(&walk);
+    free(keys.hashes);
     return err;
 }
 

@@ -218,3 +218,23 @@ def test_the_scrub_repairs_cold_damage_once_the_others_can_spare_the_member():
         assert metric(node, "holdfast_scrub_damage_found") == 1
         absent.start()
         node.wait_for("the scrub has found damage").wait_for(REPAIRED).wait_for("scrubbed the store")
+
+
+def test_a_leader_with_cold_damage_leaves_the_repair_of_another_member_to_an_intact_one():
+    with Cluster(3, [*FAST, "--scrub-interval=0s"]) as cluster:
+        leader, follower, _ = cluster.start().nodes
+        leader.flags = [*leader.flags, "--leader-priority=1"]
+        follower.flags = [*follower.flags, "--scrub-interval=1s"]
+        Rpc(leader).put(b"cold", b"a value that nobody reads")
+        for _ in range(4):  # so that neither the journal nor the log has it, and a repair needs a snapshot
+            for _ in range(20):
+                Rpc(leader).put(b"filler", bytes(1 << 20))
+            for node in cluster.nodes:
+                flush(node)
+        stop_and_damage(leader, b"nobody reads")
+        leader.start().wait_ready()
+        wait_until(lambda: leader_of(cluster) is leader)
+        stop_and_damage(follower, b"nobody reads")
+        follower.start().wait_for(REPAIRED)
+        assert "cannot send a snapshot" in leader.log
+        leader.wait_for(REPAIRED)

@@ -655,3 +655,13 @@ def test_a_member_that_is_converted_after_an_automatic_restore_rejoins(backup):
         learner.data_dir = volume
         learner.start().wait_for("yields to its restored cluster")
         assert state_of(learner.wait_ready()) == state_of(voters[0])
+
+
+def test_a_revision_that_changes_a_key_twice_is_refused_with_a_remedy():
+    """etcd does not compare the keys of sibling transactions in this order."""
+    with Cluster(1, node_class=Etcd) as cluster, Client(cluster.start().endpoints) as client:
+        node, = cluster.nodes
+        client.send(txn(success=[txn(success=[Put(key=b"c")]), txn(success=[Delete(key=b"c", range_end=b"d")])]))
+        stop(node)
+        node.program = HOLDFASTD
+        assert node.start().wait_exit() > 0 and "changes one key twice" in node.log

@@ -154,6 +154,16 @@ static void send_drop(struct node_snapshot_send *s)
 
 /* ---- chunks ---- */
 
+/* The receiver may not vote, so stopping for a repair could cost the quorum. Another leader sends
+ * the snapshot instead, and the scrub repairs this member once it can be spared. */
+static void on_damage(struct node *node)
+{
+    node->suspects_damage = true;
+    node_want_turn(node);
+    if (!raft_witness_half(node->raft))
+        node_step(node, &(struct raft_event){ .type = RAFT_EV_TRANSFER });
+}
+
 static void on_read(struct snapshot_read *read)
 {
     struct node_snapshot_send *s = read->owner;
@@ -168,12 +178,11 @@ static void on_read(struct snapshot_read *read)
             start_queued(node);
         return;
     }
-    if (read->err == SNAPSHOT_E_CORRUPT) {
-        node_fail_damaged(node, "cannot send a snapshot", snapshot_strerror(read->err));
-        return;
-    }
     if (read->err != SNAPSHOT_OK) {
+        bool is_damaged = read->err == SNAPSHOT_E_CORRUPT;
         send_end(s, snapshot_strerror(read->err));
+        if (is_damaged)
+            on_damage(node);
         return;
     }
     struct peer_snapshot_chunk chunk = {
