@@ -17,7 +17,9 @@ enum {
     TTL_S_MAX = 8,
     REPLY_BYTES_MAX = 1 << 16,
     COMMAND_BYTES_MAX = 1024,
-    KEYS_MAX = 24, /* of one lease; enough for its revocation to run in the background */
+    /* Of one lease. Enough for its revocation to run in the background, but a member that pauses
+     * after each key (slices_any in host.c) must still be able to catch up. */
+    KEYS_MAX = 12,
     KEY_SETS = 5,
     EXPIRES_US_MAX = 150000, /* from a lease's deadline until the leader proposes its expiry */
 };

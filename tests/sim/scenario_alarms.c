@@ -50,6 +50,8 @@ static void test_copies(struct scenario_run *s)
     enum { BACKLOG_COPIES = 256 }; /* each reserves the largest request, 64 KiB */
     static uint8_t value[VALUE_BYTES];
     struct scenario_op *ops[COPIES];
+    for (size_t i = 0; i < sizeof value; i++) /* so that it is not compressed */
+        value[i] = (uint8_t)prng_next(&s->rng);
     for (uint32_t i = 0; i < s->sim->options.node_count; i++)
         scenario_host(s, i)->flags.quota_bytes = QUOTA_BYTES;
     scenario_start(s);
