@@ -1,5 +1,6 @@
 """--restore-if-empty: a cluster that has lost all of its disks restores itself, and no other one does."""
 
+import contextlib
 import os
 import pathlib
 import shutil
@@ -439,12 +440,18 @@ def test_two_sites_are_restored_after_spares_have_replaced_both_initial_members(
         wait_voters(cluster, 2)
 
 
-def test_the_witness_does_not_keep_a_lone_member_from_giving_up_an_unused_restore(backup, tmp_path):
+@contextlib.contextmanager
+def two_wiped_sites(count, backup, tmp_path):
     (tmp_path / "witness").mkdir()
-    with Cluster(4, [*flags_for(backup), f"--witness=file://{tmp_path}/witness"]) as cluster:
+    with Cluster(count, [*flags_for(backup), f"--witness=file://{tmp_path}/witness"]) as cluster:
         witness_add(cluster.start())
         archive(cluster, backup, "kept")
         wipe(*cluster.nodes)
+        yield cluster
+
+
+def test_the_witness_does_not_keep_a_lone_member_from_giving_up_an_unused_restore(backup, tmp_path):
+    with two_wiped_sites(4, backup, tmp_path) as cluster:
         for node in cluster.nodes:
             node.start()
         wait_until(lambda: any("added the witness" in node.log for node in cluster.nodes))
@@ -458,11 +465,7 @@ def test_the_witness_does_not_keep_a_lone_member_from_giving_up_an_unused_restor
 
 
 def test_two_restored_sites_have_a_witness_when_they_serve(backup, tmp_path):
-    (tmp_path / "witness").mkdir()
-    with Cluster(2, [*flags_for(backup), f"--witness=file://{tmp_path}/witness"]) as cluster:
-        witness_add(cluster.start())
-        archive(cluster, backup, "kept")
-        wipe(*cluster.nodes)
+    with two_wiped_sites(2, backup, tmp_path) as cluster:
         leader = leader_of(cluster.start())
         leader.wait_for("closed the previous cluster's witness")
         assert "added the witness" in leader.log.partition("closed the previous")[0]
