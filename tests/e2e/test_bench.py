@@ -76,9 +76,11 @@ def test_leases_and_locks(node):
         assert (seen["operations"], seen["errors"], seen["empty_answers"]) == (TOTAL, {}, 0)
 
 
-def test_kubernetes_workload(node):
-    seen = bench(node.endpoint, "kubernetes", "--key-prefix=o/", f"--total={TOTAL}")
-    assert (seen["operations"], seen["errors"]) == (TOTAL, {})
+@pytest.mark.parametrize("workload", ["kubernetes", "kubernetes-large"])
+def test_kubernetes_workloads(node, workload):
+    seen = bench(node.endpoint, workload, f"--key-prefix={workload}/", f"--total={TOTAL}", "--connections=100",
+                 "--in-flight=1", "--concurrency=5", "--watches=91")
+    assert (seen["operations"], seen["errors"], seen["empty_answers"], seen["watches"]) == (TOTAL, {}, 0, 91)
 
 
 def test_watches(node):

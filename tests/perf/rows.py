@@ -33,6 +33,15 @@ class Scenario:
     leases: int = 0  # leases granted before the workloads
 
 
+def kubernetes(name, *more):
+    return Workload(name, "kubernetes", 223, 1, keys=10_000, more=("--watches", 91, "--limit", 20, *more))
+
+
+def kubernetes_large(name, compact_every_s):
+    return Workload(name, "kubernetes-large", 3 * 223, 1, keys=5000, warm_up_s=3, more=(
+        "--watches", 3 * 91, "--limit", 20, "--concurrency", 64, "--compact-every", compact_every_s))
+
+
 LIMIT, LOAD, MEMORY, RESTART_TERM, RESTART_KILL, FAILOVER = (
     "limit", "load", "memory", "restart-term", "restart-kill", "failover")
 
@@ -65,8 +74,12 @@ SCENARIOS = (
                     warm_up_s=0),), load_keys=100_000),
     Scenario((Workload("keep-alive", "keep-alive", 100, 10),), leases=100_000),
     Scenario((Workload("lock", "lock", 16, 4, keys=1000),), leases=1000),
-    Scenario((Workload("kubernetes", "kubernetes", 16, 4, keys=10_000, value_bytes=10_240,
-                    more=("--limit", 500, "--watches", 1)),)),
+    Scenario((kubernetes("kubernetes", "--concurrency", 5),)),
+    Scenario((kubernetes("kubernetes-64", "--concurrency", 64),)),
+    Scenario((kubernetes("kubernetes-idle", "--rate", 122),)),  # 100 writes per second
+    # A run is far shorter than the API server's five minutes, but a compaction's work per write is the same.
+    Scenario((kubernetes_large("kubernetes-large", compact_every_s=2),)),
+    Scenario((kubernetes_large("kubernetes-large-history", compact_every_s=0),)),
     Scenario((Workload("range-100", "range", 16, 1, keys=200_000, more=("--limit", 100, "--first")),
            Workload("count", "count", 16, 1, keys=200_000),
            Workload("range-10000", "range", 8, 1, keys=200_000, more=("--limit", 10_000, "--first"))),

@@ -70,6 +70,7 @@ struct bench_endpoint {
 struct bench_conn_env {
     struct wire_filter *filter; /* for endpoints with TLS */
     struct slice token;         /* auth token; empty: none */
+    bool sends_pings;           /* estimate the bandwidth-delay product, as grpc-go does */
     int epoll_fd;
     struct http2_memory memory;
     nghttp2_mem mem;

@@ -4,6 +4,7 @@
 
 #include "base/flags.h"
 #include "base/number.h"
+#include "tools/bench/kubernetes.h"
 
 const struct bench_workload_name bench_workloads[BENCH_WORKLOAD_COUNT] = {
 #define X(id, name, help) { name, help },
@@ -27,6 +28,8 @@ static const struct flag *const flags[] = {
            .max = 10000),
     OPTION(in_flight, "in-flight", FLAG_UINT, "4", "maximum concurrent requests per connection",
            .min = 1, .max = 10000),
+    OPTION(concurrency, "concurrency", FLAG_UINT, "0",
+           "maximum concurrent requests over all connections; 0: no limit", .max = BENCH_CALLS_MAX),
     OPTION(rate, "rate", FLAG_UINT, "0",
            "open loop: total requests/s, timed from their scheduled start; 0: closed loop",
            .max = 10000000),
@@ -48,9 +51,12 @@ static const struct flag *const flags[] = {
            "range: start at the first key instead of a random one"),
     OPTION(serializable, "serializable", FLAG_BOOL, "false",
            "range, count: use serializable reads"),
+    OPTION(compact_s, "compact-every", FLAG_UINT, "300",
+           "kubernetes: seconds between compactions; 0: never", .max = 86400),
     OPTION(ttl_s, "ttl", FLAG_UINT, "3600", "lease: TTL in seconds", .min = 1, .max = 1000000000),
     OPTION(watches, "watches", FLAG_UINT, "0",
-           "number of watches to keep open, each on all keys (put-one: on its key)",
+           "number of watches to keep open, each on all keys (put-one: on its key; kubernetes: on "
+           "one of 91 resource types)",
            .max = 10000000),
     OPTION(watch_keys, "watch-keys", FLAG_BOOL, "false", "make each watch cover a single key"),
     OPTION(watch_from, "watch-from", FLAG_UINT, "0", "start revision of the watches; 0: now",
@@ -140,11 +146,12 @@ static bool check(const struct bench_options *o, struct error *error)
     if (o->connections * o->in_flight > BENCH_CALLS_MAX)
         return error_set(error, "--connections times --in-flight must not exceed %d",
                          BENCH_CALLS_MAX);
-    if ((o->workload == BENCH_TXN || o->workload == BENCH_KUBERNETES) &&
-        o->keys < o->connections * o->in_flight)
+    uint64_t slots = o->connections * o->in_flight;
+    uint64_t keys_min = bench_is_kubernetes(o) ? bench_kubernetes_keys_min(slots) : slots;
+    if ((o->workload == BENCH_TXN || bench_is_kubernetes(o)) && o->keys < keys_min)
         return error_set(
             error, "%s: each in-flight request needs its own keys, so --keys must be at least %llu",
-            bench_workloads[o->workload].name, (unsigned long long)(o->connections * o->in_flight));
+            bench_workloads[o->workload].name, (unsigned long long)keys_min);
     if (o->workload == BENCH_LOGIN && o->user_name.size == 0)
         return error_set(error, "log-in needs --user name:password");
     return true;

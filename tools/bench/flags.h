@@ -30,7 +30,9 @@ enum { BENCH_EXIT_OK = 0, BENCH_EXIT_FAILED = 1, BENCH_EXIT_USAGE = 2 };
     X(MIXED, "mixed", "90% linearizable reads and 10% puts, of random keys")         \
     X(LOAD, "load", "puts each of --keys keys once, in random order, then exits")    \
     X(KUBERNETES, "kubernetes",                                                      \
-      "conditional creates, updates and deletes, and lists of --limit keys")         \
+      "the requests of an API server, on --keys objects of 0.7 to 2.5 KB")           \
+    X(KUBERNETES_LARGE, "kubernetes-large",                                          \
+      "the same with objects of 10 to 70 KB and node leases")                        \
     X(LEASE, "lease", "grants leases 1 to --keys, then exits")                       \
     X(KEEP_ALIVE, "keep-alive", "renews random leases; run lease first")             \
     X(LOCK, "lock", "acquires and releases one of --keys locks; run lease first")    \
@@ -76,8 +78,10 @@ struct bench_options {
     const char *key_prefix;
     const char *dir;
     uint64_t connections;
-    uint64_t in_flight; /* calls per connection */
-    uint64_t rate;      /* operations per second; 0: closed loop */
+    uint64_t in_flight;   /* calls per connection */
+    uint64_t concurrency; /* calls over all connections; 0: no limit */
+    uint64_t compact_s;   /* 0: never */
+    uint64_t rate;        /* operations per second; 0: closed loop */
     uint64_t seconds;
     uint64_t total; /* number of operations, instead of seconds; 0: not set */
     uint64_t warm_up_s;
@@ -100,6 +104,11 @@ struct bench_options {
     size_t pid_count;
     struct slice user_name; /* parsed from `user`, as is a password after its colon */
 };
+
+static inline bool bench_is_kubernetes(const struct bench_options *o)
+{
+    return o->workload == BENCH_KUBERNETES || o->workload == BENCH_KUBERNETES_LARGE;
+}
 
 /* Parses argv, which excludes the program name. On failure, returns false and sets `error`. With
  * --help, the other flags are not validated. */

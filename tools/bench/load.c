@@ -9,9 +9,6 @@ enum {
     HEAD_BYTES = 64,      /* enough to show whether a key follows the header */
     TXN_HEAD_BYTES = 256, /* a txn response, excluding its key */
     MIXED_READS_OF_TEN = 9,
-    LISTS_OF_THOUSAND = 20, /* kubernetes */
-    DELETES_OF_TEN = 1,
-    VALUE_PARTS = 10, /* kubernetes: objects are 1 to 10 tenths of --value-bytes */
 };
 
 #define PATH(text)                                \
@@ -22,6 +19,7 @@ enum {
 static const struct slice path_put = PATH("/etcdserverpb.KV/Put");
 static const struct slice path_range = PATH("/etcdserverpb.KV/Range");
 static const struct slice path_txn = PATH("/etcdserverpb.KV/Txn");
+static const struct slice path_compact = PATH("/etcdserverpb.KV/Compact");
 static const struct slice path_grant = PATH("/etcdserverpb.Lease/LeaseGrant");
 static const struct slice path_keep_alive = PATH("/etcdserverpb.Lease/LeaseKeepAlive");
 static const struct slice path_lock = PATH("/v3lockpb.Lock/Lock");
@@ -33,7 +31,7 @@ static const struct slice path_check = PATH("/grpc.health.v1.Health/Check");
 
 static bool has_revisions(const struct bench_load *l)
 {
-    return l->options->workload == BENCH_TXN || l->options->workload == BENCH_KUBERNETES;
+    return l->options->workload == BENCH_TXN || bench_is_kubernetes(l->options);
 }
 
 static bool order_open(struct bench_load *l)
@@ -68,6 +66,8 @@ bool bench_load_open(struct bench_load *l, const struct bench_options *options, 
         return order_open(l);
     if (!has_revisions(l))
         return true;
+    if (bench_is_kubernetes(options) && !bench_kubernetes_open(&l->kubernetes, options, slot_count))
+        return false;
     l->revisions = calloc(options->keys, sizeof *l->revisions);
     return l->revisions != NULL;
 }
@@ -78,6 +78,7 @@ void bench_load_close(struct bench_load *l)
         bench_request_done(&l->slots[i].put);
         bench_request_done(&l->slots[i].other);
     }
+    bench_kubernetes_close(&l->kubernetes);
     free(l->slots);
     free(l->value);
     free(l->revisions);
@@ -90,6 +91,17 @@ bool bench_load_is_once(const struct bench_load *l)
     return l->options->workload == BENCH_LOAD || l->options->workload == BENCH_LEASE;
 }
 
+bool bench_load_is_creating(const struct bench_load *l)
+{
+    return l->kubernetes.create_count > 0;
+}
+
+void bench_load_tick(struct bench_load *l, uint64_t now_ns)
+{
+    if (bench_is_kubernetes(l->options))
+        bench_kubernetes_tick(&l->kubernetes, now_ns);
+}
+
 uint64_t bench_load_total(const struct bench_load *l)
 {
     return bench_load_is_once(l) ? l->options->keys : l->options->total;
@@ -98,15 +110,19 @@ uint64_t bench_load_total(const struct bench_load *l)
 bool bench_load_watches(const struct bench_load *l, uint64_t first, uint64_t count,
                         struct bench_request *ret_request)
 {
-    bool is_put_one = l->options->workload == BENCH_PUT_ONE;
-    return bench_request_watches(ret_request, &l->keys,
-                                 &(struct bench_watches){
-                                     .count = count,
-                                     .from_revision = l->options->watch_from,
-                                     .of_one_key = is_put_one || l->options->watch_keys,
-                                     .first_key = first,
-                                     .keys = is_put_one ? 1 : l->options->keys,
-                                 });
+    struct bench_watches watches = { .count = count, .from_revision = l->options->watch_from };
+    if (bench_is_kubernetes(l->options)) {
+        struct bench_operation resource = bench_kubernetes_list(&l->kubernetes, first);
+        watches.first_key = resource.key;
+        watches.end_key = resource.end_key;
+        watches.prev_kv = true;
+    } else {
+        bool is_put_one = l->options->workload == BENCH_PUT_ONE;
+        watches.of_one_key = is_put_one || l->options->watch_keys;
+        watches.first_key = first;
+        watches.keys = is_put_one ? 1 : l->options->keys;
+    }
+    return bench_request_watches(ret_request, &l->keys, &watches);
 }
 
 size_t bench_load_head_bytes(const struct bench_load *l)
@@ -174,40 +190,42 @@ static bool read_next(struct bench_load *l, struct bench_slot *s, uint64_t key,
     return true;
 }
 
-static bool txn_next(struct bench_load *l, struct bench_slot *s, uint64_t key, size_t value_bytes,
+static bool txn_next(struct bench_load *l, struct bench_slot *s, uint64_t key, struct slice value,
                      struct bench_load_request *r)
 {
     struct bench_txn txn = {
         .key = key,
         .mod_revision = l->revisions[key],
-        .value = slice_of(l->value, value_bytes),
+        .value = value,
         .deletes = s->deletes,
     };
     if (!bench_request_txn(&s->other, &l->keys, &txn))
         return false;
     s->is_read = false;
+    s->is_txn = true;
     s->key = key;
     *r = (struct bench_load_request){ path_txn, bench_request_bytes(&s->other) };
     return true;
 }
 
-/* Mimics the Kubernetes API server: lists objects, or creates, updates or deletes one. */
-static bool object_next(struct bench_load *l, size_t slot, struct bench_load_request *r)
+static bool kubernetes_next(struct bench_load *l, size_t slot, struct bench_load_request *r)
 {
     struct bench_slot *s = &l->slots[slot];
-    if (prng_below(&l->prng, 1000) < LISTS_OF_THOUSAND) {
-        struct bench_range list = { random_page(l), .to_end = true, .limit = l->options->limit };
-        s->is_read = true;
-        *r = (struct bench_load_request){ path_range, { 0 } };
-        if (!bench_request_range(&s->other, &l->keys, &list))
-            return false;
-        r->body = bench_request_bytes(&s->other);
-        return true;
-    }
-    uint64_t key = own_key(l, slot);
-    uint64_t parts = 1 + prng_below(&l->prng, VALUE_PARTS);
-    s->deletes = l->revisions[key] > 0 && prng_below(&l->prng, 10) < DELETES_OF_TEN;
-    return txn_next(l, s, key, l->options->value_bytes * parts / VALUE_PARTS, r);
+    struct bench_operation op = bench_kubernetes_next(&l->kubernetes, slot, l->revisions);
+    s->deletes = op.verb == BENCH_DELETE;
+    if (op.verb == BENCH_WRITE || op.verb == BENCH_DELETE)
+        return txn_next(l, s, op.key, op.value, r);
+
+    struct bench_range range = { op.key, .end = op.end_key,
+                                 .limit = op.verb == BENCH_LIST ? l->options->limit : 0 };
+    if (op.verb == BENCH_COMPACT ? !bench_request_compact(&s->other, op.revision)
+                                 : !bench_request_range(&s->other, &l->keys, &range))
+        return false;
+    s->is_txn = false;
+    s->is_read = op.verb == BENCH_READ && l->revisions[op.key] > 0;
+    *r = (struct bench_load_request){ op.verb == BENCH_COMPACT ? path_compact : path_range,
+                                      bench_request_bytes(&s->other) };
+    return true;
 }
 
 static bool grant_next(struct bench_load *l, struct bench_slot *s, struct bench_load_request *r)
@@ -284,9 +302,11 @@ bool bench_load_next(struct bench_load *l, size_t slot, struct bench_load_reques
                    ? read_next(l, s, random_key(l), ret_request)
                    : put_next(l, s, random_key(l), ret_request);
     case BENCH_TXN:
-        return txn_next(l, s, own_key(l, slot), l->options->value_bytes, ret_request);
+        return txn_next(l, s, own_key(l, slot), slice_of(l->value, l->options->value_bytes),
+                        ret_request);
     case BENCH_KUBERNETES:
-        return object_next(l, slot, ret_request);
+    case BENCH_KUBERNETES_LARGE:
+        return kubernetes_next(l, slot, ret_request);
     case BENCH_LEASE:
         return grant_next(l, s, ret_request);
     case BENCH_KEEP_ALIVE:
@@ -313,6 +333,8 @@ static enum bench_outcome txn_response(struct bench_load *l, const struct bench_
     struct bench_response_txn txn;
     if (!bench_response_txn(message, &txn))
         return BENCH_MALFORMED;
+    if (txn.revision > l->kubernetes.revision)
+        l->kubernetes.revision = txn.revision;
     if (!txn.succeeded)
         l->revisions[s->key] = txn.mod_revision;
     else
@@ -326,7 +348,7 @@ enum bench_outcome bench_load_response(struct bench_load *l, size_t slot, struct
     s->has_lock = l->options->workload == BENCH_LOCK && !s->has_lock;
     if (l->options->workload == BENCH_KEEP_ALIVE)
         return bench_response_is_alive(message) ? BENCH_DONE : BENCH_DONE_EMPTY;
-    if (has_revisions(l) && !s->is_read)
+    if (s->is_txn)
         return txn_response(l, s, message);
     return s->is_read && !bench_response_has_key(message) ? BENCH_DONE_EMPTY : BENCH_DONE;
 }

@@ -11,6 +11,7 @@
 
 #include "base/prng.h"
 #include "tools/bench/flags.h"
+#include "tools/bench/kubernetes.h"
 #include "tools/bench/request.h"
 
 struct bench_slot {
@@ -18,7 +19,8 @@ struct bench_slot {
     struct bench_request other;
     uint64_t key;
     bool is_read;
-    bool deletes;  /* kubernetes */
+    bool is_txn;
+    bool deletes;  /* of a txn */
     bool has_lock; /* lock: the next request releases it */
 };
 
@@ -32,6 +34,7 @@ struct bench_load {
     uint32_t *order;     /* load: the keys, shuffled */
     uint64_t next;       /* put, load and lease: number of requests so far */
     struct prng prng;
+    struct bench_kubernetes kubernetes;
 };
 
 struct bench_load_request {
@@ -45,6 +48,12 @@ void bench_load_close(struct bench_load *l); /* accepts a zeroed or partly opene
 
 /* Returns whether the workload performs each operation exactly once, and so has no warm-up. */
 bool bench_load_is_once(const struct bench_load *l);
+
+/* Returns whether the workload is still creating its initial keys, which precedes the warm-up. */
+bool bench_load_is_creating(const struct bench_load *l);
+
+/* Schedules the workload's periodic requests. */
+void bench_load_tick(struct bench_load *l, uint64_t now_ns);
 
 /* Returns the number of operations to run, or 0 to run until the time is up. */
 uint64_t bench_load_total(const struct bench_load *l);

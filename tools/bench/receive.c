@@ -131,6 +131,15 @@ static void on_response_data(struct bench_call *call, struct slice bytes)
     call->received += bytes.size;
 }
 
+/* grpc-go answers data with a window update and a ping, unless a ping is still outstanding. */
+static bool ping(struct bench_session *s)
+{
+    static const uint8_t payload[8] = { 0 };
+    struct bench_control frame = { .type = NGHTTP2_PING, .payload = { payload, sizeof payload } };
+    s->awaits_pong = true;
+    return bench_session_control(s, &frame);
+}
+
 static const char *on_data(struct bench_session *s, struct frame *f)
 {
     s->unacknowledged += f->payload.size;
@@ -141,11 +150,14 @@ static const char *on_data(struct bench_session *s, struct frame *f)
         return no_memory;
     if (call && !call->watch)
         on_response_data(call, f->payload);
-    if (s->unacknowledged >= WINDOW_UPDATE_BYTES) {
+    bool pings = s->conn->env->sends_pings && !s->awaits_pong && s->unacknowledged > 0;
+    if (pings || s->unacknowledged >= WINDOW_UPDATE_BYTES) {
         if (!bench_session_u32(s, NGHTTP2_WINDOW_UPDATE, 0, (uint32_t)s->unacknowledged))
             return no_memory;
         s->unacknowledged = 0;
     }
+    if (pings && !ping(s))
+        return no_memory;
     return f->flags & NGHTTP2_FLAG_END_STREAM ? stream_end(s, f->id) : NULL;
 }
 
@@ -262,8 +274,10 @@ static const char *on_settings(struct bench_session *s, const struct frame *f)
 
 static const char *on_ping(struct bench_session *s, const struct frame *f)
 {
-    if (f->flags & NGHTTP2_FLAG_ACK)
+    if (f->flags & NGHTTP2_FLAG_ACK) {
+        s->awaits_pong = false;
         return NULL;
+    }
     struct bench_control ack = { .type = NGHTTP2_PING,
                                  .flags = NGHTTP2_FLAG_ACK,
                                  .payload = f->payload };

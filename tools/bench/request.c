@@ -132,7 +132,9 @@ bool bench_request_range(struct bench_request *r, const struct bench_keys *keys,
     if (!request_begin(r, 2 * key_bytes(keys) + 1))
         return false;
     size_t at = put_key_field(r, 1, keys, range->first);
-    if (range->to_end)
+    if (range->end > 0)
+        put_key_field(r, 2, keys, range->end);
+    else if (range->to_end)
         put_range_end(r, keys->prefix);
     if (range->limit > 0)
         put_number_field(r, 3, range->limit);
@@ -178,6 +180,14 @@ bool bench_request_txn(struct bench_request *r, const struct bench_keys *keys,
     put_bytes_header(r, 1, range);
     put_key_field(r, 1, keys, txn->key);
     put_number_field(r, 8, 1); /* keys_only */
+    return request_end(r);
+}
+
+bool bench_request_compact(struct bench_request *r, uint64_t revision)
+{
+    if (!request_begin(r, 0))
+        return false;
+    put_number_field(r, 1, revision);
     return request_end(r);
 }
 
@@ -249,11 +259,16 @@ bool bench_request_watches(struct bench_request *r, const struct bench_keys *key
     struct bench_request create = { 0 };
     if (!request_begin(&create, 2 * key_bytes(keys) + 1))
         return false;
-    size_t digits_at = put_key_field(&create, 1, keys, 0) - GRPC_PREFIX_BYTES;
-    if (!watches->of_one_key)
+    uint64_t first = watches->end_key > 0 ? watches->first_key : 0;
+    size_t digits_at = put_key_field(&create, 1, keys, first) - GRPC_PREFIX_BYTES;
+    if (watches->end_key > 0)
+        put_key_field(&create, 2, keys, watches->end_key);
+    else if (!watches->of_one_key)
         put_range_end(&create, keys->prefix);
     if (watches->from_revision > 0)
         put_number_field(&create, 3, watches->from_revision);
+    if (watches->prev_kv)
+        put_number_field(&create, 6, 1);
     struct slice body =
         slice_of(create.bytes.data + GRPC_PREFIX_BYTES, create.bytes.size - GRPC_PREFIX_BYTES);
     bool is_made = request_begin(r, body.size);

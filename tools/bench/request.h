@@ -26,6 +26,7 @@ struct bench_request {
 struct bench_range {
     uint64_t first; /* the key's number */
     bool to_end;    /* read to the end of the prefix; false: one key */
+    uint64_t end;   /* read up to this key's number instead; 0: not set */
     uint64_t limit; /* 0: no limit */
     bool serializable;
     bool count_only;
@@ -49,6 +50,8 @@ struct bench_watches {
     bool of_one_key;        /* each watch covers one key; false: the whole prefix */
     uint64_t first_key;     /* key of the first watch; later watches take successive keys */
     uint64_t keys;          /* key numbers wrap around at this value; > 0 */
+    uint64_t end_key;       /* if not 0, all watches cover first_key up to this key instead */
+    bool prev_kv;
 };
 
 void bench_request_done(struct bench_request *r);
@@ -63,6 +66,7 @@ bool bench_request_range(struct bench_request *r, const struct bench_keys *keys,
 bool bench_request_txn(struct bench_request *r, const struct bench_keys *keys,
                        const struct bench_txn *txn);
 
+bool bench_request_compact(struct bench_request *r, uint64_t revision);
 bool bench_request_grant(struct bench_request *r, uint64_t ttl_s, uint64_t lease);
 bool bench_request_keep_alive(struct bench_request *r, uint64_t lease);
 bool bench_request_lock(struct bench_request *r, const struct bench_keys *keys,

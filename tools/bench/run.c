@@ -33,7 +33,7 @@ static const uint64_t error_backoff_ns = 10000000;
 static const uint64_t outage_ns_max =
     60000000000; /* longest wait without a server when the number of operations is fixed */
 
-enum phase { PHASE_DIAL, PHASE_WARM_UP, PHASE_MEASURE, PHASE_OVER };
+enum phase { PHASE_DIAL, PHASE_CREATE, PHASE_WARM_UP, PHASE_MEASURE, PHASE_OVER };
 
 /* A connection's watches. They share a stream, which is the last of the connection's calls. */
 struct watched_conn {
@@ -68,6 +68,7 @@ struct run {
     uint64_t total;      /* operations to measure; 0: as many as the time allows */
     uint64_t started;
     uint64_t ended;
+    uint64_t in_flight;
     bool out_of_memory;
     struct bench_usage self_before;
     struct bench_usage servers_before;
@@ -118,6 +119,7 @@ static void on_end(void *owner, struct bench_call *call, const char *error)
         bench_tally_error(&r->result->tally, error ? error : "the server closed a watch stream");
         return;
     }
+    r->in_flight--;
     bool backs_off = error != NULL;
     /* With a fixed number of operations, count those that started during the measurement.
      * Otherwise, count those that complete during it. */
@@ -167,6 +169,10 @@ static void on_down(void *owner, struct bench_conn *conn, bool was_up)
 
 static bool may_begin(const struct run *r)
 {
+    if (r->phase == PHASE_CREATE)
+        return true;
+    if (r->options->concurrency > 0 && r->in_flight >= r->options->concurrency)
+        return false;
     if (r->phase == PHASE_MEASURE)
         return r->total == 0 || r->started < r->total;
     return r->phase == PHASE_WARM_UP;
@@ -203,6 +209,7 @@ static void begin_calls(struct run *r)
         call->begun_ns = r->env.now_ns;
         call->measured = r->phase == PHASE_MEASURE;
         r->started += call->measured;
+        r->in_flight++;
         bench_conn_begin(call->conn, call);
     }
     while ((dirty = list_pop_front(&r->env.dirty)) != NULL)
@@ -244,6 +251,15 @@ static void load_begin(struct run *r)
     }
     r->phase = PHASE_WARM_UP;
     r->phase_end_ns = r->env.now_ns + r->options->warm_up_s * ns_per_s;
+}
+
+/* The initial keys are created as fast as possible, regardless of --rate and --concurrency. */
+static void create_begin(struct run *r)
+{
+    r->phase = PHASE_CREATE;
+    r->phase_end_ns = UINT64_MAX;
+    if (!bench_load_is_creating(&r->load))
+        load_begin(r);
 }
 
 static void count_unfinished(struct run *r)
@@ -320,7 +336,11 @@ static void phase_advance(struct run *r)
         r->phase = PHASE_OVER;
     else if (r->phase == PHASE_DIAL &&
              (r->up_count == r->conn_count || (is_due && r->up_count > 0)))
+        create_begin(r);
+    else if (r->phase == PHASE_CREATE && !bench_load_is_creating(&r->load))
         load_begin(r);
+    else if (r->phase == PHASE_CREATE && now_ns - r->last_up_ns > outage_ns_max)
+        r->phase = PHASE_OVER;
     else if (r->phase == PHASE_DIAL && is_due)
         r->phase = PHASE_OVER;
     else if (r->phase == PHASE_WARM_UP && is_due)
@@ -365,6 +385,7 @@ static void tick(struct run *r)
     r->tick_due_ns = r->env.now_ns + tick_ns;
     if (r->up_count > 0)
         r->last_up_ns = r->env.now_ns;
+    bench_load_tick(&r->load, r->env.now_ns);
     for (size_t i = 0; i < r->call_count; i++) {
         struct bench_call *call = &r->calls[i];
         if (call->in_flight && !call->watch && r->env.now_ns - call->begun_ns > timeout_ns)
@@ -576,6 +597,7 @@ bool bench_run(const struct bench_options *options, struct bench_result *result,
     r->env.on_up = on_up;
     r->env.on_down = on_down;
     r->env.owner = r;
+    r->env.sends_pings = bench_is_kubernetes(options);
     list_init(&r->free);
     list_init(&r->backoff);
     r->env.epoll_fd = epoll_create1(EPOLL_CLOEXEC);

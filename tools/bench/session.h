@@ -51,6 +51,7 @@ struct bench_session {
     int64_t stream_window;
     uint32_t open_max;
     bool has_settings;
+    bool awaits_pong;
 
     struct bench_indexed paths[BENCH_PATHS_MAX];
     size_t path_count;

@@ -112,33 +112,6 @@ Test(bench_load, txn_slots_have_disjoint_keys_and_track_revisions)
     bench_load_close(&l);
 }
 
-Test(bench_load, kubernetes_creates_deletes_and_lists_objects)
-{
-    static const uint8_t done_at_300[] = { 0x0a, 3, 0x18, 0xac, 0x02, 0x10, 1 };
-    struct bench_options options = options_of(BENCH_KUBERNETES);
-    struct bench_load l;
-    unsigned created = 0;
-    unsigned deleted = 0;
-    unsigned lists = 0;
-    cr_assert(bench_load_open(&l, &options, SLOTS));
-    for (int i = 0; i < 10000; i++) {
-        next(&l, 1);
-        struct bench_slot *s = &l.slots[1];
-        lists += s->is_read;
-        if (s->is_read)
-            continue;
-        created += l.revisions[s->key] == 0;
-        deleted += s->deletes;
-        cr_assert_eq(bench_load_response(&l, 1, slice_of(done_at_300, sizeof done_at_300)),
-                     BENCH_DONE);
-        cr_assert_eq(l.revisions[s->key], s->deletes ? 0 : 300);
-    }
-    cr_assert(lists > 100 && lists < 300, "%u", lists);
-    cr_assert(deleted > 700 && deleted < 1100, "%u", deleted);
-    cr_assert(created > deleted && created <= deleted + KEYS, "%u", created);
-    bench_load_close(&l);
-}
-
 Test(bench_load, lock_alternates_between_locking_and_unlocking)
 {
     struct bench_options options = options_of(BENCH_LOCK);
