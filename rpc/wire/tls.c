@@ -283,6 +283,13 @@ static void state_handshake_done(void *state, bool is_ok)
 
 /* ---- data transfer ---- */
 
+/* Clearing the thread's error queue is slow even when it is empty. */
+static void errors_clear(void)
+{
+    if (ERR_peek_error() != 0)
+        ERR_clear_error();
+}
+
 static bool state_take(void *state, struct slice bytes)
 {
     struct tls_state *s = state;
@@ -295,7 +302,9 @@ static int64_t state_read(void *state, uint8_t *to, size_t size)
     ASSERT(size <= INT32_MAX);
     if (s->is_plain)
         return (int64_t)in_read(s, to, size);
-    ERR_clear_error();
+    if (s->in.size == 0 && !SSL_has_pending(s->ssl))
+        return 0; /* OpenSSL would allocate its read buffer to find that out */
+    errors_clear();
     size_t out_bytes = s->out.size;
     int got = SSL_read(s->ssl, to, (int)size);
     if (s->out.size > out_bytes && s->out.size > REPLY_BYTES_MAX)
@@ -322,9 +331,9 @@ static bool state_write(void *state, struct slice plain)
     ASSERT(plain.size > 0 && plain.size <= INT32_MAX);
     if (s->is_plain)
         return buffer_add(&s->out, plain);
-    ERR_clear_error();
     bool is_written = SSL_write(s->ssl, plain.data, (int)plain.size) == (int)plain.size;
-    ERR_clear_error();
+    if (!is_written)
+        ERR_clear_error();
     return is_written;
 }
 

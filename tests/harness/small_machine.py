@@ -1,5 +1,6 @@
-"""Limits a member's memory in `make small`, with its own cgroup under that of tools/make/small."""
+"""Limits a member's memory with a cgroup. In `make small`, each has its own under that of tools/make/small."""
 
+import contextlib
 import os
 import pathlib
 import shutil
@@ -20,7 +21,28 @@ def confined(command, node):
     if not parent:
         return command
     group = pathlib.Path(parent, f"{node.name}-{node.client_port}")
+    return in_cgroup(command, group, MEMORY_BYTES + disk_in_memory_bytes(node.data_dir))
+
+
+@contextlib.contextmanager
+def new_cgroup():
+    """Yields a cgroup under which those of members can be created. Requires root."""
+    root = pathlib.Path("/sys/fs/cgroup")
+    is_v2 = (root / "cgroup.controllers").exists()
+    parent = root / ("" if is_v2 else "memory") / f"holdfast-{os.getpid()}"
+    parent.mkdir()
+    try:
+        if is_v2:
+            (parent / "cgroup.subtree_control").write_text("+memory")
+        yield parent
+    finally:
+        for group in (*filter(pathlib.Path.is_dir, parent.iterdir()), parent):
+            group.rmdir()
+
+
+def in_cgroup(command, group, memory_bytes):
+    """The limit includes the page cache."""
     group.mkdir(exist_ok=True)
     limit = next(p for p in (group / "memory.max", group / "memory.limit_in_bytes") if p.exists())
-    limit.write_text(str(MEMORY_BYTES + disk_in_memory_bytes(node.data_dir)))
+    limit.write_text(str(memory_bytes))
     return ["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', str(group), *command]

@@ -1,6 +1,6 @@
 ##@ Benchmarks (docs/performance.md)
 
-.PHONY: bench bench-compare perf-check measure scalability full-size
+.PHONY: bench bench-compare perf-check measure scalability full-size large-data
 
 bench: all ## the main workloads on three local members; about two minutes
 	@tests/perf/bench $(B)
@@ -44,3 +44,7 @@ scalability: e2e-tools ## a million watches, 100,000 expiring leases, 500 logins
 
 full-size: e2e-tools ## replace, snapshot, restore and migrate 1 GB under load: T=NAME
 	@HOLDFAST_BUILD=$(B) tests/e2e/full_size.py $(T)
+
+large-data: GB := 30
+large-data: e2e-tools ## churn, restart, join, back up and restore GB=30 in 1 GiB of memory; needs root
+	@HOLDFAST_BUILD=$(B) tests/e2e/large_data.py $(GB)

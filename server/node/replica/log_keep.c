@@ -8,7 +8,7 @@ enum {
      * its rounding, and the next flush) must fit between the low-disk threshold and the alarm
      * (server/daemon/disk_space.c). */
     LOG_KEPT_BYTES_MIN = 8 << 20,
-    RECENT_ENTRY_BYTES = 1024, /* allowed for each of --snapshot-catchup-entries */
+    RECENT_ENTRY_BYTES = 256, /* allowed for each of --snapshot-catchup-entries */
 };
 
 /* ---- limits ---- */
