@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "tests/crash/reach.h"
 #include "tests/crash/subjects.h"
 
 struct scenario {
@@ -30,21 +31,37 @@ struct scenario {
     uint32_t nest_one_in;
     struct subject_faults faults;
     bool expects_violation; /* the injected fault must be detected */
+    enum reach must_reach;  /* with at least one seed */
 };
 
 enum { SMALL = 64 << 10, LARGE = 64 << 20 };
 
-/* flush_count, changes_max, value_bytes_max, dirty_bytes_max */
-#define SCRIPT(flushes, changes, value_bytes, dirty_bytes) \
-    .script = { .flush_count = (flushes),                  \
-                .changes_max = (changes),                  \
-                .value_bytes_max = (value_bytes),          \
-                .dirty_bytes_max = (dirty_bytes) }
+/* flush_count, changes_max, value_bytes_max, dirty_bytes_max, and any other options */
+#define SCRIPT(flushes, changes, value_bytes, dirty_bytes, ...) \
+    .script = { .flush_count = (flushes),                       \
+                .changes_max = (changes),                       \
+                .value_bytes_max = (value_bytes),               \
+                .dirty_bytes_max = (dirty_bytes),               \
+                __VA_ARGS__ }
 
 static const struct scenario scenarios[] = {
     { .name = "one transaction per flush", SCRIPT(6, 40, 6000, LARGE) },
     { .name = "many transactions per flush", SCRIPT(4, 60, 6000, SMALL) },
     { .name = "long values", SCRIPT(3, 12, 60000, SMALL) },
+    { .name = "compressed values",
+      SCRIPT(3, 12, 60000, SMALL, .is_compressible = true),
+      .must_reach = REACH_COMPRESSED_CHUNKS },
+    { .name = "compressed values without encryption",
+      SCRIPT(3, 12, 60000, SMALL, .is_compressible = true, .is_plain = true),
+      .must_reach = REACH_COMPRESSED_CHUNKS },
+    { .name = "repacking and reclaiming",
+      SCRIPT(4, 6, 3000, SMALL, .is_compressible = true,
+             .kinds = { STORE_STEP_CHURN, STORE_STEP_COMPACT, STORE_STEP_RECLAIM }),
+      .must_reach = REACH_REPACK | REACH_HOLE },
+    { .name = "a revocation that spills",
+      SCRIPT(3, 6, 300, LARGE, .kinds = { STORE_STEP_CHURN, STORE_STEP_REVOKE }),
+      .nest_one_in = 10,
+      .must_reach = REACH_SPILL },
     { .name = "repeated crashes", SCRIPT(5, 12, 600, LARGE), .nest_one_in = 3 },
     { .name = "store and journal",
       SCRIPT(5, 8, 600, LARGE),
@@ -122,7 +139,10 @@ static int scenario_run(const struct scenario *scenario, uint64_t seeds, uint32_
     uint64_t violations = 0;
     for (uint64_t seed = 1; seed <= seeds; seed++)
         violations += count_violations(scenario, seed, cuts);
-    return (violations > 0) != scenario->expects_violation;
+    enum reach missed = scenario->must_reach & ~reach_noted();
+    if (missed != 0)
+        printf("%s: did not reach %#x (tests/crash/reach.h)\n", scenario->name, missed);
+    return missed != 0 || (violations > 0) != scenario->expects_violation;
 }
 
 static bool scenario_passes(const struct scenario *scenario, uint64_t seeds, uint32_t cuts)

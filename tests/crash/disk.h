@@ -7,6 +7,7 @@
  *     independent of each other, which models torn and reordered writes.
  *   - A file may have any length that it has had since the last sync. Bytes that never reached the
  *     disk read as zero.
+ *   - A hole that is punched counts as a write of zeros.
  *   - Syncing a file makes all of its data durable, but not its name. A durable write (O_DSYNC,
  *     RWF_DSYNC) covers only its own sectors and the file length.
  *   - Of the creates, renames and removes since a directory was last synced, any prefix may

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "tests/crash/reach.h"
 
 static struct disk *disk;
 static struct record_trace *trace;
@@ -38,6 +39,11 @@ void record_begin(struct disk *of, struct record_trace *to)
 void record_end(void)
 {
     trace = NULL;
+}
+
+bool record_is_active(void)
+{
+    return trace != NULL;
 }
 
 void record_drop(enum record_drop what)
@@ -301,6 +307,26 @@ int ftruncate(int fd, off_t size)
     uint32_t node;
     if (rc == 0 && node_of_fd(fd, &node))
         op_add(DISK_OP_SIZE, node)->size = (uint64_t)size;
+    return rc;
+}
+
+/* Supports only punching a hole, which is recorded as a write of zeros. */
+int fallocate(int fd, int mode, off_t offset, off_t size)
+{
+    int rc = fail_with(syscall(SYS_fallocate, fd, mode, offset, size));
+    uint32_t node;
+    struct stat st;
+    if (rc != 0 || !node_of_fd(fd, &node))
+        return rc;
+    ASSERT(mode == (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE) && fstat(fd, &st) == 0);
+    if (offset >= st.st_size)
+        return rc;
+    struct disk_op *op = op_add(DISK_OP_WRITE, node);
+    op->offset = (uint64_t)offset;
+    op->size = (uint64_t)(size < st.st_size - offset ? size : st.st_size - offset);
+    op->bytes = calloc(1, op->size);
+    ASSERT(op->bytes != NULL);
+    reach_note(REACH_HOLE);
     return rc;
 }
 

@@ -27,6 +27,7 @@ void record_trace_done(struct record_trace *trace);
  * contents do not change; to update them, replay the trace on a copy. */
 void record_begin(struct disk *disk, struct record_trace *trace);
 void record_end(void);
+bool record_is_active(void);
 void record_mark(uint64_t mark);
 
 /* Fault injection: operations to omit from the recording, so that the checks must detect a loss. */

@@ -9,6 +9,7 @@
 #include "storage/store/access.h"
 #include "storage/tree/key.h"
 #include "storage/tree/rev.h"
+#include "tests/crash/reach.h"
 #include "tests/support/counts_check.h"
 
 enum { ARENA_BYTES_MAX = 1 << 26, READ_MAX = STORE_SCRIPT_ENTRIES_MAX };
@@ -20,7 +21,7 @@ static void entries_generate(struct store_script *s, struct store_step *step)
     struct prng *prng = &s->model.prng;
     struct raft_pos pos = step->state.applied;
     pos.term += pos.term == 0 || prng_below(prng, 4) == 0;
-    step->entry_count = prng_below(prng, 12);
+    step->entry_count = step->kind == STORE_STEP_REVOKE ? 1 : prng_below(prng, 12);
     for (size_t i = 0; i < step->entry_count; i++) {
         uint32_t bytes_max = prng_below(prng, 10) == 0 ? 12000 : 300;
         pos.index++;
@@ -36,23 +37,68 @@ static uint64_t term_of(const struct store_script *s, uint64_t index)
     return index == 0 ? 0 : s->entries[index - 1].pos.term;
 }
 
-static void step_generate(struct store_script *s, uint32_t i, uint32_t changes_max)
+static void churn_generate(struct store_model *m, struct memtable *memtable)
+{
+    for (uint32_t i = 0; i < m->key_count; i++) {
+        struct slice key = m->keys[i];
+        for (int version = 0; version < 3 && key.size < KEY_TREE_SEGMENT_BYTES; version++)
+            store_model_put(m, memtable, key);
+    }
+}
+
+static void revocation_generate(struct store_script *s, struct store_step *step)
+{
+    enum { PARTS = STORE_SCRIPT_SPILLS + 1 };
+    struct store_model *m = &s->model;
+    size_t count = store_model_delete_most(m);
+    ASSERT(count >= PARTS);
+    for (size_t i = 0; i < PARTS; i++)
+        step->parts[i] = memtable_new(hash_seed_fixed(1));
+    for (size_t i = 0; i < count; i++) {
+        const struct kv_record *tombstone = &m->records[m->record_count - count + i];
+        ASSERT(memtable_insert(step->memtable, tombstone));
+        ASSERT(memtable_insert(step->parts[i * PARTS / count], tombstone));
+    }
+    /* The model is rewound, so that step_generate adds the same change to step->memtable. */
+    struct prng prng = m->rows.prng;
+    size_t row_count = m->rows.count;
+    rows_model_change(&m->rows, step->parts[0], (int64_t)step->state.applied.index + 1);
+    m->rows.prng = prng;
+    m->rows.count = row_count;
+}
+
+static void changes_generate(struct store_script *s, struct store_step *step, uint32_t changes_max)
+{
+    bool is_random = step->kind == STORE_STEP_RANDOM || step->kind == STORE_STEP_RECLAIM;
+    uint64_t changes = is_random ? prng_below(&s->model.prng, changes_max + 1) : 0;
+    if (changes > 0 || step->kind == STORE_STEP_CHURN || step->kind == STORE_STEP_REVOKE)
+        step->memtable = memtable_new(hash_seed_fixed(1));
+    for (uint64_t change = 0; change < changes; change++)
+        store_model_change(&s->model, step->memtable);
+    if (step->kind == STORE_STEP_CHURN)
+        churn_generate(&s->model, step->memtable);
+    if (step->kind == STORE_STEP_REVOKE)
+        revocation_generate(s, step);
+}
+
+static void step_generate(struct store_script *s, uint32_t i,
+                          const struct store_script_options *options)
 {
     static const char *const memberships[] = { "one member", "two members", "three of them" };
     struct prng *prng = &s->model.prng;
     struct store_step *step = &s->steps[i];
     struct store_state *state = &step->state;
     *state = s->steps[i - 1].state;
-    uint64_t changes = prng_below(prng, changes_max + 1);
-    step->memtable = changes > 0 ? memtable_new(hash_seed_fixed(1)) : NULL;
-    for (uint64_t change = 0; change < changes; change++)
-        store_model_change(&s->model, step->memtable);
+    step->kind = options->kinds[i - 1];
+    changes_generate(s, step, options->changes_max);
     entries_generate(s, step);
     for (uint64_t index = state->applied.index + 1 - step->entry_count;
          step->memtable != NULL && index <= state->applied.index; index++)
         rows_model_change(&s->model.rows, step->memtable, (int64_t)index);
     state->revision = s->model.revision;
-    if (prng_below(prng, 3) == 0)
+    if (step->kind == STORE_STEP_COMPACT)
+        state->compact_revision = state->revision;
+    else if (step->kind == STORE_STEP_RANDOM && prng_below(prng, 3) == 0)
         state->compact_revision +=
             (int64_t)prng_below(prng, (uint64_t)(state->revision - state->compact_revision) + 1);
     state->compacted_revision = state->compact_revision;
@@ -73,17 +119,19 @@ struct store_script *store_script_new(const struct store_script_options *options
     ASSERT(s != NULL);
     store_model_init(&s->model, options->seed);
     s->model.value_bytes_max = options->value_bytes_max;
+    s->model.is_compressible = options->is_compressible;
+    bool is_encrypted = options->seed % 2 == 1 && !options->is_plain;
     inline_io_init(&s->io);
     s->options = (struct store_options){ .io = &s->io.io,
                                          .map_bytes = 1 << 28,
                                          .dirty_bytes_max = options->dirty_bytes_max,
                                          .readers_max = 8,
                                          .cluster_id = STORE_RIG_CLUSTER,
-                                         .keys = options->seed % 2 ? &store_rig_keys : NULL };
+                                         .keys = is_encrypted ? &store_rig_keys : NULL };
     s->steps[0].state = (struct store_state){ .revision = 1, .feature_level = 1 };
     s->flush_count = options->flush_count;
     for (uint32_t i = 1; i <= s->flush_count; i++)
-        step_generate(s, i, options->changes_max);
+        step_generate(s, i, options);
     for (size_t i = 0; i < s->model.record_count; i++) {
         size_t later = i + 1;
         while (later < s->model.record_count &&
@@ -98,8 +146,11 @@ void store_script_free(struct store_script *s)
 {
     for (size_t i = 0; i < s->entry_count; i++)
         block_unref(s->entries[i].block);
-    for (uint32_t i = 0; i <= s->flush_count; i++)
+    for (uint32_t i = 0; i <= s->flush_count; i++) {
         memtable_unref(s->steps[i].memtable);
+        for (size_t part = 0; part <= STORE_SCRIPT_SPILLS; part++)
+            memtable_unref(s->steps[i].parts[part]);
+    }
     store_model_done(&s->model);
     free(s);
 }
@@ -135,26 +186,50 @@ static struct raft_pos log_begin_of(const struct store_script *s, uint32_t i)
     return begin;
 }
 
+static bool flush_run(struct store *store, struct store_flush *flush, uint32_t i,
+                      struct error *error)
+{
+    bool is_done = false;
+    flush->compact_rows_max = UINT64_MAX;
+    flush->done = on_flushed;
+    flush->owner = &is_done;
+    store_flush_begin(store, flush);
+    ASSERT(is_done);
+    return flush->err == STORE_OK ||
+           error_set(error, "flush %u: %s", i, store_strerror(flush->err));
+}
+
+static bool spills_run(struct store_script *s, struct store *store, uint32_t i, struct error *error)
+{
+    const struct store_step *before = &s->steps[i - 1];
+    bool ok = true;
+    for (size_t part = 0; part < STORE_SCRIPT_SPILLS && ok; part++) {
+        struct store_flush spill = { .memtable = s->steps[i].parts[part],
+                                     .log_begin = before->state.applied,
+                                     .state = before->state };
+        ok = flush_run(store, &spill, i, error);
+    }
+    return ok;
+}
+
 bool store_script_flush(struct store_script *s, struct store *store, uint32_t i,
                         struct error *error)
 {
     const struct store_step *step = &s->steps[i];
     struct raft_pos begin = log_begin_of(s, i);
-    bool is_done = false;
+    /* A revocation that is applied again after a crash need not spill again. */
+    bool spills = step->kind == STORE_STEP_REVOKE && s->revocations_run++ % 2 == 0;
     struct store_flush flush = {
-        .memtable = step->memtable,
+        .memtable = spills ? step->parts[STORE_SCRIPT_SPILLS] : step->memtable,
+        .ends_spill = spills,
         .log_begin = begin,
         .entries = s->entries + begin.index,
         .entry_count = step->state.applied.index - begin.index,
         .state = step->state,
         .log_keep_index = step->log_keep_index,
-        .compact_rows_max = UINT64_MAX,
-        .done = on_flushed,
-        .owner = &is_done,
+        .reclaim = step->kind == STORE_STEP_RECLAIM,
     };
-    store_flush_begin(store, &flush);
-    ASSERT(is_done);
-    return flush.err == STORE_OK || error_set(error, "flush %u: %s", i, store_strerror(flush.err));
+    return (!spills || spills_run(s, store, i, error)) && flush_run(store, &flush, i, error);
 }
 
 bool store_script_find(const struct store_script *s, const struct store *store, uint32_t low,
@@ -239,6 +314,8 @@ static bool revs_hold(struct store_script *s, MDB_txn *txn, MDB_dbi dbi, uint32_
         at = (struct kv_revision){ .main = record.mod.main, .sub = record.mod.sub + 1 };
     }
     arena_done(&arena);
+    if (ok && found && step < s->flush_count && s->steps[step + 1].kind == STORE_STEP_REVOKE)
+        reach_note(REACH_SPILL);
     for (i = 0; i < s->model.record_count && ok; i++)
         if (!held[i] && s->model.records[i].mod.main <= state->revision &&
             !may_be_compacted(s, i, state->compact_revision))
@@ -368,11 +445,18 @@ static bool view_holds(struct store_script *s, struct store *store, uint32_t ste
     return ok;
 }
 
+/* A false alarm would make a healthy member discard its data. */
+static bool scrub_passes(struct store *store, struct error *error)
+{
+    enum store_err err = store_rig_scrub(store);
+    return err == STORE_OK || error_set(error, "the scrub failed: %s", store_strerror(err));
+}
+
 bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
                         struct error *error)
 {
     return trees_hold(s, store, i, error) && log_holds(s, store, i, error) &&
-           view_holds(s, store, i, error);
+           view_holds(s, store, i, error) && scrub_passes(store, error);
 }
 
 /* ---- recovery ---- */

@@ -12,11 +12,24 @@
 enum {
     STORE_SCRIPT_FLUSHES_MAX = 16,
     STORE_SCRIPT_ENTRIES_MAX = 512,
+    STORE_SCRIPT_SPILLS = 2, /* in a revocation */
+};
+
+enum store_step_kind {
+    STORE_STEP_RANDOM,  /* random changes, and sometimes a compaction */
+    STORE_STEP_CHURN,   /* puts, of which a compaction will leave every third */
+    STORE_STEP_COMPACT, /* compacts all history */
+    STORE_STEP_RECLAIM, /* random changes, and then what Defragment does */
+    /* One entry deletes most keys and changes a table row, as a large revocation does. Spills write
+     * some of that unpublished, before the step's flush writes the rest. */
+    STORE_STEP_REVOKE,
 };
 
 /* steps[0] is the state of a new store; steps[i] is the state after the i-th flush. */
 struct store_step {
-    struct memtable *memtable; /* NULL: the step changes no keys */
+    enum store_step_kind kind;
+    struct memtable *memtable;                       /* NULL: the step changes no keys */
+    struct memtable *parts[STORE_SCRIPT_SPILLS + 1]; /* of a revocation: `memtable`, divided */
     size_t entry_count;
     uint64_t log_keep_index;
     struct store_state state;
@@ -30,6 +43,7 @@ struct store_script {
     size_t entry_count;
     struct store_step steps[STORE_SCRIPT_FLUSHES_MAX + 1];
     uint32_t flush_count;
+    uint32_t revocations_run;
     struct store_options options; /* path and io are filled in */
     struct inline_io io;
 };
@@ -40,6 +54,9 @@ struct store_script_options {
     uint32_t changes_max;     /* per flush */
     uint32_t value_bytes_max; /* applies to one value in eight; the others are short */
     uint64_t dirty_bytes_max; /* per transaction */
+    bool is_compressible;
+    bool is_plain; /* never encrypted; otherwise the odd seeds are */
+    enum store_step_kind kinds[STORE_SCRIPT_FLUSHES_MAX];
 };
 
 struct store_script *store_script_new(const struct store_script_options *options);
@@ -56,7 +73,7 @@ bool store_script_flush(struct store_script *s, struct store *store, uint32_t i,
 bool store_script_find(const struct store_script *s, const struct store *store, uint32_t low,
                        uint32_t high, uint32_t *ret_i, struct error *error);
 
-/* Returns true if the store holds exactly the expected contents of step i. */
+/* Returns true if the store holds exactly the expected contents of step i, and the scrub agrees. */
 bool store_script_holds(struct store_script *s, struct store *store, uint32_t i,
                         struct error *error);
 

@@ -47,6 +47,7 @@ extern const struct fuzz_target fuzz_journal;
 extern const struct fuzz_target fuzz_identity;
 extern const struct fuzz_target fuzz_store_meta;
 extern const struct fuzz_target fuzz_row;
+extern const struct fuzz_target fuzz_record;
 extern const struct fuzz_target fuzz_repair_marker;
 extern const struct fuzz_target fuzz_snapshot_chunk;
 extern const struct fuzz_target fuzz_snapshot;

@@ -59,7 +59,7 @@ static struct slice value_make(struct store_model *m)
                                                : prng_below(&m->prng, 300);
     uint8_t *bytes = bytes_new(m, size);
     for (size_t i = 0; i < size; i++)
-        bytes[i] = (uint8_t)prng_next(&m->prng);
+        bytes[i] = (uint8_t)(prng_next(&m->prng) & (m->is_compressible ? 0x0f : 0xff));
     return slice_of(bytes, size);
 }
 
@@ -96,6 +96,20 @@ void store_model_delete(struct store_model *m, struct memtable *memtable, struct
 {
     ASSERT(live_find(m, key) != NULL);
     record_add(m, memtable, store_rig_tombstone(key, (struct kv_revision){ ++m->revision, 0 }));
+}
+
+size_t store_model_delete_most(struct store_model *m)
+{
+    uint32_t sub = 0;
+    m->revision++;
+    for (uint32_t i = 0; i < m->key_count; i++) {
+        if (i % 5 == 0 || live_find(m, m->keys[i]) == NULL)
+            continue;
+        ASSERT(m->record_count < STORE_MODEL_RECORDS_MAX);
+        m->records[m->record_count++] =
+            store_rig_tombstone(m->keys[i], (struct kv_revision){ m->revision, sub++ });
+    }
+    return sub;
 }
 
 void store_model_change(struct store_model *m, struct memtable *memtable)

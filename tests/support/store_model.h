@@ -17,6 +17,7 @@ struct store_model {
     size_t record_count;
     int64_t revision;
     uint32_t value_bytes_max;
+    bool is_compressible;   /* values shrink to about half; otherwise they are random */
     struct rows_model rows; /* table rows that the test creates */
 };
 
@@ -29,6 +30,8 @@ void store_model_change(struct store_model *m, struct memtable *memtable);
 void store_model_put(struct store_model *m, struct memtable *memtable, struct slice key);
 /* The key must exist. */
 void store_model_delete(struct store_model *m, struct memtable *memtable, struct slice key);
+/* Adds a revision that deletes four keys out of five, in the model only. Returns their number. */
+size_t store_model_delete_most(struct store_model *m);
 
 /* Compacts the model at `revision`. Of each key's records up to `revision`, only the newest is
  * kept, and not even that if it is a tombstone from before `revision`. */

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "proto/entry.h"
 #include "storage/store/access.h"
+#include "storage/store/scrub.h"
 #include "storage/tree/rev.h"
 
 const struct cipher_keys store_rig_keys = { .count = 1 };
@@ -149,6 +150,17 @@ struct kv_record store_rig_tombstone(struct slice key, struct kv_revision mod)
     struct kv_record record = { .key = key, .mod = mod, .tombstone = true };
     record.checksum = kv_record_checksum(&record);
     return record;
+}
+
+enum store_err store_rig_scrub(struct store *store)
+{
+    enum { STEP_BYTES = 32 << 10 };
+    struct store_scrub scrub = { 0 };
+    enum store_err err = STORE_OK;
+    while (err == STORE_OK && scrub.phase != STORE_SCRUB_COMPLETE)
+        err = store_scrub_step(store, &scrub, STEP_BYTES);
+    store_scrub_done(&scrub);
+    return err;
 }
 
 void store_rig_lose_record(struct store_rig *rig, int64_t revision)

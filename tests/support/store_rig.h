@@ -47,6 +47,9 @@ struct raft_entry store_rig_entry(struct raft_pos pos, uint32_t payload_bytes);
 struct kv_record store_rig_record(struct slice key, struct slice value, struct kv_revision mod);
 struct kv_record store_rig_tombstone(struct slice key, struct kv_revision mod);
 
+/* Runs a complete pass of the scrub, in small steps. */
+enum store_err store_rig_scrub(struct store *store) MUST_USE;
+
 /* Corrupts the store by removing the record of the first change at this revision, but not its key's
  * row. */
 void store_rig_lose_record(struct store_rig *rig, int64_t revision);

@@ -72,7 +72,9 @@ $(B)/holdfast-sim: $(SIM_O) $(NEXT_O) $(call support,fake_disk counts_check) $(L
 	$(LINK)
 
 # This program exports its own open, pwrite, fdatasync and so on, which LMDB calls instead of libc's.
+# It also notes when the store compresses and repacks (tests/crash/reach.h).
 $(B)/tests/crash/crash_images: private LDFLAGS += -rdynamic
+$(B)/tests/crash/crash_images: private LDFLAGS += -Wl,--wrap=compress_value -Wl,--wrap=pack_rewrite
 $(B)/tests/crash/crash_images: $(call objects,tests/crash) \
 		$(call support,store_model store_rig inline_io counts_check rows_model) $(LIB)
 	$(LINK)
@@ -85,7 +87,8 @@ ifdef LIBFUZZER
 $(B)/obj/tests/support/%.o $(B)/obj/tests/fuzz/member/%.o: CFLAGS += -fno-sanitize=fuzzer-no-link \
 		-fno-profile-instr-generate -fno-coverage-mapping
 endif
-$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private LDFLAGS += -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_rn
+$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private LDFLAGS += -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_rn \
+	-Wl,--wrap=compress_value -Wl,--wrap=compress_restore
 $(B)/tests/fuzz/fuzz $(B)/libfuzzer: private LDLIBS += -lcriterion
 $(B)/tests/fuzz/fuzz: $(FUZZ_O) $(LIB)
 	$(LINK)
