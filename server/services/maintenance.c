@@ -131,18 +131,36 @@ void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessa
 
 /* ---- Defragment ---- */
 
+/* A low disk is measured every 100 ms (server/daemon/disk_space.c), and the result is then
+ * replicated. The limit applies if the disk stays low, or there is no quorum. */
+enum { DISK_POLL_MS = 20, DISK_POLLS_MAX = 50 };
+
 /* Allocated in the call's arena. */
 struct defragment_call {
     struct node_wait wait;
     struct api_call *call;
+    struct timer timer;
+    uint32_t polls;
 };
 
-static void defragment_done(struct node_wait *wait)
+/* Waits for the member to withdraw its report of a low disk. Until then, the leader would raise
+ * NOSPACE again if the client disarmed it. */
+static void defragment_respond(void *owner)
 {
-    struct defragment_call *d = LIST_ENTRY(wait, struct defragment_call, wait);
+    struct defragment_call *d = owner;
+    struct node *node = d->call->api->options.node;
+    struct io *io = d->call->api->options.io;
+    if (machine_alarm_is_on(node_alarms(node), node_status(node).member_id, MACHINE_ALARM_DISK) &&
+        d->polls++ < DISK_POLLS_MAX && io_timer_set(io, &d->timer, io_now_ms(io) + DISK_POLL_MS))
+        return;
     /* etcd's responses to this and to MoveLeader have no header. */
     Etcdserverpb__DefragmentResponse response = ETCDSERVERPB__DEFRAGMENT_RESPONSE__INIT;
     api_call_reply(d->call, &response.base);
+}
+
+static void defragment_done(struct node_wait *wait)
+{
+    defragment_respond(LIST_ENTRY(wait, struct defragment_call, wait));
 }
 
 static void defragment_on_cancel(void *owner, struct api_call *call)
@@ -150,6 +168,7 @@ static void defragment_on_cancel(void *owner, struct api_call *call)
     struct defragment_call *d = owner;
     ASSERT(d->call == call);
     list_remove(&d->wait.link);
+    io_timer_cancel(call->api->options.io, &d->timer);
 }
 
 void service_maintenance_defragment(struct api_call *call, const ProtobufCMessage *request)
@@ -161,6 +180,7 @@ void service_maintenance_defragment(struct api_call *call, const ProtobufCMessag
     d->call = call;
     d->wait.done = defragment_done;
     list_init(&d->wait.link);
+    timer_init(&d->timer, defragment_respond, d);
     api_call_on_cancel(call, defragment_on_cancel, d);
     node_reclaim(call->api->options.node, &d->wait);
 }

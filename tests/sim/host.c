@@ -276,7 +276,7 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .unflushed_bytes_max = daemon_sizes_default().unflushed_bytes_max,
         .map_bytes = MAP_BYTES,
         .requests_bytes_max = 16 << 20,
-        .responses_bytes_max = 64 << 20,
+        .responses_bytes_max = h->responses_bytes_max ? h->responses_bytes_max : 64 << 20,
         .watch_waiting_bytes = (uint32_t)pick(&rng, 200, 4 << 10, 30 << 10),
         .log_archive_bytes_max = pick(&rng, 64 << 10, 1 << 20, 64 << 20),
         .slices = h->slices.delete_keys ? h->slices : slices_any(&rng),

@@ -19,7 +19,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_spares,  scenarios_of_streaming,   scenarios_of_groups,    scenarios_of_upgrades,
     scenarios_of_fences,  scenarios_of_blank_disks, scenarios_of_histories, scenarios_of_archiving,
     scenarios_of_forcing, scenarios_of_switchovers, scenarios_of_aborts,    scenarios_of_operators,
-    scenarios_of_healing, scenarios_of_sites,       scenarios_of_restores,
+    scenarios_of_healing, scenarios_of_sites,       scenarios_of_restores,  scenarios_of_storage,
 };
 
 static const char FAILOVER[] = "failover";

@@ -1,0 +1,266 @@
+/* Large values: their compression, the space that they leave behind, and ranges that are streamed.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/bytes.h"
+#include "maintenance.pb-c.h"
+#include "rpc.pb-c.h"
+#include "rpc/http/grpc_codec.h"
+#include "server/node/inspect.h"
+#include "storage/store/access.h"
+#include "tests/sim/scenario.h"
+
+enum { KEY_BYTES = 16, VALUE_BYTES_MAX = 60000, IN_FLIGHT = 8 };
+
+/* Writes the keys "k0000" and so on. Their values have 16 different letters, and so shrink to
+ * about half. Returns the last revision. */
+static int64_t values_write(struct scenario_run *s, uint32_t node, int count, size_t value_bytes)
+{
+    static char value[VALUE_BYTES_MAX + 1];
+    struct scenario_op *puts[IN_FLIGHT] = { NULL };
+    int64_t revision = 0;
+    for (int i = 0; i < count + IN_FLIGHT && !scenario_has_failed(s); i++) {
+        struct scenario_op **put = &puts[i % IN_FLIGHT];
+        if (*put && scenario_expect(s, scenario_await(s, *put)->is_ok, "a put failed"))
+            revision = (*put)->response.revision;
+        for (size_t at = 0; at < value_bytes && i < count; at++)
+            value[at] = (char)('a' + prng_below(&s->rng, 16));
+        value[value_bytes] = '\0';
+        char key[KEY_BYTES];
+        snprintf(key, sizeof key, "k%04d", i);
+        *put = i < count ? scenario_begin_put(s, node, key, value) : NULL;
+    }
+    return revision;
+}
+
+static struct store *store_of(struct scenario_run *s, uint32_t node)
+{
+    return sim_host_inspect(scenario_host(s, node))->store;
+}
+
+/* Also flushes everything. */
+static void defragment(struct scenario_run *s, uint32_t node)
+{
+    Etcdserverpb__DefragmentRequest r = ETCDSERVERPB__DEFRAGMENT_REQUEST__INIT;
+    struct scenario_op *op =
+        scenario_begin(s, node, "/etcdserverpb.Maintenance/Defragment", &r.base);
+    scenario_expect(s, scenario_await(s, op)->is_ok, "defragment: %s", op->response.text);
+}
+
+/* ---- streamed ranges ---- */
+
+/* The response is larger than the member's memory for responses, so it has to be streamed. */
+enum { RANGE_KEYS = 200, RANGE_VALUE_BYTES = 20000, RESPONSES_BYTES_MAX = 3 << 20 };
+
+static int64_t range_fill(struct scenario_run *s)
+{
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scenario_host(s, i)->responses_bytes_max = RESPONSES_BYTES_MAX;
+    scenario_start(s);
+    return values_write(s, 0, RANGE_KEYS, RANGE_VALUE_BYTES);
+}
+
+/* Returns once the client has received the beginning of the response. */
+static struct scenario_op *range_begin(struct scenario_run *s, uint32_t node)
+{
+    Etcdserverpb__RangeRequest r = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    r.key = (ProtobufCBinaryData){ 1, (uint8_t[]){ 'k' } };
+    r.range_end = (ProtobufCBinaryData){ 1, (uint8_t[]){ 'l' } };
+    struct scenario_op *op = scenario_begin(s, node, "/etcdserverpb.KV/Range", &r.base);
+    while (!op->is_done && op->call.reply_size == 0 && !scenario_has_failed(s))
+        scenario_advance_us(s, 10);
+    scenario_expect(s, !op->is_done, "the range ended at once: %s", op->response.text);
+    return op;
+}
+
+static void range_expect_whole(struct scenario_run *s, struct scenario_op *op)
+{
+    const struct scenario_response *a = scenario_await(s, op);
+    scenario_expect(s, a->is_ok && a->count == RANGE_KEYS, "the range has %" PRId64 " keys: %s",
+                    a->count, a->text);
+}
+
+static void range_expect_error(struct scenario_run *s, struct scenario_op *op, const char *text)
+{
+    const struct scenario_response *a = scenario_await(s, op);
+    scenario_expect(s, !a->is_ok && strstr(a->text, text), "the range ended with \"%s\"", a->text);
+    if (!scenario_has_failed(s))
+        scenario_expect(s, op->call.reply_size - GRPC_PREFIX_BYTES < get_be32(op->call.reply + 1),
+                        "the message is complete despite the error");
+}
+
+/* Deletes the last key and compacts through the leader, while a follower streams the range over a
+ * slow link. */
+static struct scenario_op *range_overtake(struct scenario_run *s, bool compacts_past_it)
+{
+    enum { SLOW_US = 200 * 1000 };
+    uint32_t leader = scenario_leader(s);
+    uint32_t reader = scenario_other(s, leader, leader);
+    struct sim_link *link = sim_net_link(&s->sim->net, reader, s->sim->options.node_count);
+    int64_t revision = scenario_put(s, leader, "k0199", "the last key");
+    link->slow_us = SLOW_US;
+    struct scenario_op *op = range_begin(s, reader);
+    int64_t deleted = scenario_delete(s, leader, "k0199");
+    int64_t compacted = compacts_past_it ? deleted : revision;
+    scenario_compact(s, leader, compacted);
+    while (!op->is_done && !scenario_has_failed(s) &&
+           store_published(store_of(s, reader))->compacted_revision < compacted)
+        scenario_advance(s, 1);
+    scenario_expect(s, compacts_past_it || !op->is_done, "the range ended before the compaction");
+    link->slow_us = 0;
+    return op;
+}
+
+static void test_range_compacted(struct scenario_run *s)
+{
+    range_fill(s);
+    range_expect_whole(s, range_overtake(s, false));
+    range_expect_error(s, range_overtake(s, true), "required revision has been compacted");
+}
+
+/* The last rows of the key tree, which are taken out to make a revision's keys change. */
+struct hidden_rows {
+    size_t count;
+    struct {
+        uint8_t key[UINT8_MAX];
+        uint8_t value[UINT8_MAX];
+        MDB_val k;
+        MDB_val v;
+    } rows[RANGE_KEYS];
+};
+
+/* Puts the hidden rows back, and then hides `count` rows. */
+static void rows_hide(struct scenario_run *s, struct hidden_rows *h, size_t count)
+{
+    if (scenario_has_failed(s))
+        return;
+    struct store_handles handles = store_handles(store_of(s, 0));
+    MDB_txn *txn;
+    MDB_cursor *cursor;
+    ASSERT(mdb_txn_begin(handles.env, NULL, 0, &txn) == MDB_SUCCESS);
+    ASSERT(mdb_cursor_open(txn, handles.key, &cursor) == MDB_SUCCESS);
+    for (size_t i = 0; i < h->count; i++)
+        ASSERT(mdb_cursor_put(cursor, &h->rows[i].k, &h->rows[i].v, 0) == MDB_SUCCESS);
+    h->count = count;
+    for (size_t i = 0; i < count; i++) {
+        MDB_val *k = &h->rows[i].k;
+        MDB_val *v = &h->rows[i].v;
+        ASSERT(mdb_cursor_get(cursor, k, v, MDB_LAST) == MDB_SUCCESS);
+        ASSERT(k->mv_size <= UINT8_MAX && v->mv_size <= UINT8_MAX);
+        k->mv_data = memcpy(h->rows[i].key, k->mv_data, k->mv_size);
+        v->mv_data = memcpy(h->rows[i].value, v->mv_data, v->mv_size);
+        ASSERT(mdb_cursor_del(cursor, 0) == MDB_SUCCESS);
+    }
+    ASSERT(mdb_txn_commit(txn) == MDB_SUCCESS);
+}
+
+/* The message's size has been sent, so a range that then shrinks or grows must not complete it. */
+static void test_range_changed(struct scenario_run *s)
+{
+    static const struct {
+        size_t hidden_before;
+        size_t hidden_after;
+    } changes[] = {
+        { 0, 1 },              /* the last chunk is too short */
+        { 1, 0 },              /* it is too long */
+        { RANGE_KEYS / 4, 0 }, /* an earlier chunk is too long */
+    };
+    static struct hidden_rows hidden;
+    range_fill(s);
+    defragment(s, 0);
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        rows_hide(s, &hidden, changes[i].hidden_before);
+        struct scenario_op *op = range_begin(s, 0);
+        rows_hide(s, &hidden, changes[i].hidden_after);
+        range_expect_error(s, op, "the range changed while it was being sent");
+    }
+    range_expect_whole(s, range_begin(s, 0));
+}
+
+/* ---- space ---- */
+
+/* Compressed values of several rows survive a power failure, and reach a member in a snapshot. */
+static void test_compressed(struct scenario_run *s)
+{
+    enum { RAW_BYTES = RANGE_KEYS * RANGE_VALUE_BYTES };
+    range_fill(s);
+    uint32_t leader = scenario_leader(s);
+    uint32_t absent = scenario_other(s, leader, leader);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_cut_power(scenario_host(s, absent));
+    int64_t revision = 0;
+    for (int round = 0; round < 3; round++)
+        revision = values_write(s, leader, RANGE_KEYS, RANGE_VALUE_BYTES);
+    scenario_compact(s, leader, revision);
+    scenario_heal(s); /* compares the states */
+    scenario_reconnect(s);
+    scenario_expect(s, scenario_snapshots_received(s, absent) > 0, "no snapshot was sent");
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        defragment(s, i);
+        range_expect_whole(s, range_begin(s, i));
+        if (scenario_has_failed(s))
+            return;
+        uint64_t bytes = store_usage(store_of(s, i)).in_use_bytes;
+        scenario_expect(s, bytes < RAW_BYTES, "node %" PRIu32 " uses %" PRIu64 " bytes", i, bytes);
+    }
+}
+
+/* Nothing but time makes an idle member return the pages that a compaction has freed. */
+static void test_auto_reclaim(struct scenario_run *s)
+{
+    enum { KEYS = 1200, SPARSE_BYTES = 32 << 20, SPARSE_MS = STORE_SPARSE_US / 1000 };
+    scenario_host(s, 0)->memtable_bytes_max = 1 << 20;
+    scenario_start(s);
+    values_write(s, 0, KEYS, VALUE_BYTES_MAX);
+    scenario_await(s, scenario_begin_delete(s, 0, "k0001", "l"));
+    scenario_compact(s, 0, scenario_put(s, 0, "other", "value"));
+    for (int half = 1; half <= 2 && !scenario_has_failed(s); half++) {
+        scenario_advance(s, SPARSE_MS / 2 + 10 * 1000);
+        uint64_t bytes = store_usage(store_of(s, 0)).file_bytes;
+        scenario_expect(s, half == 1 ? bytes > SPARSE_BYTES : bytes < SPARSE_BYTES / 8,
+                        "the file has %" PRIu64 " bytes after %d/2 of the delay", bytes, half);
+    }
+    sim_host_cut_power(scenario_host(s, 0));
+    scenario_heal(s);
+    scenario_reconnect(s);
+    scenario_expect(s, scenario_get(s, 0, "k0000").count == 1, "the remaining key is missing");
+}
+
+/* The documented way out of NOSPACE is a script that defragments and disarms without a pause. */
+static void test_disarm(struct scenario_run *s)
+{
+    enum { LOW_BYTES = 50 << 20, MUCH_BYTES = 200 << 20 };
+    struct sim_host *h = scenario_host(s, 0);
+    h->disk_space_bytes = LOW_BYTES;
+    scenario_start(s);
+    scenario_advance(s, 2000 + prng_below(&s->rng, 1000));
+    defragment(s, 0); /* it ends although the disk stays low */
+    scenario_expect(s, !scenario_await(s, scenario_begin_put(s, 0, "k", "v"))->is_ok,
+                    "no alarm was raised");
+    if (scenario_has_failed(s))
+        return;
+    h->disk_space_bytes = MUCH_BYTES; /* as if the defragmentation had freed it */
+    defragment(s, 0);
+    Etcdserverpb__AlarmRequest disarm = ETCDSERVERPB__ALARM_REQUEST__INIT;
+    disarm.action = ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__DEACTIVATE;
+    disarm.alarm = ETCDSERVERPB__ALARM_TYPE__NOSPACE;
+    disarm.memberid = node_status(sim_host_node(h)).member_id;
+    scenario_await(s, scenario_begin(s, 0, "/etcdserverpb.Maintenance/Alarm", &disarm.base));
+    scenario_advance(s, 1000);
+    scenario_put(s, 0, "k", "v");
+}
+
+const struct scenario scenarios_of_storage[] = {
+    { "range-compacted", "only a compaction past its revision ends a streamed range",
+      test_range_compacted, 0 },
+    { "range-changed", "a streamed range that changes is never completed", test_range_changed, 1 },
+    { "compressed-values", "compressed values survive a power failure and a snapshot",
+      test_compressed, 0 },
+    { "auto-reclaim", "free pages are returned to the filesystem after a delay", test_auto_reclaim,
+      1 },
+    { "defrag-disarm", "NOSPACE stays off if it is disarmed right after a defragmentation",
+      test_disarm, 1 },
+    { 0 },
+};
