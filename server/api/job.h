@@ -76,7 +76,7 @@ void *api_job_new(const struct api_job_type *type, struct api_call *call, void *
 void api_job_free(struct api_job *job);
 
 /* Opens a view of the current state. Returns false if all views are in use. Key reads must check
- * keyspace_read_must_wait before creating the job. */
+ * keyspace_read_must_wait, before creating the job or else while the same delete still runs. */
 bool api_job_open_view(struct api_job *job) MUST_USE;
 
 /* Applies the allowance to the arena and the response. A job that needs the oversize permit

@@ -328,6 +328,7 @@ enum { CONFLICT_STEPS_MAX = 1024 };
 struct conflict_test {
     const struct keyspace *ks;
     uint64_t steps;
+    bool skips_store; /* a key that would have to be looked up counts as disjoint */
 };
 
 /* Whether the key was attached to a revoked lease just before the revocation. An error counts as a
@@ -354,7 +355,7 @@ static bool revoke_is_disjoint(struct conflict_test *t, const struct key_range *
         return false;
     for (size_t i = 0; i < d->lease_count; i++) {
         if (d->leases[i].has_keys && key_ranges_overlap(keys, &d->leases[i].bounds))
-            return keys->is_point && !key_is_revoked(t->ks, keys->start);
+            return keys->is_point && (t->skips_store || !key_is_revoked(t->ks, keys->start));
     }
     return true;
 }
@@ -472,11 +473,12 @@ static bool revision_is_affected(const struct keyspace *ks, int64_t revision)
     return revision <= 0 || revision > ks->background_delete.before.revision;
 }
 
-bool keyspace_read_must_wait(const struct keyspace *ks, const ProtobufCMessage *request)
+static bool read_conflicts(const struct keyspace *ks, const ProtobufCMessage *request,
+                           bool skips_store)
 {
     if (!ks->background_delete.is_active || !request)
         return false;
-    struct conflict_test t = { .ks = ks };
+    struct conflict_test t = { .ks = ks, .skips_store = skips_store };
     if (request->descriptor == &etcdserverpb__range_request__descriptor) {
         const Etcdserverpb__RangeRequest *r = (const Etcdserverpb__RangeRequest *)request;
         return revision_is_affected(ks, r->revision) &&
@@ -487,4 +489,14 @@ bool keyspace_read_must_wait(const struct keyspace *ks, const ProtobufCMessage *
     if (request->descriptor == &etcdserverpb__hash_kvrequest__descriptor)
         return revision_is_affected(ks, ((const Etcdserverpb__HashKVRequest *)request)->revision);
     return true;
+}
+
+bool keyspace_read_must_wait(const struct keyspace *ks, const ProtobufCMessage *request)
+{
+    return read_conflicts(ks, request, false);
+}
+
+bool keyspace_read_surely_waits(const struct keyspace *ks, const ProtobufCMessage *request)
+{
+    return read_conflicts(ks, request, true);
 }

@@ -108,6 +108,10 @@ enum keyspace_read_status keyspace_read_begin(const struct keyspace *ks,
 /* Whether keyspace_read_begin would return KEYSPACE_READ_WAIT. */
 bool keyspace_read_must_wait(const struct keyspace *ks, const ProtobufCMessage *request);
 
+/* The same, without reading the store, which may be cold (I10). Only the store knows whether a
+ * revocation deletes a single key, so the read may have to wait even if this returns false. */
+bool keyspace_read_surely_waits(const struct keyspace *ks, const ProtobufCMessage *request);
+
 struct range_context;
 
 /* Runs a read-only transaction over a view (etcd: Txn of IsTxnReadonly). */

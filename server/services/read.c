@@ -50,6 +50,8 @@ struct read_job {
     struct api_job base;
     enum read_kind kind;
     bool is_cold; /* a short read, run as a job because its pages may be on disk */
+    /* As of its start. During a background delete, it is below the view's revision. */
+    int64_t gapless_revision;
     const ProtobufCMessageDescriptor *request_type;
     const ProtobufCMessageDescriptor *partial_type;
     struct slice request; /* packed */
@@ -116,9 +118,11 @@ static bool must_wait(const struct read_call *r)
     return r->kind != READ_DEFERRED && keyspace_read_must_wait(r->call->keyspace, r->request);
 }
 
+/* Does not read the store. A read that passes this test is tested again when it runs. */
 static bool may_overtake(const struct read *read)
 {
-    return !must_wait(LIST_ENTRY(read, struct read_call, read));
+    const struct read_call *r = LIST_ENTRY(read, struct read_call, read);
+    return !keyspace_read_surely_waits(r->call->keyspace, r->request);
 }
 
 /* Restarts the read once the delete has taken effect. */
@@ -227,10 +231,29 @@ static void read_long_again(struct read_call *r)
         api_call_finish(r->call, refusal);
 }
 
+static void read_short(struct read_call *r);
+
+/* A cold read is tested against a background delete after its job, which has loaded the pages that
+ * the test reads. If the delete has ended meanwhile, it is too late for that. */
+static bool cold_read_restarts(const struct read_job *job, struct read_call *r)
+{
+    if (!job->is_cold || job->gapless_revision == job->base.revision)
+        return false;
+    if (keyspace_gapless(r->call->keyspace)->revision != job->gapless_revision)
+        read_short(r);
+    else if (must_wait(r))
+        read_after_delete(r);
+    else
+        return false;
+    return true;
+}
+
 static void job_respond(struct read_job *job)
 {
     struct api_job *base = &job->base;
     struct read_call *r = base->owner;
+    if (cold_read_restarts(job, r))
+        return;
     r->long_read.needs_oversize |= base->needs_oversize;
     bool is_unfinished = job->outcome == RANGE_NO_STEPS || job->outcome == RANGE_TOO_LARGE;
     if (is_unfinished && (job->is_cold || base->needs_oversize)) {
@@ -321,6 +344,7 @@ static struct api_job *job_new(struct read_call *r, bool is_cold)
         job->is_cold = is_cold;
     bool has_request = job && job_copy_request(job, r);
     if (has_request && api_job_open_view(base)) {
+        job->gapless_revision = keyspace_gapless(r->call->keyspace)->revision;
         api_job_limit_memory(base, r->long_read.needs_oversize);
         job->precount = base->api->cold.is_cold ? -1 : precount(job, r);
         if (!is_cold)
@@ -413,8 +437,11 @@ static uint64_t short_run(struct short_read *read)
         api_call_finish(r->call, refusal);
         return 0;
     }
-    if (r->call->api->cold.is_cold && !must_wait(r)) {
-        read_cold(r);
+    if (r->call->api->cold.is_cold) {
+        if (may_overtake(&r->read))
+            read_cold(r);
+        else
+            read_after_delete(r);
         return 0;
     }
     struct keyspace_read at;

@@ -263,6 +263,48 @@ static void test_background_expiry(struct scenario_run *s)
             "node %u has the wrong keys", i);
 }
 
+/* Starts a read that finds the store cold, and delays its job. */
+static struct scenario_op *cold_get_begin(struct scenario_run *s, const char *key, uint64_t job_ms)
+{
+    scenario_host(s, 0)->proc->page_faults++;
+    scenario_advance(s, 2 * SCENARIO_HEARTBEAT_MS);
+    struct scenario_op *get = scenario_begin_get(s, 0, key);
+    scenario_expect(s, scenario_delay_disk_job(s, 0, job_ms),
+                    "the event loop looked %s up in a cold store", key);
+    return get;
+}
+
+/* Only the store knows whether a revocation deletes a key. If it is cold, a job reads it first. */
+static void test_cold_revoke(struct scenario_run *s)
+{
+    enum { KEYS = 200, PAUSE_MS = 50, LATE_MS = 4000 };
+    scenario_host(s, 0)->memtable_bytes_max = 1 << 20; /* no spill uses the disk pool */
+    scenario_host(s, 0)->slices = (struct keyspace_slices){ .delete_keys = 10,
+                                                            .background_keys_min = 100,
+                                                            .pause_ms = PAUSE_MS };
+    scenario_start(s);
+    lock_take(s, 0, LEASE, 600, "k");
+    for (int i = 0; i < KEYS; i++)
+        scenario_await(s, attach_begin(s, 0, 2 * i));
+    scenario_put(s, 0, "k0001", "between the keys of the lease");
+    if (scenario_has_failed(s))
+        return;
+    Etcdserverpb__LeaseRevokeRequest r = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    r.id = LEASE;
+    struct scenario_op *revoke = scenario_begin(s, 0, "/etcdserverpb.Lease/LeaseRevoke", &r.base);
+    scenario_expect(s, scenario_await(s, cold_get_begin(s, "k0001", 1))->count == 1,
+                    "the other key is missing");
+    struct scenario_op *gets[2];
+    gets[0] = cold_get_begin(s, "k0398", 1); /* deleted last */
+    gets[1] = cold_get_begin(s, "k0398", LATE_MS);
+    scenario_expect(s, !revoke->is_done, "the reads waited for the revocation");
+    for (int i = 0; i < 2; i++)
+        scenario_expect(s, scenario_await(s, gets[i])->is_ok && gets[i]->response.count == 0,
+                        "read %d returned a revoked key", i);
+    scenario_expect(s, revoke->is_done && revoke->ended_us < gets[1]->began_us + LATE_MS * 1000,
+                    "the job did not outlast the revocation");
+}
+
 const struct scenario scenarios_of_leases[] = {
     { "lease-slow-load", "leases are renewed, and do not age, while a leader loads them",
       test_slow_load, 0 },
@@ -274,5 +316,7 @@ const struct scenario scenarios_of_leases[] = {
       0 },
     { "lease-background-expiry", "a large lease stays expired while its keys are deleted",
       test_background_expiry, 0 },
+    { "lease-cold-revoke", "reads of a cold store stay off the event loop during a revocation",
+      test_cold_revoke, 1 },
     { 0 },
 };

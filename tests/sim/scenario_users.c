@@ -289,22 +289,6 @@ static void test_late_response(struct scenario_run *s)
                     "an applied transaction was reported as rejected: %s", a->text);
 }
 
-/* Delays the next job in the disk pool. Returns false if none appears. */
-static bool cold_job_delay(struct scenario_run *s, struct sim_proc *p)
-{
-    enum { STEP_US = 10, POLL_US = 100 * 1000, DELAY_US = 2 * 1000 * 1000 };
-    for (int us = 0; us < POLL_US && !scenario_has_failed(s); us += STEP_US) {
-        for (struct sim_job *j = p->jobs; j < p->jobs + PROC_JOBS; j++) {
-            if (j->job && j->job->pool == IO_POOL_DISK && !j->has_run) {
-                event_set(&s->sim->events, &j->due, s->sim->now_us + DELAY_US);
-                return true;
-            }
-        }
-        scenario_advance_us(s, STEP_US);
-    }
-    return false;
-}
-
 /* A read waits for the disk, and turns out to be long. Meanwhile its user loses the permission. The
  * read must not restart on the newer state. */
 static void test_cold_read(struct scenario_run *s)
@@ -326,7 +310,7 @@ static void test_cold_read(struct scenario_run *s)
     for (int i = 0; i < TRIES_MAX && !scenario_has_failed(s); i++) {
         p->page_faults++;
         struct scenario_op *op = scenario_begin(s, node, "/etcdserverpb.KV/Range", &all.base);
-        if (cold_job_delay(s, p)) {
+        if (scenario_delay_disk_job(s, node, 2000)) {
             s->token = root_token;
             scenario_await(s, scenario_begin(s, node, forbid_path, &end.base));
             scenario_expect(s, scenario_await(s, op)->status == GRPC_PERMISSION_DENIED,
