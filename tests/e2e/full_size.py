@@ -152,6 +152,19 @@ def huge_delete():
               f"other puts: {pause(found)}, errors: {found['errors']}")
 
 
+def many_keys():
+    def cpu_us(node, workload, keys):
+        found = Bench(node.endpoint, workload, "--keys", keys, "--connections", 100, "--in-flight", 10,
+                      "--seconds", SECONDS, "--server-pids", node.process.pid).result()
+        return f"{found['server_cpu_us_per_op']:.1f} µs"
+    for keys in 100_000, 8_000_000:
+        with Cluster(1, flags=LARGE_QUOTA) as cluster:
+            node = cluster.start().nodes[0]
+            Bench(node.endpoint, "load", "--keys", keys, "--in-flight", 64).result()
+            first, later, put = (cpu_us(node, workload, keys) for workload in ("get", "get", "put-random"))
+        print(f"CPU time with {keys} keys: {first} per get just after loading, then {later}; {put} per put")
+
+
 def has_none_left(node):
     """The read blocks until the whole delete is done."""
     result = holdfastctl(node.endpoint, "get", "gone/00000001", "--command-timeout=200ms", check=False)
@@ -260,7 +273,7 @@ def standby():
 
 
 SCENARIOS = {scenario.__name__.replace("_", "-"): scenario for scenario in (
-    lost_disk, snapshot, rolling_restart, huge_delete, migrate, archive, restore, standby)}
+    lost_disk, snapshot, rolling_restart, huge_delete, many_keys, migrate, archive, restore, standby)}
 
 
 def main():

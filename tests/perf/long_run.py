@@ -14,9 +14,9 @@ VALUE_BYTES = 1024
 KEYS = 1_000_000
 REVISIONS_MEMORY = 1_700_000
 REVISIONS_RESTART = 1_800_000
-KILLS = 20  # leader kills, summed over all pairs
+KILLS = 9  # leader kills, summed over all pairs
 LOADED_S = 3  # duration of the write load before a kill
-GAP_S = 10  # duration of the write load around a leader kill
+GAP_S = 8  # duration of the write load around a leader kill
 # Its rate in writes per second. The loop is open because etcd's members lose requests that they forwarded
 # to a dead leader: a closed loop would soon be stuck on those, and measure only its own timeout.
 GAP_RATE = 1000
@@ -31,9 +31,9 @@ def scaled(count, scale):
 def put_more(session, cluster, revisions, watch=None):
     """Overwrites existing keys at random."""
     scale = session.options.scale
-    session.check_setup(session.bench().run(
+    session.check_setup(session.bench(cluster).run(
         cluster.target(session.options.target), (), "put-random",
-        ["--connections", 16, "--in-flight", 4, "--keys", scaled(KEYS, scale),
+        ["--connections", 16, "--in-flight", 64, "--keys", scaled(KEYS, scale),
          "--value-bytes", VALUE_BYTES, "--total", scaled(revisions, scale),
          "--warm-up", 0], watch=watch))
 
@@ -41,7 +41,7 @@ def put_more(session, cluster, revisions, watch=None):
 def load_and_memory(session, cluster):
     name = cluster.system.name
     memory = load.MemoryWatch(cluster.pids())
-    raw = session.bench().run(
+    raw = session.bench(cluster).run(
         cluster.target(session.options.target), cluster.pids(), "load",
         ["--connections", 16, "--in-flight", 4,
          "--keys", scaled(KEYS, session.options.scale), "--value-bytes", VALUE_BYTES,
@@ -75,7 +75,7 @@ def restart_after_term(session, cluster):
 
 def restart_after_kill(session, cluster):
     node = any_follower(cluster)
-    writes = session.bench().start(
+    writes = session.bench(cluster).start(
         cluster.target("leader"), (), "put-random",
         ["--connections", 16, "--in-flight", 4,
          "--keys", scaled(KEYS, session.options.scale), "--value-bytes", VALUE_BYTES,
@@ -89,25 +89,30 @@ def restart_after_kill(session, cluster):
     cluster.leader()
 
 
-def run_data(session, system):
-    wanted = [n for n in rows.LARGE_DATA if session.is_chosen(n)]
-    if not wanted:
+def measure_data(session, cluster):
+    load_and_memory(session, cluster)
+    if not any(map(session.is_chosen, (rows.RESTART_TERM, rows.RESTART_KILL, *rows.MAINTENANCE))):
         return
-    with session.cluster(system) as cluster:
-        load_and_memory(session, cluster)
-        if not {rows.RESTART_TERM, rows.RESTART_KILL, *rows.MAINTENANCE} & set(wanted):
-            return
-        put_more(session, cluster, REVISIONS_RESTART - REVISIONS_MEMORY)
-        if rows.RESTART_TERM in wanted:
-            restart_after_term(session, cluster)
-        if rows.RESTART_KILL in wanted:
-            restart_after_kill(session, cluster)
-        maintenance.run(session, cluster, scaled(KEYS, session.options.scale))
+    put_more(session, cluster, REVISIONS_RESTART - REVISIONS_MEMORY)
+    if session.is_chosen(rows.RESTART_TERM):
+        restart_after_term(session, cluster)
+    if session.is_chosen(rows.RESTART_KILL):
+        restart_after_kill(session, cluster)
+    maintenance.run(session, cluster, scaled(KEYS, session.options.scale))
+
+
+def run_data(session, systems):
+    """Runs once however many pairs there are, because loading the data into etcd takes so long."""
+    if not any(map(session.is_chosen, rows.LARGE_DATA)):
+        return
+    for system in systems:
+        with session.cluster(system) as cluster:
+            measure_data(session, cluster)
 
 
 def kill_leader(session, cluster):
     """Kills the leader while writing through all members, and restarts it afterwards."""
-    writes = session.bench().start(
+    writes = session.bench(cluster).start(
         cluster.endpoints(), (), "put",
         ["--rate", GAP_RATE, "--connections", 15, "--in-flight", 400, "--seconds", GAP_S,
          "--call-timeout", 5000])
@@ -127,16 +132,11 @@ def kill_leader(session, cluster):
     cluster.leader()
 
 
-def run_failover(session, system):
+def run_failover(session, systems):
     if not session.is_chosen(rows.FAILOVER):
         return
     share = math.ceil(KILLS * min(session.options.scale, 1) / session.options.pairs)
-    with session.cluster(system) as cluster:
-        for _ in range(share):
-            kill_leader(session, cluster)
-
-
-def run_long(session):
-    for part in (run_data, run_failover):
-        for system in session.systems:
-            part(session, system)
+    for system in systems:
+        with session.cluster(system) as cluster:
+            for _ in range(share):
+                kill_leader(session, cluster)

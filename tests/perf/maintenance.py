@@ -2,12 +2,14 @@
 
 import os
 import subprocess
+import time
 
 import load
 import rows
 
 RATE = 1000  # puts per second, in an open loop, so a stall delays every put scheduled during it
 VALUE_BYTES = 1024
+DRAIN_S = 2  # for the puts that a stall has held up
 
 
 def command(session, cluster, name):
@@ -17,7 +19,8 @@ def command(session, cluster, name):
         rows.MAINTENANCE_SNAPSHOT: ["snapshot", "save", os.path.join(cluster.directory, "snapshot")],
         rows.MAINTENANCE_HASH: ["endpoint", "hashkv"],
         rows.MAINTENANCE_DEFRAG: ["defrag", "--command-timeout", "600s"],
-        rows.MAINTENANCE_COMPACT: ["compaction", str(status["header"]["revision"])],
+        rows.MAINTENANCE_COMPACT: ["compaction", str(status["header"]["revision"]), "--physical",
+                                   "--command-timeout", "600s"],
     }
     if name not in commands:
         return None
@@ -25,18 +28,21 @@ def command(session, cluster, name):
 
 
 def measure(session, cluster, name, keys):
-    """Runs the command once on the leader, under a put load."""
+    """Runs the command once on the leader, under a put load that lasts at least as long."""
     line = command(session, cluster, name)
-    puts = session.bench().start(
+    puts = session.bench(cluster).start(
         cluster.target(session.options.target), cluster.pids(), "put-random",
         ["--rate", RATE, "--connections", 16, "--in-flight", 400, "--keys", keys,
-         "--value-bytes", VALUE_BYTES, "--total", RATE * session.options.seconds,
-         # A stall may outlast the put schedule, and must be measured in full.
+         "--value-bytes", VALUE_BYTES, "--warm-up", 0, "--seconds", load.UNTIL_DONE_S,
+         # A stall must be measured in full.
          "--call-timeout", 600_000])
+    end = time.monotonic() + session.options.seconds
     done = subprocess.run(line, capture_output=True, text=True, check=False) if line else None
     if done and done.returncode != 0:
         load.stop(puts)
         raise load.Aborted(f"{' '.join(line)}: {done.stderr.strip()}")
+    time.sleep(max(end - time.monotonic(), DRAIN_S))
+    puts.terminate()
     raw = load.finish(puts, load.EXTRA_S)
     metrics = load.metrics(raw, len(cluster.nodes), rows.KEY_BYTES + VALUE_BYTES)
     session.record(cluster.system.name, name, metrics, raw)

@@ -23,6 +23,7 @@ class Transport:
     """The transport for clients and peers: plaintext or mTLS."""
 
     def __init__(self):
+        self.is_tls = False
         self.scheme = "http"
         self.node_flags = []
         self.client_flags = []
@@ -31,11 +32,13 @@ class Transport:
         shutil.rmtree(directory, ignore_errors=True)
         subprocess.run([ctl, "certs", directory, "all=127.0.0.1"], check=True, capture_output=True)
         ca, cert, key = (os.path.join(directory, name) for name in ("ca.crt", "all.crt", "all.key"))
+        self.is_tls = True
         self.scheme = "https"
         self.client_flags = ["--cacert", ca, "--cert", cert, "--key", key]
         for side in ("--", "--peer-"):
             self.node_flags += [f"{side}trusted-ca-file={ca}", f"{side}cert-file={cert}",
                                 f"{side}key-file={key}", f"{side}client-cert-auth"]
+        return self
 
 
 class System:

@@ -3,14 +3,17 @@
 import shutil
 import subprocess
 
-from targets import ETCD, HOLDFAST
+import rows
+from comparison import ETCD, HOLDFAST, Comparison
 
-PERCENTILES = (("p50_ms", 50), ("p90_ms", 90), ("p99_ms", 99), ("p999_ms", 99.9),
-               ("p9999_ms", 99.99))
-CURVES = ("put-64", "put-1000", "get-1000")
-BARS = ("put-64-one", "put-64", "put-1000-one", "put-1000", "txn-64", "get-1000", "get-1000-ser")
-CANVAS = "set terminal svg size 720,400 background 'white'"
-COLORS = {ETCD: "#b0b0b0", HOLDFAST: "#2060a0"}
+PERCENTILES = (("p50_ms", 50), ("p90_ms", 90), ("p99_ms", 99), ("p999_ms", 99.9))
+CURVES = ("kubernetes-64", "put-64")
+BARS = ("kubernetes", "kubernetes-64", "kubernetes-large", "put-64", "put-1000", "txn-64", "get-1000",
+        "get-1000-connections", "range-10000", "keep-alive")
+CANVAS = "set terminal svg size 820,420 font 'sans-serif,13' background 'white'; set border 3; set tics nomirror"
+COLORS = {ETCD: "#909090", HOLDFAST: "#2060a0"}
+NAMES = {ETCD: "etcd", HOLDFAST: "Holdfast"}
+TLS_COLOR = "#8fb8e0"
 
 
 def is_available():
@@ -22,8 +25,8 @@ def latency_script(results, path):
     blocks, curves = [], []
     for workload in CURVES:
         for system in (ETCD, HOLDFAST):
-            points = [(p, results.summary(system, workload, f)) for f, p in PERCENTILES]
-            points = [(p, s.median) for p, s in points if s]
+            points = [(p, results.median(system, workload, f)) for f, p in PERCENTILES]
+            points = [(p, ms) for p, ms in points if ms]
             if not points:
                 continue
             name = f"$d{len(blocks)}"
@@ -31,40 +34,45 @@ def latency_script(results, path):
             blocks.append(f"{name} << EOD\n{lines}\nEOD")
             dash = 1 + CURVES.index(workload)
             curves.append(f"{name} with linespoints dt {dash} lc rgb '{COLORS[system]}' lw 2 "
-                          f"title '{system} {workload}'")
+                          f"title '{NAMES[system]}: {rows.row_of(workload).title}'")
     if not curves:
         return None
     return "\n".join([
         *blocks, f"{CANVAS}; set output '{path}'",
-        "set logscale xy; set grid; set key outside right",
-        "set ylabel 'ms'; set xlabel 'percentile'",
-        "set xtics ('50' 2, '90' 10, '99' 100, '99.9' 1000, '99.99' 10000)",
+        "set logscale xy; set grid; set key below vertical maxrows 2",
+        "set ylabel 'latency in ms (lower is better)'; set xlabel 'percentile'",
+        "set xtics ('50' 2, '90' 10, '99' 100, '99.9' 1000)",
         "plot " + ", \\\n  ".join(curves)]) + "\n"
 
 
 def throughput_script(results, path):
+    """Plots Holdfast's throughput as a multiple of etcd's, which fits all workloads on one scale."""
     lines = []
-    for workload in BARS:
-        both = [results.summary(system, workload, "ops_per_s") for system in (ETCD, HOLDFAST)]
-        if all(both):
-            lines.append(f'"{workload}" {both[0].median:.0f} {both[1].median:.0f}')
+    for row in map(rows.row_of, BARS):
+        plain, tls = (Comparison(row, results, tls).ratio for tls in (False, True))
+        if plain:
+            lines.append(f'"{row.title}" {plain:.2f} {f"{tls:.2f}" if tls else "NaN"}')
     if not lines:
         return None
     data = "\n".join(lines)
+    bars = [f"$d using {column}:0:(0):{column}:($0{top:+}):($0{top + 0.38:+.2f}):ytic(1) with boxxyerror "
+            f"lc rgb '{color}' title '{title}', "
+            f"$d using {column}:($0{top + 0.19:+.2f}):(sprintf('%.1f', ${column})) with labels left font ',11' "
+            "offset 0.3,0 notitle"
+            for column, top, color, title in ((2, -0.38, COLORS[HOLDFAST], "plaintext"), (3, 0, TLS_COLOR, "TLS"))]
     return "\n".join([
         f"$d << EOD\n{data}\nEOD", f"{CANVAS}; set output '{path}'",
-        "set style data histograms; set style fill solid; set boxwidth 0.9; set grid y\n"
-        "set xtics rotate by -25",
-        "set key left top; set ylabel 'operations per second'; set yrange [0:*]",
-        f"plot $d using 2:xtic(1) lc rgb '{COLORS[ETCD]}' title '{ETCD}', "
-        f"'' using 3 lc rgb '{COLORS[HOLDFAST]}' title '{HOLDFAST}'"]) + "\n"
+        "set style fill solid noborder; set grid x; set key right top; set ytics scale 0",
+        f"set xlabel 'throughput as a multiple of etcd’s'; set xrange [0:*]; set yrange [{len(lines) - 0.4}:-0.6]",
+        "set offsets 0, 1, 0, 0; set arrow from 1, graph 0 to 1, graph 1 nohead front",
+        "plot " + ", ".join(bars)]) + "\n"
 
 
 def draw(results, directory):
     """Writes the plots for which there are enough results; returns their names."""
     made = []
-    for name, script_of in (("performance-latency.svg", latency_script),
-                            ("performance-throughput.svg", throughput_script)):
+    for name, script_of in (("performance-throughput.svg", throughput_script),
+                            ("performance-latency.svg", latency_script)):
         script = script_of(results, f"{directory}/{name}")
         if script:
             subprocess.run(["gnuplot"], input=script, text=True, check=True)

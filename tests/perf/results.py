@@ -46,18 +46,14 @@ class Results:
             file.write("\n")
         os.replace(self.path + ".new", self.path)
 
-    def workloads(self):
-        """Returns the workload names in order of their first run."""
-        return list(dict.fromkeys(r["workload"] for r in self.runs))
-
     def values(self, system, workload, metric):
         return [r["figures"][metric] for r in self.runs
                 if r["system"] == system and r["workload"] == workload and metric in r["figures"]]
 
-    def summary(self, system, workload, metric):
-        """Returns the median, minimum and maximum, or None."""
+    def median(self, system, workload, metric):
+        """Returns the median, or None."""
         found = self.values(system, workload, metric)
-        return Summary(statistics.median(found), min(found), max(found)) if found else None
+        return statistics.median(found) if found else None
 
     def by_pair(self, system, workload, metric):
         """Returns {pair: median}, since a pair may have several runs."""
@@ -66,10 +62,3 @@ class Results:
             if r["system"] == system and r["workload"] == workload and metric in r["figures"]:
                 pairs.setdefault(r["pair"], []).append(r["figures"][metric])
         return {pair: statistics.median(found) for pair, found in pairs.items()}
-
-
-class Summary:
-    def __init__(self, median, low, high):
-        self.median = median
-        self.low = low
-        self.high = high

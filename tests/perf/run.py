@@ -12,15 +12,15 @@ PROBE_ROUNDS = 2000
 class Session:
     """State shared by all runs of a comparison: programs, settings and results."""
 
-    def __init__(self, options, systems, results, log):
+    def __init__(self, options, results, log):
         self.options = options
-        self.systems = systems
         self.results = results
         self.log = log
         self.pair = 0
 
-    def bench(self):
-        return load.Bench(self.options.bench, self.pair + 1, self.options.transport.client_flags)
+    def bench(self, cluster=None):
+        return load.Bench(self.options.bench, self.pair + 1,
+                          cluster.system.transport.client_flags if cluster else [])
 
     def cluster(self, system):
         return Cluster(system, os.path.join(self.options.dir, "data"), self.options.ctl)
@@ -58,20 +58,20 @@ def median(value):
 
 def load_keys(session, cluster, keys, value_bytes):
     """Puts each key once, in random order."""
-    session.check_setup(session.bench().run(
+    session.check_setup(session.bench(cluster).run(
         cluster.target(session.options.target), cluster.pids(), "load",
-        ["--connections", 16, "--in-flight", 4, "--keys", keys, "--value-bytes", value_bytes,
+        ["--connections", 16, "--in-flight", 64, "--keys", keys, "--value-bytes", value_bytes,
          "--warm-up", 0]))
 
 
 def grant_leases(session, cluster, count):
-    session.check_setup(session.bench().run(cluster.target(session.options.target), cluster.pids(),
-                                       "lease", ["--keys", count]))
+    session.check_setup(session.bench(cluster).run(cluster.target(session.options.target), cluster.pids(),
+                                       "lease", ["--keys", count, "--in-flight", 64]))
 
 
 def measure(session, cluster, workload):
     seconds = session.options.seconds
-    raw = session.bench().run(
+    raw = session.bench(cluster).run(
         cluster.target(session.options.target), cluster.pids(), workload.bench,
         [*workload.arguments(), "--seconds", seconds, "--warm-up", workload.warm_up_s],
         seconds + load.EXTRA_S)
@@ -81,7 +81,7 @@ def measure(session, cluster, workload):
 
 def run_scenario(session, system, scenario):
     wanted = [w for w in scenario.workloads if session.is_chosen(w.name)]
-    if not wanted:
+    if not wanted or (system.transport.is_tls and not scenario.with_tls):
         return
     with session.cluster(system) as cluster:
         if scenario.load_keys:
@@ -92,11 +92,11 @@ def run_scenario(session, system, scenario):
             measure(session, cluster, workload)
 
 
-def run_short(session):
+def run_short(session, systems):
     """Runs one pair: each scenario on one system and then immediately on the other, so that both see the
     machine in the same state."""
     if session.is_chosen(rows.LIMIT):
         probe(session)
     for scenario in rows.SCENARIOS:
-        for system in session.systems:
+        for system in systems:
             run_scenario(session, system, scenario)

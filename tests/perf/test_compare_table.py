@@ -5,7 +5,7 @@ import pytest
 import plot
 import render
 import rows
-import targets
+from comparison import Comparison
 from results import Results
 
 ABOUT = {
@@ -25,66 +25,32 @@ def results(*runs):
     return made
 
 
-def verdict(title, workload, *runs):
-    found = [v for v in targets.verdicts(results(*runs))
-             if v.row.title == title and v.row.workload == workload]
-    assert len(found) == 1
-    return found[0]
+def table_cells(text):
+    return [[cell.strip() for cell in line.split("|")[1:-1]] for line in text.splitlines()]
 
 
-def test_rows_and_limits_name_existing_workloads():
-    for row in rows.ROWS:
+def test_rows_name_existing_workloads():
+    for row in (*rows.ROWS, *(row for row, _ in rows.HEADLINES)):
         assert row.workload in rows.NAMES
-        assert not row.baseline or row.baseline[0] in rows.NAMES
-        assert row.required
 
 
-@pytest.mark.parametrize("ours, required, goal", [(4999, False, False), (5000, True, False),
-                                             (7000, True, True)])
-def test_a_rate_is_better_when_higher(ours, required, goal):
-    v = verdict("put, 64 in flight, one key", "put-64-one",
-                ("etcd", 0, "put-64-one", {"ops_per_s": 1000}),
-                ("holdfast", 0, "put-64-one", {"ops_per_s": ours}))
-    assert (v.ratio, v.required, v.goal) == (ours / 1000, required, goal)
+def test_a_rate_is_better_when_higher_and_a_latency_when_lower():
+    both = results(("etcd", 0, "put-64", {"ops_per_s": 1000, "p99_ms": 100}),
+                   ("holdfast", 0, "put-64", {"ops_per_s": 5000, "p99_ms": 25}))
+    assert Comparison(rows.row_of("put-64"), both).ratio == 5
+    assert Comparison(rows.p99("put-64"), both).ratio == 4
 
 
-@pytest.mark.parametrize("ours, required, goal", [(20, False, False), (16, True, False),
-                                             (10, True, True)])
-def test_a_latency_is_better_when_lower(ours, required, goal):
-    v = verdict("– p99", "put-64", ("etcd", 0, "put-64", {"p99_ms": 100}),
-                ("holdfast", 0, "put-64", {"p99_ms": ours}))
-    assert (v.ratio, v.required, v.goal) == (100 / ours, required, goal)
-
-
-@pytest.mark.parametrize("limit, required, goal", [(0.3, True, True), (0.21, True, False),
-                                              (0.1, False, False), (None, None, None)])
-def test_put_latency_is_also_checked_against_the_probe(limit, required, goal):
-    probe = [("machine", 0, "limit", {"total_p50_ms": limit})] if limit else []
-    v = verdict("put, one in flight: median", "put-1", *probe,
-                ("etcd", 0, "put-1", {"p50_ms": 0.9}), ("holdfast", 0, "put-1", {"p50_ms": 0.3}))
-    assert (v.required, v.goal) == (required, goal)
-
-
-@pytest.mark.parametrize("gaps, required", [((20, 70, 290), True), ((20, 70, 310), False),
-                                        ((20, 90, 100), False)])
-def test_failover_checks_the_median_and_the_worst_case(gaps, required):
-    v = verdict("failover: kill -9 of the leader to the next write", "failover",
-                *(("holdfast", 0, "failover", {"gap_ms": gap}) for gap in gaps))
-    assert (v.required, v.ratio) == (required, None)
-
-
-def test_ratio_is_not_checked_without_etcd_results():
-    v = verdict("count of 200,000 keys", "count", ("holdfast", 0, "count", {"ops_per_s": 1}))
-    assert (v.required, v.goal) == (None, None)
+def test_there_is_no_ratio_without_etcd_results():
+    assert Comparison(rows.row_of("count"), results(("holdfast", 0, "count", {"ops_per_s": 1}))).ratio is None
 
 
 def test_medians_and_spreads_are_over_all_pairs():
-    v = verdict("count of 200,000 keys", "count",
-                *(("etcd", p, "count", {"ops_per_s": value}) for p, value in enumerate([1, 2, 9])),
-                *(("holdfast", p, "count", {"ops_per_s": value})
-                  for p, value in enumerate([300, 200, 900])))
-    assert (v.theirs.median, v.theirs.low, v.theirs.high) == (2, 1, 9)
-    assert (v.ratio, sorted(v.ratios)) == (150, [100, 100, 300])
+    c = Comparison(rows.row_of("count"), results(
+        *(("etcd", p, "count", {"ops_per_s": value}) for p, value in enumerate([1, 2, 9])),
+        *(("holdfast", p, "count", {"ops_per_s": value}) for p, value in enumerate([300, 200, 900]))))
+    assert (c.theirs, c.ratio) == (2, 150)
+    assert render.factor(c) == "**150 ×** (100–300)"
 
 
 @pytest.mark.parametrize("value, text", [(12345.6, "12,346"), (123.4, "123"), (12.34, "12.3"),
@@ -93,42 +59,36 @@ def test_numbers_have_three_significant_digits(value, text):
     assert render.number(value) == text
 
 
-def test_report_lists_measurements_and_missed_targets():
+def test_report_lists_measurements_and_errors():
     made = render.report(results(
         ("machine", 0, "limit", {"total_p50_ms": 0.2}),
-        ("etcd", 0, "put-1", {"ops_per_s": 1000, "p50_ms": 0.9, "cpu_us": 100.0, "errors": 0}),
-        ("holdfast", 0, "put-1", {"ops_per_s": 3000, "p50_ms": 0.4, "cpu_us": 20.0, "errors": 2})))
+        ("etcd", 0, "put-1", {"p50_ms": 0.9}), ("holdfast", 0, "put-1", {"p50_ms": 0.4, "errors": 2}),
+        ("etcd+tls", 0, "put-1", {"p50_ms": 1.5}), ("holdfast+tls", 0, "put-1", {"p50_ms": 0.5}),
+        ("holdfast", 0, "failover", {"gap_ms": 20, "errors": 7})))
     assert "holdfastd 0.1.0 vs. etcd 3.7.1 (Holdfast at abc1234), 2026-01-02" in made
-    assert "the results are preliminary" in made
-    row = next(line for line in made.splitlines() if line.startswith("| put, one in flight"))
-    assert [cell.strip() for cell in row.split("|")[1:-1]] == [
-        "put, one in flight: median", "0.900 ms", "0.400 ms", "2.2 ×", "0.200 ms (probe)",
-        "2.5 ×, ≤ 1.5 × limit: **no**", "≤ 1.2 × limit: **no**"]
-    assert "Required targets missed: put, one in flight: median." in made
-    assert ["put-1", "holdfast", "3,000", "0.400", "", "", "20", "", "", "2"] in [
-        [cell.strip() for cell in line.split("|")[1:-1]] for line in made.splitlines()]
+    assert ["put, one in flight: median latency", "0.900 ms", "0.400 ms", "**2.2 ×**", "1.50 ms", "0.500 ms",
+            "**3.0 ×**"] in table_cells(made)
+    assert ["write outage after kill -9 of the leader", "", "20.0 ms", ""] in table_cells(made)
+    assert "the probe for one put, 0.200 ms" in made and "### Reads" not in made
+    assert "Failed requests: 2 in put-1 on holdfast." in made
 
 
 def test_results_of_several_invocations_are_merged():
     calls = [results(("etcd", 0, "count", {"ops_per_s": 1}),
                      ("holdfast", 0, "count", {"ops_per_s": value})) for value in (300, 500)]
     whole = Results.merged(calls)
-    assert targets.verdicts(whole)[0].ratios == [300, 500]
+    assert Comparison(rows.row_of("count"), whole).ratios == [300, 500]
 
 
-def test_scaled_rows_show_their_scale():
+def test_a_scaled_run_says_so():
     smaller = Results({**ABOUT, "settings": {**ABOUT["settings"], "scale": 0.1}})
-    smaller.add("holdfast", 0, "load", {"ops_per_s": 1})
-    smaller.add("holdfast", 0, "count", {"ops_per_s": 1})
-    made = render.report(smaller)
-    assert "| load of 1 M random keys, 1 KiB × 0.1 |" in made
-    assert "| count of 200,000 keys " in made and "keys × 0.1" not in made
+    assert "scaled by 0.1" in render.report(smaller)
 
 
 def test_plots_show_medians_of_both_systems():
     both = results(*((system, 0, "put-64", {"ops_per_s": rate, "p50_ms": 5, "p99_ms": 17})
                      for system, rate in (("etcd", 900), ("holdfast", 4500))))
-    assert '"put-64" 900 4500' in plot.throughput_script(both, "a.svg")
+    assert '64 in flight" 5.00 NaN' in plot.throughput_script(both, "a.svg")
     assert "2 5\n100 17\n" in plot.latency_script(both, "a.svg")
     alone = results(("machine", 0, "limit", {"total_p50_ms": 0.2}))
     assert plot.throughput_script(alone, "a.svg") is None

@@ -7,11 +7,11 @@ bench: all ## the main workloads on three local members; about two minutes
 
 # The two servers alternate on the same cores. Besides the defaults below:
 #   WORKLOADS='put-64 get-1000', short or long    ONLY=holdfast    ETCD=another reference
-#   CORES=0,1    BASE_PORT=    TLS=1    WRITE=docs/performance.md updates the table in that file
+#   CORES=0,1    BASE_PORT=    TLS=yes or no, instead of both    WRITE=1 updates the documentation
 # SCALE= multiplies the data of the long workloads. DIR= should be on a real disk; it receives
 # results.json.
-bench-compare: PAIRS   := 5
-bench-compare: SECONDS := 10
+bench-compare: PAIRS   := 3
+bench-compare: SECONDS := 5
 bench-compare: SCALE   := 1
 bench-compare: TARGET  := leader
 bench-compare: DIR     := build/perf
@@ -21,7 +21,7 @@ bench-compare: all ## compare throughput, latency and CPU time with etcd
 		--target $(TARGET) --dir $(DIR) $(if $(ETCD),--etcd $(ETCD)) \
 		$(if $(WORKLOADS),--workloads '$(WORKLOADS)') $(if $(ONLY),--only $(ONLY)) \
 		$(if $(CORES),--cores $(CORES)) $(if $(BASE_PORT),--base-port $(BASE_PORT)) \
-		$(if $(WRITE),--write $(WRITE)) $(if $(TLS),--tls)
+		$(if $(WRITE),--write) $(if $(TLS),--tls $(TLS))
 
 # This program measures complete members in the simulator.
 $(B)/tests/perf/operations: private LDFLAGS += $(SIM_WRAP)

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "server/backup/archiver/internal.h"
 #include "server/backup/format/verification.h"
 #include "server/node/replica/export_limit.h"
@@ -12,11 +13,13 @@
 enum {
     CHUNK_BYTES = 256 << 10,
     FILE_BUFFER_BYTES = BASE_FILE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX,
-    BYTES_PER_MS = 32 << 10, /* throttled, to leave disk bandwidth and CPU for clients */
-    HOLD_MS = 120000,        /* on the snapshot; must outlast the longest retry delay */
-    FAILURES_MAX = 40,       /* consecutive (about three minutes); then the snapshot is released */
-    GRACE_MS = 2000,         /* a request to reclaim space does not abort a younger attempt */
-    RETRY_MS_MIN = 5000,     /* after an abandoned attempt; doubles */
+    /* Throttled, to leave bandwidth and CPU for clients: after compression, and before it. */
+    OBJECT_BYTES_PER_MS = 32 << 10,
+    ROW_BYTES_PER_MS = 256 << 10,
+    HOLD_MS = 120000,    /* on the snapshot; must outlast the longest retry delay */
+    FAILURES_MAX = 40,   /* consecutive (about three minutes); then the snapshot is released */
+    GRACE_MS = 2000,     /* a request to reclaim space does not abort a younger attempt */
+    RETRY_MS_MIN = 5000, /* after an abandoned attempt; doubles */
     RETRY_DOUBLINGS_MAX = 7,
 };
 
@@ -269,7 +272,8 @@ static void on_file(struct repository_job *job, bool ok)
         attempt_abandon(archive_of(job));
     if (!ok)
         return;
-    u->pace_ms = io_now_ms(archive_of(job)->options.io) + u->chunks.size / BYTES_PER_MS;
+    u->pace_ms = io_now_ms(archive_of(job)->options.io) +
+                 max_u64(u->object_bytes / OBJECT_BYTES_PER_MS, u->chunks.size / ROW_BYTES_PER_MS);
     buffer_truncate(&u->chunks, 0);
     u->step = u->has_last ? UPLOAD_END : UPLOAD_READ;
 }

@@ -44,6 +44,7 @@ struct node_snapshot_send {
     uint64_t retain_index; /* the member's next index when last checked */
     uint64_t resumed_ms;   /* when sending last rewound to an earlier chunk */
     uint64_t progress_ms;  /* when the receiver last made progress */
+    uint64_t read_ms;      /* when the last read began */
     uint64_t pace_ms;      /* the rate limit allows no chunk before this time */
     struct timer timer;
 };
@@ -198,10 +199,11 @@ static void on_read(struct snapshot_read *read)
         s->has_last = true;
         s->last_seq = read->seq;
     }
-    uint64_t now_ms = io_now_ms(node->io);
     if (is_sent && s->next_seq == read->seq)
         s->next_seq++; /* otherwise sending has rewound in the meantime */
-    s->pace_ms = now_ms + read->chunk.size * 1000 / node->options.snapshot_bytes_per_s;
+    /* The time that the read took counts, or a cold store would halve the rate. */
+    uint64_t rate = node->options.snapshot_bytes_per_s;
+    s->pace_ms = s->read_ms + (read->chunk.size * 1000 + rate / 2) / rate;
     block_unref(read->block);
     if (is_sent)
         send_pump(s); /* otherwise resumed when the link is up, or after RETRY_MS */
@@ -229,6 +231,7 @@ static void send_pump(struct node_snapshot_send *s)
     }
     timer_set(s, now_ms + RETRY_MS);
     s->is_reading = true;
+    s->read_ms = now_ms;
     work_begin(&s->node->work, WORK_SNAPSHOT_READ);
     s->read = (struct snapshot_read){ .seq = s->next_seq, .done = on_read, .owner = s };
     snapshot_source_read(s->source, &s->read);
