@@ -137,7 +137,7 @@ static enum store_err published_subtract(struct counting *c, bool *ret_done)
         struct kv_record record;
         bool found;
         arena_reset(&arena);
-        err = rev_tree_next(c->view->txn, c->view->kv->trees.rev, at, &arena, &record, &found);
+        err = rev_tree_next_key(c->view->txn, c->view->kv->trees.rev, at, &arena, &record, &found);
         if (err != STORE_OK)
             break;
         if (!found || record.mod.main > c->view->published) {

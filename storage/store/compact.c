@@ -112,8 +112,8 @@ static enum store_err collect(struct store_writer *w, struct store_sweep *sweep,
     struct kv_record record;
     bool found;
     arena_reset(&sweep->record);
-    enum store_err err =
-        rev_tree_next(w->txn, w->store->trees.rev, sweep->next, &sweep->record, &record, &found);
+    enum store_err err = rev_tree_next_key(w->txn, w->store->trees.rev, sweep->next, &sweep->record,
+                                           &record, &found);
     if (err != STORE_OK)
         return err;
     bool is_last = !found || record.mod.main > compact_end(w);

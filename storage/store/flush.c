@@ -55,18 +55,25 @@ enum store_err store_keys_write(struct store_writer *w, const struct memtable *m
     return STORE_OK;
 }
 
-static uint64_t rev_dirty_bytes(const struct store *s, const struct kv_record *record)
+static uint64_t rev_dirty_bytes(const struct store *s, size_t blob_bytes)
 {
-    size_t blob_bytes = REV_TREE_HEADER_BYTES_MAX + record->key.size + record->value.size +
-                        (s->cipher != NULL ? REV_TREE_ENCRYPTED_BYTES : 0);
     return blob_bytes / REV_TREE_CHUNK_BYTES * store_row_dirty_bytes(s, REV_TREE_CHUNK_BYTES) +
            store_row_dirty_bytes(s, blob_bytes % REV_TREE_CHUNK_BYTES);
 }
 
+/* The compressed size is known only afterwards, so the excess of the reservation is returned. */
 enum store_err store_rev_write(struct store_writer *w, const struct kv_record *record)
 {
-    enum store_err err = store_writer_reserve(w, rev_dirty_bytes(w->store, record));
-    return err == STORE_OK ? rev_tree_put(w->txn, w->store->trees.rev, record) : err;
+    const struct store *s = w->store;
+    size_t blob_bytes = REV_TREE_HEADER_BYTES_MAX + record->key.size + record->value.size +
+                        (s->cipher != NULL ? REV_TREE_ENCRYPTED_BYTES : 0);
+    uint64_t reserved = rev_dirty_bytes(s, blob_bytes);
+    enum store_err err = store_writer_reserve(w, reserved);
+    if (err == STORE_OK)
+        err = rev_tree_put(w->txn, s->trees.rev, record, &blob_bytes);
+    if (err == STORE_OK)
+        w->dirty_bytes = w->dirty_bytes - reserved + rev_dirty_bytes(s, blob_bytes);
+    return err;
 }
 
 /* Writes the records in insertion order, which is revision order, so that rows are appended. */

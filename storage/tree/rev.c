@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/checksum.h"
 #include "storage/tree/compress.h"
 #include "storage/tree/readahead.h"
 #include "storage/tree/row.h"
@@ -12,9 +13,22 @@ enum { ROW_AT_SUB = 8, ROW_AT_CHUNK = 12, ROW_KEY_BYTES = 16 };
 enum { SIZE_PREFIX_BYTES = 4 }; /* precedes a ciphertext */
 
 /* What precedes the header of a compressed record. */
-enum { FORMAT_COMPRESSED = 4, AT_FRAME_BYTES = 1, FRAME_PREFIX_BYTES = 5 };
+enum { FORMAT_COMPRESSED_UNCHECKED = 4, FORMAT_COMPRESSED = 5 };
+enum { AT_FRAME_BYTES = 1, AT_KEY_CHECK = 5, FRAME_PREFIX_BYTES = 9 };
 _Static_assert(REV_TREE_HEADER_BYTES_MAX == FRAME_PREFIX_BYTES + RECORD_ROW_BYTES_MAX,
                "header size");
+
+/* LMDB gives a row of more than half a page an overflow page of its own, and leaves the end of a
+ * leaf empty if the next row does not fit. The part of a record that does not fill a page is
+ * therefore cut into pieces. Readers accept chunks of any size, so these numbers are not part of
+ * the format. */
+enum {
+    LEAF_ROW_BYTES_MAX = 2012,
+    PIECE_BYTES = 654,      /* six fill a leaf of 4 KiB */
+    PIECES_BYTES_MAX = 3700 /* with their overhead, more would take a whole page too */
+};
+
+enum wanted { WANT_RECORD, WANT_KEY };
 
 /* How much of a row to prefetch. The hardware prefetcher handles the rest of a longer one. */
 enum { PREFETCH_BYTES_MAX = 512, CACHE_LINE_BYTES = 64 };
@@ -56,6 +70,12 @@ static void row_key_put(uint8_t *key, struct kv_revision mod, uint32_t chunk)
     put_be32(key + ROW_AT_CHUNK, chunk);
 }
 
+/* The record's own checksum cannot be verified without decompressing the value. */
+static uint32_t key_check(struct kv_revision mod, struct slice header, struct slice key)
+{
+    return (uint32_t)checksum(key, checksum(header, checksum_u64((uint64_t)mod.main, mod.sub)));
+}
+
 /* ---- writing ---- */
 
 /* Replaces the blob (header, key and value) with its ciphertext, preceded by its size. */
@@ -90,8 +110,19 @@ static void blob_copy(const struct slice parts[3], size_t offset, uint8_t *to, s
     }
 }
 
+/* A plain record that fits in a leaf stays whole, because it is then read without a copy. */
+static size_t chunk_bytes(size_t blob_bytes, size_t offset, bool is_compressed)
+{
+    size_t left = blob_bytes - offset;
+    size_t tail = blob_bytes % REV_TREE_CHUNK_BYTES;
+    bool is_cut =
+        left <= tail && tail <= PIECES_BYTES_MAX && (is_compressed || tail > LEAF_ROW_BYTES_MAX);
+    size_t most = is_cut ? PIECE_BYTES : REV_TREE_CHUNK_BYTES;
+    return left < most ? left : most;
+}
+
 static enum store_err blob_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record,
-                               struct slice parts[3])
+                               struct slice parts[3], bool is_compressed, size_t *ret_bytes)
 {
     struct cipher *cipher = store_row_cipher(txn);
     uint8_t size_prefix[SIZE_PREFIX_BYTES];
@@ -99,9 +130,8 @@ static enum store_err blob_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record
         return STORE_E_NOMEM;
     size_t blob_bytes = parts[0].size + parts[1].size + parts[2].size;
     uint32_t chunk = 0;
-    for (size_t offset = 0; offset < blob_bytes; offset += REV_TREE_CHUNK_BYTES) {
-        size_t left = blob_bytes - offset;
-        size_t size = left < REV_TREE_CHUNK_BYTES ? left : REV_TREE_CHUNK_BYTES;
+    for (size_t offset = 0; offset < blob_bytes;) {
+        size_t size = chunk_bytes(blob_bytes, offset, is_compressed);
         uint8_t key[ROW_KEY_BYTES];
         row_key_put(key, record->mod, chunk++);
         uint8_t *to_row;
@@ -109,29 +139,35 @@ static enum store_err blob_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record
         if (err != STORE_OK)
             return err;
         blob_copy(parts, offset, to_row, size);
+        offset += size;
     }
+    *ret_bytes = blob_bytes;
     return STORE_OK;
 }
 
-enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record)
+enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record,
+                            size_t *ret_bytes)
 {
     ASSERT(record->mod.main > 0);
     ASSERT(record->value_bytes == record->value.size);
     ASSERT(record->key.size <= REV_TREE_RECORD_BYTES_MAX);
     ASSERT(record->value.size <= REV_TREE_RECORD_BYTES_MAX - record->key.size);
     uint8_t header[REV_TREE_HEADER_BYTES_MAX];
-    size_t header_bytes = 0;
     size_t frame_bytes = 0;
     uint8_t *frame = compress_value(record->value, &frame_bytes);
+    size_t prefix_bytes = frame != NULL ? FRAME_PREFIX_BYTES : 0;
+    size_t header_bytes =
+        record_row_encode(record, (uint32_t)record->key.size, header + prefix_bytes);
     if (frame != NULL) {
         header[0] = FORMAT_COMPRESSED;
         put_le32(header + AT_FRAME_BYTES, (uint32_t)frame_bytes);
-        header_bytes = FRAME_PREFIX_BYTES;
+        put_le32(
+            header + AT_KEY_CHECK,
+            key_check(record->mod, slice_of(header + prefix_bytes, header_bytes), record->key));
     }
-    header_bytes += record_row_encode(record, (uint32_t)record->key.size, header + header_bytes);
-    struct slice parts[3] = { slice_of(header, header_bytes), record->key,
+    struct slice parts[3] = { slice_of(header, prefix_bytes + header_bytes), record->key,
                               frame != NULL ? slice_of(frame, frame_bytes) : record->value };
-    enum store_err err = blob_put(txn, dbi, record, parts);
+    enum store_err err = blob_put(txn, dbi, record, parts, frame != NULL, ret_bytes);
     free(frame);
     return err;
 }
@@ -171,35 +207,30 @@ static enum store_err row_get(MDB_cursor *cursor, struct kv_revision mod, uint32
     return STORE_OK;
 }
 
-/* Joins a record's chunks in the arena, omitting the first `skip` bytes. The last chunk is checked
- * first, so that a damaged length in chunk 0 cannot cause an oversized allocation. */
+/* Joins a record's chunks in the arena, omitting the first `skip` bytes. It first checks that there
+ * are enough chunks, so that a damaged length in chunk 0 cannot cause an oversized allocation. */
 static enum store_err chunks_join(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
                                   size_t blob_bytes, size_t skip, struct arena *arena,
                                   uint8_t **ret_bytes)
 {
-    uint32_t last = (uint32_t)((blob_bytes - 1) / REV_TREE_CHUNK_BYTES);
-    size_t last_bytes = blob_bytes - (size_t)last * REV_TREE_CHUNK_BYTES;
+    uint32_t last_min = (uint32_t)((blob_bytes - 1) / REV_TREE_CHUNK_BYTES);
     struct slice chunk;
-    enum store_err err = row_get(cursor, mod, last, &chunk);
+    enum store_err err = last_min > 0 ? row_get(cursor, mod, last_min, &chunk) : STORE_OK;
     if (err != STORE_OK)
         return err;
-    if (row.size != REV_TREE_CHUNK_BYTES || chunk.size != last_bytes)
-        return STORE_E_CORRUPT;
     uint8_t *bytes = arena_alloc(arena, blob_bytes - skip);
     if (bytes == NULL)
         return STORE_E_NOMEM;
-    uint8_t *to = bytes;
-    memcpy(to, row.data + skip, row.size - skip);
-    to += row.size - skip;
-    for (uint32_t i = 1; i <= last; i++) {
-        err = row_get(cursor, mod, i, &chunk);
+    memcpy(bytes, row.data + skip, row.size - skip);
+    uint32_t next = 1;
+    for (size_t at = row.size; at < blob_bytes; at += chunk.size) {
+        err = row_get(cursor, mod, next++, &chunk);
         if (err != STORE_OK)
             return err;
-        if (chunk.size != (i == last ? last_bytes : REV_TREE_CHUNK_BYTES))
+        if (chunk.size == 0 || chunk.size > REV_TREE_CHUNK_BYTES || chunk.size > blob_bytes - at)
             return STORE_E_CORRUPT;
         readahead_on_row(chunk.data);
-        memcpy(to, chunk.data, chunk.size);
-        to += chunk.size;
+        memcpy(bytes + at - skip, chunk.data, chunk.size);
     }
     *ret_bytes = bytes;
     return STORE_OK;
@@ -210,9 +241,11 @@ static enum store_err blob_get(MDB_cursor *cursor, struct kv_revision mod, struc
                                size_t blob_bytes, size_t skip, struct arena *arena,
                                uint8_t const **ret_bytes)
 {
-    if (blob_bytes <= REV_TREE_CHUNK_BYTES) {
+    if (row.size > blob_bytes || row.size > REV_TREE_CHUNK_BYTES)
+        return STORE_E_CORRUPT;
+    if (row.size == blob_bytes) {
         *ret_bytes = row.data + skip;
-        return row.size == blob_bytes ? STORE_OK : STORE_E_CORRUPT;
+        return STORE_OK;
     }
     uint8_t *joined = NULL;
     enum store_err err = chunks_join(cursor, mod, row, blob_bytes, skip, arena, &joined);
@@ -257,6 +290,11 @@ static enum store_err body_get(MDB_cursor *cursor, struct kv_revision mod, struc
     return row.size == header_bytes + size ? STORE_OK : STORE_E_CORRUPT;
 }
 
+static enum store_err checksum_verify(const struct kv_record *record)
+{
+    return kv_record_checksum(record) == record->checksum ? STORE_OK : STORE_E_CORRUPT;
+}
+
 static enum store_err plain_load(MDB_cursor *cursor, struct slice row, struct arena *arena,
                                  struct kv_record *record)
 {
@@ -265,56 +303,73 @@ static enum store_err plain_load(MDB_cursor *cursor, struct slice row, struct ar
     if (err == STORE_OK)
         err = body_get(cursor, record->mod, row, header_bytes,
                        record->key.size + record->value.size, arena, &record->key.data);
-    if (err == STORE_OK)
-        record->value.data = record->key.data + record->key.size;
-    return err;
+    if (err != STORE_OK)
+        return err;
+    record->value.data = record->key.data + record->key.size;
+    return checksum_verify(record);
 }
 
 /* The frame states the value's size too, so that one damaged number cannot cause an oversized
  * allocation. It is joined in an arena of its own, because the caller's may be a response's. */
-static enum store_err compressed_load(MDB_cursor *cursor, struct slice row, struct arena *arena,
-                                      struct kv_record *record)
+static enum store_err compressed_load(MDB_cursor *cursor, struct slice row, enum wanted wanted,
+                                      struct arena *arena, struct kv_record *record)
 {
+    bool has_check = row.data[0] == FORMAT_COMPRESSED;
+    size_t prefix_bytes = has_check ? FRAME_PREFIX_BYTES : AT_KEY_CHECK;
     struct slice frame = slice_of(NULL, get_le32(row.data + AT_FRAME_BYTES));
-    size_t header_bytes;
-    const uint8_t *body;
-    struct arena joined;
-    enum store_err err =
-        header_get(slice_of(row.data + FRAME_PREFIX_BYTES, row.size - FRAME_PREFIX_BYTES), record,
-                   &header_bytes);
+    struct slice header = slice_of(row.data + prefix_bytes, row.size - prefix_bytes);
+    enum store_err err = header_get(header, record, &header.size);
     if (err != STORE_OK || frame.size >= record->value.size)
         return STORE_E_CORRUPT;
+    size_t key_at = prefix_bytes + header.size;
+    bool needs_value = wanted == WANT_RECORD || !has_check;
+    const uint8_t *body = row.data + key_at;
+    struct arena joined;
     arena_init(&joined, 2 * REV_TREE_RECORD_BYTES_MAX);
-    err = body_get(cursor, record->mod, row, FRAME_PREFIX_BYTES + header_bytes,
-                   record->key.size + frame.size, &joined, &body);
-    if (err == STORE_OK) {
+    if (needs_value || key_at + record->key.size > row.size)
+        err = body_get(cursor, record->mod, row, key_at, record->key.size + frame.size, &joined,
+                       &body);
+    if (err == STORE_OK && !arena_copy(arena, slice_of(body, record->key.size), &record->key))
+        err = STORE_E_NOMEM;
+    if (err == STORE_OK && has_check &&
+        key_check(record->mod, header, record->key) != get_le32(row.data + AT_KEY_CHECK))
+        err = STORE_E_CORRUPT;
+    if (err == STORE_OK && needs_value) {
         frame.data = body + record->key.size;
         err = compress_restore(frame, record->value.size, arena, &record->value);
     }
-    if (err == STORE_OK && !arena_copy(arena, slice_of(body, record->key.size), &record->key))
-        err = STORE_E_NOMEM;
     arena_done(&joined);
-    return err;
+    return err == STORE_OK && needs_value ? checksum_verify(record) : err;
 }
 
 /* `row` is chunk 0 of the record at mod. */
-enum store_err rev_tree_load(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
-                             struct arena *arena, struct kv_record *ret_record)
+static enum store_err record_load(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
+                                  enum wanted wanted, struct arena *arena,
+                                  struct kv_record *ret_record)
 {
     struct kv_record record = { .mod = mod };
     const struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
     enum store_err err =
         cipher != NULL ? blob_decrypt(cursor, cipher, mod, row, arena, &row) : STORE_OK;
-    if (err == STORE_OK)
-        err = row.size > FRAME_PREFIX_BYTES && row.data[0] == FORMAT_COMPRESSED
-                  ? compressed_load(cursor, row, arena, &record)
-                  : plain_load(cursor, row, arena, &record);
     if (err != STORE_OK)
         return err;
-    if (kv_record_checksum(&record) != record.checksum)
-        return STORE_E_CORRUPT;
+    bool is_compressed =
+        row.size > FRAME_PREFIX_BYTES &&
+        (row.data[0] == FORMAT_COMPRESSED || row.data[0] == FORMAT_COMPRESSED_UNCHECKED);
+    err = is_compressed ? compressed_load(cursor, row, wanted, arena, &record)
+                        : plain_load(cursor, row, arena, &record);
+    if (err != STORE_OK)
+        return err;
+    if (wanted == WANT_KEY)
+        record.value = slice_of(NULL, 0);
     *ret_record = record;
     return STORE_OK;
+}
+
+enum store_err rev_tree_load(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
+                             struct arena *arena, struct kv_record *ret_record)
+{
+    return record_load(cursor, mod, row, WANT_RECORD, arena, ret_record);
 }
 
 enum store_err rev_tree_find(MDB_cursor *cursor, struct kv_revision mod, struct slice *ret_row)
@@ -346,8 +401,9 @@ static int row_seek(MDB_cursor *cursor, struct kv_revision mod, MDB_val *ret_key
 }
 
 /* Reads the record whose chunk 0 is the first row at or after mod. */
-enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
-                             struct kv_record *ret_record, bool *ret_found)
+static enum store_err record_seek(MDB_cursor *cursor, struct kv_revision mod, enum wanted wanted,
+                                  struct arena *arena, struct kv_record *ret_record,
+                                  bool *ret_found)
 {
     MDB_val k;
     MDB_val v;
@@ -365,19 +421,38 @@ enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct 
     if (at.main < mod.main || (at.main == mod.main && at.sub < mod.sub))
         return STORE_E_CORRUPT;
     readahead_on_row(v.mv_data);
-    return rev_tree_load(cursor, at, slice_of(v.mv_data, v.mv_size), arena, ret_record);
+    return record_load(cursor, at, slice_of(v.mv_data, v.mv_size), wanted, arena, ret_record);
 }
 
-enum store_err rev_tree_next(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod, struct arena *arena,
+enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
                              struct kv_record *ret_record, bool *ret_found)
+{
+    return record_seek(cursor, mod, WANT_RECORD, arena, ret_record, ret_found);
+}
+
+static enum store_err record_next(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod,
+                                  enum wanted wanted, struct arena *arena,
+                                  struct kv_record *ret_record, bool *ret_found)
 {
     MDB_cursor *cursor;
     int rc = mdb_cursor_open(txn, dbi, &cursor);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    enum store_err err = rev_tree_seek(cursor, mod, arena, ret_record, ret_found);
+    enum store_err err = record_seek(cursor, mod, wanted, arena, ret_record, ret_found);
     mdb_cursor_close(cursor);
     return err;
+}
+
+enum store_err rev_tree_next(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod, struct arena *arena,
+                             struct kv_record *ret_record, bool *ret_found)
+{
+    return record_next(txn, dbi, mod, WANT_RECORD, arena, ret_record, ret_found);
+}
+
+enum store_err rev_tree_next_key(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod,
+                                 struct arena *arena, struct kv_record *ret_record, bool *ret_found)
+{
+    return record_next(txn, dbi, mod, WANT_KEY, arena, ret_record, ret_found);
 }
 
 /* ---- removing ---- */

@@ -2,10 +2,13 @@
  *
  *   LMDB key:  revision (8, BE) | sub (4, BE) | chunk (4, BE)
  *   chunk 0:   header (record_row.h, 14 to 48 bytes, with the key size) | key | value ...
- *   or:        4 (1) | frame size (4, LE) | header | key | the value as a zstd frame (compress.h)
- * ... A row holds at most REV_TREE_CHUNK_BYTES, to fit in a page; key and value continue in later
- * chunks. In an encrypted store, all these bytes form one ciphertext (storage/disk/cipher.h),
- * preceded by its size (4), with the LMDB key of chunk 0 as associated data.
+ *   or:        5 (1) | frame size (4, LE) | key check (4, LE) | header | key | the value as a zstd
+ *              frame (compress.h). The key check covers the revision, the header and the key.
+ *   or:        4 (1) | frame size (4, LE) | header | key | frame, as written by store format 6
+ * A row holds from 1 to REV_TREE_CHUNK_BYTES bytes, to fit in a page, and chunk 0 at least the
+ * header; key and value continue in later chunks. In an encrypted store, all these bytes form one
+ * ciphertext (storage/disk/cipher.h), preceded by its size (4), with the LMDB key of chunk 0 as
+ * associated data.
  *
  * Internal to storage/. Thread: that of the transaction. Errors: store_err. */
 #ifndef STORAGE_TREE_REV_H
@@ -21,7 +24,7 @@
 
 enum {
     REV_TREE_CHUNK_BYTES = 4080,
-    REV_TREE_HEADER_BYTES_MAX = 5 + RECORD_ROW_BYTES_MAX, /* precedes key and value */
+    REV_TREE_HEADER_BYTES_MAX = 9 + RECORD_ROW_BYTES_MAX, /* precedes key and value */
     REV_TREE_ENCRYPTED_BYTES = 4 + CIPHER_BYTES,          /* overhead of encryption */
     REV_TREE_RECORD_BYTES_MAX = 128 << 20, /* of key and value; requests are limited to far less */
 };
@@ -30,8 +33,9 @@ enum {
 enum store_err rev_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) MUST_USE;
 
 /* Appends a record of at most REV_TREE_RECORD_BYTES_MAX (asserted). Revisions must ascend. Putting
- * the same record again has no effect. */
-enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record) MUST_USE;
+ * the same record again has no effect. *ret_bytes is the total size of its rows. */
+enum store_err rev_tree_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *record,
+                            size_t *ret_bytes) MUST_USE;
 
 /* Reads the record at mod, and verifies its checksum. Key and value point into the map if the
  * record is a single plain row, and into the arena otherwise. A missing record is
@@ -55,6 +59,12 @@ enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct 
  * next write. */
 enum store_err rev_tree_next(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod, struct arena *arena,
                              struct kv_record *ret_record, bool *ret_found) MUST_USE;
+
+/* Like rev_tree_next, but the record's value is empty, and is not decompressed if the rest can be
+ * verified without it. */
+enum store_err rev_tree_next_key(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod,
+                                 struct arena *arena, struct kv_record *ret_record, bool *ret_found)
+    MUST_USE;
 
 /* Removes all chunks of the record at mod, if it exists. */
 enum store_err rev_tree_remove(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod) MUST_USE;

@@ -97,7 +97,12 @@ static void rev_row_run(int64_t revision, uint8_t *row, size_t size, bool seals)
     struct kv_record got;
     MDB_cursor *cursor;
     ASSERT(mdb_cursor_open(env.txn, dbi, &cursor) == 0);
+    struct kv_record key;
+    bool found;
+    enum store_err key_err = rev_tree_next_key(env.txn, dbi, mod, &arena, &key, &found);
+    ASSERT(key_err == STORE_OK || key_err == STORE_E_CORRUPT || key_err == STORE_E_NOMEM);
     enum store_err err = rev_tree_get(cursor, mod, &arena, &got);
+    ASSERT(err != STORE_OK || (key_err == STORE_OK && slice_equal(key.key, got.key)));
     mdb_cursor_close(cursor);
     ASSERT(err == STORE_OK || err == STORE_E_CORRUPT || err == STORE_E_NOMEM);
     if (err == STORE_OK)
@@ -139,6 +144,31 @@ static void seed_add(fuzz_seed_fn *add, void *owner, const char *name, struct sl
     add(owner, name, slice_of(w.bytes, w.size));
 }
 
+static void compressed_seed_add(fuzz_seed_fn *add, void *owner)
+{
+    static const char value[1024] = "kubelet has sufficient memory available";
+    struct kv_record record = { .key = slice_of_text("key"),
+                                .value = slice_of(value, sizeof value),
+                                .value_bytes = sizeof value,
+                                .mod = { .main = 300 },
+                                .create_revision = 300,
+                                .version = 1 };
+    record.checksum = kv_record_checksum(&record);
+    struct tree_env env;
+    MDB_dbi dbi;
+    MDB_cursor *cursor;
+    size_t bytes;
+    struct slice row;
+    tree_env_init(&env);
+    ASSERT(rev_tree_open(env.txn, &dbi) == STORE_OK);
+    ASSERT(rev_tree_put(env.txn, dbi, &record, &bytes) == STORE_OK);
+    ASSERT(mdb_cursor_open(env.txn, dbi, &cursor) == 0);
+    ASSERT(rev_tree_find(cursor, record.mod, &row) == STORE_OK);
+    seed_add(add, owner, "compressed", row, slice_of(NULL, 0));
+    mdb_cursor_close(cursor);
+    tree_env_done(&env);
+}
+
 static void row_seeds(fuzz_seed_fn *add, void *owner)
 {
     static const uint8_t filler[REV_TREE_CHUNK_BYTES];
@@ -177,6 +207,7 @@ static void row_seeds(fuzz_seed_fn *add, void *owner)
     ASSERT(numbers.size == NUMBERS_BYTES);
     seed_add(add, owner, "two-rows", numbers,
              slice_of(filler, REV_TREE_CHUNK_BYTES - NUMBERS_BYTES));
+    compressed_seed_add(add, owner);
 }
 
 const struct fuzz_target fuzz_row = { "row", 60000, row_run, row_seeds, NULL };

@@ -58,8 +58,9 @@ static struct slice value_make(struct store_model *m)
     size_t size = prng_below(&m->prng, 8) == 0 ? prng_below(&m->prng, m->value_bytes_max + 1)
                                                : prng_below(&m->prng, 300);
     uint8_t *bytes = bytes_new(m, size);
+    uint8_t mask = m->is_compressible || size % 2 != 0 ? 0x0f : 0xff;
     for (size_t i = 0; i < size; i++)
-        bytes[i] = (uint8_t)(prng_next(&m->prng) & (m->is_compressible ? 0x0f : 0xff));
+        bytes[i] = (uint8_t)prng_next(&m->prng) & mask;
     return slice_of(bytes, size);
 }
 

@@ -17,7 +17,7 @@ struct store_model {
     size_t record_count;
     int64_t revision;
     uint32_t value_bytes_max;
-    bool is_compressible;   /* values shrink to about half; otherwise they are random */
+    bool is_compressible;   /* all values can be compressed, instead of half of them */
     struct rows_model rows; /* table rows that the test creates */
 };
 

@@ -102,6 +102,27 @@ Test(store_flush, keeps_transactions_bounded)
     store_model_expect(&model, &rig);
 }
 
+Test(store_flush, transactions_are_bounded_by_the_compressed_size)
+{
+    static const uint8_t zeros[40000];
+    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
+    struct raft_entry entry = store_rig_entry((struct raft_pos){ .term = 1, .index = 1 }, 5);
+    dirty_bytes_max_set(256 << 10);
+    for (int64_t main = 2; main <= 100; main++) {
+        uint8_t key = (uint8_t)main;
+        struct kv_record record = store_rig_record(slice_of(&key, 1), slice_of(zeros, sizeof zeros),
+                                                   (struct kv_revision){ main, 0 });
+        cr_assert(memtable_insert(memtable, &record));
+    }
+    struct store_flush flush = store_rig_flush_of(&rig, memtable, &entry, 1);
+    flush.state.revision = 100;
+    size_t before = transaction_count();
+    cr_assert_eq(store_rig_flush(&rig, &flush), STORE_OK);
+    cr_assert_eq(transaction_count() - before, 1);
+    block_unref(entry.block);
+    memtable_unref(memtable);
+}
+
 Test(store_flush, publishes_the_callers_state)
 {
     static const char membership[] = "some members";

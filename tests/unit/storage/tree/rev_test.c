@@ -3,7 +3,9 @@
 #include <criterion/criterion.h>
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/prng.h"
+#include "storage/tree/dictionary.h"
 #include "tests/support/record_expect.h"
 #include "tests/support/store_rig.h"
 
@@ -35,6 +37,13 @@ static void teardown(void)
 }
 
 TestSuite(rev_tree, .init = setup, .fini = teardown);
+
+static size_t record_put(const struct kv_record *record)
+{
+    size_t bytes;
+    cr_assert_eq(rev_tree_put(txn, dbi, record, &bytes), STORE_OK);
+    return bytes;
+}
 
 static enum store_err record_get(struct kv_revision mod, struct arena *to, struct kv_record *ret)
 {
@@ -96,7 +105,7 @@ Test(rev_tree, golden_bytes)
         .value_bytes = 5,
         .checksum = 0x2122232425262728,
     };
-    cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
+    record_put(&record);
     static const uint8_t key[16] = { 1, 2, 3, 4, 5, 6, 7, 8, 0xa, 0xb, 0xc, 0xd, 0, 0, 0, 0 };
     static const uint8_t golden[] = { 2,    2, /* format, flags */
                                       3,       /* key bytes */
@@ -110,7 +119,7 @@ Test(rev_tree, golden_bytes)
     record.tombstone = true;
     record.lease = 0;
     record.create_revision = 0x11;
-    cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
+    record_put(&record);
     static const uint8_t without[] = { 2,    1, /* format, flags */
                                        3,    5, /* sizes */
                                        0xf7, 0x8d, 0x98, 0xa8, 0xc0, 0xe0, 0x80, 0x81,
@@ -129,7 +138,8 @@ Test(rev_tree, round_trip)
     } rows[] = {
         { 1, 0, 1 },       { 20, 256, 1 },      { 36, 4029, 1 },    { 36, 4030, 2 },
         { 4065, 0, 1 },    { 4066, 0, 2 },      { 5000, 1, 2 },     { 4064, 4080, 2 },
-        { 4064, 4081, 3 }, { 9000, 30000, 10 }, { 100, 60000, 15 },
+        { 4064, 4081, 3 }, { 9000, 30000, 13 }, { 100, 58000, 15 }, { 20, 1977, 1 },
+        { 20, 1978, 4 },   { 20, 3665, 6 },     { 20, 3666, 1 },    { 100, 60000, 19 },
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct kv_revision mod = { .main = (int64_t)i + 1, .sub = (uint32_t)i };
@@ -139,7 +149,7 @@ Test(rev_tree, round_trip)
                              slice_of(bytes.data + rows[i].key_bytes, rows[i].value_bytes), mod);
         size_t before = row_count();
         for (int again = 0; again < 2; again++) {
-            cr_assert_eq(rev_tree_put(txn, dbi, &want), STORE_OK);
+            record_put(&want);
             cr_assert_eq(row_count() - before, rows[i].rows, "%zu", i);
             struct kv_record got;
             cr_assert_eq(record_get(mod, &arena, &got), STORE_OK);
@@ -152,14 +162,14 @@ Test(rev_tree, single_row_needs_no_allocation)
 {
     struct kv_record want =
         store_rig_record(slice_of_text("k"), slice_of_text("v"), (struct kv_revision){ 5, 0 });
-    cr_assert_eq(rev_tree_put(txn, dbi, &want), STORE_OK);
+    record_put(&want);
     struct arena none;
     arena_init(&none, 0);
     struct kv_record got;
     cr_assert_eq(record_get(want.mod, &none, &got), STORE_OK);
     record_expect(&got, &want);
     want = store_rig_record(slice_of_text("k"), fill(9000, 1), (struct kv_revision){ 6, 0 });
-    cr_assert_eq(rev_tree_put(txn, dbi, &want), STORE_OK);
+    record_put(&want);
     cr_assert_eq(record_get(want.mod, &none, &got), STORE_E_NOMEM);
     arena_done(&none);
 }
@@ -197,7 +207,7 @@ Test(rev_tree, scans_in_revision_order)
     enum { COUNT = sizeof mods / sizeof mods[0] };
     for (size_t i = 0; i < COUNT; i++) {
         struct kv_record record = store_rig_record(slice_of_text("key"), fill(5000, 1), mods[i]);
-        cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
+        record_put(&record);
     }
     struct kv_revision at = { 0, 0 };
     struct kv_record got;
@@ -218,7 +228,7 @@ Test(rev_tree, removes_all_chunks_and_no_others)
     for (int64_t main = 1; main <= 3; main++) {
         struct kv_record record =
             store_rig_record(slice_of_text("key"), fill(20000, 3), (struct kv_revision){ main, 0 });
-        cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
+        record_put(&record);
     }
     size_t before = row_count();
     for (int again = 0; again < 2; again++) { /* removing it again succeeds */
@@ -242,7 +252,7 @@ Test(rev_tree, put_is_idempotent)
     for (size_t i = 0; i < COUNT; i++) {
         struct kv_revision mod = { .main = (int64_t)i + 1 };
         want[i] = store_rig_record(slice_of_text("key"), fill(value_bytes[i], 1), mod);
-        cr_assert_eq(rev_tree_put(txn, dbi, &want[i]), STORE_OK);
+        record_put(&want[i]);
     }
     size_t rows = row_count();
     struct kv_record got;
@@ -253,7 +263,7 @@ Test(rev_tree, put_is_idempotent)
             record_expect(&got, &want[i]);
         }
         for (size_t i = 0; i < COUNT; i++)
-            cr_assert_eq(rev_tree_put(txn, dbi, &want[i]), STORE_OK);
+            record_put(&want[i]);
     }
     cr_assert_eq(row_count(), rows);
 }
@@ -305,7 +315,7 @@ Test(rev_tree, detects_damage)
     const struct kv_record *records[] = { &small, &large, &tombstone, &leased };
     for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
         size_t rows = records[i] == &large ? 3 : 1;
-        cr_assert_eq(rev_tree_put(txn, dbi, records[i]), STORE_OK);
+        record_put(records[i]);
         damage_expect(records[i], rows);
     }
 }
@@ -316,7 +326,7 @@ Test(rev_tree, bogus_length_allocates_no_memory)
 {
     struct kv_record record =
         store_rig_record(slice_of_text("key"), fill(5000, 1), (struct kv_revision){ 1, 0 });
-    cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
+    record_put(&record);
     static const uint8_t key[16] = { 0, 0, 0, 0, 0, 0, 0, 1 };
     uint8_t row[REV_TREE_CHUNK_BYTES];
     memcpy(row, row_raw(key).data, sizeof row);
@@ -343,7 +353,7 @@ Test(rev_tree, large_values_are_compressed)
     for (size_t i = 0; i < sizeof sizes / sizeof *sizes; i++) {
         struct kv_record got;
         struct kv_record record = compressible(sizes[i], 2 + (int64_t)i);
-        cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
+        record_put(&record);
         cr_assert_eq(record_get(record.mod, &arena, &got), STORE_OK);
         record_expect(&got, &record);
     }
@@ -352,26 +362,149 @@ Test(rev_tree, large_values_are_compressed)
     cr_assert_lt(stat.ms_overflow_pages * stat.ms_psize, 48 << 10);
 }
 
-Test(rev_tree, any_damage_to_a_compressed_record_is_detected_or_harmless)
+static enum store_err key_get(struct kv_revision mod, struct kv_record *ret)
 {
-    struct kv_record record = compressible(2000, 2);
-    MDB_cursor *cursor;
-    MDB_val key;
-    MDB_val row;
-    cr_assert_eq(rev_tree_put(txn, dbi, &record), STORE_OK);
-    cr_assert_eq(mdb_cursor_open(txn, dbi, &cursor), 0);
-    cr_assert_eq(mdb_cursor_get(cursor, &key, &row, MDB_FIRST), 0);
-    uint8_t *bytes = row.mv_data; /* in a dirty page, and so writable */
-    for (size_t bit = 0; bit < 8 * row.mv_size; bit++) {
+    bool found;
+    enum store_err err = rev_tree_next_key(txn, dbi, mod, &arena, ret, &found);
+    cr_assert(err != STORE_OK || found);
+    return err;
+}
+
+static void key_expect(const struct kv_record *got, struct kv_record want)
+{
+    want.value.size = 0;
+    record_expect(got, &want);
+}
+
+static void damage_is_detected_or_harmless(const struct kv_record *record, struct slice row)
+{
+    uint8_t *bytes = (uint8_t *)(uintptr_t)row.data; /* in a dirty page, and so writable */
+    for (size_t bit = 0; bit < 8 * row.size; bit++) {
         struct kv_record got;
         bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
         arena_reset(&arena);
-        enum store_err err = record_get(record.mod, &arena, &got);
+        enum store_err err = record_get(record->mod, &arena, &got);
         if (err == STORE_OK)
-            record_expect(&got, &record);
+            record_expect(&got, record);
+        else
+            cr_assert_eq(err, STORE_E_CORRUPT, "bit %zu", bit);
+        err = key_get(record->mod, &got);
+        if (err == STORE_OK)
+            key_expect(&got, *record);
         else
             cr_assert_eq(err, STORE_E_CORRUPT, "bit %zu", bit);
         bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
-    mdb_cursor_close(cursor);
+}
+
+Test(rev_tree, any_damage_to_a_compressed_record_is_detected_or_harmless)
+{
+    struct kv_record record = compressible(2000, 2);
+    record_put(&record);
+    for (uint8_t chunk = 0; chunk < row_count(); chunk++)
+        damage_is_detected_or_harmless(&record, row_raw((uint8_t[16]){ [7] = 2, [15] = chunk }));
+}
+
+Test(rev_tree, dictionary_never_changes)
+{
+    cr_assert_eq(checksum(dictionary_bytes(), 0), 0xc809efe10df6bae9);
+}
+
+/* These rows are only read, because the output of zstd depends on its version. */
+Test(rev_tree, golden_compressed_rows)
+{
+    static const char value[1024] = "kubelet has sufficient memory available";
+    static const char format_4[] =
+        "\x04\x3a\x00\x00\x00"                                         /* format, frame size */
+        "\x02\x00\x03\x80\x08\x00\x01\xee\x4d\x6c\x56\x67\x96\x18\xac" /* header */
+        "key"
+        "\x28\xb5\x2f\xfd\x60\x00\x03\x85\x01\x00\x84\x02\x6b\x75\x62\x65\x6c\x65\x74\x20"
+        "\x68\x61\x73\x20\x73\x75\x66\x66\x69\x63\x69\x65\x6e\x74\x20\x6d\x65\x6d\x6f\x72"
+        "\x79\x20\x61\x76\x61\x69\x6c\x61\x62\x6c\x65\x00\x01\x00\xa8\x5e\x81\x32";
+    static const char format_5[] =
+        "\x05\x1c\x00\x00\x00"                                         /* format, frame size */
+        "\xcb\xa8\xf6\xb0"                                             /* key check */
+        "\x02\x00\x03\x80\x08\x00\x01\xee\x4d\x6c\x56\x67\x96\x18\xac" /* header */
+        "key"
+        "\x28\xb5\x2f\xfd\x61\x01\x00\x03\x8d\x00\x00\x08\x00\x04\xfc\xd5\x71\x6f\x1b\x5e"
+        "\x77\x84\x51\x74\x60\x80\x08\x4f";
+    const struct slice rows[] = { slice_of(format_4, sizeof format_4 - 1),
+                                  slice_of(format_5, sizeof format_5 - 1) };
+    struct kv_record want = store_rig_record(slice_of_text("key"), slice_of(value, sizeof value),
+                                             (struct kv_revision){ 2, 1 });
+    static const uint8_t key[16] = { [7] = 2, [11] = 1 };
+    struct kv_record got;
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        row_replace(key, rows[i]);
+        cr_assert_eq(record_get(want.mod, &arena, &got), STORE_OK);
+        record_expect(&got, &want);
+        cr_assert_eq(key_get(want.mod, &got), STORE_OK);
+        key_expect(&got, want);
+        damage_is_detected_or_harmless(&want, row_raw(key));
+    }
+}
+
+Test(rev_tree, dictionary_shrinks_small_objects)
+{
+    struct slice lease = slice_of_text(
+        "{\"apiVersion\":\"coordination.k8s.io/v1\",\"kind\":\"Lease\",\"metadata\":{"
+        "\"managedFields\":[{\"apiVersion\":\"coordination.k8s.io/v1\",\"fieldsType\":\"FieldsV1\","
+        "\"fieldsV1\":{\"f:metadata\":{\"f:ownerReferences\":{}},\"f:spec\":{\"f:holderIdentity\":{"
+        "},"
+        "\"f:leaseDurationSeconds\":{},\"f:renewTime\":{}}},\"manager\":\"kubelet\","
+        "\"operation\":\"Update\"}],\"name\":\"node-1\",\"namespace\":\"kube-node-lease\"},"
+        "\"spec\":{\"holderIdentity\":\"node-1\",\"leaseDurationSeconds\":40}}");
+    struct kv_record record =
+        store_rig_record(slice_of_text("key"), lease, (struct kv_revision){ 2, 0 });
+    cr_assert_lt(record_put(&record), lease.size / 2);
+}
+
+Test(rev_tree, keys_are_read_without_decompressing)
+{
+    static const uint8_t zeros[1 << 20];
+    static const size_t key_sizes[] = { 3, 700, 9000 }; /* the longer ones span chunks */
+    for (size_t i = 0; i < sizeof key_sizes / sizeof *key_sizes; i++) {
+        struct kv_record got;
+        struct kv_record record =
+            store_rig_record(fill(key_sizes[i], 1), slice_of(zeros, sizeof zeros),
+                             (struct kv_revision){ 2, (uint32_t)i });
+        record_put(&record);
+        cr_assert_eq(key_get(record.mod, &got), STORE_OK);
+        key_expect(&got, record);
+    }
+    cr_assert_lt(arena.total_bytes, sizeof zeros);
+}
+
+/* Uncut, two of the compressed records would take a page, and so would each of the others. */
+Test(rev_tree, records_of_awkward_sizes_fill_their_pages)
+{
+    size_t bytes = 0;
+    for (int64_t main = 1; main <= 400; main++) {
+        struct kv_revision mod = { .main = main };
+        struct kv_record record = main <= 200
+                                      ? compressible(2600, main)
+                                      : store_rig_record(slice_of_text("key"), fill(2200, 1), mod);
+        bytes += record_put(&record);
+    }
+    MDB_stat stat;
+    cr_assert_eq(mdb_stat(txn, dbi, &stat), 0);
+    cr_assert_lt((stat.ms_leaf_pages + stat.ms_overflow_pages) * stat.ms_psize, bytes + bytes / 5);
+}
+
+/* An interrupted flush may have cut the record differently, for example before an upgrade. */
+Test(rev_tree, leftover_chunks_are_ignored_and_removed)
+{
+    struct kv_record got;
+    bool found;
+    struct kv_record record = compressible(2000, 2);
+    for (uint8_t chunk = 0; chunk < 5; chunk++)
+        row_replace((uint8_t[16]){ [7] = 2, [15] = chunk }, slice_of_text("leftover"));
+    record_put(&record);
+    cr_assert_eq(record_get(record.mod, &arena, &got), STORE_OK);
+    record_expect(&got, &record);
+    cr_assert_eq(rev_tree_next(txn, dbi, (struct kv_revision){ 2, 1 }, &arena, &got, &found),
+                 STORE_OK);
+    cr_assert_not(found);
+    cr_assert_eq(rev_tree_remove(txn, dbi, record.mod), STORE_OK);
+    cr_assert_eq(row_count(), 0);
 }
