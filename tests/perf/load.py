@@ -74,8 +74,8 @@ def stop(process):
         process.communicate()
 
 
-def metrics(raw, nodes, entry_bytes):
-    """Returns a run's metrics in the table's units. `entry_bytes` is the size of a key plus its value."""
+def metrics(raw):
+    """Returns a run's metrics in the table's units."""
     latency = raw.get("latency_us") or {}
     found = {
         "ops_per_s": raw.get("ops_per_s"),
@@ -90,8 +90,6 @@ def metrics(raw, nodes, entry_bytes):
     for name in ("p50", "p90", "p99", "p999", "p9999", "max"):
         if latency.get(name) is not None:
             found[f"{name}_ms"] = latency[name] / 1000
-    if found["written_bytes"] is not None:
-        found["written_per_byte"] = found["written_bytes"] / nodes / entry_bytes
     return {name: value for name, value in found.items() if value is not None}
 
 

@@ -8,7 +8,6 @@ import load
 import maintenance
 import rows
 from first_get import wait_for_get
-from nodes import NODES
 
 VALUE_BYTES = 1024
 KEYS = 1_000_000
@@ -46,8 +45,7 @@ def load_and_memory(session, cluster):
         ["--connections", 16, "--in-flight", 4,
          "--keys", scaled(KEYS, session.options.scale), "--value-bytes", VALUE_BYTES,
          "--warm-up", 0], watch=memory)
-    session.record(name, rows.LOAD,
-                   load.metrics(raw, NODES, rows.KEY_BYTES + VALUE_BYTES), raw)
+    session.record(name, rows.LOAD, load.metrics(raw), raw)
     put_more(session, cluster, REVISIONS_MEMORY - KEYS, memory)
     session.record(name, rows.MEMORY, {"anonymous_mb": memory.now() / MB,
                                        "peak_mb": max(memory.peak, memory.now()) / MB})

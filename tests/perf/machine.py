@@ -36,6 +36,17 @@ def check_disk(directory):
     return kind
 
 
+def disk_written_bytes(directory):
+    """Returns the bytes written to the directory's block device, or None if it has no single device. A
+    process's own counter is charged a whole folio of the page cache for each page that it dirties."""
+    device = os.stat(directory).st_dev
+    try:
+        with open(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat", encoding="utf-8") as stat:
+            return int(stat.read().split()[6]) * 512
+    except FileNotFoundError:
+        return None
+
+
 def pin(cores):
     """Pins this process and its future children to these cores."""
     try:

@@ -44,8 +44,7 @@ def measure(session, cluster, name, keys):
     time.sleep(max(end - time.monotonic(), DRAIN_S))
     puts.terminate()
     raw = load.finish(puts, load.EXTRA_S)
-    metrics = load.metrics(raw, len(cluster.nodes), rows.KEY_BYTES + VALUE_BYTES)
-    session.record(cluster.system.name, name, metrics, raw)
+    session.record(cluster.system.name, name, load.metrics(raw), raw)
 
 
 def run(session, cluster, keys):

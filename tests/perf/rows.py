@@ -20,6 +20,7 @@ class Workload:
     value_bytes: int = 256
     more: tuple = ()
     warm_up_s: int = 1
+    counts_bytes: bool = False  # those written to the disk
 
     def arguments(self):
         return ["--connections", self.connections, "--in-flight", self.in_flight,
@@ -60,8 +61,8 @@ SCENARIOS = (
     Scenario((Workload("put-1", "put", 1, 1), Workload("get-1", "get", 1, 1, keys=1000),
            Workload("echo-1", "echo", 1, 1)), load_keys=1000),
     Scenario((Workload("put-64-one", "put-one", 16, 4),)),
-    # The long warm-up excludes the one-time cost of preallocating log files.
-    *(Scenario((Workload(f"written-{size}", "put-random", 16, 4, value_bytes=size, warm_up_s=8),), with_tls=False)
+    *(Scenario((Workload(f"written-{size}", "put-random", 16, 4, value_bytes=size, counts_bytes=True),),
+               with_tls=False)
       for size in (256, 5000, 100_000)),
     Scenario((Workload("put-64", "put-random", 16, 4, keys=MILLION),)),
     Scenario((Workload("put-1000-one", "put-one", 100, 10),)),

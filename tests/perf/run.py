@@ -3,6 +3,7 @@
 import os
 
 import load
+import machine
 import rows
 from nodes import NODES, Cluster
 
@@ -40,7 +41,7 @@ class Session:
         summary = ", ".join(f"{name} {value:,.4g}" for name, value in metrics.items()
                          if name in ("ops_per_s", "p50_ms", "p99_ms", "cpu_us", "anonymous_mb",
                                      "first_get_ms", "gap_ms", "total_p50_ms",
-                                     "events_per_s", "event_cpu_us") or
+                                     "events_per_s", "event_cpu_us", "written_per_byte") or
                          name == "errors" and value)
         self.log(f"pair {self.pair + 1}: {system}: {workload}: {summary}")
 
@@ -69,13 +70,26 @@ def grant_leases(session, cluster, count):
                                        "lease", ["--keys", count, "--in-flight", 64]))
 
 
+def written(session, cluster, workload):
+    """Continues a workload that has already preallocated the log files, for long enough to span many flushes."""
+    before = machine.disk_written_bytes(cluster.directory)
+    if before is None:
+        return {}
+    raw = session.bench(cluster).run(cluster.target(session.options.target), (), workload.bench,
+                                     [*workload.arguments(), "--seconds", 2 * session.options.seconds, "--warm-up", 0])
+    payload = NODES * raw["operations"] * (rows.KEY_BYTES + workload.value_bytes)
+    return {"written_per_byte": (machine.disk_written_bytes(cluster.directory) - before) / payload}
+
+
 def measure(session, cluster, workload):
     seconds = session.options.seconds
     raw = session.bench(cluster).run(
         cluster.target(session.options.target), cluster.pids(), workload.bench,
         [*workload.arguments(), "--seconds", seconds, "--warm-up", workload.warm_up_s],
         seconds + load.EXTRA_S)
-    metrics = load.metrics(raw, NODES, rows.KEY_BYTES + workload.value_bytes)
+    metrics = load.metrics(raw)
+    if workload.counts_bytes:
+        metrics |= written(session, cluster, workload)
     session.record(cluster.system.name, workload.name, metrics, raw)
 
 
