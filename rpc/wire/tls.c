@@ -16,8 +16,9 @@
 
 enum {
     REASON_BYTES = 200,
-    OUT_BYTES_MAX = 512 << 10, /* several times the size of a handshake or chunk (stream.h) */
-    REPLY_BYTES_MAX = 1024,    /* unsent replies to records, such as key updates */
+    OUT_BYTES_MAX = 512 << 10,  /* several times the size of a handshake or chunk (stream.h) */
+    RECORD_OVERHEAD_BYTES = 64, /* with the usual ciphers */
+    REPLY_BYTES_MAX = 1024,     /* unsent replies to records, such as key updates */
     /* Enough for a certificate chain, plus either two ClientHellos or a server's list of CAs. */
     HANDSHAKE_BYTES_MAX = 128 << 10,
     HANDSHAKE_RECORDS_MAX = 512, /* enough for the minimum fragment length of 512 bytes */
@@ -331,6 +332,10 @@ static bool state_write(void *state, struct slice plain)
     ASSERT(plain.size > 0 && plain.size <= INT32_MAX);
     if (s->is_plain)
         return buffer_add(&s->out, plain);
+    /* Growing the buffer for each record would copy the earlier ones. */
+    size_t records = plain.size / SSL3_RT_MAX_PLAIN_LENGTH + 1;
+    if (!buffer_reserve(&s->out, plain.size + records * RECORD_OVERHEAD_BYTES))
+        return false;
     bool is_written = SSL_write(s->ssl, plain.data, (int)plain.size) == (int)plain.size;
     if (!is_written)
         ERR_clear_error();

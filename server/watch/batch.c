@@ -29,9 +29,11 @@ void watch_batch_begin(struct watch_batch *b, const struct range_index *index, s
     b->records = 0;
     b->matches = 0;
     b->bytes = 0;
+    b->has_full_range = false;
     b->is_paused = false;
     b->is_full = false;
     kv_changes_begin(&b->changes, view, first, last);
+    b->changes.defers_values = true; /* most changes in history match no range */
 }
 
 static void step_take(struct watch_batch *b, size_t bytes)
@@ -96,6 +98,9 @@ static struct hub_event *event_with_prev(struct watch_batch *b)
 /* Each event is encoded once for all ranges that want it in the same form. */
 static struct hub_event *event_for(struct watch_batch *b, uint32_t kind)
 {
+    b->kv_err = kv_changes_load(&b->changes, &b->scratch, &b->record);
+    if (b->kv_err != KV_OK)
+        return NULL;
     if (!(kind & HUB_PREV_KV)) {
         if (!b->plain)
             b->plain = event_encode(b, NULL);
@@ -134,6 +139,8 @@ static bool event_add(struct watch_batch *b, struct hub_range *range)
             b->options.on_first_event(range);
     }
     range->events[range->event_count++] = event;
+    range->bytes += event->bytes.size;
+    b->has_full_range |= range->bytes >= b->options.range_bytes_max;
     return true;
 }
 
@@ -150,9 +157,10 @@ static bool on_match(void *owner, struct range_node *node, bool has_key)
 {
     struct watch_batch *b = owner;
     step_take(b, b->record.key.size);
-    bool is_wanted =
-        has_key && !(node->kind & (b->record.tombstone ? HUB_NO_DELETES : HUB_NO_PUTS));
-    if (!match_fits(b) || (is_wanted && !event_add(b, (struct hub_range *)node)))
+    struct hub_range *range = (struct hub_range *)node;
+    bool is_wanted = has_key && b->record.mod.main >= range->first &&
+                     !(node->kind & (b->record.tombstone ? HUB_NO_DELETES : HUB_NO_PUTS));
+    if (!match_fits(b) || (is_wanted && !event_add(b, range)))
         b->is_full = true;
     return b->steps_left > 0 && !b->is_full && b->kv_err == KV_OK;
 }
@@ -198,7 +206,8 @@ static enum watch_batch_result record_next(struct watch_batch *b)
     }
     if (b->record.mod.main - 1 > b->revision) {
         b->revision = b->record.mod.main - 1;
-        if (b->records >= b->options.records_max || b->bytes >= b->options.bytes_max)
+        if (b->records >= b->options.records_max || b->bytes >= b->options.bytes_max ||
+            b->has_full_range)
             return WATCH_BATCH_DONE;
     }
     b->plain = NULL;
@@ -235,6 +244,7 @@ struct hub_range *watch_batch_take(struct watch_batch *b)
 
 void hub_range_clear(struct hub_range *range)
 {
+    range->bytes = 0;
     range->events = NULL;
     range->event_count = 0;
     range->event_capacity = 0;

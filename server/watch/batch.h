@@ -4,9 +4,9 @@
  * Owner:    the caller. The view stays open from watch_batch_begin to watch_batch_end.
  * Thread:   one at a time; call begin on the event loop. The index may change between calls to
  *           fill, as long as the ranges already found remain.
- * Bounds:   past records_max or bytes_max, a batch ends after the current revision, which is never
- *           split. Past memory_max or matches_max, it ends before the current revision, or fails
- *           with WATCH_BATCH_FULL if that is its first. */
+ * Bounds:   past records_max, bytes_max or range_bytes_max, a batch ends after the current
+ *           revision, which is never split. Past memory_max or matches_max, it ends before the
+ *           current revision, or fails with WATCH_BATCH_FULL if that is its first. */
 #ifndef SERVER_WATCH_BATCH_H
 #define SERVER_WATCH_BATCH_H
 
@@ -31,6 +31,8 @@ struct hub_event {
 /* A range, and the events that a batch found for it, in revision order. */
 struct hub_range {
     struct range_node node; /* must be first */
+    int64_t first;          /* earlier revisions are not wanted */
+    size_t bytes;           /* of its events */
     struct hub_event **events;
     size_t event_count;
     size_t event_capacity;
@@ -43,6 +45,7 @@ struct watch_batch_options {
      * takes up to 32 bytes. A batch that matches only one range has no such limit. */
     uint64_t matches_max;
     size_t bytes_max;                                /* of events */
+    size_t range_bytes_max;                          /* of the events of one range */
     size_t memory_max;                               /* of events and the data stored with them */
     void (*on_first_event)(struct hub_range *range); /* optional; on a range's first event */
 };
@@ -68,6 +71,7 @@ struct watch_batch {
     uint64_t records;
     uint64_t matches;
     size_t bytes;
+    bool has_full_range;
     uint64_t steps_left; /* in this call of watch_batch_fill */
     /* The change being matched, and its events, which are encoded when a range first needs them. */
     struct arena scratch;

@@ -12,7 +12,10 @@ enum {
     PASS_KEYS_BYTES_MAX = 256 << 10, /* no more watchers are added beyond this */
     PASS_EXAMINED_MAX = 512,         /* watchers examined when assembling a pass */
     PASS_RECORDS_MAX = 20000,
-    PASS_BYTES_MAX = 256 << 10,
+    /* A stream takes about this much at a time. Watchers of different ranges must not share it, or
+     * they would each advance more slowly than large values are written, and never catch up. */
+    PASS_RANGE_BYTES_MAX = 256 << 10,
+    PASS_BYTES_MAX = 4 << 20,
     PASS_STEPS_INLINE = 2048, /* run inline before the pass becomes a job */
     PASS_BUCKETS = 256,
     PASS_ARENA_BYTES_MAX = 1 << 20,
@@ -54,6 +57,7 @@ static struct hub_pass_range *pass_range_get(struct hub_pass *pass, struct hub_g
         return NULL;
     r->range.node.range = group->range.node.range;
     r->range.node.kind = group->range.node.kind;
+    r->range.first = INT64_MAX;
     r->group = group;
     list_init(&r->watchers);
     r->next = pass->ranges;
@@ -78,6 +82,8 @@ static bool try_add(struct hub_pass *pass, struct watcher *w)
         return false;
     if (pass->watcher_count++ == 0)
         pass->first = w->next_revision;
+    if (w->next_revision < r->range.first)
+        r->range.first = w->next_revision;
     list_push_back(&r->watchers, &w->link);
     return true;
 }
@@ -227,6 +233,7 @@ static struct hub_pass *pass_new(struct hub *hub)
                      &(struct watch_batch_options){ .records_max = PASS_RECORDS_MAX,
                                                     .matches_max = HUB_MATCHES_MAX,
                                                     .bytes_max = PASS_BYTES_MAX,
+                                                    .range_bytes_max = PASS_RANGE_BYTES_MAX,
                                                     .memory_max = hub->options.memory_max });
     return pass;
 }

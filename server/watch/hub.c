@@ -374,6 +374,7 @@ struct hub *hub_open(const struct hub_options *options)
                      &(struct watch_batch_options){ .records_max = LIVE_RECORDS_MAX,
                                                     .matches_max = HUB_MATCHES_MAX,
                                                     .bytes_max = LIVE_BYTES_MAX,
+                                                    .range_bytes_max = LIVE_BYTES_MAX,
                                                     .memory_max = options->memory_max,
                                                     .on_first_event = on_first_event });
     list_init(&hub->live_groups);

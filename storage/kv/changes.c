@@ -29,7 +29,10 @@ static enum kv_err store_next(struct kv_changes *c, struct arena *arena,
     enum kv_err err = kv_view_values_open(c->view);
     if (err != KV_OK)
         return err;
-    err = kv_err_of_store(rev_tree_seek(c->view->values, c->at, arena, ret_record, ret_found));
+    MDB_cursor *rows = c->view->values;
+    err = kv_err_of_store(c->defers_values
+                              ? rev_tree_seek_key(rows, c->at, arena, ret_record, ret_found)
+                              : rev_tree_seek(rows, c->at, arena, ret_record, ret_found));
     if (err != KV_OK)
         return err;
     if (*ret_found && ret_record->mod.main <= c->store_last) {
@@ -60,4 +63,9 @@ enum kv_err kv_changes_next(struct kv_changes *c, struct arena *arena, struct kv
     *ret_found = true;
     c->node = memtable_next_inserted(c->view->memtables[c->memtable], c->node);
     return KV_OK;
+}
+
+enum kv_err kv_changes_load(struct kv_changes *c, struct arena *arena, struct kv_record *record)
+{
+    return record->value.size == record->value_bytes ? KV_OK : kv_view_load(c->view, arena, record);
 }

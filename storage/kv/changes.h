@@ -19,7 +19,8 @@ struct kv_changes {
     struct kv_revision at; /* lower bound for the next change from the store */
     int64_t store_last;    /* changes up to here come from the store, later ones from memtables */
     int64_t last;
-    size_t memtable;                  /* index in the view; the newest is 0 */
+    bool defers_values; /* the caller may set this after kv_changes_begin; see kv_changes_load */
+    size_t memtable;    /* index in the view; the newest is 0 */
     const struct memtable_node *node; /* the next change; NULL: end of the memtable */
 };
 
@@ -37,5 +38,9 @@ static inline bool kv_changes_need_store(const struct kv_changes *c)
  * at the end. */
 enum kv_err kv_changes_next(struct kv_changes *c, struct arena *arena, struct kv_record *ret_record,
                             bool *ret_found) MUST_USE;
+
+/* With defers_values, a change may lack a value that is costly to read. This reads it, if so. */
+enum kv_err kv_changes_load(struct kv_changes *c, struct arena *arena, struct kv_record *record)
+    MUST_USE;
 
 #endif

@@ -338,6 +338,8 @@ static enum store_err compressed_load(MDB_cursor *cursor, struct slice row, enum
         frame.data = body + record->key.size;
         err = compress_restore(frame, record->value.size, arena, &record->value);
     }
+    if (!needs_value)
+        record->value = slice_of(NULL, 0);
     arena_done(&joined);
     return err == STORE_OK && needs_value ? checksum_verify(record) : err;
 }
@@ -360,8 +362,6 @@ static enum store_err record_load(MDB_cursor *cursor, struct kv_revision mod, st
                         : plain_load(cursor, row, arena, &record);
     if (err != STORE_OK)
         return err;
-    if (wanted == WANT_KEY)
-        record.value = slice_of(NULL, 0);
     *ret_record = record;
     return STORE_OK;
 }
@@ -428,6 +428,12 @@ enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct 
                              struct kv_record *ret_record, bool *ret_found)
 {
     return record_seek(cursor, mod, WANT_RECORD, arena, ret_record, ret_found);
+}
+
+enum store_err rev_tree_seek_key(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
+                                 struct kv_record *ret_record, bool *ret_found)
+{
+    return record_seek(cursor, mod, WANT_KEY, arena, ret_record, ret_found);
 }
 
 static enum store_err record_next(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod,

@@ -60,8 +60,10 @@ enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct 
 enum store_err rev_tree_next(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod, struct arena *arena,
                              struct kv_record *ret_record, bool *ret_found) MUST_USE;
 
-/* Like rev_tree_next, but the record's value is empty, and is not decompressed if the rest can be
- * verified without it. */
+/* Like rev_tree_seek and rev_tree_next, but a compressed value is left empty if the rest of the
+ * record can be verified without it. value_bytes still has its size. */
+enum store_err rev_tree_seek_key(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
+                                 struct kv_record *ret_record, bool *ret_found) MUST_USE;
 enum store_err rev_tree_next_key(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod,
                                  struct arena *arena, struct kv_record *ret_record, bool *ret_found)
     MUST_USE;

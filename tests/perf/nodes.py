@@ -183,6 +183,16 @@ class Cluster:
             time.sleep(0.05)
         raise Aborted(f"{self.system.name}: no leader within {START_S} s; see {self.directory}")
 
+    def wait_applied(self):
+        """Polls until no member lags behind the others."""
+        deadline = time.monotonic() + START_S
+        while time.monotonic() < deadline:
+            revisions = [status["header"]["revision"] for _, status in self.statuses()]
+            if len(revisions) == NODES and len(set(revisions)) == 1:
+                return
+            time.sleep(0.05)
+        raise Aborted(f"{self.system.name}: a member did not catch up within {START_S} s")
+
     def endpoints(self):
         return ",".join(n.endpoint for n in self.nodes)
 

@@ -72,11 +72,13 @@ def grant_leases(session, cluster, count):
 
 def written(session, cluster, workload):
     """Continues a workload that has already preallocated the log files, for long enough to span many flushes."""
+    cluster.wait_applied()
     before = machine.disk_written_bytes(cluster.directory)
     if before is None:
         return {}
     raw = session.bench(cluster).run(cluster.target(session.options.target), (), workload.bench,
                                      [*workload.arguments(), "--seconds", 2 * session.options.seconds, "--warm-up", 0])
+    cluster.wait_applied()
     payload = NODES * raw["operations"] * (rows.KEY_BYTES + workload.value_bytes)
     return {"written_per_byte": (machine.disk_written_bytes(cluster.directory) - before) / payload}
 

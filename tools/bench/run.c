@@ -21,7 +21,7 @@
 #include "tools/bench/pace.h"
 #include "tools/bench/report.h"
 
-enum { EVENTS_PER_TURN = 64 };
+enum { EVENTS_PER_TURN = 64, CREATE_CONCURRENCY = 64 };
 
 static const uint64_t ns_per_ms = 1000000;
 static const uint64_t ns_per_s = 1000000000;
@@ -170,7 +170,7 @@ static void on_down(void *owner, struct bench_conn *conn, bool was_up)
 static bool may_begin(const struct run *r)
 {
     if (r->phase == PHASE_CREATE)
-        return true;
+        return r->in_flight < CREATE_CONCURRENCY;
     if (r->options->concurrency > 0 && r->in_flight >= r->options->concurrency)
         return false;
     if (r->phase == PHASE_MEASURE)
@@ -253,7 +253,7 @@ static void load_begin(struct run *r)
     r->phase_end_ns = r->env.now_ns + r->options->warm_up_s * ns_per_s;
 }
 
-/* The initial keys are created as fast as possible, regardless of --rate and --concurrency. */
+/* The initial keys are created in a closed loop, regardless of --rate and --concurrency. */
 static void create_begin(struct run *r)
 {
     r->phase = PHASE_CREATE;
@@ -319,6 +319,8 @@ static void measure_end(struct run *r)
     result->received_bytes = r->env.received_bytes - r->received_before;
     struct bench_watch seen = watched(r);
     result->watches = seen.created - seen.canceled;
+    for (uint64_t i = 0; i < seen.canceled; i++)
+        bench_tally_error(&result->tally, "the server canceled a watch");
     result->events = seen.events - r->events_before;
     if (r->total == 0 || is_interrupted)
         count_unfinished(r);

@@ -49,6 +49,7 @@ static void begin(int range_count, uint32_t kind, uint64_t matches_max)
     watch_batch_init(&batch, &(struct watch_batch_options){ .records_max = UINT64_MAX,
                                                             .matches_max = matches_max,
                                                             .bytes_max = SIZE_MAX,
+                                                            .range_bytes_max = SIZE_MAX,
                                                             .memory_max = 64 << 20 });
     watch_batch_begin(&batch, &ranges_index, view, 2, 2, 0);
 }
@@ -90,6 +91,47 @@ Test(watch_batch, the_range_at_which_it_paused_may_be_removed)
     }
     fills_until_done();
     cr_assert_eq(last->event_count, PUTS);
+}
+
+/* Revisions 3 to 12 put the keys "x" and "y" in turn. Range 0 covers the first, and 1 the second.
+ */
+static void begin_two_keys(void)
+{
+    static const char *const keys[] = { "x", "y" };
+    kv_view_close(view);
+    for (int i = 0; i < 10; i++) {
+        make_txn *txn = make_txn_empty(&rig.arena);
+        make_then(&rig.arena, txn, make_op_put(&rig.arena, keys[i % 2], "v"));
+        bool succeeded;
+        cr_assert_eq(machine_rig_txn(&rig, txn, &succeeded), ETCD_OK);
+    }
+    cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
+    begin(0, 0, UINT64_MAX);
+    for (int i = 0; i < 2; i++) {
+        ranges[i].node.range = key_range_point(slice_of_text(keys[i]));
+        range_index_add(&ranges_index, &ranges[i].node);
+    }
+    watch_batch_begin(&batch, &ranges_index, view, 3, 12, 0);
+}
+
+Test(watch_batch, a_range_gets_no_events_that_its_watchers_already_have)
+{
+    begin_two_keys();
+    ranges[1].first = 10;
+    fills_until_done();
+    cr_assert(ranges[0].event_count == 5 && ranges[1].event_count == 2);
+    cr_assert_eq(batch.bytes, ranges[0].bytes + ranges[1].bytes);
+}
+
+Test(watch_batch, each_range_has_its_own_limit)
+{
+    enum { EVENT_BYTES = 16 };
+    begin_two_keys();
+    batch.options.range_bytes_max = 3 * EVENT_BYTES;
+    fills_until_done();
+    cr_assert_eq(ranges[0].events[0]->bytes.size, EVENT_BYTES);
+    cr_assert(ranges[0].event_count == 3 && ranges[1].event_count == 2);
+    cr_assert_eq(batch.revision, 7);
 }
 
 Test(watch_batch, matches_have_a_limit)

@@ -153,11 +153,14 @@ static void check_changes(struct kv_rig *r, struct kv_view *view, const struct k
     struct kv_record got;
     bool found;
     kv_changes_begin(&changes, view, first, last);
+    changes.defers_values = first % 2 == 0;
     for (size_t i = 0; i < m->change_count && m->changes[i].mod.main <= last; i++) {
         if (m->changes[i].mod.main < first)
             continue;
         cr_assert_eq(kv_changes_next(&changes, &r->arena, &got, &found), KV_OK);
         cr_assert(found, "%ld of %ld to %ld", m->changes[i].mod.main, first, last);
+        if (changes.defers_values)
+            cr_assert_eq(kv_changes_load(&changes, &r->arena, &got), KV_OK);
         assert_same(&got, &m->changes[i], true);
     }
     for (int i = 0; i < 2; i++) {
