@@ -372,7 +372,8 @@ static enum store_err key_get(struct kv_revision mod, struct kv_record *ret)
 
 static void key_expect(const struct kv_record *got, struct kv_record want)
 {
-    want.value.size = 0;
+    if (got->value.size == 0) /* format 4 cannot be verified without the value, and returns it */
+        want.value.size = 0;
     record_expect(got, &want);
 }
 

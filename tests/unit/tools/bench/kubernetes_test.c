@@ -41,7 +41,7 @@ TestSuite(bench_kubernetes, .init = create_all, .fini = finish);
 
 Test(bench_kubernetes, every_object_is_created_and_then_the_mix_is_followed)
 {
-    unsigned counts[BENCH_COMPACT + 1] = { 0 };
+    double counts[BENCH_COMPACT + 1] = { 0 };
     for (size_t key = 0; key < KEYS; key++)
         cr_assert_gt(owners[key], 0);
     for (size_t i = 0; i < 100000; i++) {
