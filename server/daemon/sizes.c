@@ -16,7 +16,7 @@ struct daemon_sizes daemon_sizes_default(void)
         .views_max = 160,
         .window_bytes_keep = 4 << 20,
         .store_dirty_bytes_max = 8 << 20, /* larger syncs delay the journal */
-        .compact_rows_max = 50000,        /* takes the writer about half a second */
+        .compact_rows_max = 50000,        /* about half a second, if in memory */
         .read_jobs_max = 8, /* each has a thread; two are reserved (rpc/wire/budget.c) */
         .lease_checkpoint_ms = 5 * 60 * 1000,
         .journal_segment_count_max = 12,

@@ -273,16 +273,20 @@ static enum store_err sweep_step(struct store_writer *w, struct store_sweep *swe
     return STORE_OK;
 }
 
-enum store_err store_compact(struct store_writer *w, uint64_t rows_max, bool *ret_pending)
+enum store_err store_compact(struct store_writer *w, struct store_flush *flush)
 {
     struct store *s = w->store;
+    uint64_t rows_max = flush->compact_rows_max;
+    uint64_t rows_min =
+        1 + (flush->memtable != NULL ? PHASE_COUNT * memtable_count(flush->memtable) : 0);
     ASSERT(w->publish.compacted_revision <= w->publish.compact_revision);
-    *ret_pending = false;
+    flush->compaction_pending = false;
     if (s->sweep != NULL && is_past_end(w, s->sweep))
         store_sweep_drop(s); /* a snapshot has started, and needs some of these rows */
     for (uint64_t rows = 0; w->publish.compacted_revision < compact_end(w); rows++) {
-        *ret_pending = rows >= rows_max;
-        if (*ret_pending)
+        flush->compaction_pending =
+            rows >= rows_max || (rows >= rows_min && store_cleanup_is_overdue(w));
+        if (flush->compaction_pending)
             return STORE_OK;
         enum store_err err = s->sweep != NULL ? STORE_OK : sweep_begin(w, rows_max);
         if (err == STORE_OK)

@@ -168,6 +168,7 @@ static enum store_err cleanup(struct store_writer *w, struct store_flush *flush)
     s->is_reclaiming = flush->reclaim_pending = flush->reclaim;
     if (flush->compaction_pending)
         return STORE_OK;
+    w->cleanup_end_us = s->io->ops->now_us(s->io) + STORE_CLEANUP_US;
     enum store_err err = store_repack(w, flush->compact_rows_max);
     if (err != STORE_OK || !flush->reclaim || s->repack.rows_owed > 0)
         return err;
@@ -186,8 +187,9 @@ static enum store_err flush_write(struct store_writer *w, struct store_flush *fl
         err = store_log_trim(w, flush->log_keep_index);
     if (err == STORE_OK)
         err = store_tables_clean(w, tables_clean_max(flush));
+    w->cleanup_end_us = w->store->io->ops->now_us(w->store->io) + STORE_CLEANUP_US;
     if (err == STORE_OK)
-        err = store_compact(w, flush->compact_rows_max, &flush->compaction_pending);
+        err = store_compact(w, flush);
     if (err == STORE_OK)
         err = store_writer_commit(w);
     if (err == STORE_OK)

@@ -105,8 +105,11 @@ enum store_err store_repack(struct store_writer *w, uint64_t cost_max)
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     enum store_err err = debt_limit(s, reader);
-    for (uint64_t cost = 0; err == STORE_OK && s->repack.rows_owed > 0 && cost <= cost_max;)
+    for (uint64_t cost = 0; err == STORE_OK && s->repack.rows_owed > 0 && cost <= cost_max;) {
         err = step(w, reader, &cost);
+        if (store_cleanup_is_overdue(w))
+            break;
+    }
     mdb_txn_abort(reader);
     s->repack.is_thorough &= s->repack.rows_owed > 0;
     return err == STORE_OK && w->txn != NULL ? store_writer_commit(w) : err;

@@ -115,6 +115,11 @@ uint64_t store_row_dirty_bytes(const struct store *s, size_t row_bytes)
     return row_bytes + row_bytes / 2 + ROW_COST_BYTES; /* pages are never completely full */
 }
 
+bool store_cleanup_is_overdue(const struct store_writer *w)
+{
+    return w->store->io->ops->now_us(w->store->io) >= w->cleanup_end_us;
+}
+
 uint64_t store_leaf_dirty_bytes(const struct store *s)
 {
     return s->page_bytes + s->page_bytes / 8;

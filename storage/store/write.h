@@ -87,7 +87,13 @@ struct store_writer {
     struct store_state publish;  /* the state in the next commit's meta row */
     uint64_t dirty_bytes;        /* of the open transaction, estimated */
     struct key_tree_writer keys; /* in the open transaction */
+    uint64_t cleanup_end_us;     /* deadline for compaction and repacking */
 };
+
+/* The next flush must wait for this one, and on a cold store each row may take a disk read. */
+enum { STORE_CLEANUP_US = 250000 };
+
+bool store_cleanup_is_overdue(const struct store_writer *w);
 
 enum store_err store_writer_begin(struct store_writer *w, struct store *s) MUST_USE;
 
@@ -207,9 +213,10 @@ int64_t store_pins_limit(struct store *s);
 int64_t store_tables_limit(const struct store *s);
 
 /* Removes the versions superseded by revisions up to w->publish.compact_revision, but not past the
- * store's compact_limit. Visits at most rows_max rows, where a long key counts as several. Sets
- * *ret_pending if work remains for the next flush. */
-enum store_err store_compact(struct store_writer *w, uint64_t rows_max, bool *ret_pending) MUST_USE;
+ * store's compact_limit. Visits at most compact_rows_max rows, where a long key counts as several.
+ * Stops at the deadline, unless it would then be slower than the writes. Sets compaction_pending if
+ * work remains for the next flush. */
+enum store_err store_compact(struct store_writer *w, struct store_flush *flush) MUST_USE;
 
 /* Discards the state of a compaction in progress, so that the next one starts over. */
 void store_sweep_drop(struct store *s);
@@ -221,8 +228,9 @@ void store_repack_on_removed(struct store *s, uint64_t row_count);
 /* Begins a complete pass. */
 void store_repack_all(struct store *s);
 
-/* Continues the pass, for about as long as compacting cost_max rows would take. No transaction may
- * be open, and none is open after STORE_OK. Work remains while s->repack.rows_owed is not 0. */
+/* Continues the pass, for about as long as compacting cost_max rows would take, and for one step
+ * past the deadline. No transaction may be open, and none is open after STORE_OK. Work remains
+ * while s->repack.rows_owed is not 0. */
 enum store_err store_repack(struct store_writer *w, uint64_t cost_max) MUST_USE;
 
 #endif

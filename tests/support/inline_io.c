@@ -4,7 +4,8 @@
 
 static uint64_t now_us(struct io *io)
 {
-    return LIST_ENTRY(io, struct inline_io, io)->now_us;
+    struct inline_io *self = LIST_ENTRY(io, struct inline_io, io);
+    return self->now_us += self->tick_us;
 }
 
 static uint64_t now_ms(struct io *io)

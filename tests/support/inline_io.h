@@ -7,7 +7,8 @@
 
 struct inline_io {
     struct io io;
-    uint64_t now_us; /* only the test changes it */
+    uint64_t now_us;  /* changed by the test */
+    uint64_t tick_us; /* added each time that the clock is read */
 };
 
 void inline_io_init(struct inline_io *io);

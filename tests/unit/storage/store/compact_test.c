@@ -63,6 +63,20 @@ static void random_compactions_expect(void)
     compact(model.revision); /* repeating it changes nothing */
 }
 
+/* Otherwise memory would fill up, and writes stall, while compaction waits for the disk. */
+Test(store_compact, a_slow_compaction_yields_to_the_next_flush_but_keeps_up_with_writes)
+{
+    for (int i = 0; i < 500; i++)
+        store_model_change(&model, memtable);
+    compact(0);
+    int64_t revision = model.revision;
+    rig.io.tick_us = 10000;
+    cr_assert(flush(revision, UINT64_MAX));
+    for (int i = 0; i < 1000; i++)
+        store_model_change(&model, memtable);
+    compact(revision);
+}
+
 Test(store_compact, matches_the_model)
 {
     random_compactions_expect();
