@@ -165,13 +165,15 @@ static void scrub_begin(struct node *node)
         schedule(node->scrub, first_ms + node->identity.member_id % first_ms);
 }
 
-/* This pass runs even if the regular ones are disabled. */
+/* Acts on damage that a snapshot or base backup has met, even if regular passes are disabled. */
 static void scrub_on_turn(struct node *node)
 {
-    if (!node->suspects_damage || node->scrub->began_ms != 0)
+    struct node_scrub *s = node->scrub;
+    if (s->began_ms != 0 || work_is_active(&node->work, WORK_INSTALL) || !node->store ||
+        !store_is_damaged(node->store))
         return;
-    node->suspects_damage = false;
-    schedule(node->scrub, 0);
+    s->began_ms = io_now_ms(node->io);
+    schedule(s, 0);
 }
 
 static bool scrub_open(struct node *node)

@@ -2,7 +2,9 @@
 
 #include <stdlib.h>
 
+#include "storage/store/fault_handler.h"
 #include "storage/store/write.h"
+#include "storage/tree/census.h"
 #include "storage/tree/rev.h"
 #include "storage/tree/table.h"
 
@@ -22,6 +24,7 @@ struct cursor {
     uint64_t rows_total;
     uint64_t bytes_total;
     uint64_t chain;
+    struct census census;
 };
 
 struct snapshot_source {
@@ -258,13 +261,37 @@ static enum store_err rows_fill(struct snapshot_source *source, MDB_txn *txn, ui
             return err;
         *ret_last = !found;
         if (!found || space == 0)
-            return STORE_OK;
+            return found ? STORE_OK : census_end(&at->census);
         size_t copied = row_copy(&record, at->offset, to + source->row_bytes_max - space, space);
         space -= copied;
         if (!cursor_move(source, &record, copied))
             return STORE_OK;
+        if (at->tables_ended)
+            err = census_add(&at->census, txn, source->store->trees.rev, record.mod);
+        if (err != STORE_OK)
+            return err;
     }
     return STORE_OK;
+}
+
+struct filling {
+    struct snapshot_read *read;
+    MDB_txn *txn;
+    uint8_t *to;
+    enum store_err err;
+};
+
+static void filling_run(void *owner)
+{
+    struct filling *f = owner;
+    struct snapshot_source *source = f->read->source;
+    const struct store *s = source->store;
+    if (f->read->seq == 0)
+        f->err = census_of_tree(f->txn, s->trees.table);
+    if (f->err == STORE_OK && f->read->seq == 0)
+        f->err = census_begin(&source->to.census, f->txn, s->trees.rev, source->state.revision);
+    if (f->err == STORE_OK)
+        f->err = rows_fill(source, f->txn, f->to, &f->read->last);
 }
 
 static enum store_err chunk_fill(struct snapshot_source *source, struct snapshot_read *read)
@@ -272,13 +299,12 @@ static enum store_err chunk_fill(struct snapshot_source *source, struct snapshot
     uint8_t *to = read->block->data;
     struct slice meta = read->seq == 0 ? source->meta : slice_of(NULL, 0);
     slice_copy(to + SNAPSHOT_HEADER_BYTES, meta);
-    MDB_txn *txn;
-    int rc = mdb_txn_begin(source->store->env, NULL, MDB_RDONLY, &txn);
+    struct filling f = { .read = read, .to = to + SNAPSHOT_HEADER_BYTES + meta.size };
+    int rc = mdb_txn_begin(source->store->env, NULL, MDB_RDONLY, &f.txn);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    enum store_err err =
-        rows_fill(source, txn, to + SNAPSHOT_HEADER_BYTES + meta.size, &read->last);
-    mdb_txn_abort(txn);
+    enum store_err err = store_fault_handler_try(filling_run, &f) ? f.err : STORE_E_CORRUPT;
+    mdb_txn_abort(f.txn);
     if (err != STORE_OK)
         return err;
     struct snapshot_chunk_header header = {
@@ -330,6 +356,8 @@ static void read_done(struct io_job *job)
     pin_advance(source);
     if (source->pin.expired)
         read->err = SNAPSHOT_E_EXPIRED;
+    if (read->err == SNAPSHOT_E_CORRUPT)
+        atomic_store(&source->store->is_damaged, true);
     if (read->err != SNAPSHOT_OK) {
         block_unref(read->block);
         read->block = NULL;

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <link.h>
 #include <lmdb.h>
+#include <setjmp.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdint.h>
@@ -27,6 +28,7 @@ struct map {
 
 static struct map maps[STORE_FAULT_HANDLER_MAPS_MAX];
 static _Thread_local int section_depth;
+static _Thread_local sigjmp_buf *volatile escape; /* during store_fault_handler_try */
 
 static struct store_fault_handler_options config;
 static uint8_t marker[REPAIR_MARKER_BYTES];
@@ -111,6 +113,20 @@ void store_fault_handler_leave(void)
     section_depth--;
 }
 
+bool store_fault_handler_try(void (*read)(void *owner), void *owner)
+{
+    sigjmp_buf here;
+    ASSERT(escape == NULL && section_depth == 0);
+    if (sigsetjmp(here, 1) != 0) {
+        escape = NULL;
+        return false;
+    }
+    escape = &here;
+    read(owner);
+    escape = NULL;
+    return true;
+}
+
 /* ---- LMDB's code ---- */
 
 static struct {
@@ -186,6 +202,8 @@ static void signals_unblock(void)
 
 static _Noreturn void terminate(bool is_damage)
 {
+    if (escape != NULL)
+        siglongjmp(*escape, 1);
     while (atomic_flag_test_and_set(&is_terminating))
         pause(); /* another thread is terminating the process */
     enum store_fault fault = STORE_FAULT_DISK;

@@ -51,6 +51,11 @@ void store_fault_handler_uninstall(void);
 void store_fault_handler_enter(void);
 void store_fault_handler_leave(void);
 
+/* Calls `read`, which must only read the store and hold no lock. If it meets damage or an
+ * unreadable page, it is abandoned and this returns false, instead of ending the process. What it
+ * had allocated is leaked, so the caller must not try again. Does not nest. */
+bool store_fault_handler_try(void (*read)(void *owner), void *owner) MUST_USE;
+
 /* For storage/store/store.c. LMDB does not expose the address of its map, so this searches
  * /proc/self/maps for a mapping of the file of at least size_min bytes. Returns false if there is
  * none, or if the list cannot be read. */

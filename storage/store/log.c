@@ -343,23 +343,31 @@ static enum store_err published_range(struct store *s, MDB_txn *txn, struct raft
     return err;
 }
 
+enum store_err store_log_read_in(struct store *s, MDB_txn *txn, uint64_t first_index,
+                                 uint32_t bytes_max, struct raft_entry *ret_entries,
+                                 size_t count_max, size_t *ret_count, struct block **ret_block)
+{
+    ASSERT(count_max > 0);
+    struct raft_range range;
+    enum store_err err = published_range(s, txn, &range);
+    if (err != STORE_OK)
+        return err;
+    if (first_index < range.first || first_index > range.last)
+        return STORE_E_GONE;
+    const struct log_request request = { first_index, range.last, bytes_max, count_max };
+    return batch_read(s, txn, &request, ret_entries, ret_count, ret_block);
+}
+
 enum store_err store_log_read(struct store *s, uint64_t first_index, uint32_t bytes_max,
                               struct raft_entry *ret_entries, size_t count_max, size_t *ret_count,
                               struct block **ret_block)
 {
-    ASSERT(count_max > 0);
     MDB_txn *txn;
     int rc = mdb_txn_begin(s->env, NULL, MDB_RDONLY, &txn);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    struct raft_range range;
-    enum store_err err = published_range(s, txn, &range);
-    if (err == STORE_OK && (first_index < range.first || first_index > range.last))
-        err = STORE_E_GONE;
-    if (err == STORE_OK) {
-        const struct log_request request = { first_index, range.last, bytes_max, count_max };
-        err = batch_read(s, txn, &request, ret_entries, ret_count, ret_block);
-    }
+    enum store_err err = store_log_read_in(s, txn, first_index, bytes_max, ret_entries, count_max,
+                                           ret_count, ret_block);
     mdb_txn_abort(txn);
     return err;
 }

@@ -2,7 +2,9 @@
 
 #include <stdlib.h>
 
+#include "storage/store/fault_handler.h"
 #include "storage/store/write.h"
+#include "storage/tree/census.h"
 #include "storage/tree/count.h"
 #include "storage/tree/rev.h"
 #include "storage/tree/table.h"
@@ -22,6 +24,7 @@ struct step {
     struct arena arena;       /* holds one row at a time */
     MDB_cursor *cursor;       /* on the phase's tree */
     struct key_tree_cursor *keys;
+    enum store_err err;
 };
 
 /* Returns false if the step is over. */
@@ -59,6 +62,25 @@ static enum store_err phase_end(struct store_scrub *scrub)
 
 /* ---- records ---- */
 
+/* Checks that the rev tree has the key's version, unless compaction may have removed it. */
+static enum store_err version_check(struct step *t, const struct kv_record *version)
+{
+    struct slice row;
+    bool may_be_gone = version->tombstone && version->mod.main <= t->state.compact_revision;
+    return may_be_gone ? STORE_OK : rev_tree_find(t->cursor, version->mod, &row);
+}
+
+/* Each record vouches for the version before it, and keys_verify for the newest, so that a gap
+ * anywhere in a key's history is found. */
+static enum store_err predecessor_check(struct step *t, const struct kv_record *record)
+{
+    struct kv_record before;
+    bool found;
+    enum store_err err = key_tree_get(t->txn, t->store->trees.key, record->key,
+                                      record->mod.main - 1, &before, &found);
+    return err == STORE_OK && found ? version_check(t, &before) : err;
+}
+
 /* Reading the key's row verifies it. Compaction may have removed it, but no later one. */
 static enum store_err key_row_check(struct step *t, const struct kv_record *record)
 {
@@ -70,7 +92,7 @@ static enum store_err key_row_check(struct step *t, const struct kv_record *reco
         return err;
     bool agrees = found && row.mod.main == record->mod.main &&
                   (row.mod.sub != record->mod.sub || row.checksum == record->checksum);
-    return agrees ? STORE_OK : STORE_E_CORRUPT;
+    return agrees ? predecessor_check(t, record) : STORE_E_CORRUPT;
 }
 
 static enum store_err records_verify(struct step *t)
@@ -131,7 +153,6 @@ static enum store_err count_check(struct step *t, struct slice end, bool end_is_
 static enum store_err keys_verify(struct step *t)
 {
     struct kv_record record = { .key = { 0 } };
-    struct slice row;
     struct slice next = { 0 };
     uint64_t count = 0;
     bool found = false;
@@ -143,7 +164,7 @@ static enum store_err keys_verify(struct step *t)
     while (err == STORE_OK && found && row_begin(t)) {
         count += !record.tombstone;
         t->scrub->bytes += record.key.size;
-        err = record.tombstone ? STORE_OK : rev_tree_find(t->cursor, record.mod, &row);
+        err = version_check(t, &record);
         if (err == STORE_OK)
             err = key_tree_cursor_next(t->keys, &record, &found);
     }
@@ -170,8 +191,10 @@ static enum store_err tables_verify(struct step *t)
         err = table_tree_find(t->cursor, is_first ? slice_of(&first_table, 1) : position(t->scrub),
                               is_first ? TABLE_TREE_AT : TABLE_TREE_AFTER,
                               (int64_t)t->state.applied.index, &row, &found);
-        if (err == STORE_OK && !found)
-            return phase_end(t->scrub);
+        if (err == STORE_OK && !found) {
+            err = census_of_tree(t->txn, t->store->trees.table);
+            return err == STORE_OK ? phase_end(t->scrub) : err;
+        }
         if (err == STORE_OK)
             err = table_tree_load(t->cursor, &t->arena, &row);
         if (err != STORE_OK)
@@ -195,11 +218,11 @@ static enum store_err log_verify(struct step *t)
     if (scrub->index > scrub->end_index)
         return phase_end(scrub);
     uint64_t bytes_max = t->end_bytes - scrub->bytes;
-    enum store_err err = store_log_read(t->store, scrub->index,
-                                        bytes_max < UINT32_MAX ? (uint32_t)bytes_max : UINT32_MAX,
-                                        entries, LOG_ENTRIES_MAX, &count, &block);
+    enum store_err err = store_log_read_in(
+        t->store, t->txn, scrub->index, bytes_max < UINT32_MAX ? (uint32_t)bytes_max : UINT32_MAX,
+        entries, LOG_ENTRIES_MAX, &count, &block);
     if (err != STORE_OK)
-        return err == STORE_E_GONE ? STORE_OK : err; /* trimmed meanwhile */
+        return err;
     for (size_t i = 0; i < count; i++)
         scrub->bytes += entries[i].bytes.size;
     scrub->index += count;
@@ -219,26 +242,42 @@ static const struct {
     [STORE_SCRUB_LOG] = { log_verify, "the Raft log" },
 };
 
+static void step_run(void *owner)
+{
+    struct step *t = owner;
+    struct store_meta meta;
+    t->err = store_meta_get(t->txn, t->store->trees.meta, &t->arena, &meta);
+    if (t->err != STORE_OK)
+        return;
+    t->state = meta.state;
+    t->err = phases[t->scrub->phase].verify(t);
+}
+
+bool store_is_damaged(const struct store *s)
+{
+    return atomic_load(&s->is_damaged);
+}
+
 enum store_err store_scrub_step(struct store *s, struct store_scrub *scrub, uint64_t bytes_max)
 {
     ASSERT(scrub->phase < STORE_SCRUB_COMPLETE);
     struct step t = { .store = s, .scrub = scrub, .end_bytes = scrub->bytes + bytes_max };
-    struct store_meta meta;
+    if (store_is_damaged(s))
+        return STORE_E_CORRUPT;
     int rc = mdb_txn_begin(s->env, NULL, MDB_RDONLY, &t.txn);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     arena_init(&t.arena, ARENA_BYTES_MAX);
-    enum store_err err = store_meta_get(t.txn, s->trees.meta, &t.arena, &meta);
-    if (err == STORE_OK) {
-        t.state = meta.state;
-        err = phases[scrub->phase].verify(&t);
+    if (!store_fault_handler_try(step_run, &t)) {
+        atomic_store(&s->is_damaged, true);
+        t.err = STORE_E_CORRUPT;
     }
     key_tree_cursor_close(t.keys);
     if (t.cursor != NULL)
         mdb_cursor_close(t.cursor);
     mdb_txn_abort(t.txn);
     arena_done(&t.arena);
-    return err;
+    return t.err;
 }
 
 void store_scrub_done(struct store_scrub *scrub)

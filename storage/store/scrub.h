@@ -8,7 +8,8 @@
  * Owner:    the caller; zero-initialise it, and call store_scrub_done.
  * Thread:   any, one at a time. Blocks.
  * Bounds:   memory for one record and one key.
- * Errors:   STORE_E_CORRUPT for damage. After any error, the next step repeats this one. */
+ * Errors:   STORE_E_CORRUPT for damage, even if it makes LMDB fault or a page is unreadable. After
+ *           any error, the next step repeats this one. */
 #ifndef STORAGE_STORE_SCRUB_H
 #define STORAGE_STORE_SCRUB_H
 

@@ -136,6 +136,10 @@ uint32_t store_flush_progress(const struct store *s);
  * compact_revision, and no outgoing snapshot holds it back. Event loop only. */
 bool store_may_compact(const struct store *s, int64_t compact_revision);
 
+/* Returns whether the scrub or an outgoing snapshot has met damage that another attempt might not
+ * find, or cannot safely look for. The store keeps working, and the scrub fails from then on. */
+bool store_is_damaged(const struct store *s);
+
 /* Returns whether a flush would repack leaves or reclaim free pages. Event loop only. */
 bool store_wants_cleanup(const struct store *s);
 

@@ -66,7 +66,8 @@ struct store {
     uint8_t *membership;     /* backs published.membership; NULL: it is in open_arena */
     struct arena open_arena; /* backs the state that store_open returned */
     /* Owned by the job while it runs. */
-    enum store_err failed; /* an earlier job's error; prevents all further writes (I6) */
+    atomic_bool is_damaged; /* set by any thread; see store_is_damaged */
+    enum store_err failed;  /* an earlier job's error; prevents all further writes (I6) */
     /* Limits set by the pins when the job started. Versions superseded by changes above them are
      * kept. */
     int64_t compact_limit;     /* a revision */
@@ -197,6 +198,12 @@ void store_log_begin(struct raft_pos pos, struct store_state *state);
 /* Writes the entry's rows, and records its term in `state`. */
 enum store_err store_log_append(struct store_writer *w, const struct raft_entry *entry,
                                 struct store_state *state) MUST_USE;
+
+/* Like store_log_read, in the caller's read transaction. */
+enum store_err store_log_read_in(struct store *s, MDB_txn *txn, uint64_t first_index,
+                                 uint32_t bytes_max, struct raft_entry *ret_entries,
+                                 size_t count_max, size_t *ret_count, struct block **ret_block)
+    MUST_USE;
 
 /* Removes entries below keep_index or up to log_start, and updates w->publish. */
 enum store_err store_log_trim(struct store_writer *w, uint64_t keep_index) MUST_USE;

@@ -461,6 +461,26 @@ enum store_err rev_tree_next_key(MDB_txn *txn, MDB_dbi dbi, struct kv_revision m
     return record_next(txn, dbi, mod, WANT_KEY, arena, ret_record, ret_found);
 }
 
+enum store_err rev_tree_count_rows(MDB_txn *txn, MDB_dbi dbi, struct kv_revision first,
+                                   struct kv_revision last, uint64_t *ret_count)
+{
+    uint8_t end[ROW_KEY_BYTES];
+    MDB_cursor *cursor;
+    MDB_val k;
+    MDB_val v;
+    int rc = mdb_cursor_open(txn, dbi, &cursor);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    row_key_put(end, last, UINT32_MAX);
+    *ret_count = 0;
+    for (rc = row_seek(cursor, first, &k, &v);
+         rc == MDB_SUCCESS && k.mv_size == ROW_KEY_BYTES && memcmp(k.mv_data, end, sizeof end) <= 0;
+         rc = mdb_cursor_get(cursor, &k, &v, MDB_NEXT))
+        ++*ret_count;
+    mdb_cursor_close(cursor);
+    return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
+}
+
 /* ---- removing ---- */
 
 static int chunks_remove(MDB_cursor *cursor, struct kv_revision mod)

@@ -68,6 +68,10 @@ enum store_err rev_tree_next_key(MDB_txn *txn, MDB_dbi dbi, struct kv_revision m
                                  struct arena *arena, struct kv_record *ret_record, bool *ret_found)
     MUST_USE;
 
+/* Counts the rows of the records from `first` to `last`, inclusive. */
+enum store_err rev_tree_count_rows(MDB_txn *txn, MDB_dbi dbi, struct kv_revision first,
+                                   struct kv_revision last, uint64_t *ret_count) MUST_USE;
+
 /* Removes all chunks of the record at mod, if it exists. */
 enum store_err rev_tree_remove(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod) MUST_USE;
 

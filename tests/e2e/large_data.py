@@ -11,7 +11,7 @@ import time
 
 from full_size import UNTIL_STOPPED, Stopwatch, new_repository, pause
 from harness.bench import Bench, p99_ms
-from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, run, wait_until
+from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, run, status, wait_until
 from harness.faults import status_bytes
 from harness.metrics import metric
 from harness.small_machine import in_cgroup, new_cgroup
@@ -81,7 +81,7 @@ def join(cluster, node):
                    holdfastctl(node.endpoint, "survive", check=False).stdout, "no second voter", LONG_S)
         found = busy.stop()
     say(f"a new member votes after {took}; meanwhile {summary(found)}")
-    holdfastctl(node.endpoint, "member", "remove", new.name)
+    holdfastctl(node.endpoint, "member", "remove", f"{status(new)['header']['member_id']:x}")
     new.kill()
     shutil.rmtree(new.data_dir)
 

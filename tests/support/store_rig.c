@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "proto/entry.h"
 #include "storage/store/access.h"
+#include "storage/store/fault_handler.h"
 #include "storage/store/scrub.h"
 #include "storage/tree/rev.h"
 
@@ -170,4 +171,49 @@ void store_rig_lose_record(struct store_rig *rig, int64_t revision)
     ASSERT(mdb_txn_begin(handles.env, NULL, 0, &txn) == MDB_SUCCESS);
     ASSERT(rev_tree_remove(txn, handles.rev, (struct kv_revision){ .main = revision }) == STORE_OK);
     ASSERT(mdb_txn_commit(txn) == MDB_SUCCESS);
+}
+
+/* Returns the offset in the file of the leaf that holds the tree's middle row. */
+static off_t leaf_find(struct store_rig *rig, MDB_dbi tree, int *ret_fd, struct slice *ret_page)
+{
+    MDB_env *env = store_handles(rig->store).env;
+    MDB_txn *txn;
+    MDB_cursor *cursor;
+    MDB_stat stat;
+    MDB_val key;
+    const void *map;
+    size_t map_bytes;
+    ASSERT(mdb_env_get_fd(env, ret_fd) == MDB_SUCCESS && mdb_env_stat(env, &stat) == MDB_SUCCESS);
+    ASSERT(store_fault_handler_find_map(*ret_fd, stat.ms_psize, &map, &map_bytes));
+    ASSERT(mdb_txn_begin(env, NULL, MDB_RDONLY, &txn) == MDB_SUCCESS);
+    ASSERT(mdb_cursor_open(txn, tree, &cursor) == MDB_SUCCESS);
+    ASSERT(mdb_stat(txn, tree, &stat) == MDB_SUCCESS);
+    for (size_t i = 0; i <= stat.ms_entries / 2; i++)
+        ASSERT(mdb_cursor_get(cursor, &key, NULL, MDB_NEXT) == MDB_SUCCESS);
+    size_t offset = ((uintptr_t)key.mv_data - (uintptr_t)map) / stat.ms_psize * stat.ms_psize;
+    *ret_page = slice_of((const uint8_t *)map + offset, stat.ms_psize);
+    mdb_cursor_close(cursor);
+    mdb_txn_abort(txn);
+    return (off_t)offset;
+}
+
+void store_rig_hide_row(struct store_rig *rig, MDB_dbi tree)
+{
+    enum { AT_LOWER = 12 }; /* the end of the page's array of row offsets */
+    int fd;
+    struct slice page;
+    uint16_t lower;
+    off_t offset = leaf_find(rig, tree, &fd, &page);
+    memcpy(&lower, page.data + AT_LOWER, sizeof lower);
+    lower = (uint16_t)(lower - sizeof lower);
+    ASSERT(pwrite(fd, &lower, sizeof lower, offset + AT_LOWER) == sizeof lower);
+}
+
+void store_rig_zero_leaf(struct store_rig *rig, MDB_dbi tree)
+{
+    static const uint8_t zeros[32 << 10];
+    int fd;
+    struct slice page;
+    off_t offset = leaf_find(rig, tree, &fd, &page);
+    ASSERT(pwrite(fd, zeros, page.size, offset) == (ssize_t)page.size);
 }

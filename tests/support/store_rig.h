@@ -6,6 +6,8 @@
 #include "base/error.h"
 #include "base/prng.h"
 #include "storage/disk/cipher.h"
+#include <lmdb.h>
+
 #include "storage/store/store.h"
 #include "tests/support/inline_io.h"
 
@@ -53,5 +55,11 @@ enum store_err store_rig_scrub(struct store *store) MUST_USE;
 /* Corrupts the store by removing the record of the first change at this revision, but not its key's
  * row. */
 void store_rig_lose_record(struct store_rig *rig, int64_t revision);
+
+/* Corrupts the header of a leaf in the middle of the tree, so that its last row is hidden. */
+void store_rig_hide_row(struct store_rig *rig, MDB_dbi tree);
+
+/* Overwrites a leaf in the middle of the tree with zeros. */
+void store_rig_zero_leaf(struct store_rig *rig, MDB_dbi tree);
 
 #endif

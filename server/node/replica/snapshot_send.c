@@ -159,7 +159,6 @@ static void send_drop(struct node_snapshot_send *s)
  * the snapshot instead, and the scrub repairs this member once it can be spared. */
 static void on_damage(struct node *node)
 {
-    node->suspects_damage = true;
     node_want_turn(node);
     if (!raft_witness_half(node->raft))
         node_step(node, &(struct raft_event){ .type = RAFT_EV_TRANSFER });

@@ -114,9 +114,8 @@ struct node {
     bool is_announced; /* on_serving has been called */
     bool is_corrupt;   /* a state hash differed from another member's (I5) */
     bool has_failed;
-    bool suspects_damage; /* in rows that no request needs; cleared when a scrub begins */
-    bool is_draining;     /* node_close was called: no new work is accepted */
-    bool is_closing;      /* any leadership transfer is over; modules are stopping */
+    bool is_draining; /* node_close was called: no new work is accepted */
+    bool is_closing;  /* any leadership transfer is over; modules are stopping */
     struct timer close_timer;
     void (*closed)(void *owner);
     void *closed_owner;
