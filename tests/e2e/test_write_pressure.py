@@ -22,7 +22,8 @@ def put_keys(client, count, metadata=None):
 
 
 def test_a_long_read_does_not_let_deletes_fill_the_disk():
-    with on_small_disks([400]) as (cluster, _):
+    """Each flush writes the tail of the log, which must be long enough to hold a few of the deletes."""
+    with on_small_disks([400], ["--snapshot-catchup-entries=20000"]) as (cluster, _):
         node = cluster.nodes[0]
         with Client(node.endpoint) as client:
             put_keys(client, 64000)
