@@ -53,7 +53,7 @@ void store_fault_handler_leave(void);
 
 /* Calls `read`, which must only read the store and hold no lock. If it meets damage or an
  * unreadable page, it is abandoned and this returns false, instead of ending the process. What it
- * had allocated is leaked, so the caller must not try again. Does not nest. */
+ * had allocated is leaked, so the caller must not keep retrying. Does not nest. */
 bool store_fault_handler_try(void (*read)(void *owner), void *owner) MUST_USE;
 
 /* For storage/store/store.c. LMDB does not expose the address of its map, so this searches

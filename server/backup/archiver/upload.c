@@ -228,6 +228,9 @@ static void on_read(struct snapshot_read *read)
     } else {
         LOG_WARNF("base backup failed", log_text("why", snapshot_strerror(read->err)));
         u->is_cancelled = true;
+        if (read->err == SNAPSHOT_E_CORRUPT) /* it will fail again until the store is repaired */
+            u->retry_ms =
+                io_now_ms(a->options.io) + ((uint64_t)RETRY_MS_MIN << RETRY_DOUBLINGS_MAX);
     }
     block_unref(read->block);
     archive_on_job_end(a);
