@@ -212,7 +212,8 @@ static void test_auto_reclaim(struct scenario_run *s)
 {
     enum { KEYS = 1200, SPARSE_BYTES = 32 << 20, SPARSE_MS = STORE_SPARSE_US / 1000 };
     scenario_host(s, 0)->memtable_bytes_max = 1 << 20;
-    scenario_host(s, 0)->compact_rows_max = 10000; /* the compaction request must not time out */
+    /* With the tiny slices of some seeds, the delete would outlast the client's timeout. */
+    scenario_host(s, 0)->slices = (struct keyspace_slices)KEYSPACE_SLICES_DEFAULT;
     scenario_start(s);
     values_write(s, 0, KEYS, VALUE_BYTES_MAX);
     scenario_await(s, scenario_begin_delete(s, 0, "k0001", "l"));
