@@ -164,8 +164,8 @@ static void job_queue(struct loop_jobs *j, struct loop_pool *pool, struct io_job
     pthread_mutex_lock(&j->lock);
     list_push_back(job->is_urgent ? after_urgent(pool) : &pool->queued, &job->link);
     pthread_mutex_unlock(&j->lock);
-    pthread_cond_signal(
-        &pool->has_work); /* or the thread would wake up only to wait for the lock */
+    /* After the unlock, or the thread would wake up only to wait for the lock. */
+    pthread_cond_signal(&pool->has_work);
 }
 
 void loop_jobs_offload(struct io *io, struct io_job *job)
