@@ -19,9 +19,11 @@ include tools/make/package.mk
 
 ##@ Building
 
-.PHONY: all help clean
-all: ## holdfastd, holdfastctl, holdfast-bench and holdfast-check, in build/
-	@tools/make/deps --check
+.PHONY: check-libraries all help clean
+check-libraries:
+	@$(LIBRARIES) --check
+
+all: check-libraries ## the programs, in build/
 	+@$(BUILD) binaries
 
 clean: ## remove build/

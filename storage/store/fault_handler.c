@@ -152,15 +152,21 @@ static int library_find(struct dl_phdr_info *info, size_t size, void *arg)
     return 0;
 }
 
-/* Records the address range of LMDB's code. If it is statically linked, it cannot be distinguished
- * from ours. */
+/* The linker defines these if LMDB's code has a section of its own (tools/release/sysroot). */
+extern const char lmdb_text_start[] __asm__("__start_lmdb_text") __attribute__((weak));
+extern const char lmdb_text_end[] __asm__("__stop_lmdb_text") __attribute__((weak));
+
+/* Records the address range of LMDB's code. If it is linked statically and has no section of its
+ * own, it cannot be distinguished from ours, and the range is empty. */
 static void library_locate(void)
 {
     uintptr_t lmdb = (uintptr_t)mdb_env_create;
     uintptr_t own = (uintptr_t)library_locate;
     dl_iterate_phdr(library_find, &lmdb);
-    if (own >= library.start && own < library.end)
-        library.start = library.end = 0;
+    if (own >= library.start && own < library.end) {
+        library.start = (uintptr_t)lmdb_text_start;
+        library.end = (uintptr_t)lmdb_text_end;
+    }
 }
 
 static bool is_in_library(const ucontext_t *context)

@@ -22,12 +22,15 @@ static void print_overview(const struct demo_nodes *nodes, const struct demo_nod
     demo_print(DEMO_GOOD, "%s is the leader. Try:", leader->name);
     printf("\n    export ETCDCTL_ENDPOINTS=%s,%s,%s\n", nodes->items[0].endpoint,
            nodes->items[1].endpoint, nodes->items[2].endpoint);
-    /* holdfastctl is next to holdfastd in the build directory. */
+    /* holdfastctl is installed next to holdfastd. */
     size_t size = strlen(nodes->server);
     static const char daemon[] = "holdfastd";
     bool is_ours =
         size >= strlen(daemon) && strcmp(nodes->server + size - strlen(daemon), daemon) == 0;
-    const char *ctl = is_ours ? "build/holdfastctl" : "etcdctl";
+    int directory_size = is_ours ? (int)(size - strlen(daemon)) : 0;
+    if (directory_size > 0)
+        printf("    export PATH=\"%.*s:$PATH\"\n", directory_size, nodes->server);
+    const char *ctl = is_ours ? "holdfastctl" : "etcdctl";
     printf("    %s put greeting hello && %s get greeting\n"
            "    %s endpoint status -w table\n\n"
            "Kill a node with kill -9, and the others keep serving. Ctrl-C stops all three.\n",

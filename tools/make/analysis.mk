@@ -4,8 +4,8 @@
 
 # The tools that read this file are based on clang, which does not know gcc-specific warnings.
 compile_commands.json: $(GEN_H) ## the compilation database, for clangd and clang-tidy
-	@tools/make/compile-commands $(CC) $(CPPFLAGS) $(LLHTTP_CPPFLAGS) \
-		$(filter-out $(GCC_WARN),$(CFLAGS)) $(CLANG_WARN) >$@
+	@tools/make/compile-commands $(CC) $(ALL_CPPFLAGS) $(LLHTTP_CPPFLAGS) \
+		$(filter-out $(GCC_WARN),$(ALL_CFLAGS)) $(CLANG_WARN) >$@
 
 tidy: ## run clang-tidy on the product, or on T='FILE DIRECTORY...'
 	@tools/make/deps build tidy
@@ -24,14 +24,14 @@ test-clang: deps ## build the product and the tests with clang, and run the fast
 THREADED_TESTS := rpc/loop/jobs rpc/wire/stream server/backup/repository/exec \
 	storage/kv/concurrent storage/memory/memtable storage/memory/memtable_index
 
-$(B)/tests/unit/threaded: private LDLIBS += -lcriterion
+$(B)/tests/unit/threaded: private ALL_LDLIBS += -lcriterion
 $(B)/tests/unit/threaded: $(call objects,$(THREADED_TESTS:%=tests/unit/%_test.c) tests/tsan/criterion.c) \
 		$(B)/tests/libsupport.a $(LIB)
 	$(LINK)
 
 ifdef TSAN
 $(B)/holdfastd $(B)/holdfastctl: $(call objects,tests/tsan/small_map.c)
-$(B)/holdfastd $(B)/holdfastctl: private LDFLAGS += -Wl,--wrap=mdb_env_set_mapsize
+$(B)/holdfastd $(B)/holdfastctl: private ALL_LDFLAGS += -Wl,--wrap=mdb_env_set_mapsize
 endif
 
 test-tsan: deps ## look for data races with ThreadSanitizer, in unit and end-to-end tests

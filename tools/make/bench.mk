@@ -24,8 +24,8 @@ bench-compare: all ## compare throughput, latency and CPU time with etcd
 		$(if $(WRITE),--write) $(if $(TLS),--tls $(TLS))
 
 # This program measures complete members in the simulator.
-$(B)/tests/perf/operations: private LDFLAGS += $(SIM_WRAP)
-$(B)/tests/perf/operations: private LDLIBS += -lcriterion
+$(B)/tests/perf/operations: private ALL_LDFLAGS += $(SIM_WRAP)
+$(B)/tests/perf/operations: private ALL_LDLIBS += -lcriterion
 $(B)/tests/perf/operations: $(call objects,tests/perf) $(call without_main,$(SIM_O)) \
 		$(B)/tests/libsupport.a $(LIB)
 	$(LINK)

@@ -1,11 +1,12 @@
 # How sources are compiled, and the product's programs. Every object depends on this file, and on no
 # other makefile.
+#
+# CC, AR, PKG_CONFIG, CPPFLAGS, CFLAGS, LDFLAGS and LDLIBS belong to the user, in the environment or on
+# the command line. The makefiles add to the ALL_ variables instead.
 
 VERSION := 0.9.0
 
-ifeq ($(origin CC),default)
-CC := gcc
-endif
+PKG_CONFIG ?= pkg-config
 ifdef LIBFUZZER
 override CC := clang
 endif
@@ -32,11 +33,13 @@ OPT    := -O1 -g1 -fsanitize=address,undefined -fno-sanitize-recover=all -fno-om
 OPT    += $(if $(IS_CLANG),-D__SANITIZE_ADDRESS__)
 else
 B      := build
-OPT    := -O2 -g
+CFLAGS ?= -O2 -g
 # Every release build is hardened, not only the package. The sanitizers have checks of their own,
-# which FORTIFY_SOURCE would bypass.
-HARDEN := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2 -fstack-clash-protection \
-          $(if $(filter x86_64-%,$(shell $(CC) -dumpmachine 2>/dev/null)),-fcf-protection)
+# which FORTIFY_SOURCE would bypass. A distribution may have chosen its level already.
+MACHINE := $(shell $(CC) -dumpmachine 2>/dev/null)
+HARDEN := $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,-U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2) \
+          -fstack-clash-protection $(if $(filter x86_64-%,$(MACHINE)),-fcf-protection) \
+          $(if $(filter aarch64-%,$(MACHINE)),-mbranch-protection=standard)
 endif
 
 # Outside the release build, gcc loses track of value ranges and reports truncations that cannot happen.
@@ -44,40 +47,56 @@ NOWARN   := $(if $(SAN)$(TSAN)$(COVERAGE),-Wno-format-truncation)
 GCC_WARN := -Wjump-misses-init $(NOWARN)
 # The rows of our tables omit trailing fields that are zero. gcc accepts that in an indexed table.
 CLANG_WARN := -Wno-missing-field-initializers
-WARN     := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wswitch-enum -Wstrict-prototypes \
-            -Wmissing-prototypes -Wvla -Werror $(if $(IS_CLANG),$(CLANG_WARN),$(GCC_WARN))
-CPPFLAGS := -D_GNU_SOURCE -DHOLDFAST_VERSION='"$(VERSION)"' -I. -I$(B)/gen
-CFLAGS   := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -pthread $(WARN)
-# Generated and third-party code is not held to our warnings.
-GEN_CFLAGS := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -w
-LDFLAGS  := $(OPT) -pthread -Wl,-z,relro,-z,now
+WARN := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wswitch-enum -Wstrict-prototypes \
+        -Wmissing-prototypes -Wvla $(if $(IS_CLANG),$(CLANG_WARN),$(GCC_WARN))
+# Warnings are errors in development, but a newer compiler must not break a user's build.
+export WERROR ?= $(if $(filter-out all install clean build-deps demo cluster certs forum,$(MAKECMDGOALS)),-Werror)
 
-# llhttp is the system's library where there is one. Debian 12 has only its source, in node-llhttp.
-ifeq ($(shell pkg-config --exists libllhttp 2>/dev/null && echo found),found)
-LLHTTP_CPPFLAGS := $(shell pkg-config --cflags libllhttp)
-LLHTTP_LIBS     := $(shell pkg-config --libs libllhttp)
-else
+LIBRARIES = CC='$(CC)' PKG_CONFIG='$(PKG_CONFIG)' tools/make/libraries
+LIBRARY_CPPFLAGS := $(shell $(LIBRARIES) --cflags)
+LIBRARY_LIBS     := $(shell $(LIBRARIES) --libs)
+
+# Where llhttp is installed only as source, it becomes part of our library.
+ifeq ($(filter -lllhttp,$(LIBRARY_LIBS)),)
 LLHTTP_CPPFLAGS := -isystem /usr/share/include/llhttp -DLLHTTP_STRICT_MODE=1
 LLHTTP_O        := $(addprefix $(B)/llhttp/,api.o http.o llhttp.o)
 endif
-LDLIBS := -lresolv -luring -llmdb -lprotobuf-c -lnghttp2 $(LLHTTP_LIBS) -lwslay -lyaml -lxxhash -lz \
-          -lzstd -lssl -lcrypto -lcrypt -lm
+
+# Generated and third-party code is not held to our warnings.
+GEN_CFLAGS   := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -w $(LIBRARY_CPPFLAGS) $(CPPFLAGS) $(CFLAGS)
+ALL_CPPFLAGS := -D_GNU_SOURCE -DHOLDFAST_VERSION='"$(VERSION)"' -I. -I$(B)/gen $(LIBRARY_CPPFLAGS) $(CPPFLAGS)
+ALL_CFLAGS   := -std=gnu17 $(OPT) $(HARDEN) -fstack-protector-strong -pthread $(WARN) $(WERROR) $(CFLAGS)
+ALL_LDFLAGS  := $(OPT) -pthread -Wl,-z,relro,-z,now $(CFLAGS) $(LDFLAGS)
+ALL_LDLIBS   := $(LIBRARY_LIBS) -lresolv -lm $(LDLIBS)
+
+# For the programs of a release, against the libraries of tools/release/sysroot.
+ifdef STATIC
+ALL_CPPFLAGS += -DHOLDFAST_STATIC
+ALL_LDFLAGS  += -static-pie -Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
+ALL_LDLIBS   := -lcurl $(ALL_LDLIBS)
+RUNTIME_O    := $(B)/obj/tools/release/runtime.o
+endif
 
 PRODUCT := base proto raft storage rpc server $(addprefix tools/,client ctl bench check)
 
 ifdef COVERAGE
-$(foreach directory,$(PRODUCT),$(B)/obj/$(directory)/%.o): private CFLAGS += --coverage
-LDFLAGS += --coverage -Wl,--undefined=__gcov_dump
+$(foreach directory,$(PRODUCT),$(B)/obj/$(directory)/%.o): private ALL_CFLAGS += --coverage
+ALL_LDFLAGS += --coverage -Wl,--undefined=__gcov_dump
 endif
 
-# $(B)/obj/compiler names the compiler that built the objects, so that a change of CC rebuilds them.
-SETTINGS := tools/make/build.mk $(B)/obj/compiler
-ifneq ($(file <$(B)/obj/compiler),$(COMPILER))
-.PHONY: $(B)/obj/compiler
+# $(B)/obj/settings records how the objects were built, so that a change of compiler or flags rebuilds
+# them. `make install` uses the programs that are there, because sudo does not pass the flags on.
+SETTINGS := tools/make/build.mk $(B)/obj/settings
+RECORD   := $(strip $(COMPILER) $(CPPFLAGS) $(CFLAGS) $(LDFLAGS) $(LDLIBS))
+ifneq ($(file <$(B)/obj/settings),$(RECORD))
+ifeq ($(filter install,$(MAKECMDGOALS)),)
+.PHONY: $(B)/obj/settings
 endif
-$(B)/obj/compiler:
+endif
+$(B)/obj/settings: export RECORD := $(RECORD)
+$(B)/obj/settings:
 	@mkdir -p $(@D)
-	@echo '$(COMPILER)' >$@
+	@printf '%s\n' "$$RECORD" >$@
 
 # V=1 shows the commands.
 Q := $(if $(V),,@)
@@ -87,7 +106,7 @@ objects = $(patsubst %.c,$(B)/obj/%.o,$(sort $(shell find $(1) -name '*.c')))
 
 define LINK
 @mkdir -p $(@D)
-$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS)
+$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(ALL_LDLIBS)
 endef
 
 PROTOS   := $(wildcard proto/*.proto)
@@ -121,17 +140,17 @@ $(B)/llhttp/%.o: /usr/share/llhttp/%.c /usr/share/include/llhttp/llhttp.h $(SETT
 
 $(B)/obj/%.o: %.c $(SETTINGS) | $(GEN_H)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(CPPFLAGS) $(CFLAGS) -MMD -MP -c -o $@ $<
+	$(Q)$(CC) $(ALL_CPPFLAGS) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 # The assembler embeds these files, so the compiler does not list them as dependencies.
 $(B)/obj/server/services/reflection.o: $(B)/gen/api.binpb
 $(B)/obj/server/monitor/console/console.o: docs/runbook.md $(filter-out %.c %.h,$(wildcard server/monitor/console/*))
 
-$(B)/obj/rpc/http/http1.o: private CPPFLAGS += $(LLHTTP_CPPFLAGS)
+$(B)/obj/rpc/http/http1.o: private ALL_CPPFLAGS += $(LLHTTP_CPPFLAGS)
 
 $(LIB): $(LIB_O) $(GEN_O) $(LLHTTP_O)
 	@rm -f $@
-	$(Q)ar qcs $@ $^
+	$(Q)$(AR) qcsD $@ $^
 
 $(B)/holdfastd: $(DAEMON_O) $(LIB)
 	$(LINK)
@@ -149,6 +168,12 @@ $(B)/holdfast-bench: $(BENCH_O) $(CLIENT_O) $(LIB)
 $(B)/holdfast-check: $(CHECK_O) $(LIB)
 	$(LINK)
 
+$(B)/holdfast-demo: $(call objects,tools/demo) $(CLIENT_O) $(LIB)
+	$(LINK)
+
+PROGRAMS := holdfastd holdfastctl holdfast-bench holdfast-check holdfast-demo
+$(PROGRAMS:%=$(B)/%): $(RUNTIME_O)
+
 .PHONY: binaries
-binaries: $(B)/holdfastd $(B)/holdfastctl $(B)/etcdutl $(B)/holdfast-check $(B)/holdfast-bench
+binaries: $(PROGRAMS:%=$(B)/%) $(B)/etcdutl
 	@:

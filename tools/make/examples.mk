@@ -5,15 +5,12 @@
 build-deps: ## install the compiler and the libraries
 	@tools/make/deps build
 
-$(B)/holdfast-demo: $(call objects,tools/demo) $(CLIENT_O) $(LIB)
-	$(LINK)
-
 demo: build-deps ## run three members, and kill the leader under load
-	+@$(BUILD) binaries $(B)/holdfast-demo
+	+@$(BUILD) binaries
 	@$(B)/holdfast-demo
 
 cluster: build-deps ## run three members on loopback until Ctrl-C
-	+@$(BUILD) binaries $(B)/holdfast-demo
+	+@$(BUILD) binaries
 	@$(B)/holdfast-demo --cluster
 
 certs: all ## create certificates for trying TLS locally, in build/certs

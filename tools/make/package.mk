@@ -1,44 +1,82 @@
 ##@ Installing and releasing (docs/install.md)
 
-.PHONY: manuals install deb test-package test-systemd docs release
+.PHONY: manuals install docs static-deps image packages release test-package test-systemd test-portable test-arm64
 
-# Manual pages and shell completions are generated from the programs' own help.
-PROGRAMS := holdfastd holdfastctl holdfast-bench holdfast-check
+# Manual pages and shell completions are generated from the programs' own help. A cross build takes
+# them from a NATIVE one.
+NATIVE := $(B)
 
-$(B)/man/%.1: $(B)/% tools/make/manpage
+$(B)/man/%.1: $(NATIVE)/% tools/make/manpage
 	@mkdir -p $(@D)
 	$(Q)tools/make/manpage $< $(VERSION) >$@
 
-$(B)/completion/%: $(B)/holdfastctl
+$(B)/completion/%: $(NATIVE)/holdfastctl
 	@mkdir -p $(@D)
 	$(Q)$< completion $* >$@
 
 manuals: $(PROGRAMS:%=$(B)/man/%.1) $(B)/completion/bash $(B)/completion/zsh
 	@:
 
-PREFIX     := /usr/local
-SYSCONFDIR := $(if $(filter /usr,$(PREFIX)),/etc,$(PREFIX)/etc)
-install: all ## install programs, manuals and the service: PREFIX=/usr/local SYSCONFDIR= DESTDIR=
-	+@$(BUILD) manuals
-	@deploy/install $(B) $(PREFIX) $(SYSCONFDIR) $(DESTDIR)
+PREFIX     ?= /usr/local
+SYSCONFDIR ?= $(if $(filter /usr,$(PREFIX)),/etc,$(PREFIX)/etc)
+install: check-libraries binaries manuals ## install programs, manuals and the service: PREFIX= SYSCONFDIR= DESTDIR=
+	@deploy/install '$(B)' '$(PREFIX)' '$(SYSCONFDIR)' '$(DESTDIR)'
 
-# Packages are reproducible: the same sources give the same bytes, in any directory.
-DEB_OPT := -O2 -g -ffile-prefix-map=$(CURDIR)=.
+docs: build-deps ## build the documentation site, build/site/html/index.html
+	@tools/make/deps docs
+	+@$(BUILD) binaries
+	@$(DATED) tools/make/site $(B)
+
+# ---- releases (docs/releasing.md) ----
+
+# Every artifact for an architecture holds the same static programs, built in build/ARCH.
+HOST_ARCH := $(if $(filter aarch64,$(shell uname -m)),arm64,amd64)
+ARCHES    := amd64 arm64
+IMAGE     := holdfast
+
+# The same commit and libraries give the same bytes, in any directory and at any time.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || stat -c %Y Makefile)
-deb: build-deps ## build the Debian packages, build/holdfast_*.deb
-	+@$(BUILD) B=build/deb OPT='$(DEB_OPT)' binaries manuals
-	@SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) deploy/deb/build build/deb $(VERSION) build
+DATED = SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH)
+PACK  = $(DATED) tools/release/pack --version $(VERSION) --image $(IMAGE)
 
-test-package: deps deb ## install, upgrade and purge them in a scratch root; needs root
-	@$(PYTEST) tests/package/test_package.py
+build/%/sysroot/components.json: tools/release/sysroot | static-deps
+	@$(if $(filter $(HOST_ARCH),$*),,tools/make/deps cross)
+	@tools/release/sysroot $* $(@D)
 
-test-systemd: deb ## follow docs/install.md on three booted Debian systems; needs root
-	@tools/make/deps test systemd
+static-deps:
+	@tools/make/deps static
+
+# $(call in_sysroot,DIRECTORY): the variables for a build against that sysroot, whatever the user's are.
+in_sysroot = CC=$(1)/cc PKG_CONFIG=$(1)/pkg-config CPPFLAGS= LDFLAGS= LDLIBS= \
+	CFLAGS='-O2 -g -ffile-prefix-map=$(CURDIR)=.'
+
+# Not phony, because make does not apply pattern rules to phony targets.
+static-%: build/%/sysroot/components.json
+	+@$(BUILD) $(call in_sysroot,build/$*/sysroot) STATIC=1 B=build/$* NATIVE=build/$(HOST_ARCH) binaries manuals
+
+static-$(filter-out $(HOST_ARCH),amd64 arm64): static-$(HOST_ARCH)
+
+image: static-$(HOST_ARCH) ## build the container image for this machine, as an OCI layout in build/image
+	@$(PACK) layout $(HOST_ARCH) build/image
+
+packages: $(ARCHES:%=static-%) ## tarballs, deb and rpm packages and images, in build/packages: ARCHES=
+	@tools/make/deps packages
+	@$(PACK) packages $(ARCHES) build/packages
+
+release: docs packages ## those, the sources, the chart, the manual and checksums, in build/release: IMAGE=
+	@$(PACK) release build/packages build/site/html build/release
+
+# ---- their tests, which need root ----
+
+test-package: deps packages ## install and run every artifact, and build them again to compare
+	@tools/make/deps package-test
+	@$(PYTEST) tests/package --ignore tests/package/test_systemd.py --ignore tests/package/test_portable.py
+
+test-systemd: deps ## follow docs/install.md on three booted Debian systems
+	@tools/make/deps systemd
+	+@$(MAKE) -s packages ARCHES=$(HOST_ARCH)
 	@$(PYTEST) tests/package/test_systemd.py
 
-docs: all ## build the documentation site, build/site/html/index.html
-	@tools/make/deps docs
-	@SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) tools/make/site $(B)
-
-release: docs deb ## collect sources, packages and documentation in build/release
-	@SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) tools/make/release $(B) $(VERSION)
+test-portable: deps ## build, install and run from source in clean roots of Debian 12 and 13
+	@tools/make/deps package-test
+	@$(PYTEST) tests/package/test_portable.py

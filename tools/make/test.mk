@@ -49,32 +49,32 @@ UNIT := $(patsubst %,$(B)/%,$(wildcard tests/unit/*))
 $(foreach directory,$(wildcard tests/unit/*),$(eval $(B)/$(directory): $(call objects,$(directory))))
 
 # Criterion's assertions expand to a lot of code, which is not worth optimising or checking with UBSan.
-$(B)/obj/tests/unit/%.o: private CFLAGS += -O0 -U_FORTIFY_SOURCE -fno-sanitize=undefined
+$(B)/obj/tests/unit/%.o: private ALL_CFLAGS += -O0 -U_FORTIFY_SOURCE -fno-sanitize=undefined
 
 $(B)/tests/unit/tools: $(call without_main,$(CTL_O) $(BENCH_O) $(CHECK_O))
 $(B)/tests/unit/sim: $(call without_main,$(SIM_O))
-$(B)/tests/unit/sim: private LDFLAGS += $(SIM_WRAP)
-$(B)/tests/unit/server $(B)/tests/unit/sim: private LDFLAGS += $(NEXT_WRAP)
+$(B)/tests/unit/sim: private ALL_LDFLAGS += $(SIM_WRAP)
+$(B)/tests/unit/server $(B)/tests/unit/sim: private ALL_LDFLAGS += $(NEXT_WRAP)
 $(B)/tests/unit/server $(B)/tests/unit/sim: $(NEXT_O)
 # Relocation would otherwise dominate the start of each test.
-$(UNIT): private LDFLAGS += -no-pie
-$(UNIT): private LDLIBS := $(LIB) $(LDLIBS) -lcriterion
+$(UNIT): private ALL_LDFLAGS += -no-pie
+$(UNIT): private ALL_LDLIBS := $(LIB) $(ALL_LDLIBS) -lcriterion
 $(UNIT): $(B)/tests/libsupport.a $(CLIENT_O) $(LIB)
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/libsupport.a $(LDLIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/libsupport.a $(ALL_LDLIBS)
 
 $(B)/tests/libsupport.a: $(SUPPORT_O)
 	@mkdir -p $(@D) && rm -f $@
-	$(Q)ar qcs $@ $^
+	$(Q)$(AR) qcs $@ $^
 
-$(B)/holdfast-sim: private LDFLAGS += $(SIM_WRAP) $(NEXT_WRAP)
+$(B)/holdfast-sim: private ALL_LDFLAGS += $(SIM_WRAP) $(NEXT_WRAP)
 $(B)/holdfast-sim: $(SIM_O) $(NEXT_O) $(call support,fake_disk counts_check) $(LIB)
 	$(LINK)
 
 # This program exports its own open, pwrite, fdatasync and so on, which LMDB calls instead of libc's.
 # It also notes when the store compresses and repacks (tests/crash/reach.h).
-$(B)/tests/crash/crash_images: private LDFLAGS += -rdynamic
-$(B)/tests/crash/crash_images: private LDFLAGS += -Wl,--wrap=compress_value -Wl,--wrap=pack_rewrite
+$(B)/tests/crash/crash_images: private ALL_LDFLAGS += -rdynamic
+$(B)/tests/crash/crash_images: private ALL_LDFLAGS += -Wl,--wrap=compress_value -Wl,--wrap=pack_rewrite
 $(B)/tests/crash/crash_images: $(call objects,tests/crash) \
 		$(call support,store_model store_rig inline_io counts_check rows_model) $(LIB)
 	$(LINK)
@@ -84,21 +84,21 @@ FUZZ_O := $(filter-out %/libfuzzer.o,$(call objects,tests/fuzz)) \
 	snapshot_rig machine_rig inline_io tree_env)
 ifdef LIBFUZZER
 # Branches in the harness would only slow libFuzzer down and distract it.
-$(B)/obj/tests/support/%.o $(B)/obj/tests/fuzz/member/%.o: CFLAGS += -fno-sanitize=fuzzer-no-link \
+$(B)/obj/tests/support/%.o $(B)/obj/tests/fuzz/member/%.o: ALL_CFLAGS += -fno-sanitize=fuzzer-no-link \
 		-fno-profile-instr-generate -fno-coverage-mapping
 endif
-$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private LDFLAGS += -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_rn \
+$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private ALL_LDFLAGS += -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_rn \
 	-Wl,--wrap=compress_value -Wl,--wrap=compress_restore
-$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private LDLIBS += -lcriterion
+$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private ALL_LDLIBS += -lcriterion
 $(B)/tests/fuzz/fuzz: $(FUZZ_O) $(LIB)
 	$(LINK)
 
-$(B)/libfuzzer: private LDFLAGS += -fsanitize=fuzzer
+$(B)/libfuzzer: private ALL_LDFLAGS += -fsanitize=fuzzer
 $(B)/libfuzzer: $(call objects,tests/fuzz/libfuzzer.c) \
 		$(filter-out %/main.o %/mutate.o,$(FUZZ_O)) $(LIB)
 	$(LINK)
 
-$(B)/tests/faultfs/faultfs: private LDLIBS := -lfuse3
+$(B)/tests/faultfs/faultfs: private ALL_LDLIBS := -lfuse3
 $(B)/tests/faultfs/faultfs: $(call objects,tests/faultfs)
 	$(LINK)
 
@@ -106,7 +106,7 @@ $(B)/tests/e2e/writers: $(call objects,tests/e2e/writers.c) $(CLIENT_O) $(LIB)
 	$(LINK)
 
 NEXT := $(B)/next/holdfastd $(B)/next/holdfastctl
-$(NEXT): private LDFLAGS += $(NEXT_WRAP)
+$(NEXT): private ALL_LDFLAGS += $(NEXT_WRAP)
 $(B)/next/holdfastd: $(DAEMON_O) $(NEXT_O) $(call objects,tests/e2e/next_release.c) $(LIB)
 	$(LINK)
 
@@ -121,14 +121,14 @@ $(B)/jepsen/load: $(call objects,jepsen/load) $(CLIENT_O) $(LIB)
 
 $(B)/jepsen/%.so: jepsen/%.c
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(CPPFLAGS) -std=gnu17 -O2 $(WARN) -shared -fPIC -o $@ $<
+	$(Q)$(CC) $(ALL_CPPFLAGS) -std=gnu17 -O2 $(WARN) $(WERROR) -shared -fPIC -o $@ $<
 
 .PHONY: unit-bin sim-bin crash-bin fuzz-bin e2e-bin
 unit-bin: $(UNIT)
 sim-bin: $(B)/holdfast-sim
 crash-bin: $(B)/tests/crash/crash_images
 fuzz-bin: $(B)/tests/fuzz/fuzz
-e2e-bin: binaries $(NEXT) $(B)/holdfast-demo $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
+e2e-bin: binaries $(NEXT) $(B)/tests/e2e/writers $(B)/tests/faultfs/faultfs \
 	$(addprefix $(B)/jepsen/,wire load clock.so gate.so)
 
 ##@ One layer, one suite or one test

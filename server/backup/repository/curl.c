@@ -6,23 +6,32 @@
 #include <stddef.h>
 #include <string.h>
 
+#define FUNCTIONS(X)                                                                               \
+    X(easy_init)                                                                                   \
+    X(easy_cleanup) X(easy_setopt) X(easy_getinfo) X(easy_perform) X(easy_strerror) X(easy_header) \
+        X(slist_append) X(slist_free_all)
+
+#ifdef HOLDFAST_STATIC
+
+#define LINKED(name) .name = curl_##name,
+
+const struct curl_library *curl_library(void)
+{
+    static const struct curl_library library = { FUNCTIONS(LINKED) };
+    return &library;
+}
+
+#else
+
+#define LOADED(name) { "curl_" #name, offsetof(struct curl_library, name) },
+
 static struct curl_library library;
 static bool is_loaded;
 
 static const struct {
     const char *name;
     size_t at;
-} functions[] = {
-    { "curl_easy_init", offsetof(struct curl_library, easy_init) },
-    { "curl_easy_cleanup", offsetof(struct curl_library, easy_cleanup) },
-    { "curl_easy_setopt", offsetof(struct curl_library, easy_setopt) },
-    { "curl_easy_getinfo", offsetof(struct curl_library, easy_getinfo) },
-    { "curl_easy_perform", offsetof(struct curl_library, easy_perform) },
-    { "curl_easy_strerror", offsetof(struct curl_library, easy_strerror) },
-    { "curl_easy_header", offsetof(struct curl_library, easy_header) },
-    { "curl_slist_append", offsetof(struct curl_library, slist_append) },
-    { "curl_slist_free_all", offsetof(struct curl_library, slist_free_all) },
-};
+} functions[] = { FUNCTIONS(LOADED) };
 
 static void load(void)
 {
@@ -40,3 +49,5 @@ const struct curl_library *curl_library(void)
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     return pthread_once(&once, load) == 0 && is_loaded ? &library : NULL;
 }
+
+#endif

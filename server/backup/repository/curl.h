@@ -1,6 +1,7 @@
 /* curl.h: loads libcurl on first use. It depends on two dozen libraries (Kerberos, LDAP, SSH …).
  * Linking it normally would double the startup time of every program, and cost memory on members
- * that use neither S3 nor a discovery service.
+ * that use neither S3 nor a discovery service. The static programs of a release contain a minimal
+ * libcurl instead.
  *
  * Thread: any. */
 #ifndef SERVER_BACKUP_REPOSITORY_CURL_H

@@ -1,0 +1,82 @@
+"""The deb and rpm packages, which have the same files. Their scripts are in deploy/deb and deploy/rpm."""
+
+import email.utils
+import hashlib
+import os
+import pathlib
+import shutil
+
+from archive import EPOCH, TIME, compress, output
+
+MAINTAINER = os.environ.get("MAINTAINER", "Holdfast maintainers <maintainers@holdfast.invalid>")
+SUMMARY = "replicated key-value store that implements the etcd v3 API"
+DESCRIPTION = """\
+Holdfast replicates a keyspace across three or five machines using Raft. The
+cluster stays available, and loses no acknowledged write, as long as a majority
+of its members is running. It works with existing etcd clients.
+This package contains the server, the command-line client holdfastctl, and
+tools for benchmarking and checking a cluster."""
+
+
+def install(programs, root):
+    programs.install(root, "/usr", "/etc")
+    for page in list(root.glob("usr/share/man/man1/*")):
+        page.with_suffix(".1.gz").write_bytes(compress(page.read_bytes()))
+        page.unlink()
+
+
+def files_below(root, name):
+    return [file.relative_to(root) for file in sorted((root / name).rglob("*")) if file.is_file()]
+
+
+def set_times(root):
+    for file in (root, *root.rglob("*")):
+        os.utime(file, (EPOCH, EPOCH))
+
+
+def deb(programs, root, out):
+    install(programs, root)
+    changelog = (f"holdfast ({programs.version}) unstable; urgency=medium\n\n"
+                 f"  * Release {programs.version}; see CHANGELOG.md for the changes.\n\n"
+                 f" -- {MAINTAINER}  {email.utils.format_datetime(TIME)}\n")
+    (root / "usr/share/doc/holdfast/changelog.gz").write_bytes(compress(changelog.encode()))
+    files = files_below(root, "usr")
+    fields = {
+        "Package": "holdfast", "Version": programs.version, "Architecture": programs.arch,
+        "Maintainer": MAINTAINER,
+        "Installed-Size": sum((root / file).stat().st_size for file in files) // 1024,
+        # Without CA certificates, no S3 server is trusted.
+        "Depends": "ca-certificates, init-system-helpers (>= 1.54~), "
+                   "systemd | systemd-standalone-sysusers | systemd-sysusers",
+        "Static-Built-Using": ", ".join(f"{c['name']} (= {c['version']})" for c in programs.components),
+        "Section": "database", "Priority": "optional",
+        "Description": "\n ".join([SUMMARY, *DESCRIPTION.splitlines()]),
+    }
+    control = root / "DEBIAN"
+    control.mkdir()
+    (control / "control").write_text("".join(f"{name}: {value}\n" for name, value in fields.items()))
+    (control / "conffiles").write_text("".join(f"/{file}\n" for file in files_below(root, "etc")))
+    (control / "md5sums").write_text(
+        "".join(f"{hashlib.md5((root / file).read_bytes()).hexdigest()}  {file}\n" for file in files))
+    for script in pathlib.Path("deploy/deb").iterdir():
+        shutil.copyfile(script, control / script.name)
+        (control / script.name).chmod(0o755)
+    set_times(root)
+    output("dpkg-deb", "--root-owner-group", "--threads-max=1", "-Zxz", "-z3", "--build", root, out)
+
+
+def rpm(programs, work, out):
+    root = work / "root"
+    install(programs, root)
+    (root / "usr/share/zsh/vendor-completions").rename(root / "usr/share/zsh/site-functions")
+    set_times(root)
+    macros = {
+        "holdfast_version": programs.version, "holdfast_summary": SUMMARY.capitalize().replace("api", "API"),
+        "holdfast_description": DESCRIPTION.replace("\n", "\\\n"),
+        "_topdir": work / "rpm", "_dbpath": work / "db", "_rpmdir": out.resolve(),
+        "_build_name_fmt": "%%{NAME}-%%{VERSION}-%%{RELEASE}.%%{ARCH}.rpm",
+        "_buildhost": "holdfast.invalid", "use_source_date_epoch_as_buildtime": 1,
+        "_binary_payload": "w3.xzdio", "_build_id_links": "none",
+    }
+    output("rpmbuild", "--quiet", "-bb", f"--target={programs.machine}-linux", f"--buildroot={root}",
+           *(f"--define={name} {value}" for name, value in macros.items()), "deploy/rpm/holdfast.spec")
