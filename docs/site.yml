@@ -53,6 +53,7 @@ nav:
       - Changelog: CHANGELOG.md
   - Internals:
       - Contributing: CONTRIBUTING.md
+      - Releasing: docs/releasing.md
       - Architecture: ARCHITECTURE.md
       - Decisions: docs/decisions.md
       - Invariants: docs/invariants.md

@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [lint, tidy, test, test-slow, test-clang, test-tsan, coverage-raft]
+        target: [lint, tidy, test, test-slow, test-clang, test-tsan, coverage-raft, test-package, test-portable]
     container:
       image: debian:12
       # The tests use io_uring, FUSE, mounts and network namespaces, and leave orphans to be reaped.

@@ -1,20 +1,19 @@
-# A three-member cluster on one machine, for evaluation. Run it from the repository root:
-#     docker compose -f deploy/container/compose.yaml up --build
+# A three-member cluster on one machine, for evaluation. Load the image first (docs/install.md):
+#     docker compose -f deploy/container/compose.yaml up
 #     holdfastctl --endpoints localhost:2379,localhost:22379,localhost:32379 put greeting hello
 # In production, run each member on a separate machine.
 name: holdfast
 
 x-member: &member
-  image: holdfast
-  build:
-    context: ../..
-    dockerfile: deploy/container/Containerfile
+  image: holdfast:0.9.0
+  read_only: true
   restart: on-failure
   healthcheck:
     test: [CMD, holdfastctl, endpoint, health]
     interval: 10s
 
 x-cluster: &cluster
+  ETCD_DATA_DIR: /var/lib/holdfast/data
   ETCD_INITIAL_CLUSTER: n1=http://n1:2380,n2=http://n2:2380,n3=http://n3:2380
   ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
   ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380

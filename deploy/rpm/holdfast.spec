@@ -48,6 +48,7 @@ fi
 /usr/bin/*
 /usr/lib/systemd/system/*
 /usr/lib/sysusers.d/*
+/usr/libexec/holdfast
 /usr/share/bash-completion/completions/*
 /usr/share/zsh/site-functions/*
 /usr/share/man/man1/*

@@ -11,8 +11,7 @@ import re
 import shutil
 import subprocess
 
-PROGRAMS = ["/bin/sh", "/bin/rm", "/bin/rmdir", "/bin/cat", "/bin/systemd-sysusers",
-            "/usr/bin/update-alternatives"]
+PROGRAMS = ["/bin/sh", "/bin/rm", "/bin/rmdir", "/bin/cat", "/bin/systemd-sysusers"]
 RECORDED = ["systemctl", "deb-systemd-invoke"]
 
 
@@ -23,7 +22,7 @@ class ScratchRoot:
             (self.path / "usr" / name).mkdir(parents=True)
             (self.path / name).symlink_to(f"usr/{name}")
         for name in ("etc", "tmp", "run/systemd/system", "var/log", "var/lib/dpkg/info",
-                     "var/lib/dpkg/updates", "var/lib/dpkg/alternatives", "etc/alternatives"):
+                     "var/lib/dpkg/updates"):
             (self.path / name).mkdir(parents=True)
         (self.path / "etc/passwd").write_text("root:x:0:0:root:/root:/bin/sh\n")
         (self.path / "etc/group").write_text("root:x:0:\n")
@@ -52,7 +51,7 @@ class ScratchRoot:
     def copy_package_list(self):
         """Copies the list of installed packages, without their files and without Holdfast itself."""
         listed = pathlib.Path("/var/lib/dpkg/status").read_text(encoding="utf-8").split("\n\n")
-        others = [p for p in listed if not re.match(r"Package: holdfast(-dbg)?\n", p)]
+        others = [p for p in listed if not re.match(r"Package: holdfast\n", p)]
         (self.path / "var/lib/dpkg/status").write_text("\n\n".join(others), encoding="utf-8")
         for files in pathlib.Path("/var/lib/dpkg/info").glob("*.list"):
             (self.path / "var/lib/dpkg/info" / files.name).touch()

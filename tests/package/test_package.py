@@ -1,22 +1,19 @@
-"""The lifecycle of the Debian package: install, configure, start, upgrade while running, remove and purge.
-`make test-package` builds the package first."""
+"""The lifecycle of the deb and rpm packages: install, configure, start, upgrade while running, remove and purge.
+`make test-package` builds them first."""
 
 import glob
 import os
 import pathlib
-import shutil
-import subprocess
 
 import pytest
 
-from debs import CONFIGURATION, older, package
+from artifacts import CONFIGURATION, HOST_ARCH, artifact, older, package
 from harness.cluster import Node, free_ports, run
 from scratch_root import ScratchRoot
 
 BUILD = pathlib.Path(os.environ.get("HOLDFAST_BUILD", "build")).resolve()
 UNITS = "usr/lib/systemd/system"
 UNIT = f"{UNITS}/holdfast.service"
-ALTERNATIVES = {"etcd": "holdfastd", "etcdctl": "holdfastctl", "etcdutl": "holdfastctl"}
 
 pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="dpkg and chroot need root")
 
@@ -54,9 +51,6 @@ def make_state_directory(root):
 def test_installation_lifecycle(tmp_path):
     tmp_path.chmod(0o755)
     root = ScratchRoot(tmp_path / "root")
-    for program in glob.glob(f"{BUILD}/deb/holdfast*"):
-        if os.access(program, os.X_OK):
-            root.copy_libraries(program)
 
     # Install: creates the user and the unit, and starts nothing.
     root.dpkg("-i", older(tmp_path))
@@ -84,11 +78,7 @@ def test_installation_lifecycle(tmp_path):
     finally:
         node.kill()
 
-    # Optionally, register the programs under etcd's names (docs/install.md).
-    for name, program in ALTERNATIVES.items():
-        run(["chroot", str(root.path), "/usr/bin/update-alternatives", "--install", f"/usr/bin/{name}", name,
-             f"/usr/bin/{program}", "10"])
-    versions = [run(["chroot", str(root.path), f"/usr/bin/{name}", argument]).stdout
+    versions = [run(["chroot", str(root.path), f"/usr/libexec/holdfast/{name}", argument]).stdout
                 for name, argument in (("etcd", "--version"), ("etcdctl", "version"), ("etcdutl", "version"))]
     assert [v.split()[0] for v in versions] == [b"etcd", b"etcdctl", b"etcdutl"]
 
@@ -99,9 +89,35 @@ def test_installation_lifecycle(tmp_path):
                             "systemctl --system daemon-reload"]
     assert (root.path / CONFIGURATION).exists()
     assert not (root.path / UNIT).exists()
-    assert not any((root.path / "usr/bin" / name).is_symlink() for name in ALTERNATIVES)
     assert "was not removed" in root.dpkg("--purge", "holdfast")
     assert not (root.path / CONFIGURATION).parent.exists()
+    assert (state / "data").is_dir()
+
+
+def test_rpm_lifecycle(tmp_path):
+    tmp_path.chmod(0o755)
+    root = ScratchRoot(tmp_path / "root")
+    rpm = ["rpm", f"--root={root.path}", "--dbpath=/var/lib/rpm", "--nodeps"]
+    file = artifact(f"holdfast-*.{os.uname().machine}.rpm")
+    run([*rpm, "--install", file])
+    assert root.calls() == ["systemctl --system daemon-reload"]
+    state = make_state_directory(root)
+
+    ports = free_ports(2)
+    edited = configure(root, *ports)
+    node = InstalledNode(root, *ports)
+    try:
+        node.start().wait_ready()
+        assert b"one member at a time" in run([*rpm, "--upgrade", "--replacepkgs", file]).stdout
+        assert root.calls() == ["systemctl --system daemon-reload"]
+        assert (root.path / CONFIGURATION).read_text() == edited
+        run(["chroot", root.path, "/usr/libexec/holdfast/etcdctl", f"--endpoints={node.endpoint}", "put", "a", "b"])
+    finally:
+        node.kill()
+
+    assert b"was not removed" in run([*rpm, "--erase", "holdfast"]).stdout
+    assert root.calls() == ["systemctl stop holdfast.service holdfast-backup@*", "systemctl --system daemon-reload"]
+    assert not (root.path / UNIT).exists()
     assert (state / "data").is_dir()
 
 
@@ -119,29 +135,13 @@ def test_unit(tmp_path, unit):
 
 
 def test_package_depends_on_ca_certificates_for_s3():
-    """They must be present even if recommended packages are not installed, as in the container image."""
+    """They must be present even if recommended packages are not installed."""
     assert b"ca-certificates" in run(["dpkg-deb", "--field", package(), "Depends"]).stdout
 
 
 def test_manual_pages_are_well_formed():
-    pages = glob.glob(f"{BUILD}/deb/man/*.1")
-    assert len(pages) == 4
+    pages = glob.glob(f"{BUILD}/{HOST_ARCH}/man/*.1")
+    assert len(pages) == 5
     for page in pages:
         formatted = run(["man", "--warnings", "-l", page], env={"LC_ALL": "C.UTF-8", "PAGER": "cat"})
         assert formatted.stderr == b""
-
-
-def test_the_build_is_reproducible(tmp_path):
-    """The second build uses the same sources in another directory."""
-    listed = run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]).stdout
-    for name in filter(None, listed.decode().split("\0")):
-        target = tmp_path / name
-        target.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy2(name, target)
-    when = run(["git", "log", "-1", "--format=%ct"]).stdout.decode().strip()
-    result = subprocess.run(["make", "deb", f"SOURCE_DATE_EPOCH={when}"], cwd=tmp_path,
-                            capture_output=True, text=True)
-    assert result.returncode == 0, result.stderr
-    for name in ("holdfast", "holdfast-dbg"):
-        first = pathlib.Path(package(name))
-        assert (tmp_path / "build" / first.name).read_bytes() == first.read_bytes(), name

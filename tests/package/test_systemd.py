@@ -2,27 +2,19 @@
 members and timers work within the restrictions of their units. `make test-systemd` builds the package
 first."""
 
-import pathlib
 import re
 import shutil
 
 import pytest
 
-from debs import older, package
+from artifacts import HOST_ARCH, artifact, commands_after, older, package
 from harness.cluster import wait_until
 from harness.disks import damage_store
 from machines import booted
 
-DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 CONFIGURATION = "/etc/holdfast/holdfast.yaml"
 DROP_IN = "/etc/systemd/system/holdfast.service.d"
 WATCHDOG_S = 3
-
-
-def commands_after(text, page="install.md"):
-    """Returns the first block of commands after `text` in the page."""
-    whole = (DOCS / page).read_text(encoding="utf-8")
-    return re.search(r"\n\n((?:    .*\n)+)", whole[whole.index(text):])[1]
 
 
 def show(machine, name):
@@ -229,3 +221,21 @@ def test_upgrade_and_removal(machines, tmp_path):
     assert first.sh("find /etc -name 'holdfast*'") == ""
     assert first.path("/var/lib/holdfast/data/member/snap").is_dir()
     first.sh(f"{install} ./holdfast_*.deb")
+
+
+def test_the_tarball_replaces_the_package(machines):
+    """This must be the last test, since it leaves a machine without the package."""
+    last = machines[2]
+    last.sh("apt-get purge -y holdfast")
+    shutil.copy(artifact(f"holdfast-*-{HOST_ARCH}.tar.gz"), last.path("/root"))
+    last.sh(commands_after("On any other distribution"))
+    last.sh(commands_after("**3. Configure it**").replace("n1 IP=10.0.0.1", f"n3 IP={last.address}"))
+    start(machines)
+    assert last.sh(commands_after("**5. Use it**")).endswith("greeting\nhello")
+
+    last.sh(commands_after("On any other distribution"))  # an upgrade
+    assert "name: n3" in last.path(CONFIGURATION).read_text()
+    last.sh(commands_after("If you installed the tarball"))
+    assert last.sh("find /usr/local ! -type d -path '*holdfast*'") == ""
+    assert last.path("/var/lib/holdfast/data").is_dir()
+    last.sh("systemctl daemon-reload")

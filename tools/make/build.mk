@@ -5,6 +5,7 @@
 # the command line. The makefiles add to the ALL_ variables instead.
 
 VERSION := 0.9.0
+PROGRAMS := holdfastd holdfastctl holdfast-bench holdfast-check holdfast-demo
 
 PKG_CONFIG ?= pkg-config
 ifdef LIBFUZZER
@@ -72,9 +73,10 @@ ALL_LDLIBS   := $(LIBRARY_LIBS) -lresolv -lm $(LDLIBS)
 # For the programs of a release, against the libraries of tools/release/sysroot.
 ifdef STATIC
 ALL_CPPFLAGS += -DHOLDFAST_STATIC
-ALL_LDFLAGS  += -static-pie -Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
 ALL_LDLIBS   := -lcurl $(ALL_LDLIBS)
-RUNTIME_O    := $(B)/obj/tools/release/runtime.o
+$(PROGRAMS:%=$(B)/%): $(B)/obj/tools/release/runtime.o
+$(PROGRAMS:%=$(B)/%): private ALL_LDFLAGS += -static-pie \
+	-Wl,--wrap=X509_get_default_cert_file,--wrap=X509_get_default_cert_dir
 endif
 
 PRODUCT := base proto raft storage rpc server $(addprefix tools/,client ctl bench check)
@@ -170,9 +172,6 @@ $(B)/holdfast-check: $(CHECK_O) $(LIB)
 
 $(B)/holdfast-demo: $(call objects,tools/demo) $(CLIENT_O) $(LIB)
 	$(LINK)
-
-PROGRAMS := holdfastd holdfastctl holdfast-bench holdfast-check holdfast-demo
-$(PROGRAMS:%=$(B)/%): $(RUNTIME_O)
 
 .PHONY: binaries
 binaries: $(PROGRAMS:%=$(B)/%) $(B)/etcdutl

@@ -1,6 +1,7 @@
 ##@ Installing and releasing (docs/install.md)
 
-.PHONY: manuals install docs static-deps image packages release test-package test-systemd test-portable test-arm64
+.PHONY: manuals install docs static-deps image packages release test-package test-amd64 test-arm64 \
+	test-systemd test-portable
 
 # Manual pages and shell completions are generated from the programs' own help. A cross build takes
 # them from a NATIVE one.
@@ -41,18 +42,19 @@ PACK  = $(DATED) tools/release/pack --version $(VERSION) --image $(IMAGE)
 
 build/%/sysroot/components.json: tools/release/sysroot | static-deps
 	@$(if $(filter $(HOST_ARCH),$*),,tools/make/deps cross)
+	@rm -rf build/$*
 	@tools/release/sysroot $* $(@D)
 
 static-deps:
 	@tools/make/deps static
 
-# $(call in_sysroot,DIRECTORY): the variables for a build against that sysroot, whatever the user's are.
-in_sysroot = CC=$(1)/cc PKG_CONFIG=$(1)/pkg-config CPPFLAGS= LDFLAGS= LDLIBS= \
-	CFLAGS='-O2 -g -ffile-prefix-map=$(CURDIR)=.'
+# Builds for the architecture $*, regardless of the user's compiler and flags.
+BUILD_STATIC = $(BUILD) STATIC=1 B=build/$* NATIVE=build/$(HOST_ARCH) CC=build/$*/sysroot/cc \
+	PKG_CONFIG=build/$*/sysroot/pkg-config CPPFLAGS= LDFLAGS= LDLIBS= CFLAGS='-O2 -g -ffile-prefix-map=$(CURDIR)=.'
 
 # Not phony, because make does not apply pattern rules to phony targets.
 static-%: build/%/sysroot/components.json
-	+@$(BUILD) $(call in_sysroot,build/$*/sysroot) STATIC=1 B=build/$* NATIVE=build/$(HOST_ARCH) binaries manuals
+	+@$(BUILD_STATIC) binaries manuals
 
 static-$(filter-out $(HOST_ARCH),amd64 arm64): static-$(HOST_ARCH)
 
@@ -70,7 +72,15 @@ release: docs packages ## those, the sources, the chart, the manual and checksum
 
 test-package: deps packages ## install and run every artifact, and build them again to compare
 	@tools/make/deps package-test
-	@$(PYTEST) tests/package --ignore tests/package/test_systemd.py --ignore tests/package/test_portable.py
+	@$(PYTEST) tests/package/test_artifacts.py tests/package/test_package.py
+
+test-amd64: ## unit and end-to-end tests of a release's programs: all, or MARK=smoke
+test-arm64: ## the same for arm64; the architecture that is not this machine's is emulated
+test-amd64 test-arm64: test-%: deps static-%
+	@tools/make/deps package-test
+	+@$(BUILD_STATIC) unit-bin e2e-bin
+	@tests/package/emulate $* tests/run-unit build/$*
+	@tests/package/emulate $* tests/run-e2e build/$* $(MARK)
 
 test-systemd: deps ## follow docs/install.md on three booted Debian systems
 	@tools/make/deps systemd

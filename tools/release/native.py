@@ -26,12 +26,13 @@ def install(programs, root):
 
 
 def files_below(root, name):
-    return [file.relative_to(root) for file in sorted((root / name).rglob("*")) if file.is_file()]
+    found = sorted((root / name).rglob("*"))
+    return [file.relative_to(root) for file in found if file.is_file() and not file.is_symlink()]
 
 
 def set_times(root):
     for file in (root, *root.rglob("*")):
-        os.utime(file, (EPOCH, EPOCH))
+        os.utime(file, (EPOCH, EPOCH), follow_symlinks=False)
 
 
 def deb(programs, root, out):

@@ -6,10 +6,11 @@
 #include <stddef.h>
 #include <string.h>
 
-#define FUNCTIONS(X)                                                                               \
-    X(easy_init)                                                                                   \
-    X(easy_cleanup) X(easy_setopt) X(easy_getinfo) X(easy_perform) X(easy_strerror) X(easy_header) \
-        X(slist_append) X(slist_free_all)
+/* clang-format off */
+#define FUNCTIONS(X) \
+    X(easy_init) X(easy_cleanup) X(easy_setopt) X(easy_getinfo) X(easy_perform) X(easy_strerror) \
+    X(easy_header) X(slist_append) X(slist_free_all)
+/* clang-format on */
 
 #ifdef HOLDFAST_STATIC
 

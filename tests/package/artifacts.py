@@ -1,16 +1,29 @@
-"""The packages that `make deb` has built."""
+"""The files that `make packages` has built, and the commands that the documentation gives for them."""
 
-import glob
+import pathlib
+import re
 
 from harness.cluster import BUILD, run
 
+PACKAGES = pathlib.Path(BUILD, "packages")
+DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
+HOST_ARCH = run(["dpkg", "--print-architecture"]).stdout.decode().strip()
 CONFIGURATION = "etc/holdfast/holdfast.yaml"
 
 
-def package(name="holdfast"):
-    found = glob.glob(f"{BUILD}/{name}_*.deb")
-    assert len(found) == 1, f"expected one package, found {found}; run `make clean deb`"
-    return found[0]
+def artifact(pattern):
+    found, = PACKAGES.glob(pattern)
+    return str(found)
+
+
+def package():
+    return artifact(f"holdfast_*_{HOST_ARCH}.deb")
+
+
+def commands_after(text, page="install.md"):
+    """Returns the first block of commands after `text` in the page."""
+    whole = (DOCS / page).read_text(encoding="utf-8")
+    return re.search(r"\n\n((?:    .*\n)+)", whole[whole.index(text):])[1].replace("amd64", HOST_ARCH)
 
 
 def older(directory):

@@ -1,0 +1,58 @@
+"""Builds from source as a packager or a new user would: in a clean system, without root, and with only the
+packages that `make` asks for."""
+
+import os
+import re
+import shutil
+
+import pytest
+
+from harness.cluster import run
+
+BUILD_S = 3600  # only catches hangs
+# What Fedora passes, as far as Debian's compiler supports it.
+PACKAGER = ("CFLAGS='-O2 -flto=auto -ffat-lto-objects -fexceptions -g -Wall -Werror=format-security "
+            "-Wp,-U_FORTIFY_SOURCE,-D_FORTIFY_SOURCE=3' LDFLAGS='-Wl,--as-needed -Wl,--build-id=sha1'")
+
+pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="mmdebstrap and chroot need root")
+
+
+class System:
+    def __init__(self, root, suite, packages):
+        self.root = root
+        run(["unshare", "--mount", "mmdebstrap", "--quiet", "--variant=apt", f"--include={packages}", suite, root,
+             os.environ.get("DEBIAN_MIRROR", "http://deb.debian.org/debian")], timeout_s=BUILD_S)
+        (root / "src").mkdir()
+        run(["sh", "-ec", f"git ls-files -z | tar -c --null -T - | tar -x -C {root}/src"])
+        run(["chown", "-R", "1000:1000", root / "src"])
+
+    def sh(self, script, user=1000, check=True):
+        """Only root has a network."""
+        network = ["--net", "sh", "-ec", 'ip link set lo up; exec "$@"', "-"] if user else []
+        return run(["unshare", "--mount", "--pid", "--fork", *network, "sh", "-ec",
+                    'mount -t proc proc "$0/proc"; mount --rbind /dev "$0/dev"; exec "$@"', self.root,
+                    "chroot", f"--userspec={user}:{user}", self.root, "env", "-i", "-C", "/src",
+                    "PATH=/usr/sbin:/usr/bin", "DEBIAN_FRONTEND=noninteractive", "sh", "-ec", script],
+                   check=check, timeout_s=BUILD_S)
+
+
+@pytest.mark.parametrize("suite, compiler, flags", [
+    ("bookworm", "gcc", ""), ("trixie", "gcc", PACKAGER), ("trixie", "clang", ""),
+], ids=["12-gcc", "13-gcc-packager", "13-clang"])
+def test_build_install_and_run(tmp_path, suite, compiler, flags):
+    system = System(tmp_path / "root", suite, "make,clang" if compiler == "clang" else "make")
+    system.sh("apt-get update", user=0)
+    advice = system.sh(f"make CC={compiler}", check=False).stderr.decode()
+    assert advice.count("cannot be built") == 1 and "dnf install" in advice and "apk add" in advice
+    packages = re.search(r"apt-get install (.*)", advice)[1]
+    system.sh(f"apt-get install -y --no-install-recommends {packages}", user=0)
+
+    built = system.sh(f"make CC={compiler} {flags}")
+    assert built.stderr.decode() == ""
+    # As under sudo, the second command has none of the variables, and must not compile again without them.
+    installed = system.sh("make install V=1 PREFIX=/usr DESTDIR='/tmp/staged files'")
+    assert b" -c " not in installed.stdout
+    demo = system.sh("'/tmp/staged files/usr/bin/holdfast-demo'")
+    assert b"every acknowledged write is on every node" in demo.stdout
+    assert (system.root / "tmp/staged files/etc/holdfast/holdfast.yaml").exists()
+    shutil.rmtree(system.root)
