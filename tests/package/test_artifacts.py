@@ -20,7 +20,6 @@ pytestmark = pytest.mark.skipif(os.getuid() != 0, reason="containers need root")
 
 @pytest.fixture(params=["amd64", "arm64"])
 def arch(request):
-    run(["tests/package/emulate", request.param, "true"])
     return request.param
 
 

@@ -72,15 +72,15 @@ release: docs packages ## those, the sources, the chart, the manual and checksum
 
 test-package: deps packages ## install and run every artifact, and build them again to compare
 	@tools/make/deps package-test
-	@$(PYTEST) tests/package/test_artifacts.py tests/package/test_package.py
+	@tests/package/emulate env $(PYTEST) tests/package/test_artifacts.py tests/package/test_package.py
 
 test-amd64: ## unit and end-to-end tests of a release's programs: all, or MARK=smoke
 test-arm64: ## the same for arm64; the architecture that is not this machine's is emulated
 test-amd64 test-arm64: test-%: deps static-%
 	@tools/make/deps package-test
 	+@$(BUILD_STATIC) unit-bin e2e-bin
-	@tests/package/emulate $* tests/run-unit build/$*
-	@tests/package/emulate $* tests/run-e2e build/$* $(MARK)
+	@tests/package/emulate tests/run-unit build/$*
+	@tests/package/emulate tests/run-e2e build/$* $(MARK)
 
 test-systemd: deps ## follow docs/install.md on three booted Debian systems
 	@tools/make/deps systemd

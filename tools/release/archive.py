@@ -18,7 +18,7 @@ def output(*command):
 
 
 def compress(data):
-    return gzip.compress(data, 9, mtime=0)
+    return gzip.compress(data, 6, mtime=0)
 
 
 def tar(directory, prefix="", special=None):

@@ -21,6 +21,7 @@ def layer(programs):
     authorities = sorted(programs.sysroot.glob("usr/share/ca-certificates/mozilla/*.crt"))
     files = {
         "etc/passwd": f"root:x:0:0::/:/sbin/nologin\nholdfast:x:{USER}:{USER}::/{DATA}:/sbin/nologin\n",
+        "etc/hosts": "127.0.0.1 localhost\n::1 localhost\n",  # for runtimes that do not supply one
         "etc/group": f"root:x:0:\nholdfast:x:{USER}:\n",
         "etc/ssl/certs/ca-certificates.crt": "".join(file.read_text() for file in authorities),
         "usr/share/doc/holdfast/copyright": programs.licenses(),
