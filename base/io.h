@@ -73,7 +73,10 @@ enum io_pool {
 
 /* Blocking or long-running work. `run` runs on a worker thread and may access only data that the
  * job owns or that is safe to share; `done` then runs on the loop. The owner embeds the job and
- * keeps it alive until `done` is called. */
+ * keeps it alive until `done` is called.
+ *
+ * The job changes threads under a mutex. So `run` sees all that the loop wrote before io_offload,
+ * and `done` all that `run` wrote. A flag that only cancels a job can therefore be relaxed. */
 struct io_job {
     void (*run)(struct io_job *job);
     void (*done)(struct io_job *job);

@@ -276,7 +276,9 @@ void loop_ring_on_cqe(struct loop *l, const struct io_uring_cqe *cqe)
     loop_buffers_return(l->ring, cqe->flags);
 }
 
-/* Entries are handled in place and blanked; ring_complete consumes them later. */
+/* Entries are handled in place and blanked; ring_complete consumes them later.
+ * io_uring_cq_ready loads the tail with acquire, which pairs with the kernel's release. The kernel
+ * reuses an entry only after io_uring_cq_advance has stored the head with release. */
 static void ring_complete_priority(struct loop *l)
 {
     struct io_uring *uring = &l->ring->uring;

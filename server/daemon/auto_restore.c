@@ -176,6 +176,7 @@ static bool handles_open(struct auto_restore *a)
             return false;
         }
     }
+    /* Sequentially consistent, so either this sees the stop or auto_restore_stop the handles. */
     a->has_handles = true;
     return !a->is_stopped;
 }

@@ -1,6 +1,7 @@
 /* Views: consistent read snapshots of the keyspace. */
 #include "base/assert.h"
 #include "storage/kv/internal.h"
+#include "storage/store/reader.h"
 #include "storage/tree/rev.h"
 
 /* The memtables must be pinned before the LMDB transaction is renewed. Otherwise one could be
@@ -55,7 +56,7 @@ enum kv_err kv_view_open(struct kv *kv, struct kv_view **ret_view)
     }
     enum kv_err err = published_read(view);
     if (err != KV_OK) {
-        mdb_txn_reset(view->txn);
+        store_reader_reset(view->txn);
         memtables_unpin(view);
         return err;
     }
@@ -73,7 +74,7 @@ void kv_view_close(struct kv_view *view)
     ASSERT(view->memtable_count > 0); /* the view is open */
     ASSERT(!view->is_scanning);
     struct kv *kv = view->kv;
-    mdb_txn_reset(view->txn);
+    store_reader_reset(view->txn);
     arena_reset(&view->decrypted);
     memtables_unpin(view);
     list_push_back(&kv->idle_views, &view->link);

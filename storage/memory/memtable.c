@@ -376,6 +376,7 @@ static void link_in(struct memtable *m, struct memtable_node *node, int height)
 {
     for (int level = 0; level < height; level++) {
         struct memtable_node *before = m->finger[level].node;
+        /* Readers follow this link only after reaching the node at this level or a higher one. */
         atomic_store_explicit(link_at(node, level), link_load(before, level), memory_order_relaxed);
         atomic_store_explicit(link_at(before, level), node, memory_order_release);
         m->finger[level].node = node;

@@ -8,6 +8,15 @@
  * Thread: one writer, the loop. Readers on other threads need no lock while a reference is held
  *         for them. They see everything inserted before they started, and possibly more. Live keys
  *         may be counted only on the loop until the memtable is frozen.
+ * Order:  the writer initializes a node or nested memtable completely, and then publishes it with a
+ *         release store. Each way to reach it has a matching acquire load:
+ *           a skip list link, at any level     seek, next, and older versions in get
+ *           first_inserted, next_inserted      next_inserted
+ *           rows                               rows
+ *           the hash index                     get; see memtable_index.h
+ *         The height is relaxed, since any value leads to a correct search. Published nodes change
+ *         only in their links and sums. Freezing and freeing are ordered by the jobs that read
+ *         (struct io_job). tests/tsan/weaken checks that each release and acquire is needed.
  * Bounds: the caller monitors memtable_bytes and freezes the memtable in time. An insert fails
  *         only when out of memory, which stops the node. */
 #ifndef STORAGE_MEMORY_MEMTABLE_H

@@ -6,6 +6,9 @@
  * Owner:  the memtable, from whose chunks it allocates.
  * Thread: one writer. Readers on other threads need no lock, and find everything that was put
  *         before they started, and possibly more.
+ * Order:  a lookup follows three pointers, each stored with release and loaded with acquire: the
+ *         directory, its entry for a segment, and the segment's slot for a node. A new directory or
+ *         segment is filled without ordering, which the release that publishes it then provides.
  * Bounds: 2^20 keys, each within INDEX_PROBES_MAX slots of its ideal slot. Beyond that, the index
  *         disables itself permanently and the skip list is searched instead. That happens only if
  *         the memtable grows far beyond its flush size. */

@@ -7,6 +7,7 @@
 #include "storage/snapshot/bolt_write.h"
 #include "storage/snapshot/etcd_row.h"
 #include "storage/snapshot/trailer.h"
+#include "storage/store/reader.h"
 #include "storage/store/write.h"
 #include "storage/tree/census.h"
 #include "storage/tree/rev.h"
@@ -123,7 +124,7 @@ static enum snapshot_err keys_put(struct snapshot_export *e, bool *ret_ended)
         if (bolt_writer_output(e->pass.writer).size >= SNAPSHOT_EXPORT_CHUNK_BYTES)
             break;
     }
-    mdb_txn_abort(txn);
+    store_reader_abort(txn);
     return err;
 }
 
@@ -174,7 +175,7 @@ static enum snapshot_err table_put(struct snapshot_export *e, const struct etcd_
     }
     if (rc == MDB_SUCCESS)
         mdb_cursor_close(rows);
-    mdb_txn_abort(txn);
+    store_reader_abort(txn);
     return err;
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "storage/store/fault_handler.h"
+#include "storage/store/reader.h"
 #include "storage/store/write.h"
 #include "storage/tree/census.h"
 #include "storage/tree/rev.h"
@@ -304,7 +305,7 @@ static enum store_err chunk_fill(struct snapshot_source *source, struct snapshot
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     enum store_err err = store_fault_handler_try(filling_run, &f) ? f.err : STORE_E_CORRUPT;
-    mdb_txn_abort(f.txn);
+    store_reader_abort(f.txn);
     if (err != STORE_OK)
         return err;
     struct snapshot_chunk_header header = {

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "proto/entry.h"
+#include "storage/store/reader.h"
 #include "storage/store/write.h"
 #include "storage/tree/readahead.h"
 #include "storage/tree/row.h"
@@ -368,6 +369,6 @@ enum store_err store_log_read(struct store *s, uint64_t first_index, uint32_t by
         return store_err_of_mdb(rc);
     enum store_err err = store_log_read_in(s, txn, first_index, bytes_max, ret_entries, count_max,
                                            ret_count, ret_block);
-    mdb_txn_abort(txn);
+    store_reader_abort(txn);
     return err;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "storage/store/fault_handler.h"
+#include "storage/store/reader.h"
 #include "storage/store/write.h"
 #include "storage/tree/census.h"
 #include "storage/tree/count.h"
@@ -275,7 +276,7 @@ enum store_err store_scrub_step(struct store *s, struct store_scrub *scrub, uint
     key_tree_cursor_close(t.keys);
     if (t.cursor != NULL)
         mdb_cursor_close(t.cursor);
-    mdb_txn_abort(t.txn);
+    store_reader_abort(t.txn);
     arena_done(&t.arena);
     return t.err;
 }

@@ -1,5 +1,6 @@
 #include <sys/stat.h>
 
+#include "storage/store/reader.h"
 #include "storage/store/write.h"
 
 /* LMDB's free list is its database 0, with rows transaction -> {count, page numbers}. */
@@ -55,7 +56,7 @@ struct store_usage store_usage_measure(struct store *s)
     uint64_t pages = info.me_last_pgno + 1;
     uint64_t free_pages = free_pages_count(txn);
     uint64_t log_pages = log_pages_count(s, txn);
-    mdb_txn_abort(txn);
+    store_reader_abort(txn);
     uint64_t in_use_bytes = (pages - (free_pages < pages ? free_pages : pages)) * stat.ms_psize;
     uint64_t log_bytes = log_pages * stat.ms_psize;
     return (struct store_usage){

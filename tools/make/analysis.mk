@@ -22,7 +22,8 @@ test-clang: deps ## build the product and the tests with clang, and run the fast
 
 # The unit tests that run the product's code on several threads.
 THREADED_TESTS := rpc/loop/jobs rpc/wire/stream server/backup/repository/exec \
-	storage/kv/concurrent storage/memory/memtable storage/memory/memtable_index
+	storage/kv/concurrent storage/memory/memtable storage/memory/memtable_index \
+	storage/memory/memtable_order
 
 $(B)/tests/unit/threaded: private LDLIBS += -lcriterion
 $(B)/tests/unit/threaded: $(call objects,$(THREADED_TESTS:%=tests/unit/%_test.c) tests/tsan/criterion.c) \

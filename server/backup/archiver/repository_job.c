@@ -30,7 +30,7 @@ static bool repository_prepare(struct repository_job *job)
             return false;
         repository_keys_set(opened, o->keys);
         /* Stored before is_stopped is read, so that either this thread sees the stop, or
-         * repository_job_stop sees the handle. */
+         * repository_job_stop sees the handle. That needs sequential consistency. */
         job->repository = opened;
     }
     if (job->is_stopped)
