@@ -1,7 +1,8 @@
 /* address_space.h: how large a store's map can be in this process.
  *
  * LMDB reserves its whole map when it opens. That is free with 47 address bits, but some arm64 and
- * RISC-V kernels have only 39, and RLIMIT_AS counts reservations too.
+ * RISC-V kernels have only 39, and RLIMIT_AS counts reservations too. Every environment must be
+ * given a map size, since the default is the largest that any machine has used for the file.
  *
  * Thread: any. */
 #ifndef STORAGE_STORE_ADDRESS_SPACE_H

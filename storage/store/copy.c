@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "storage/store/address_space.h"
 #include "storage/store/write.h"
 #include "storage/tree/rev.h"
 #include "storage/tree/table.h"
@@ -100,6 +101,8 @@ enum store_err store_copy_open(struct store **ret_s, struct io *io, const char *
     int rc = mdb_env_create(&s->env);
     if (rc == MDB_SUCCESS)
         rc = mdb_env_set_maxdbs(s->env, STORE_TREES);
+    if (rc == MDB_SUCCESS)
+        rc = mdb_env_set_mapsize(s->env, store_map_bytes_max());
     if (rc == MDB_SUCCESS)
         rc = mdb_env_open(s->env, file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS, 0);
     enum store_err err = rc == MDB_SUCCESS ? state_read(s, ret_is_encrypted) : store_err_of_mdb(rc);

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "storage/store/address_space.h"
 #include "storage/store/meta.h"
 #include "storage/tree/err.h"
 #include "storage/tree/table.h"
@@ -49,6 +50,8 @@ enum store_err store_peek(const char *path, struct arena *arena, struct store_pe
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     rc = mdb_env_set_maxdbs(env, TREES_MAX);
+    if (rc == MDB_SUCCESS)
+        rc = mdb_env_set_mapsize(env, store_map_bytes_max());
     if (rc == MDB_SUCCESS)
         rc = mdb_env_set_userctx(env, peek->cipher);
     if (rc == MDB_SUCCESS)

@@ -149,6 +149,13 @@ def test_a_small_address_space_limits_the_store_instead_of_preventing_the_start(
         assert "the address space limits the size of the store" in node.log
 
 
+def test_a_store_from_a_large_address_space_is_readable_in_a_small_one(node):
+    """The file records the map size of 4 TiB. Some arm64 kernels have 39 address bits, or 512 GiB."""
+    for command in ["snapshot", "status", database(node)], ["recover", "plan", node.data_dir]:
+        expected = run([HOLDFASTCTL, *command]).stdout
+        assert run(["prlimit", f"--as={400 << 30}", HOLDFASTCTL, *command]).stdout == expected
+
+
 def test_a_restore_can_be_copied_over_the_old_directory(node, tmp_path):
     holdfastctl(node.start().wait_ready().endpoint, "put", "key", "saved")
     holdfastctl(node.endpoint, "snapshot", "save", tmp_path / "saved.db")
