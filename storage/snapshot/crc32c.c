@@ -1,5 +1,7 @@
 #include "storage/snapshot/crc32c.h"
 
+#include <sys/auxv.h>
+
 #include "base/bytes.h"
 
 /* The reflected polynomial 0x82f63b78, four bits at a time: table[i] is i after four steps. */
@@ -18,7 +20,13 @@ static uint32_t crc_by_table(uint32_t crc, struct slice bytes)
     return crc;
 }
 
-#ifdef __x86_64__
+#if defined(__x86_64__)
+
+static bool has_instruction(void)
+{
+    return __builtin_cpu_supports("sse4.2");
+}
+
 __attribute__((target("sse4.2"))) static uint32_t crc_by_instruction(uint32_t crc,
                                                                      struct slice bytes)
 {
@@ -31,12 +39,34 @@ __attribute__((target("sse4.2"))) static uint32_t crc_by_instruction(uint32_t cr
         crc = __builtin_ia32_crc32qi(crc, bytes.data[i]);
     return crc;
 }
+
+#elif defined(__aarch64__)
+
+/* The instruction is optional before ARMv8.1. */
+static bool has_instruction(void)
+{
+    return (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
+}
+
+/* In assembly, because gcc and clang enable the intrinsics for one function in different ways. */
+static uint32_t crc_by_instruction(uint32_t crc, struct slice bytes)
+{
+    size_t i = 0;
+    for (; i + 8 <= bytes.size; i += 8)
+        __asm__(".arch_extension crc\ncrc32cx %w0, %w0, %x1"
+                : "+r"(crc)
+                : "r"(get_le64(bytes.data + i)));
+    for (; i < bytes.size; i++)
+        __asm__(".arch_extension crc\ncrc32cb %w0, %w0, %w1" : "+r"(crc) : "r"(bytes.data[i]));
+    return crc;
+}
+
 #endif
 
 uint32_t crc32c(uint32_t crc, struct slice bytes)
 {
-#ifdef __x86_64__
-    if (__builtin_cpu_supports("sse4.2"))
+#if defined(__x86_64__) || defined(__aarch64__)
+    if (has_instruction())
         return ~crc_by_instruction(~crc, bytes);
 #endif
     return ~crc_by_table(~crc, bytes);
