@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/number.h"
+#include "base/sort.h"
 #include "proto/field.h"
 #include "server/keyspace/key_range.h"
 
@@ -211,8 +212,7 @@ static bool result_sort(struct range_context *c, struct scan_result *g)
         .target = g->request->sort_target,
         .is_descending = g->request->sort_order == ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND,
     };
-    if (g->count > 1)
-        qsort_r(g->kvs, g->count, sizeof(Mvccpb__KeyValue *), compare_sorted, &sorting);
+    sort_stable(g->kvs, g->count, sizeof(Mvccpb__KeyValue *), compare_sorted, &sorting);
     return true;
 }
 
@@ -501,8 +501,7 @@ static enum range_outcome gather_mid_txn(struct range_context *c, struct scan_re
             return outcome;
     }
     struct sorting by_key = { .target = ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY };
-    if (g->count > 1)
-        qsort_r(g->kvs, g->count, sizeof(Mvccpb__KeyValue *), compare_sorted, &by_key);
+    sort_stable(g->kvs, g->count, sizeof(Mvccpb__KeyValue *), compare_sorted, &by_key);
     g->has_more = g->count > g->wanted;
     if (g->has_more)
         g->count = g->wanted;

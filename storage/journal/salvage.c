@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/sort.h"
 #include "storage/journal/internal.h"
 
 struct salvage {
@@ -92,8 +93,9 @@ static enum journal_err hard_salvage(struct salvage *s)
 
 /* ---- entries to keep ---- */
 
-static int number_order(const void *a, const void *b)
+static int number_order(const void *a, const void *b, void *owner)
 {
+    (void)owner;
     uint64_t left = ((const struct journal_found_batch *)a)->header.number;
     uint64_t right = ((const struct journal_found_batch *)b)->header.number;
     return left < right ? -1 : left > right;
@@ -105,8 +107,7 @@ static void chain_select(struct journal_scan *scan, uint64_t flushed_index)
 {
     struct journal_found_batch *all = scan->chain;
     size_t count = scan->chain_count;
-    if (count > 1)
-        qsort(all, count, sizeof *all, number_order);
+    sort_stable(all, count, sizeof *all, number_order, NULL);
     size_t from = count;
     while (from > 0 && all[from - 1].header.prev.index > flushed_index &&
            all[from - 1].header.reset != JOURNAL_RESET_DROP)

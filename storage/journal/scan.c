@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/sort.h"
 #include "storage/journal/internal.h"
 
 /* ---- opening ---- */
@@ -82,8 +83,9 @@ static enum journal_err header_read(struct journal *j, struct journal_scan *scan
 }
 
 /* Newest generation first; segments without a generation last. */
-static int found_order(const void *a, const void *b)
+static int found_order(const void *a, const void *b, void *owner)
 {
+    (void)owner;
     uint64_t left = ((const struct journal_found_segment *)a)->segment->generation;
     uint64_t right = ((const struct journal_found_segment *)b)->segment->generation;
     return left < right ? 1 : left > right ? -1 : 0;
@@ -125,7 +127,7 @@ enum journal_err journal_scan_segments(struct journal *j, struct journal_scan *s
         return JOURNAL_E_NOMEM;
     for (size_t i = 0; i < scan->segment_count && err == JOURNAL_OK; i++)
         err = header_read(j, scan, &scan->segments[i]);
-    qsort(scan->segments, scan->segment_count, sizeof *scan->segments, found_order);
+    sort_stable(scan->segments, scan->segment_count, sizeof *scan->segments, found_order, NULL);
     return err;
 }
 

@@ -45,6 +45,17 @@ def test_order(client, base, target, ascending):
     assert reply.more and reply.count == 5
 
 
+@pytest.mark.parametrize("order", [ASCEND, DESCEND])
+def test_ties_stay_in_key_order(client, order):
+    """Otherwise, members built with different C libraries would return different keys."""
+    written = [(b"ties/%02d" % i, b"%d" % (i % 3)) for i in range(50)]
+    for key, value in written:
+        client.put(key, value)
+    reply = client.prefix(b"ties/", sort_target=VALUE, sort_order=order)
+    expected = sorted(written, key=lambda pair: pair[1], reverse=order == DESCEND)
+    assert [(kv.key, kv.value) for kv in reply.kvs] == expected
+
+
 def test_ties_stay_in_key_order(client, base):
     assert keys(client, sort_target=VERSION, sort_order=DESCEND) == b"caebd"
 

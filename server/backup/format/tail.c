@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/sort.h"
 
 bool tail_put(struct repository *r, struct segment *end, const struct raft_entry *entries,
               size_t count, struct error *error)
@@ -36,8 +37,9 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     return tails->count < TAILS_MAX;
 }
 
-static int tail_compare(const void *a, const void *b)
+static int tail_compare(const void *a, const void *b, void *owner)
 {
+    (void)owner;
     struct raft_pos x = ((const struct tail *)a)->last, y = ((const struct tail *)b)->last;
     return position_is_newer(y, x) - position_is_newer(x, y);
 }
@@ -65,7 +67,7 @@ bool tails_list(struct repository *r, const struct timeline_id *timeline, struct
                                                       head.first_index, head.last };
     }
     ret_tails->count = kept;
-    qsort(ret_tails->items, kept, sizeof *ret_tails->items, tail_compare);
+    sort_stable(ret_tails->items, kept, sizeof *ret_tails->items, tail_compare, NULL);
     return true;
 }
 

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/sort.h"
 #include "server/audit/chain.h"
 #include "tools/ctl/commands.h"
 
@@ -42,8 +43,9 @@ static bool next_line(struct log_file *f)
 }
 
 /* Orders files by the timestamp of their first line, oldest first. */
-static int compare_files(const void *a, const void *b)
+static int compare_files(const void *a, const void *b, void *owner)
 {
+    (void)owner;
     static const char key[] = "\"ts\":\"";
     const struct log_file *files[] = { a, b };
     struct slice times[2] = { 0 };
@@ -138,7 +140,7 @@ static bool open_files(struct ctl *ctl, struct verification *v, struct ctl_error
             return ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", f->name, strerror(errno));
         next_line(f);
     }
-    qsort(v->files, v->file_count, sizeof v->files[0], compare_files);
+    sort_stable(v->files, v->file_count, sizeof v->files[0], compare_files, NULL);
     return true;
 }
 
