@@ -3,14 +3,13 @@
  * Each descriptor is registered once, edge-triggered (EPOLLET). An operation is attempted as soon
  * as it starts. If it would block, it waits on its descriptor and is retried after the next event.
  * File I/O always blocks, so writes and syncs run on threads. */
-#include <limits.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/syscalls.h"
 #include "rpc/loop/internal.h"
 
 enum {
@@ -28,7 +27,6 @@ struct epoll_fd {
 
 struct loop_epoll {
     int fd;
-    bool has_no_pwait2;
     uint8_t *buffer;          /* for receives, recv_buffer_bytes */
     struct epoll_fd **chunks; /* indexed by descriptor; chunks never move, so they can hold lists */
     size_t chunk_count;
@@ -111,10 +109,8 @@ static void disk_run(struct io_job *job)
         rc = fdatasync(op->fd);
     } else {
         const struct loop_transfer *t = &op->body.transfer;
-        struct slice rest = loop_transfer_rest(t);
-        struct iovec part = { .iov_base = (void *)(uintptr_t)rest.data, .iov_len = rest.size };
-        rc = pwritev2(op->fd, &part, 1, (off_t)(t->offset + t->done_bytes),
-                      t->flags & IO_WRITE_DURABLE ? RWF_DSYNC : 0);
+        rc = syscall_pwrite(op->fd, loop_transfer_rest(t), t->offset + t->done_bytes,
+                            t->flags & IO_WRITE_DURABLE);
     }
     op->body.disk.result = rc < 0 ? -errno : (int32_t)rc;
 }
@@ -159,24 +155,6 @@ static bool epoll_cancel(struct loop *l, struct loop_op *op)
 
 /* ---- waiting ---- */
 
-static int epoll_wait_us(struct loop_epoll *e, struct epoll_event *events, uint64_t wait_us)
-{
-    struct timespec ts = { .tv_sec = (time_t)(wait_us / 1000000),
-                           .tv_nsec = (long)(wait_us % 1000000) * 1000 };
-    const struct timespec *timeout = wait_us == UINT64_MAX ? NULL : &ts;
-    if (!e->has_no_pwait2) {
-        int count = epoll_pwait2(e->fd, events, EVENTS_PER_WAIT, timeout, NULL);
-        if (count >= 0 || (errno != ENOSYS && errno != EPERM))
-            return count;
-        e->has_no_pwait2 = true; /* forbidden by an older container profile */
-    }
-    uint64_t wait_ms = (wait_us + 999) / 1000;
-    return epoll_wait(e->fd, events, EVENTS_PER_WAIT,
-                      !timeout            ? -1
-                      : wait_ms < INT_MAX ? (int)wait_ms
-                                          : INT_MAX);
-}
-
 static void wake_all(struct loop_epoll *e, struct list *waiting)
 {
     for (struct list *link = list_pop_front(waiting); link; link = list_pop_front(waiting))
@@ -199,9 +177,11 @@ static enum loop_err epoll_wait_ready(struct loop *l, uint64_t wait_us)
 {
     struct loop_epoll *e = l->epoll;
     struct epoll_event events[EVENTS_PER_WAIT];
+    uint64_t wait_ns = wait_us < UINT64_MAX / 1000 ? wait_us * 1000 : UINT64_MAX;
     int count = EVENTS_PER_WAIT;
     for (int waits = 0; count == EVENTS_PER_WAIT && waits < WAITS_PER_TURN_MAX; waits++) {
-        count = epoll_wait_us(e, events, waits == 0 && list_is_empty(&e->ready) ? wait_us : 0);
+        bool may_wait = waits == 0 && list_is_empty(&e->ready);
+        count = syscall_epoll_wait(e->fd, events, EVENTS_PER_WAIT, may_wait ? wait_ns : 0);
         if (count < 0)
             return errno == EINTR ? LOOP_OK : LOOP_E_SYSTEM;
         for (int i = 0; i < count; i++)

@@ -5,7 +5,12 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/thread.h"
 #include "rpc/loop/internal.h"
+
+/* The whole stack counts against `ulimit -d`, and THREAD_STACK_BYTES would total over 600 MiB. The
+ * largest frames have 64 KiB. */
+enum { STACK_BYTES = 512 << 10 };
 
 static void wake(struct loop_jobs *j)
 {
@@ -58,22 +63,6 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-/* The whole stack counts against `ulimit -d`, and the default of 8 MiB would total over 600 MiB.
- * The largest frames have 64 KiB. */
-static int thread_start(struct loop_pool *pool)
-{
-    enum { STACK_BYTES = 512 << 10 };
-    pthread_attr_t attributes;
-    int err = pthread_attr_init(&attributes);
-    if (err != 0)
-        return err;
-    err = pthread_attr_setstacksize(&attributes, STACK_BYTES);
-    if (err == 0)
-        err = pthread_create(&pool->threads[pool->thread_count], &attributes, thread_main, pool);
-    pthread_attr_destroy(&attributes);
-    return err;
-}
-
 /* Job threads block all signals except faults, leaving them to the loop's signalfd. A fault is
  * delivered to the thread that caused it. If it were blocked, it would kill the process without
  * running the handler that distinguishes store corruption from disk errors
@@ -87,7 +76,7 @@ static int threads_start(struct loop_pool *pool, uint32_t count)
         sigdelset(&all, faults[i]);
     int err = pthread_sigmask(SIG_SETMASK, &all, &before);
     while (err == 0 && pool->thread_count < count) {
-        err = thread_start(pool);
+        err = thread_start(&pool->threads[pool->thread_count], STACK_BYTES, thread_main, pool);
         if (err == 0)
             pool->thread_count++;
     }

@@ -7,6 +7,10 @@
 #include "base/assert.h"
 #include "rpc/loop/internal.h"
 
+#ifndef SO_BUF_LOCK /* musl takes no constants from the kernel's headers */
+#define SO_BUF_LOCK 72
+#endif
+
 static size_t addr_bytes_min(int family)
 {
     if (family == AF_INET)

@@ -6,13 +6,13 @@
 
 /* libcrypt's "$2a$" differs from etcd's for some bytes that are not UTF-8. Its "$2y$" is the same
  * algorithm without that difference. */
-enum { AT_VERSION = 2, PREFIX_BYTES = 4 };
+enum { AT_VERSION = 2, PREFIX_BYTES = 4, SALT_TEXT_BYTES = 22 };
 
 /* Allocates nothing, so that a shortage of memory cannot make a correct password look wrong. */
 static bool run(const char *password, const char *setting, char ret_hash[PASSWORD_HASH_BYTES + 1])
 {
     struct crypt_data data = { 0 };
-    const char *hash = crypt_rn(password, setting, &data, sizeof data);
+    const char *hash = crypt_r(password, setting, &data); /* on failure, NULL or a short text */
     bool ok = hash && strlen(hash) == PASSWORD_HASH_BYTES;
     if (ok)
         memcpy(ret_hash, hash, PASSWORD_HASH_BYTES + 1);
@@ -20,13 +20,25 @@ static bool run(const char *password, const char *setting, char ret_hash[PASSWOR
     return ok;
 }
 
+/* Writes the salt in bcrypt's variant of base64. musl has no crypt_gensalt. */
+static void salt_encode(const uint8_t salt[PASSWORD_SALT_BYTES], char ret_text[SALT_TEXT_BYTES])
+{
+    static const char digits[] = "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+    for (size_t i = 0; i < SALT_TEXT_BYTES; i++) {
+        size_t at = i * 6 / 8;
+        int pair = salt[at] << 8 | (at + 1 < PASSWORD_SALT_BYTES ? salt[at + 1] : 0);
+        ret_text[i] = digits[pair >> (10 - i * 6 % 8) & 63];
+    }
+}
+
 bool password_hash(const char *password, uint32_t cost, const uint8_t salt[PASSWORD_SALT_BYTES],
                    char ret_hash[PASSWORD_HASH_BYTES + 1])
 {
-    char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-    bool ok = crypt_gensalt_rn("$2y$", cost, (const char *)salt, PASSWORD_SALT_BYTES, setting,
-                               sizeof setting) &&
-              run(password, setting, ret_hash);
+    if (cost < PASSWORD_COST_MIN || cost > PASSWORD_COST_MAX)
+        return false;
+    char setting[PASSWORD_HASH_BYTES + 1] = { 0 };
+    salt_encode(salt, setting + snprintf(setting, sizeof setting, "$2y$%02u$", cost));
+    bool ok = run(password, setting, ret_hash);
     if (ok)
         ret_hash[AT_VERSION] = 'a';
     return ok;

@@ -19,6 +19,48 @@ enum {
     BLOCK_BYTES_LARGE = 4 << 20,
 };
 
+#ifdef __GLIBC__
+
+void memory_init(void)
+{
+    /* By default, each thread has its own arena, and the amount of free memory that arenas retain
+     * grows with the largest block freed. */
+    IGNORE(mallopt(M_ARENA_MAX, ARENAS_MAX) == 0 ||
+               mallopt(M_MMAP_THRESHOLD, BLOCK_BYTES_LARGE) == 0 ||
+               mallopt(M_TRIM_THRESHOLD, UNUSED_BYTES_MAX) == 0,
+           "failure only costs memory");
+}
+
+static int64_t allocated_bytes(void)
+{
+    struct mallinfo2 info = mallinfo2();
+    return (int64_t)(info.uordblks + info.hblkhd);
+}
+
+static void trim_run(struct io_job *job)
+{
+    (void)job;
+    malloc_trim(0);
+}
+
+#else /* musl's allocator has no settings or statistics, and releases pages when they are freed */
+
+void memory_init(void)
+{
+}
+
+static int64_t allocated_bytes(void)
+{
+    return 0;
+}
+
+static void trim_run(struct io_job *job)
+{
+    (void)job;
+}
+
+#endif
+
 static struct memory_usage usage_measure(void)
 {
     long long resident = 0;
@@ -28,9 +70,8 @@ static struct memory_usage usage_measure(void)
         return (struct memory_usage){ 0 };
     IGNORE(fscanf(file, "%*u %lld %lld", &resident, &file_backed) != 2, "then nothing is trimmed");
     IGNORE(fclose(file) != 0, "it was only read");
-    struct mallinfo2 info = mallinfo2();
     return (struct memory_usage){ .resident = (resident - file_backed) * sysconf(_SC_PAGESIZE),
-                                  .allocated = (int64_t)(info.uordblks + info.hblkhd) };
+                                  .allocated = allocated_bytes() };
 }
 
 static uint64_t loop_cpu_us(void)
@@ -40,12 +81,6 @@ static uint64_t loop_cpu_us(void)
         return 0;
     return (uint64_t)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * 1000000 +
            (uint64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec);
-}
-
-static void trim_run(struct io_job *job)
-{
-    (void)job;
-    malloc_trim(0);
 }
 
 static void trim_done(struct io_job *job)
@@ -84,16 +119,6 @@ static void on_timer(void *owner)
     m->loop_cpu_us = now_us;
     IGNORE(!io_timer_set(m->io, &m->timer, io_now_ms(m->io) + CHECK_MS),
            "then memory is not trimmed");
-}
-
-void memory_init(void)
-{
-    /* By default, each thread has its own arena, and the amount of free memory that arenas retain
-     * grows with the largest block freed. */
-    IGNORE(mallopt(M_ARENA_MAX, ARENAS_MAX) == 0 ||
-               mallopt(M_MMAP_THRESHOLD, BLOCK_BYTES_LARGE) == 0 ||
-               mallopt(M_TRIM_THRESHOLD, UNUSED_BYTES_MAX) == 0,
-           "failure only costs memory");
 }
 
 void memory_begin(struct memory *m, struct io *io)

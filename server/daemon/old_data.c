@@ -1,7 +1,7 @@
 #include "server/daemon/old_data.h"
 
 #include <errno.h>
-#include <fts.h>
+#include <ftw.h>
 #include <glob.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -17,17 +17,22 @@
 
 enum { PATH_BYTES_MAX = 4096, BLOCK_BYTES = 512 /* unit of st_blocks */ };
 
-static uint64_t tree_bytes(char *path)
+static _Thread_local uint64_t walked_bytes; /* nftw passes no argument to its callback */
+
+static int file_count(const char *path, const struct stat *st, int kind, struct FTW *at)
 {
-    uint64_t bytes = 0;
-    char *const paths[] = { path, NULL };
-    FTS *tree = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-    for (const FTSENT *entry; tree && (entry = fts_read(tree)) != NULL;)
-        if (entry->fts_info == FTS_F)
-            bytes += (uint64_t)entry->fts_statp->st_blocks * BLOCK_BYTES;
-    if (tree)
-        fts_close(tree);
-    return bytes;
+    (void)path, (void)at;
+    if (kind == FTW_F)
+        walked_bytes += (uint64_t)st->st_blocks * BLOCK_BYTES;
+    return 0;
+}
+
+static uint64_t tree_bytes(const char *path)
+{
+    enum { DIRECTORIES_OPEN = 4 };
+    walked_bytes = 0;
+    IGNORE(nftw(path, file_count, DIRECTORIES_OPEN, FTW_PHYS), "the size is only reported");
+    return walked_bytes;
 }
 
 /* Appends the path with its glob metacharacters escaped. */

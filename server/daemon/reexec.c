@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -68,7 +69,7 @@ _Noreturn void reexec(void)
     struct sigaction action = { .sa_handler = on_signal };
     sigemptyset(&action.sa_mask);
     if (sigaction(SIGNAL_TO_MAIN, &action, NULL) != 0 ||
-        tgkill(getpid(), getpid(), SIGNAL_TO_MAIN) != 0)
+        syscall(SYS_tgkill, getpid(), getpid(), SIGNAL_TO_MAIN) != 0)
         _exit(EXIT_CODE_REPAIR);
     for (;;)
         pause();

@@ -40,12 +40,12 @@ static bool paths_make(struct paths *p, const char *member_dir, struct error *er
 bool staged_restore_check(const char *member_dir, struct error *error)
 {
     struct paths p;
-    struct statx st;
+    struct stat st;
     if (!paths_make(&p, member_dir, error))
         return false;
-    if (statx(AT_FDCWD, p.data, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &st) != 0)
+    if (lstat(p.data, &st) != 0)
         return true; /* the node creates it, or reports why it cannot */
-    if (S_ISLNK(st.stx_mode) || (st.stx_attributes & STATX_ATTR_MOUNT_ROOT))
+    if (directory_is_link_or_mount(p.data))
         return error_set(error,
                          "--restore-if-empty cannot replace %.300s, which is a mount point or a "
                          "symbolic link; mount or link its parent instead",

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/thread.h"
 #include "server/backup/format/timeline_set.h"
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/initial_copy.h"
@@ -165,7 +166,7 @@ bool standby_copy_poll(struct standby_copy *c, uint64_t cluster_id, const struct
     c->last = last;
     c->is_ready = false;
     c->is_building = true;
-    int err = pthread_create(&c->thread, NULL, build_run, c);
+    int err = thread_start(&c->thread, THREAD_STACK_BYTES, build_run, c);
     c->has_thread = err == 0;
     if (err != 0) {
         c->is_building = false;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/syscalls.h"
 #include "rpc/loop/loop.h"
 #include "rpc/peer/join.h"
 #include "server/backup/restore/convert.h"
@@ -128,8 +129,7 @@ static enum exit_code directory_replace(const struct swap *s, struct convert *c)
     code = convert_write(c);
     if (code != EXIT_CODE_OK)
         return code;
-    if (renameat2(s->data_dir_fd, STAGED_DIR, s->data_dir_fd, LAYOUT_MEMBER_DIR, RENAME_EXCHANGE) ==
-        0)
+    if (syscall_exchange(s->data_dir_fd, STAGED_DIR, LAYOUT_MEMBER_DIR) == 0)
         return etcd_files_keep(s);
     code = rename_fail(s, "exchange " LAYOUT_MEMBER_DIR " with " STAGED_DIR);
     error_append(s->error, ". Use `holdfastctl snapshot restore` instead");
@@ -142,12 +142,10 @@ static enum exit_code directory_replace(const struct swap *s, struct convert *c)
 static enum exit_code start_check(const struct swap *s)
 {
     const struct options *flags = s->flags;
-    struct statx st;
     if (flags->standby_of[0] != '\0' || flags->fork_of[0] != '\0')
         return FAIL(s->error, EXIT_CODE_FOREIGN_DATA,
                     "a standby or fork gets its data from its source; choose another --data-dir");
-    if (statx(AT_FDCWD, flags->member_dir, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &st) == 0 &&
-        (S_ISLNK(st.stx_mode) || (st.stx_attributes & STATX_ATTR_MOUNT_ROOT)))
+    if (directory_is_link_or_mount(flags->member_dir))
         return FAIL(s->error, EXIT_CODE_FOREIGN_DATA,
                     "it is a mount point or a symbolic link; mount or link its parent instead");
     return EXIT_CODE_OK;

@@ -10,10 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/syscalls.h"
+#include "base/thread.h"
 #include "tools/bench/echo.h"
 
 enum { BLOCK_BYTES = 4096, FILE_BYTES = 16 << 20, FOLLOWERS = 2, PATH_BYTES_MAX = 4096 };
@@ -58,9 +59,8 @@ static struct disk disk_open(const char *dir, int node)
 
 static void disk_write(struct disk *d)
 {
-    struct iovec part = { d->block, BLOCK_BYTES };
-    off_t at = (off_t)(d->writes++ * BLOCK_BYTES % FILE_BYTES);
-    if (pwritev2(d->fd, &part, 1, at, RWF_DSYNC) != BLOCK_BYTES)
+    uint64_t at = d->writes++ * BLOCK_BYTES % FILE_BYTES;
+    if (syscall_pwrite(d->fd, slice_of(d->block, BLOCK_BYTES), at, true) != BLOCK_BYTES)
         die("write");
 }
 
@@ -137,7 +137,7 @@ static void followers_start(struct followers *f, nfds_t count, const char *dir)
     for (nfds_t i = 0; i < count; i++) {
         struct follower *item = &f->items[i];
         *item = (struct follower){ .dir = dir, .node = (int)i + 1, .port = port };
-        if (pthread_create(&item->thread, NULL, follow, item) != 0)
+        if (thread_start(&item->thread, THREAD_STACK_BYTES, follow, item) != 0)
             die("thread");
     }
     for (nfds_t i = 0; i < count; i++) {

@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/syscalls.h"
 #include "rpc/http/grpc_codec.h"
 #include "rpc/wire/tls.h"
 #include "tools/bench/conn.h"
@@ -410,7 +411,7 @@ static void resume_after_backoff(struct run *r)
 }
 
 /* Returns how long the loop may sleep before its next deadline. */
-static struct timespec wait_time(const struct run *r)
+static uint64_t wait_ns(const struct run *r)
 {
     uint64_t until_ns = r->tick_due_ns;
     if (r->phase_end_ns < until_ns)
@@ -424,15 +425,13 @@ static struct timespec wait_time(const struct run *r)
     }
     if (may_begin(r) && !list_is_empty(&r->free) && bench_pace_next_ns(&r->pace) < until_ns)
         until_ns = bench_pace_next_ns(&r->pace);
-    uint64_t ns = until_ns > r->env.now_ns ? until_ns - r->env.now_ns : 0;
-    return (struct timespec){ (time_t)(ns / ns_per_s), (long)(ns % ns_per_s) };
+    return until_ns > r->env.now_ns ? until_ns - r->env.now_ns : 0;
 }
 
 static void turn(struct run *r)
 {
     struct epoll_event events[EVENTS_PER_TURN];
-    struct timespec wait = wait_time(r);
-    int count = epoll_pwait2(r->env.epoll_fd, events, EVENTS_PER_TURN, &wait, NULL);
+    int count = syscall_epoll_wait(r->env.epoll_fd, events, EVENTS_PER_TURN, wait_ns(r));
     ASSERT(count >= 0 || errno == EINTR);
     for (int i = 0; i < count; i++) {
         bench_conn_on_events(events[i].data.ptr, events[i].events);

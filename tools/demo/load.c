@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/slice.h"
+#include "base/thread.h"
 #include "proto/pb_value.h"
 #include "rpc.pb-c.h"
 #include "tools/client/client.h"
@@ -117,8 +118,8 @@ bool demo_load_start(struct demo_load *load, const struct demo_nodes *nodes)
         struct demo_writer *w = &load->writers[i];
         *w = (struct demo_writer){ .load = load, .id = i };
         w->acknowledged = calloc(DEMO_WRITE_COUNT_MAX, 1);
-        w->is_running =
-            w->acknowledged != NULL && pthread_create(&w->thread, NULL, writer_run, w) == 0;
+        w->is_running = w->acknowledged != NULL &&
+                        thread_start(&w->thread, THREAD_STACK_BYTES, writer_run, w) == 0;
         if (!w->is_running) {
             fputs("demo: cannot start a writer\n", stderr);
             demo_load_stop(load);

@@ -87,7 +87,7 @@ ifdef LIBFUZZER
 $(B)/obj/tests/support/%.o $(B)/obj/tests/fuzz/member/%.o: CFLAGS += -fno-sanitize=fuzzer-no-link \
 		-fno-profile-instr-generate -fno-coverage-mapping
 endif
-$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private LDFLAGS += -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_rn \
+$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private LDFLAGS += -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_r \
 	-Wl,--wrap=compress_value -Wl,--wrap=compress_restore
 $(B)/tests/fuzz/fuzz $(B)/libfuzzer: private LDLIBS += -lcriterion
 $(B)/tests/fuzz/fuzz: $(FUZZ_O) $(LIB)

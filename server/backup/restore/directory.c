@@ -120,6 +120,21 @@ static int entry_remove(const char *path, const struct stat *st, int kind, struc
     return remove(path);
 }
 
+/* statx reports mount points only since Linux 5.8, and a bind mount may have its parent's st_dev.
+ * Renaming "." always fails, but with EXDEV only if the target is on another mount. */
+bool directory_is_link_or_mount(const char *path)
+{
+    struct stat st;
+    if (lstat(path, &st) == 0 && S_ISLNK(st.st_mode))
+        return true;
+    int fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_mount = renameat(fd, ".", fd, "../.") != 0 && errno == EXDEV;
+    close(fd);
+    return is_mount;
+}
+
 void directory_remove(const char *path)
 {
     IGNORE(nftw(path, entry_remove, DIRECTORIES_OPEN, FTW_DEPTH | FTW_PHYS) != 0,

@@ -94,6 +94,9 @@ bool directory_finish(struct directory *d, struct raft_pos applied) MUST_USE;
 /* Removes the directory if it is unfinished. */
 void directory_done(struct directory *d);
 
+/* Whether the path is a symbolic link or a mount point, which a rename cannot replace. */
+bool directory_is_link_or_mount(const char *path);
+
 /* Removes a directory and everything in it. */
 void directory_remove(const char *path);
 

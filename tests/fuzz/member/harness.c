@@ -14,6 +14,7 @@
 #include "base/checksum.h"
 #include "base/log.h"
 #include "rpc/wire/addr.h"
+#include "server/auth/password.h"
 #include "server/backup/format/keys.h"
 #include "storage/disk/keyring.h"
 #include "tests/support/fake_io.h"
@@ -69,7 +70,7 @@ static struct harness {
 /* ---- stubs for external or slow calls (see tools/make/test.mk) ---- */
 
 __typeof__(getaddrinfo) __real_getaddrinfo, __wrap_getaddrinfo;
-char *__wrap_crypt_rn(const char *password, const char *setting, void *data, int size);
+char *__wrap_crypt_r(const char *password, const char *setting, void *data);
 
 int __wrap_getaddrinfo(const char *host, const char *port, const struct addrinfo *hints,
                        struct addrinfo **ret_found)
@@ -80,9 +81,10 @@ int __wrap_getaddrinfo(const char *host, const char *port, const struct addrinfo
 }
 
 /* Returns a string shaped like a bcrypt hash: 29 characters of cost and salt, then 31 more. */
-char *__wrap_crypt_rn(const char *password, const char *setting, void *data, int size)
+char *__wrap_crypt_r(const char *password, const char *setting, void *data)
 {
     uint64_t hash = checksum(slice_of_text(password), 0);
+    int size = PASSWORD_HASH_BYTES + 1;
     return snprintf(data, (size_t)size, "%.29s%031" PRIx64, setting, hash) < size ? data : NULL;
 }
 

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/thread.h"
 #include "tools/client/stream.h"
 
 enum { RETRY_MS = 500, FIRST_TTL_S = 5 };
@@ -159,7 +160,7 @@ bool ctl_session_open(const struct ctl *ctl, int64_t ttl_s, struct ctl_session *
         ctl_fail(ret_error, CTL_EXIT_ERROR, "too many open files");
     ok = ok && session_grant(s, ttl_s, ret_error);
     if (ok) {
-        s->has_thread = pthread_create(&s->thread, NULL, session_run, s) == 0;
+        s->has_thread = thread_start(&s->thread, THREAD_STACK_BYTES, session_run, s) == 0;
         ok = s->has_thread || ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot create a thread");
     }
     if (!ok) {

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/thread.h"
 #include "cluster.pb-c.h"
 #include "maintenance.pb-c.h"
 
@@ -64,7 +65,7 @@ struct ctl_probes ctl_probes_run(const struct ctl *ctl, const struct slice *endp
         p->endpoint = endpoints[i];
         size_t size = endpoints[i].size < sizeof p->name ? endpoints[i].size : sizeof p->name - 1;
         memcpy(p->name, endpoints[i].data, size);
-        p->has_thread = pthread_create(&p->thread, NULL, probe_run, p) == 0;
+        p->has_thread = thread_start(&p->thread, THREAD_STACK_BYTES, probe_run, p) == 0;
         if (!p->has_thread)
             probe_run(p);
     }

@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/prng.h"
+#include "base/thread.h"
 #include "tools/ctl/commands.h"
 #include "tools/ctl/etcd/check_memory.h"
 #include "tools/ctl/etcd/requests.h"
@@ -124,16 +125,13 @@ static void *load_run(void *argument)
 static bool load_generate(struct load *load, struct ctl_error *ret_error)
 {
     pthread_t *threads = calloc(load->model->clients, sizeof *threads);
-    pthread_attr_t attributes;
     size_t started = 0;
     if (threads == NULL)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     pthread_mutex_init(&load->lock, NULL);
-    pthread_attr_init(&attributes);
-    pthread_attr_setstacksize(&attributes, STACK_BYTES);
     load->start_ns = clock_now_ns();
     while (started < load->model->clients &&
-           pthread_create(&threads[started], &attributes, load_run, load) == 0)
+           thread_start(&threads[started], STACK_BYTES, load_run, load) == 0)
         started++;
     while (isatty(fileno(load->ctl->errors)) && atomic_load(&load->next) < load->puts_max) {
         fprintf(load->ctl->errors, "\r%" PRIuFAST64 " of %" PRIu64 " ", atomic_load(&load->next),
@@ -142,7 +140,6 @@ static bool load_generate(struct load *load, struct ctl_error *ret_error)
     }
     for (size_t i = 0; i < started; i++)
         pthread_join(threads[i], NULL);
-    pthread_attr_destroy(&attributes);
     free(threads);
     return started > 0 || ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot create a thread");
 }
