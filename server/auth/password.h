@@ -1,7 +1,7 @@
 /* password.h: password hashes in etcd's format: bcrypt, "$2a$10$" followed by 53 characters.
  *
  * Thread:   any. Hashing and matching take tens of milliseconds or more, and must run in a job.
- * Bounds:   bcrypt ignores everything after PASSWORD_BYTES_MAX. */
+ * Bounds:   bcrypt ignores everything after PASSWORD_BYTES_MAX. musl rejects a cost above 19. */
 #ifndef SERVER_AUTH_PASSWORD_H
 #define SERVER_AUTH_PASSWORD_H
 

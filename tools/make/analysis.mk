@@ -1,6 +1,6 @@
 ##@ Static analysis, data races and coverage (CONTRIBUTING.md)
 
-.PHONY: compile_commands.json tidy test-clang test-tsan coverage coverage-raft
+.PHONY: compile_commands.json tidy test-clang test-musl test-tsan coverage coverage-raft
 
 # The tools that read this file are based on clang, which does not know gcc-specific warnings.
 compile_commands.json: $(GEN_H) ## the compilation database, for clangd and clang-tidy
@@ -17,6 +17,16 @@ test-clang: deps ## build the product and the tests with clang, and run the fast
 	@tools/make/deps clang
 	+@$(BUILD) CC=clang B=build/clang unit-bin crash-bin fuzz-bin sim-bin e2e-bin
 	@tests/run-unit build/clang '*/!(slow_*)'
+
+# ---- musl ----
+
+MUSL_LIBRARIES := $(CURDIR)/build/musl/libraries
+
+test-musl: deps ## build with musl, as on Alpine, and run end-to-end tests; needs musl-tools
+	@nice tests/package/musl-libraries $(MUSL_LIBRARIES)
+	+@PKG_CONFIG_PATH= PKG_CONFIG_LIBDIR=$(MUSL_LIBRARIES)/lib/pkgconfig $(BUILD) CC=musl-gcc B=build/musl \
+		LDFLAGS=-Wl,-rpath,$(MUSL_LIBRARIES)/lib binaries build/musl/tests/e2e/writers
+	@tests/run musl
 
 # ---- ThreadSanitizer ----
 
