@@ -87,7 +87,7 @@ ifdef LIBFUZZER
 $(B)/obj/tests/support/%.o $(B)/obj/tests/fuzz/member/%.o: ALL_CFLAGS += -fno-sanitize=fuzzer-no-link \
 		-fno-profile-instr-generate -fno-coverage-mapping
 endif
-$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private ALL_LDFLAGS += -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_rn \
+$(B)/tests/fuzz/fuzz $(B)/libfuzzer: private ALL_LDFLAGS += -Wl,--wrap=getaddrinfo -Wl,--wrap=crypt_r \
 	-Wl,--wrap=compress_value -Wl,--wrap=compress_restore
 $(B)/tests/fuzz/fuzz $(B)/libfuzzer: private ALL_LDLIBS += -lcriterion
 $(B)/tests/fuzz/fuzz: $(FUZZ_O) $(LIB)
