@@ -53,8 +53,8 @@ def test_the_image_keeps_its_data_across_a_restart(container):
     container.start()
     container.wait_for(READY)
     assert container.call("etcdctl", "put", "greeting", "hello") == "OK\n"
-    container.call("/usr/local/bin/etcdctl", "snapshot", "save", "saved.db")
-    container.call("/usr/local/bin/etcdutl", "snapshot", "status", "saved.db")
+    container.call("/usr/local/bin/etcdctl", "snapshot", "save", "/var/lib/holdfast/saved.db")
+    container.call("/usr/local/bin/etcdutl", "snapshot", "status", "/var/lib/holdfast/saved.db")
     assert container.stop() == 0  # PID 1 cannot die of a signal that it sends to itself
 
     documented = shlex.split(commands_after("## Run in containers").replace("\\\n", "").splitlines()[1])
@@ -92,7 +92,7 @@ def test_the_plug_ins_and_paths_of_another_distribution(container):
     put = ["etcdctl", "--endpoints=https://member:2379", "put", "greeting", "hello"]
     # The member is no S3 server, but libcurl finds that out only if it trusts the certificate.
     s3 = ["--env=AWS_ACCESS_KEY_ID=a", "--env=AWS_SECRET_ACCESS_KEY=b", "--env=AWS_ENDPOINT_URL=https://member:2379",
-          container.name, "/usr/local/bin/holdfastctl", "backup", "list", "--repository=s3://bucket/path"]
+          container.name, "/usr/local/bin/holdfastctl", "backup", "status", "--repository=s3://bucket/path"]
     assert "certificate" in container.call(*put, check=False)
     assert b"is not trusted" in run(container.crun("exec", *s3), check=False).stderr
 

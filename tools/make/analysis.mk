@@ -22,7 +22,8 @@ test-clang: deps ## build the product and the tests with clang, and run the fast
 
 MUSL_LIBRARIES := $(CURDIR)/build/musl/libraries
 
-test-musl: deps ## build with musl, as on Alpine, and run end-to-end tests; needs musl-tools
+test-musl: deps ## build with musl, as on Alpine, and run end-to-end tests
+	@tools/make/deps musl
 	@nice tests/package/musl-libraries $(MUSL_LIBRARIES)
 	+@PKG_CONFIG_PATH= PKG_CONFIG_LIBDIR=$(MUSL_LIBRARIES)/lib/pkgconfig $(BUILD) CC=musl-gcc B=build/musl \
 		LDFLAGS=-Wl,-rpath,$(MUSL_LIBRARIES)/lib binaries build/musl/tests/e2e/writers

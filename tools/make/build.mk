@@ -22,7 +22,8 @@ OPT    := -O1 -g1 -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-reco
           -fno-omit-frame-pointer -fprofile-instr-generate -fcoverage-mapping
 else ifdef TSAN
 B      := build/tsan
-OPT    := -O1 -g1 -fsanitize=thread
+# The sanitizer does not see the accesses of an inlined memset or memcpy.
+OPT    := -O1 -g1 -fsanitize=thread -fno-builtin
 else ifdef COVERAGE
 B      := build/cov
 OPT    := -O0 -g1

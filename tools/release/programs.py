@@ -8,6 +8,7 @@ import urllib.parse
 from archive import TIMESTAMP, output
 
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
+BUNDLED = {"node-undici": "llhttp"}  # source packages of which we use only a bundled library
 
 
 class Programs:
@@ -54,7 +55,7 @@ class Programs:
         """CycloneDX. Vulnerability scanners match Debian's advisories by source package and version."""
         def component(name, version, license_id):
             purl = f"pkg:deb/debian/{name}@{urllib.parse.quote(version)}?arch=source"
-            return {"type": "library", "name": name, "version": version, "purl": purl,
+            return {"type": "library", "name": BUNDLED.get(name, name), "version": version, "purl": purl,
                     "licenses": [{"license": {"id": license_id}}]}
 
         return json.dumps({
