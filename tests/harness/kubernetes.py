@@ -1,5 +1,6 @@
 """A real kube-apiserver on loopback, and a client for it."""
 
+import contextlib
 import http.client
 import json
 import os
@@ -49,6 +50,32 @@ class ApiServer:
         """`agent` becomes the manager of the fields that the connection writes."""
         return Connection(self.port, agent)
 
+    def kubeconfig(self):
+        """Returns the path of an administrator's kubeconfig file."""
+        path = pathlib.Path(self.directory, "kubeconfig")
+        if not path.exists():
+            path.write_text(json.dumps({
+                "apiVersion": "v1", "kind": "Config", "current-context": "test",
+                "clusters": [{"name": "test", "cluster": {
+                    "server": f"https://127.0.0.1:{self.port}",
+                    "certificate-authority": f"{self.directory}/apiserver.crt"}}],
+                "users": [{"name": "test", "user": {"token": "secret"}}],
+                "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}]}), encoding="ascii")
+            path.chmod(0o600)
+        return str(path)
+
+    @contextlib.contextmanager
+    def component(self, name, *flags):
+        """Runs kube-controller-manager or kube-scheduler, which must be next to the API server's program."""
+        command = [pathlib.Path(self.command[0]).with_name(name), "--kubeconfig", self.kubeconfig(),
+                   "--secure-port=0", "--leader-elect=false", "--kube-api-qps=200", *flags]
+        with open(f"{self.directory}/{name}.log", "wb") as log, \
+                subprocess.Popen(command, stdout=log, stderr=log) as process:
+            try:
+                yield
+            finally:
+                process.kill()
+
     def kill(self):
         if self.process:
             self.process.kill()
@@ -59,17 +86,19 @@ class ApiServer:
 
 
 class Connection:
-    def __init__(self, port, agent):
-        self.agent = agent
+    def __init__(self, port, agent, host="127.0.0.1", certificate=None):
+        """`certificate` is a file with a client certificate and its key, to use instead of the token."""
+        self.headers = {"User-Agent": agent, **({} if certificate else {"Authorization": "Bearer secret"})}
         context = ssl.create_default_context()
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE  # the certificate is self-signed
-        self.http = http.client.HTTPSConnection("127.0.0.1", port, timeout=WAIT_S, context=context)
+        if certificate:
+            context.load_cert_chain(certificate)
+        self.http = http.client.HTTPSConnection(host, port, timeout=WAIT_S, context=context)
 
     def open(self, method, path, body=None):
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        self.http.request(method, path, json.dumps(body) if body else None,
-                          {"Authorization": "Bearer secret", "Content-Type": kind, "User-Agent": self.agent})
+        self.http.request(method, path, json.dumps(body) if body else None, {**self.headers, "Content-Type": kind})
         return self.http.getresponse()
 
     def call(self, method, path, body=None):

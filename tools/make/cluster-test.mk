@@ -1,6 +1,6 @@
 ##@ Long tests of real clusters
 
-.PHONY: e2e-tools crash-loop disaster netns small test-upgrade test-browser test-forum
+.PHONY: e2e-tools crash-loop disaster netns small test-upgrade test-kubernetes test-browser test-forum
 
 e2e-tools: deps
 	+@$(BUILD) e2e-bin
@@ -24,6 +24,10 @@ small: e2e-tools ## end-to-end tests on one core with little memory and disk: T=
 
 test-upgrade: e2e-tools ## rolling upgrade, rollback and upgrade again, under load
 	@$(PYTEST) tests/e2e/test_upgrade.py
+
+test-kubernetes: image ## the Helm chart and kubeadm, with the pods run from the image; needs root: T=FILE
+	@tools/make/deps test kubernetes
+	@HOLDFAST_BUILD=$(B) tests/kubernetes/run tests/kubernetes/$(T)
 
 test-browser: ## the console in headless Chromium
 	@tools/make/deps build test browser
