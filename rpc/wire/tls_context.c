@@ -4,6 +4,7 @@
 #include <openssl/x509v3.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/assert.h"
 #include "base/buffer.h"
@@ -29,7 +30,10 @@ static bool openssl_error(struct error *detail, const char *what, const char *fi
     unsigned long error = ERR_peek_last_error();
     if (error != 0)
         ERR_error_string_n(error, reason, sizeof reason);
-    const char *text = ERR_reason_error_string(error);
+    /* For a file that cannot be opened, the last error only says "system lib". */
+    unsigned long first = ERR_peek_error();
+    const char *text =
+        ERR_SYSTEM_ERROR(first) ? strerror(ERR_GET_REASON(first)) : ERR_reason_error_string(error);
     error_set(detail, "%s %s: %s", what, file, text ? text : reason);
     ERR_clear_error();
     return false;

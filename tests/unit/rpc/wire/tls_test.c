@@ -223,8 +223,12 @@ Test(tls, errors_name_the_unusable_file_or_cipher)
         const char *part;
         struct tls_settings settings;
     } cases[] = {
-        { "/none.crt", good }, { "/none.key", good }, { "/none.ca", good },
-        { "/none.crl", good }, { "\"ROT13\"", good }, { "made/cert.pem", good },
+        { "/none.crt: No such file", good },
+        { "/none.key: No such file", good },
+        { "/none.ca: No such file", good },
+        { "/none.crl", good },
+        { "\"ROT13\"", good },
+        { "made/cert.pem", good },
     };
     cases[0].settings.cert_file = "/none.crt";
     cases[1].settings.key_file = "/none.key";
