@@ -30,6 +30,7 @@ nav:
       - 论坛示例: examples/forum/README.zh.md
   - Operating:
       - Installing: docs/install.md
+      - kubeadm: docs/kubeadm.md
       - Configuration: docs/configuration.md
       - Securing a cluster: docs/security.md
       - Threat model: docs/threat-model.md

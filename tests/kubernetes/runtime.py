@@ -58,19 +58,22 @@ def enter(namespace):
         call("setns", file.fileno(), 0)
 
 
+def within(namespace, function):
+    """Returns what the function returns in a namespace. It runs in a thread that ends with it."""
+    with concurrent.futures.ThreadPoolExecutor(1, initializer=enter, initargs=(namespace,)) as thread:
+        return thread.submit(function).result()
+
+
 def start(process, **streams):
     """Returns the Popen of a Process."""
     def spawn():
-        enter(process.network)
         if process.beside:
             enter(f"/proc/{process.beside}/ns/pid")
         else:
             call("unshare", CLONE_NEWPID)
         return subprocess.Popen([sys.executable, "-IS", __file__, json.dumps(vars(process))],
                                 stdin=subprocess.DEVNULL, **streams)
-    # The namespaces stay with the thread, so it must be a disposable one.
-    with concurrent.futures.ThreadPoolExecutor(1) as thread:
-        return thread.submit(spawn).result()
+    return within(process.network, spawn)
 
 
 def run(process, timeout_s):

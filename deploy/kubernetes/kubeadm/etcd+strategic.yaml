@@ -1,13 +1,16 @@
-# Replaces etcd with Holdfast in a kubeadm control plane. kubeadm generates etcd's static pod with its
-# usual flags, certificates and probes, and this patch swaps the image:
-#     kubeadm init --patches deploy/kubernetes/kubeadm
-# The image (deploy/container/Containerfile) must be present on the node. It has `etcd` in its PATH.
+# Pass this directory with --patches to kubeadm init, join and upgrade; see docs/kubeadm.md.
+#
+# Holdfast's image runs as an unprivileged user, but kubeadm makes the data directory and the keys
+# accessible to root only. As their owner, Holdfast needs none of root's capabilities.
+#
+# The image is deliberately not set here. It belongs in the ClusterConfiguration, which the cluster
+# stores: otherwise an upgrade without --patches would try to replace Holdfast with etcd.
 spec:
   containers:
     - name: etcd
-      image: holdfast
-      # The data directory on the node is owned by root.
       securityContext:
         runAsUser: 0
         runAsGroup: 0
         allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: {drop: [ALL]}
