@@ -34,8 +34,8 @@ class Kubernetes:
                 "--advertise-address", network.ROUTER, "--feature-gates=PodTopologyLabelsAdmission=true"])
             stack.callback(self.server.kill)
             self.server.start()
-            stack.enter_context(self.server.component(
-                "kube-controller-manager", "--node-monitor-grace-period=24h", f"--root-ca-file={directory}/apiserver.crt"))
+            stack.enter_context(self.server.component("kube-controller-manager", "--node-monitor-grace-period=24h",
+                                                      f"--root-ca-file={directory}/apiserver.crt"))
             stack.enter_context(self.server.component("kube-scheduler"))
             self.api = Api(self.server.connect)
             self.env = {"KUBECONFIG": self.server.kubeconfig(), "HOME": directory}
