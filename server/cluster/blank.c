@@ -162,7 +162,12 @@ uint64_t node_blank_seeks_id_ms(const struct node *node)
     if (node->identity.joined)
         return b->is_accepted ? UINT64_MAX
                               : b->listening_ms + 2ull * node->options.election_timeout_ms;
-    return is_archived(node) || is_witnessed(node) || node->options.only_joins ? 0 : UINT64_MAX;
+    if (is_archived(node) || is_witnessed(node) || node->options.only_joins)
+        return 0;
+    /* The list may have grown since the others formed their cluster. They then neither dial this
+     * node nor recognise the cluster ID that the longer list implies. */
+    return node->options.auto_join ? b->listening_ms + 2ull * node->options.election_timeout_ms
+                                   : UINT64_MAX;
 }
 
 const char *node_blank_peer_url(const struct node *node)

@@ -14,7 +14,8 @@
  * If a peer or a repository has a history that --start-over does not name, the member never
  * bootstraps. It keeps running, tells the members that dial it that it is blank, so that their
  * leader replaces it (replace.h), and seeks the ID under which it may join. The daemon asks for
- * that ID, and restarts the node with it (server/daemon/join.h).
+ * that ID, and restarts the node with it (server/daemon/join.h). With --auto-join, it also seeks
+ * one while it waits to bootstrap, since the other initial members may already be a cluster.
  *
  * Lifetime: returned strings are valid until the next event.
  * Thread:   the event loop. */

@@ -55,6 +55,7 @@ struct node_options {
     bool may_restore;               /* --restore-if-empty applies to this node */
     bool only_joins;                /* blank, under a provisional identity; it never bootstraps */
     bool bootstraps_with_majority;  /* of the initial members, instead of all */
+    bool auto_join;                 /* a blank initial member also asks to join (cluster/blank.h) */
     bool auto_replace;              /* the leader replaces a member that has lost its disk */
     uint64_t replace_after_ms;      /* a spare replaces a voter silent for this long; 0: never */
     uint64_t scrub_interval_ms;     /* between the starts of two passes over the store; 0: never */

@@ -1,5 +1,6 @@
 /* Membership changes that must not cost the quorum, and members that heal without an operator. The
  * clusters start with three members, and the remaining hosts are unused. */
+#include "base/buffer.h"
 #include "server/cluster/replace.h"
 #include "server/cluster/spare.h"
 #include "server/node/inspect.h"
@@ -379,6 +380,32 @@ static void test_majority_bootstrap(struct scenario_run *s)
     scenario_expect(s, scenario_host(s, late)->member_id != id, "a second disk has the same ID");
 }
 
+/* The new nodes list all hosts, and so does an initial member that then loses its disk. */
+static void test_list_has_grown(struct scenario_run *s)
+{
+    static char list[512];
+    struct buffer text = buffer_text(list, sizeof list);
+    for (uint32_t i = 0; i < host_count(s); i++)
+        buffer_add_format(&text, "%s%s=%s", i > 0 ? "," : "", scenario_host(s, i)->name,
+                          scenario_host(s, i)->peer_urls[0]);
+    start(s);
+    uint64_t cluster_id = sim_host_inspect(scenario_host(s, 0))->cluster_id;
+    for (uint32_t i = 0; i < host_count(s); i++) {
+        struct sim_host *h = scenario_host(s, i);
+        h->is_used = h->flags.auto_join = true;
+        h->flags.initial_cluster = list;
+        if (i >= HEALING_INITIAL_MEMBERS)
+            scenario_start_node(s, i);
+    }
+    for (uint32_t i = HEALING_INITIAL_MEMBERS; i < host_count(s); i++)
+        wait_healed(s, i);
+    wipe_and_start(s, 0);
+    wait_healed(s, 0);
+    for (uint32_t i = 0; i < host_count(s) && !scenario_has_failed(s); i++)
+        scenario_expect(s, sim_host_inspect(scenario_host(s, i))->cluster_id == cluster_id,
+                        "%s is in another cluster", scenario_host(s, i)->name);
+}
+
 /* An empty cluster that looks older dials a member that was once replaced, under its initial ID. */
 static void test_replaced_member_keeps_its_data(struct scenario_run *s)
 {
@@ -424,6 +451,8 @@ const struct scenario scenarios_of_healing[] = {
       test_random_healing, 5 },
     { "majority-bootstrap", "a majority bootstraps only on request, and the late member joins",
       test_majority_bootstrap, 3 },
+    { "list-has-grown", "nodes that were added to --initial-cluster join with --auto-join",
+      test_list_has_grown, 7 },
     { "replaced-member-stays", "a member that was replaced once does not yield to an empty cluster",
       test_replaced_member_keeps_its_data, 3 },
     { 0 },
