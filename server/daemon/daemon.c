@@ -215,6 +215,7 @@ static struct node_options node_options_of(const struct daemon *d)
         .may_restore = d->cluster.may_restore,
         .only_joins = d->cluster.only_joins,
         .bootstraps_with_majority = o->bootstrap_with_majority,
+        .root_password_hash = o->root_password_hash,
         .auto_join = o->auto_join,
         .auto_replace = o->auto_replace,
         .replace_after_ms = o->replace_after_ms,

@@ -15,6 +15,7 @@
 #include "server/cluster/publish.h"
 #include "server/cluster/removal.h"
 #include "server/cluster/replace.h"
+#include "server/cluster/root_user.h"
 #include "server/cluster/scrub.h"
 #include "server/cluster/spare.h"
 #include "server/cluster/transfer.h"
@@ -77,6 +78,7 @@ const struct node_module *const daemon_modules[] = {
     &node_lease_rpc_module,
     &node_move_module,
     &node_publish_module,
+    &node_root_user_module,
     &node_removal_module,
     &node_waiting_module,
     &node_scrub_module,

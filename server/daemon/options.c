@@ -529,7 +529,8 @@ bool options_parse(struct options *o, int argc, char *const *argv, char *const *
     normalise(o);
     return read_discovery(o, error) && set_derived_defaults(o, error) && check(o, error) &&
            read_log_level(o, error) && read_standby(o, error) && read_recovery(o, error) &&
-           read_audit(o, error) && options_read_space(o, error);
+           read_audit(o, error) && options_read_space(o, error) &&
+           options_read_root_password(o, error);
 }
 
 void options_done(struct options *o)

@@ -16,6 +16,7 @@
 #include "base/error.h"
 #include "base/log.h"
 #include "server/api/audit.h"
+#include "server/auth/password.h"
 #include "server/members/start_over.h"
 
 enum {
@@ -116,8 +117,10 @@ struct options {
     const char *auth_token; /* as given; parsed by auth_token.c */
     uint64_t auth_token_ttl_s;
     uint64_t bcrypt_cost;
-    const char *quota_text; /* as given; parsed by options_space.c */
-    uint64_t quota_bytes;   /* 0: none */
+    const char *root_password_file;
+    char root_password_hash[PASSWORD_HASH_BYTES + 1]; /* of that file; "": none */
+    const char *quota_text;                           /* as given; parsed by options_space.c */
+    uint64_t quota_bytes;                             /* 0: none */
     const char *compaction_mode;
     const char *compaction_retention_text;
     bool compacts_by_revision;

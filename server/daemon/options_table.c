@@ -234,6 +234,8 @@ static const struct flag *const flags[] = {
            "auth token type: simple, or jwt,sign-method=…,priv-key=…,pub-key=…,ttl=…"),
     CLAMPED(auth_token_ttl_s, "auth-token-ttl", FLAG_UINT, "300",
             "seconds after which an unused simple token expires", .min = 1, .max = UINT32_MAX),
+    OPTION(root_password_file, "initial-root-password-file", FLAG_TEXT, "",
+           "enable authentication with this password for root, and serve no clients until then"),
     OPTION(bcrypt_cost, "bcrypt-cost", FLAG_UINT, "10",
            "bcrypt cost for hashing passwords; each increment doubles the time", .max = UINT64_MAX),
     OPTION(

@@ -216,6 +216,8 @@ static const char *read_refusal(const struct probe *p)
     struct error waiting;
     if (node_waiting_describe(node, &waiting))
         return etcd_error_text(ETCD_E_NO_LEADER);
+    if (node_auth_awaits_enabling(node))
+        return "authentication is not enabled yet";
     return node_is_fenced(node) ? etcd_error_text(ETCD_E_MOVED) : node_suspension(node);
 }
 

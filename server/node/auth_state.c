@@ -92,9 +92,11 @@ static enum auth_state current_state(const struct node *node)
         return AUTH_STATE_SUPERSEDED;
     if (node_auth_is_known(node) && (node_has_corrupt_alarm(node) || node_has_hash_mismatch(node)))
         return AUTH_STATE_CORRUPT;
-    bool lacks_auth = node_requires_auth(node) && node_auth_is_known(node) &&
-                      !users_auth(keyspace_users(node->keyspace))->is_enabled;
-    return lacks_auth ? AUTH_STATE_NO_AUTH : node->auth_state->state;
+    if (!node_auth_is_known(node) || users_auth(keyspace_users(node->keyspace))->is_enabled)
+        return node->auth_state->state;
+    if (node->options.root_password_hash[0] != '\0' && !node_is_read_only(node))
+        return AUTH_STATE_ENABLING;
+    return node_requires_auth(node) ? AUTH_STATE_NO_AUTH : node->auth_state->state;
 }
 
 static void state_log(struct node_auth_state *a)
@@ -243,6 +245,11 @@ enum etcd_error node_auth_refusal(const struct node *node)
 bool node_requires_auth(const struct node *node)
 {
     return node_is_read_only(node) && node->options.start.read_only.requires_auth;
+}
+
+bool node_auth_awaits_enabling(const struct node *node)
+{
+    return current_state(node) == AUTH_STATE_ENABLING;
 }
 
 void node_await_auth(struct node *node, struct read *read)

@@ -17,7 +17,8 @@
  * An attacker who can write to a repository needs no key to disable authentication: deleting the
  * files that enabled it is enough. With requires_auth (start_mode.h), a standby or fork therefore
  * rejects clients while its applied state has authentication disabled (node_auth_refusal), even
- * though that state is known.
+ * though that state is known. So does a member with --initial-root-password-file, until it has
+ * enabled authentication (server/cluster/root_user.h).
  *
  * A known state can become untrusted. A member with the CORRUPT alarm or a state hash mismatch
  * (replica/apply.h) authorises no requests, not even to disarm that alarm. Nor does a standby that
@@ -43,6 +44,7 @@
     X(AUTH_STATE_LOCAL, "local", ETCD_OK)                       /* case 2 */                 \
     X(AUTH_STATE_FORK, "fork", ETCD_OK)                         /* case 3 */                 \
     X(AUTH_STATE_NO_AUTH, "no-auth", ETCD_E_NO_AUTH)            /* overrides cases 1 to 3 */ \
+    X(AUTH_STATE_ENABLING, "enabling", ETCD_E_AUTH_UNKNOWN)     /* likewise */               \
     X(AUTH_STATE_CORRUPT, "corrupt", ETCD_E_CORRUPT)            /* likewise */               \
     X(AUTH_STATE_SUPERSEDED, "superseded", ETCD_E_AUTH_UNKNOWN) /* overrides all until case 1 */
 

@@ -55,6 +55,7 @@ struct node_options {
     bool may_restore;               /* --restore-if-empty applies to this node */
     bool only_joins;                /* blank, under a provisional identity; it never bootstraps */
     bool bootstraps_with_majority;  /* of the initial members, instead of all */
+    const char *root_password_hash; /* for cluster/root_user.h; borrowed; "": none */
     bool auto_join;                 /* a blank initial member also asks to join (cluster/blank.h) */
     bool auto_replace;              /* the leader replaces a member that has lost its disk */
     uint64_t replace_after_ms;      /* a spare replaces a voter silent for this long; 0: never */
@@ -127,6 +128,9 @@ enum etcd_error node_auth_refusal(const struct node *node);
 
 /* Whether this is a standby or fork that rejects clients while authentication is disabled. */
 bool node_requires_auth(const struct node *node);
+
+/* Whether this member rejects clients until it has enabled authentication (auth_state.h). */
+bool node_auth_awaits_enabling(const struct node *node);
 
 /* Runs read->done once node_auth_is_known, or with ETCD_E_TIMEOUT after the request timeout. If
  * requests_max calls are already waiting, `done` runs immediately with an error. */

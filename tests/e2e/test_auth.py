@@ -365,3 +365,29 @@ def test_a_password_change_is_authorised_again_after_hashing():
             refused = next((call for call in calls if call.exception()), None)
             assert refused is not None and (refused.code().name, refused.details()) == BAD_TOKEN
         node.kill()
+
+
+def test_the_initial_root_password_applies_only_while_authentication_is_disabled(tmp_path):
+    (tmp_path / "password").write_text("initial\n")
+    with Cluster(3, [*FLAGS, "--initial-root-password-file", str(tmp_path / "password")]) as cluster:
+        node = cluster.start().nodes[0]
+        with User(node.endpoint) as anonymous:
+            assert anonymous.refused(Range(key=b"r")) == EMPTY
+        holdfastctl(node.endpoint, "--user", "root:initial", "user", "passwd", "root", "--interactive=false",
+                    stdin=b"changed\n")
+        node.stop()
+        node.start().wait_ready()
+        assert holdfastctl(node.endpoint, "--user", "root:initial", "get", "r", check=False).returncode != 0
+        holdfastctl(node.endpoint, "--user", "root:changed", "auth", "disable")
+        with User(node.endpoint) as anonymous:
+            assert anonymous.refused(Range(key=b"r")) == EMPTY
+        holdfastctl(node.endpoint, "--user", "root:initial", "get", "r")
+
+
+@pytest.mark.parametrize("content", [None, "", "\n", "two\nlines", "a\0b", "x" * 73, "x" * 72 + "\r\nx"])
+def test_an_unusable_initial_root_password_stops_the_start(tmp_path, content):
+    if content is not None:
+        (tmp_path / "password").write_text(content)
+    with Cluster(1, ["--initial-root-password-file", str(tmp_path / "password")]) as cluster:
+        node = cluster.nodes[0].start()
+        assert node.wait_exit() == 2 and "--initial-root-password-file: " in node.log

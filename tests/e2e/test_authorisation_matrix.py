@@ -393,6 +393,16 @@ def fork_without_auth(env):
     return copy_without_auth(env, "--fork-of")
 
 
+def enabling_without_quorum(env):
+    node = env.start(2)[0]
+    control(node, "put", "secret/leader", "for Election/Observe")
+    env.crash()
+    password = env.archive.parent / "password"
+    password.write_text("root's")
+    node.flags += ["--initial-root-password-file", str(password)]
+    return node.start().wait_for('"enabling"')
+
+
 def with_corrupt_alarm(env):
     node = leader(env)
     member = json.loads(control(node, "endpoint", "status", "-w", "json").stdout)[0]["Status"]["header"]["member_id"]
@@ -424,6 +434,7 @@ STATES = {
     "local": {restarted_without_quorum: without_quorum},
     "fork": {fork: enforcing},
     "no-auth": {standby_without_auth: without_auth, fork_without_auth: without_auth},
+    "enabling": {enabling_without_quorum: closed},
     "corrupt": {with_corrupt_alarm: corrupt},
     "superseded": {superseded_standby: closed},
 }

@@ -22,7 +22,7 @@ enum {
     NODE_BATCH_BYTES_MAX = 4 << 20,
     NODE_BATCH_ENTRIES_MAX = 4096, /* at most half a window, or a batch might never fit */
     NODE_PATH_BYTES_MAX = 4096,
-    NODE_TURN_HOOKS_MAX = 16,              /* modules per per-turn hook, plus a NULL */
+    NODE_TURN_HOOKS_MAX = 24,              /* modules per per-turn hook, plus a NULL */
     NODE_LINKS_MAX = RAFT_MEMBERS_MAX + 8, /* members, plus some unknown peers */
 };
 
@@ -96,6 +96,7 @@ struct node {
     struct node_join *join;
     struct node_level *level;
     struct node_publish *publish;
+    struct node_root_user *root_user;
     struct node_move *move;
     struct node_scrub *scrub;
     struct node_removal *removal;

@@ -1,0 +1,48 @@
+/* Reads --initial-root-password-file. Only the password's hash is kept. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/random.h>
+
+#include <openssl/crypto.h>
+
+#include "server/daemon/options_internal.h"
+
+/* The longest password, a line ending, a byte that reveals a longer file, and the NUL. */
+enum { TEXT_BYTES = PASSWORD_BYTES_MAX + 4 };
+
+static bool password_read(const char *path, char ret_text[TEXT_BYTES], struct error *error)
+{
+    FILE *file = fopen(path, "re");
+    if (!file)
+        return error_set(error, "cannot open %.200s: %s", path, strerror(errno));
+    setbuf(file, NULL); /* a buffer would keep a copy */
+    size_t size = fread(ret_text, 1, TEXT_BYTES - 1, file);
+    int err = ferror(file) ? errno : 0;
+    IGNORE(fclose(file) != 0, "it was only read");
+    if (err != 0)
+        return error_set(error, "cannot read %.200s: %s", path, strerror(err));
+    size -= size > 0 && ret_text[size - 1] == '\n';
+    size -= size > 0 && ret_text[size - 1] == '\r';
+    ret_text[size] = '\0';
+    if (size == 0 || size > PASSWORD_BYTES_MAX || strcspn(ret_text, "\r\n") != size)
+        return error_set(error, "%.200s must contain a single line of 1 to %d bytes", path,
+                         PASSWORD_BYTES_MAX);
+    return true;
+}
+
+bool options_read_root_password(struct options *o, struct error *error)
+{
+    char text[TEXT_BYTES];
+    uint8_t salt[PASSWORD_SALT_BYTES];
+    if (o->root_password_file[0] == '\0')
+        return true;
+    bool ok = password_read(o->root_password_file, text, error);
+    if (ok && (getrandom(salt, sizeof salt, 0) != sizeof salt ||
+               !password_hash(text, (uint32_t)o->bcrypt_cost, salt, o->root_password_hash)))
+        ok = error_set(error, "cannot hash the password");
+    OPENSSL_cleanse(text, sizeof text);
+    if (!ok)
+        error_wrap(error, "--initial-root-password-file");
+    return ok;
+}
