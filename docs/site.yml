@@ -30,12 +30,14 @@ nav:
       - 论坛示例: examples/forum/README.zh.md
   - Operating:
       - Installing: docs/install.md
+      - Running on Kubernetes: docs/kubernetes.md
       - kubeadm: docs/kubeadm.md
       - Configuration: docs/configuration.md
       - Securing a cluster: docs/security.md
       - Threat model: docs/threat-model.md
       - Reporting a vulnerability: SECURITY.md
       - Migrating from etcd: docs/moving-from-etcd.md
+      - Moving from Bitnami's chart: docs/moving-from-bitnami.md
       - Compatibility with etcd: docs/compatibility.md
       - Operations: docs/operations.md
       - Disaster recovery: docs/recovery.md

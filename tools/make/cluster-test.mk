@@ -27,6 +27,7 @@ test-upgrade: e2e-tools ## rolling upgrade, rollback and upgrade again, under lo
 
 test-kubernetes: image ## the Helm chart and kubeadm, with the pods run from the image; needs root: T=FILE
 	@tools/make/deps test kubernetes
+	@PYTHONPATH=tests python3 -B -c 'from harness import s3; s3.build()'
 	@HOLDFAST_BUILD=$(B) tests/kubernetes/run tests/kubernetes/$(T)
 
 test-browser: ## the console in headless Chromium

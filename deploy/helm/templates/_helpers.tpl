@@ -1,0 +1,96 @@
+{{/* A CronJob's name has at most 52 characters, and its longest suffix here is "-verify". The hash
+keeps long names distinct. */}}
+{{- define "holdfast.name" -}}
+{{- $name := contains .Chart.Name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) -}}
+{{- $name = .Values.fullnameOverride | default $name | replace "." "-" | lower -}}
+{{- if gt (len $name) 45 -}}
+{{- $name = printf "%s-%s" (trunc 36 $name | trimSuffix "-") (sha256sum $name | trunc 8) -}}
+{{- end -}}
+{{- $name -}}
+{{- end }}
+
+{{- define "holdfast.scheme" -}}
+{{ .Values.tls.enabled | ternary "https" "http" }}
+{{- end }}
+
+{{- define "holdfast.clientHost" -}}
+{{ include "holdfast.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* A member's host name is its pod's name in this domain. */}}
+{{- define "holdfast.memberDomain" -}}
+{{ include "holdfast.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "holdfast.peerUrls" -}}
+{{ include "holdfast.scheme" . }}://*.{{ include "holdfast.memberDomain" . }}:2380
+{{- end }}
+
+{{/* The Prometheus job, which keeps the alerts of several releases apart. */}}
+{{- define "holdfast.job" -}}
+{{ .Release.Namespace }}/{{ include "holdfast.name" . }}
+{{- end }}
+
+{{- define "holdfast.tlsSecret" -}}
+{{ .Values.tls.existingSecret | default (printf "%s-tls" (include "holdfast.name" .)) }}
+{{- end }}
+
+{{- define "holdfast.authSecret" -}}
+{{ .Values.auth.existingSecret | default (printf "%s-auth" (include "holdfast.name" .)) }}
+{{- end }}
+
+{{- define "holdfast.serviceAccount" -}}
+{{ .Values.serviceAccount.existingName | default (include "holdfast.name" .) }}
+{{- end }}
+
+{{- define "holdfast.releaseLabels" -}}
+app.kubernetes.io/name: {{ .Chart.Name | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* The component keeps the jobs' pods out of the Services and the disruption budget. */}}
+{{- define "holdfast.memberLabels" -}}
+{{ include "holdfast.releaseLabels" . }}
+app.kubernetes.io/component: member
+{{- end }}
+
+{{/* Not for pods, which a new chart version alone should not restart. */}}
+{{- define "holdfast.labels" -}}
+{{ include "holdfast.releaseLabels" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | quote }}
+{{- end }}
+
+{{/* What all pods have in common. Service links are off because a Service named "etcd" would set
+ETCD_ variables, which holdfastd reads as flags. */}}
+{{- define "holdfast.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $key }}
+{{ $key }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+securityContext:
+  {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- end }}
+
+{{- define "holdfast.container" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end }}
+
+{{/* Takes a list of the volume's name and the Secret's. holdfastd refuses keys that all can read. */}}
+{{- define "holdfast.secretVolume" -}}
+- name: {{ first . }}
+  secret:
+    secretName: {{ last . | quote }}
+    defaultMode: 288 # 0440
+{{- end }}

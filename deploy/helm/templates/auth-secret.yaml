@@ -1,0 +1,15 @@
+{{- if and .Values.auth.enabled (not .Values.auth.existingSecret) }}
+{{- $name := include "holdfast.authSecret" . }}
+{{- $kept := lookup "v1" "Secret" .Release.Namespace $name | dig "data" .Values.auth.passwordKey "" }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "holdfast.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/resource-policy: keep # like the volumes and the backup, in which the password stays valid
+data:
+  {{ .Values.auth.passwordKey | quote }}: {{ $kept | default (randAlphaNum 32 | b64enc) | quote }}
+{{- end }}

@@ -1,0 +1,14 @@
+{{- if not .Values.serviceAccount.existingName }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ include "holdfast.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "holdfast.labels" . | nindent 4 }}
+  {{- with .Values.serviceAccount.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+automountServiceAccountToken: false
+{{- end }}

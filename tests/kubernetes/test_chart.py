@@ -1,0 +1,310 @@
+"""The chart's pods run, under load, through what an operator or a failure does to them."""
+
+import base64
+import contextlib
+import pathlib
+import socket
+import ssl
+import subprocess
+
+import pytest
+from api import Loop
+from chart import CHART, Load, Release, b64, put_secret, timed
+from network import ROUTER
+
+from harness import s3
+from harness.backup import RECIPIENT
+from harness.certs import Authority
+from harness.cluster import WAIT_S, run, wait_until
+
+S3_PORT = 9000
+
+
+@pytest.fixture
+def release(namespace):
+    return Release(namespace)
+
+
+@pytest.fixture
+def repository(namespace, tmp_path):
+    """Returns a function that gives the URL of a prefix. The Secret `s3` has the credentials."""
+    def is_listening():
+        with contextlib.suppress(OSError), socket.create_connection((ROUTER, S3_PORT)):
+            return True
+
+    with subprocess.Popen(s3.command(tmp_path / "s3", f"{ROUTER}:{S3_PORT}"), stdout=subprocess.DEVNULL) as server:
+        try:
+            wait_until(is_listening)
+            put_secret(namespace, "s3", s3.KEYS)
+            yield lambda prefix: f"s3://bucket/{prefix}?endpoint=http://{ROUTER}:{S3_PORT}"
+        finally:
+            server.kill()
+
+
+def certificate_issue(release, authority, name="member"):
+    cert, key = authority.sign(name, hosts=f"DNS:{release.host},DNS:*.{release.member_domain}")
+    files = {"tls.crt": cert, "tls.key": key, "ca.crt": authority.cert}
+    put_secret(release.namespace, "tls", {entry: pathlib.Path(path).read_bytes() for entry, path in files.items()})
+
+
+def tls_prepare(release, directory):
+    authority = Authority(str(directory))
+    certificate_issue(release, authority)
+    release.tls = ssl.create_default_context(cafile=authority.cert)
+    release.tls.load_cert_chain(*authority.sign("client"))
+    release.values["tls"] = {"enabled": True, "existingSecret": "tls"}
+    return authority
+
+
+def generated_password(release):
+    return base64.b64decode(release.namespace.get("secret/holdfast-auth")["data"]["root-password"]).decode()
+
+
+@contextlib.contextmanager
+def never_open(release):
+    """Keeps trying to read without logging in, also from pods that are not ready."""
+    statuses = []
+
+    def attempt():
+        for ordinal in range(3):
+            statuses.append(release.post("kv/range", {"key": b64("k"), "serializable": True},
+                                         host=f"holdfast-{ordinal}.{release.member_domain}")[0])
+    with contextlib.closing(Loop(attempt, 0.05)):
+        yield
+    assert 200 not in statuses and any(statuses)
+
+
+def may_evict(release, ordinal):
+    path = f"/api/v1/namespaces/{release.namespace.name}/pods/holdfast-{ordinal}/eviction?dryRun=All"
+    return release.namespace.cluster.api.call("POST", path, {
+        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": f"holdfast-{ordinal}"}})[0] == 201
+
+
+def test_default_values_survive_lost_pods_and_volumes(release, namespace):
+    with timed("install"):
+        namespace.helm("install", "holdfast", CHART)
+        release.wait_healthy()
+    assert all(f"zone-{zone}" in release.ctl("survive") for zone in "abc")
+    with Load(release) as load:
+        load.check()
+        with timed("kill all containers"):
+            for ordinal in range(3):
+                release.pod(ordinal).kill()
+            wait_until(lambda: all(release.pod(i).containers[0].start_count == 2 for i in range(3)))
+            release.wait_healthy()
+        load.check()
+        for what, ordinals, volumes in ("a pod", [1], False), ("all pods", [0, 1, 2], False), ("a volume", [0], True):
+            with timed(f"delete {what}"):
+                release.delete_pods(*ordinals, volumes=volumes)
+                release.wait_healthy()
+            load.check()
+
+        with timed("reinstall over the volumes"):
+            namespace.helm("uninstall", "holdfast")
+            wait_until(lambda: not namespace.get("pods")["items"])
+            release.apply()
+            release.wait_healthy()
+        load.check()
+
+
+def test_a_lost_majority_waits_for_the_documented_recovery(release, namespace):
+    release.apply()
+    release.wait_healthy()
+    with Load(release) as load:
+        load.check()
+    release.keys(2)  # a linearizable read, after which the survivor has every write
+    release.delete_pods(0, 1, volumes=True)
+    for ordinal in (0, 1):
+        release.wait_log(ordinal, "The cluster has no leader that could replace this member")
+    assert not may_evict(release, 2)
+
+    with timed("force a new cluster"):
+        namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
+        wait_until(lambda: not namespace.get("pods")["items"])
+        release.apply(extraArgs=["--force-new-cluster"])
+        release.wait_healthy()
+    release.apply(extraArgs=[])
+    release.wait_healthy()
+    assert {key for key, _, _ in load.acknowledged} <= set(release.keys(0))
+
+
+def test_scaling(release, namespace):
+    release.apply(admissionPolicy={"enabled": True})
+    release.wait_healthy()
+    first = [release.pod(i) for i in range(3)]
+    with Load(release) as load:
+        with timed("scale from 3 to 5"):
+            release.apply(replicas=5)
+            release.wait_healthy()
+        assert "5 of 5 voters are healthy" in release.ctl("survive")
+        load.check()
+
+        for values in ({"replicas": 4}, {"replicas": 3, "scaleDownTo": 3}):
+            assert "refusing to scale down from 5" in release.refusal(**values)
+        for command in (["scale", "--replicas=4"], ["patch", '--patch={"spec": {"replicas": 4}}']):
+            assert "refusing to scale down" in namespace.kubectl(*command, "statefulset/holdfast", check=False)
+
+        for _ in range(2):
+            with timed("scale down by one"):
+                release.scale_down()
+            load.check()
+
+        with timed("scale to 5 over the volumes of removed members"):
+            release.apply(replicas=5, scaleDownTo=0)
+            release.wait_healthy()
+        load.check()
+    assert [release.pod(i) for i in range(3)] == first and all(pod.containers[0].start_count == 1 for pod in first)
+
+    # The first three pods formed the cluster, but must not do so again while the others are away.
+    namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
+    namespace.kubectl("delete", "pvc", *(f"data-holdfast-{i}" for i in range(3)))
+    namespace.kubectl("scale", "statefulset/holdfast", "--replicas=3")
+    wait_until(lambda: not any(release.pod(i) in first for i in range(3)))
+    for ordinal in range(3):
+        release.wait_log(ordinal, "this member is waiting")
+    assert not any("ready to serve" in release.pod(i).logs() for i in range(3))
+    namespace.kubectl("scale", "statefulset/holdfast", "--replicas=5")
+    assert "holdfast-0 is not ready" in release.refusal(replicas=4, scaleDownTo=4)
+
+
+def test_a_single_member_grows(release):
+    release.apply(replicas=1)
+    release.wait_healthy()
+    with Load(release) as load:
+        load.check()
+        with timed("scale from 1 to 3"):
+            release.apply(replicas=3)
+            release.wait_healthy()
+        load.check()
+        release.delete_pods(0, volumes=True)
+        release.wait_healthy()
+        load.check()
+
+
+def test_an_upgrade_restarts_one_member_at_a_time(release, namespace, image):
+    release.apply()
+    release.wait_healthy()
+    assert "cannot change" in release.refusal(tls={"enabled": True, "existingSecret": "tls"})
+    with Load(release) as load:
+        release.apply(image={"tag": "next"})  # which cannot be pulled yet
+        wait_until(lambda: release.pod(2).spec["containers"][0]["image"] == "holdfast:next")
+        load.advance()
+        assert not may_evict(release, 0) and not any(release.pod(i).stopping.is_set() for i in (0, 1))
+        with timed("roll out an upgrade"):
+            namespace.cluster.images["holdfast:next"] = image[1]
+            release.wait_healthy()
+        load.check()
+        wait_until(lambda: may_evict(release, 0))
+
+        with timed("enable authentication"):
+            release.apply(auth={"enabled": True})
+            release.password = generated_password(release)
+            release.wait_healthy()
+        load.check()
+    status, reply = release.post("kv/range", {"key": b64("k")}, f"holdfast-0.{release.member_domain}", None, WAIT_S)
+    assert status == 400 and "user name is empty" in reply["message"]
+
+
+def test_tls_and_authentication(release, tmp_path):
+    authority = tls_prepare(release, tmp_path)
+    with never_open(release):
+        with timed("install with TLS and authentication"):
+            release.apply(auth={"enabled": True})
+            release.wait_healthy()
+        release.password = generated_password(release)
+        with Load(release) as load:
+            release.apply(replicas=4)
+            release.wait_healthy()
+            assert generated_password(release) == release.password
+            release.delete_pods(1, volumes=True)
+            release.wait_healthy()
+            load.check()
+
+            def serves_renewed(ordinal):
+                host = f"holdfast-{ordinal}.{release.member_domain}"
+                with release.tls.wrap_socket(socket.create_connection((host, 2379)), server_hostname=host) as peer:
+                    return (("commonName", "renewed"),) in peer.getpeercert()["subject"]
+            certificate_issue(release, authority, "renewed")
+            wait_until(lambda: all(map(serves_renewed, range(4))), "the certificate was not reloaded")
+            load.check()
+    assert all(release.pod(i).containers[0].start_count == 1 for i in range(4))
+    assert b"etcd_server_has_leader 1" in run(["curl", "-sSf", f"http://{release.pod(0).address}:2381/metrics"]).stdout
+
+    def may_dial_peer_port(name):
+        cert, key = authority.paths(name)
+        return run(["curl", "-sSf", "--cacert", authority.cert, "--cert", cert, "--key", key,
+                    f"https://holdfast-0.{release.member_domain}:2380/version"], check=False).returncode == 0
+    assert may_dial_peer_port("member") and not may_dial_peer_port("client")
+    release.tls = ssl.create_default_context(cafile=authority.cert)
+    assert release.post("auth/authenticate", {"name": "root", "password": release.password})[0] == 0
+
+
+def test_all_volumes_are_restored_from_the_backup(release, namespace, repository, image, tmp_path):
+    run([f"{image[1].root}/usr/local/bin/holdfastctl", "backup", "init", "--repository", repository("backup"),
+         "--keys", tmp_path / "members.keys", "--standby-keys", tmp_path / "backup.keys", "--recipient", RECIPIENT],
+        env=s3.KEYS)
+    put_secret(namespace, "keys", {"backup.keys": (tmp_path / "backup.keys").read_bytes()})
+    release.password = "from a Secret"
+    put_secret(namespace, "root", {"password": release.password})
+    jobs = ("check", "verify", "drill", "roll", "prune")
+    release.apply(credentialsSecret="s3", auth={"enabled": True, "existingSecret": "root", "passwordKey": "password"},
+                  backup={"repository": repository("backup"), "keysSecret": "keys",
+                          "jobs": dict.fromkeys(jobs, "0 0 29 2 *")})
+    release.wait_healthy()
+    with never_open(release), Load(release) as load:
+        release.apply(replicas=5)
+        release.wait_healthy()
+        load.check()
+        with timed("delete all volumes"):
+            release.delete_pods(*range(5), volumes=True)
+            release.wait_healthy()
+        load.check()  # nothing is lost, because the members archive their last writes as they shut down
+
+        release.delete_pods(0, 1, 2, volumes=True)
+        release.wait_log(0, "this member is waiting")
+        with timed("restore after the loss of a majority"):
+            release.delete_pods(*range(5), volumes=True)
+            release.wait_healthy()
+        load.check()
+    for job in jobs:
+        namespace.kubectl("create", "job", job, f"--from=cronjob/holdfast-{job}")
+        wait_until(lambda name=job: {"succeeded", "failed"} & set(namespace.get(f"job/{name}")["status"]))
+        assert namespace.get(f"job/{job}")["status"].get("succeeded") == 1
+
+
+def test_two_members_and_a_witness(release, namespace, repository, tmp_path):
+    tls_prepare(release, tmp_path)
+    with timed("install with a witness"):
+        release.apply(replicas=2, witness={"repository": repository("witness")}, credentialsSecret="s3",
+                      auth={"enabled": True})
+        release.wait_healthy()
+    release.password = generated_password(release)
+    assert "Healthy: the witness can break a tie" in release.ctl("witness", "status")
+    with Load(release) as load:
+        nodes = [kubelet.name for kubelet in namespace.cluster.kubelets]
+        namespace.kubectl("cordon", *nodes)
+        try:
+            namespace.kubectl("delete", "pod", "holdfast-0")
+            load.advance()
+            assert not may_evict(release, 1)
+        finally:
+            namespace.kubectl("uncordon", *nodes)
+        release.wait_healthy()
+        load.check()
+        with timed("delete a volume"):
+            release.delete_pods(1, volumes=True)
+            release.wait_healthy()
+        load.check()
+        with timed("roll out a change"):
+            release.apply(extraArgs=["--log-level=info"])
+            release.wait_healthy()
+        load.check()
+        with timed("scale from 2 to 4"):
+            release.apply(replicas=4)
+            release.wait_healthy()
+        load.check()
+        release.scale_down()
+        release.scale_down()
+        release.apply(scaleDownTo=0)
+        load.check()
+    assert "Healthy: the witness can break a tie" in release.ctl("witness", "status")

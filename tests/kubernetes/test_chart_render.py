@@ -1,0 +1,203 @@
+"""What the chart renders, and whether the API server accepts it. No pod runs."""
+
+import json
+import pathlib
+import shutil
+
+import pytest
+import yaml
+from chart import CHART
+
+from harness.cluster import run
+
+ALERTS = pathlib.Path(CHART, "../observability/alerts.yaml")
+CUSTOM_KINDS = {"cert-manager.io": ["Issuer", "Certificate"], "monitoring.coreos.com": ["ServiceMonitor", "PrometheusRule"]}
+COMMON = {
+    "image": {"repository": "registry.example.com/holdfast", "tag": "1.0", "pullPolicy": "Always"},
+    "imagePullSecrets": [{"name": "registry"}],
+    "clusterDomain": "example.internal",
+    "persistence": {"size": "20Gi", "storageClass": "fast"},
+    "autoCompactionRetention": "1h",
+    "extraArgs": ["--log-level=debug"],
+    "credentialsSecret": "s3",
+    "service": {"type": "NodePort", "annotations": {"a": "b"}},
+    "admissionPolicy": {"enabled": True},
+    "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}, "interval": "30s"},
+    "prometheusRule": {"enabled": True, "labels": {"release": "prometheus"}},
+    "resources": {"limits": {"memory": "2Gi"}},
+    "zoneSpread": "required",
+    "podAnnotations": {"a": "b"},
+    "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [
+        {"weight": 1, "preference": {"matchExpressions": [{"key": "ssd", "operator": "Exists"}]}}]}},
+    "podLabels": {"team": "storage", "app.kubernetes.io/component": "must not win"},
+    "nodeSelector": {"disk": "ssd"},
+    "tolerations": [{"key": "dedicated", "operator": "Exists"}],
+    "priorityClassName": "system-cluster-critical",
+    "extraEnv": [{"name": "AWS_REGION", "value": "eu-west-1"}],
+    "extraVolumes": [{"name": "ca", "configMap": {"name": "ca"}}],
+    "extraVolumeMounts": [{"name": "ca", "mountPath": "/ca"}],
+    "replicas": 4,
+    "scaleDownTo": 2,
+    "witness": {"repository": "s3://bucket/witness"},
+}
+GENERATED = {
+    **COMMON,
+    "tls": {"enabled": True, "certManager": {"enabled": True, "extraDnsNames": ["etcd.example.com"]}},
+    "auth": {"enabled": True},
+    "serviceAccount": {"annotations": {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/holdfast"}},
+    "backup": {"repository": "s3://bucket/backup?lock=14&region=eu-west-1", "keysSecret": "keys", "jobs": {
+        **dict.fromkeys(("check", "verify", "drill", "roll", "prune"), "@daily"), "resources": {"requests": {"cpu": 1}}}},
+}
+EXISTING = {
+    **COMMON,
+    "fullnameOverride": "etcd",
+    "tls": {"enabled": True, "existingSecret": "tls", "clientCertAuth": False},
+    "auth": {"enabled": True, "existingSecret": "root", "passwordKey": "password"},
+    "serviceAccount": {"existingName": "default"},
+    "networkPolicy": {"enabled": False},
+    "podSecurityContext": {"runAsUser": None, "runAsGroup": None, "fsGroup": None},
+    "backup": {"repository": "file:///backup", "keysSecret": "keys", "restoreIfEmpty": False, "jobs": {
+        "keysSecret": "recovery", "credentialsSecret": "pruner", "serviceAccountName": "default"}},
+}
+OWN_ISSUER = {"replicas": 1, "tls": {"enabled": True, "certManager": {
+    "enabled": True, "issuerRef": {"name": "vault", "kind": "ClusterIssuer"}}}}
+CASES = {"defaults": {}, "generated": GENERATED, "existing": EXISTING, "own issuer": OWN_ISSUER}
+
+
+def template(values, release="holdfast", namespace="storage", chart=CHART, check=True):
+    return run(["helm", "template", release, chart, "--namespace", namespace, "--values=-"],
+               stdin=json.dumps(values).encode(), check=check)
+
+
+def render(values, **options):
+    return [found for found in yaml.safe_load_all(template(values, **options).stdout) if found]
+
+
+def of_kind(objects, kind):
+    return [found for found in objects if found["kind"] == kind]
+
+
+def pod_templates(objects):
+    for found in objects:
+        spec = found.get("spec", {})
+        if pod := spec.get("jobTemplate", {}).get("spec", spec).get("template"):
+            yield found["kind"], pod
+
+
+@pytest.fixture(scope="module")
+def custom_resources(kubernetes):
+    for group, kinds in CUSTOM_KINDS.items():
+        for kind in kinds:
+            plural = f"{kind.lower()}s"
+            schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+            kubernetes.api.must("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {
+                "metadata": {"name": f"{plural}.{group}"},
+                "spec": {"group": group, "scope": "Namespaced", "names": {"kind": kind, "plural": plural},
+                         "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}]}})
+    run(["kubectl", "wait", "crd", "--all", "--for=condition=Established"], env=kubernetes.env)
+
+
+def paths_of(values, prefix=""):
+    for key, value in values.items():
+        yield prefix + key
+        if isinstance(value, dict):
+            yield from paths_of(value, f"{prefix}{key}.")
+
+
+def test_every_value_is_rendered_by_some_case():
+    defaults = yaml.safe_load(pathlib.Path(CHART, "values.yaml").read_text(encoding="utf-8"))
+    defaults["resources"] = defaults["podSecurityContext"] = {}  # passed through
+    assert set(paths_of(defaults)) <= {path for values in CASES.values() for path in paths_of(values)}
+
+
+@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("release", ["holdfast", "a.long-name" + "x" * 42])
+@pytest.mark.usefixtures("custom_resources")
+def test_the_api_server_accepts_it_under_the_restricted_standard(namespace, case, release):
+    namespace.kubectl("label", "namespace", namespace.name, "pod-security.kubernetes.io/warn=restricted")
+    objects = render(CASES[case], release=release, namespace=namespace.name)
+    namespace.kubectl("apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename=-",
+                      stdin=yaml.safe_dump_all(objects))
+    members, = of_kind(objects, "StatefulSet")
+    assert len(members["metadata"]["name"]) <= 52  # or its pods get an invalid label
+    selector = members["spec"]["selector"]["matchLabels"].items()
+    assert all((selector <= pod["metadata"]["labels"].items()) == (kind == "StatefulSet")
+               for kind, pod in pod_templates(objects))
+
+
+@pytest.mark.parametrize("values, counts", [({}, (1, 3, 5)), (GENERATED, (2, 4, 6))])
+def test_replicas_do_not_change_the_pods_or_certificates(values, counts):
+    def fixed_parts(count):
+        objects = render({**values, "replicas": count})
+        return of_kind(objects, "StatefulSet")[0]["spec"]["template"], of_kind(objects, "Certificate")
+    assert all(fixed_parts(count) == fixed_parts(counts[0]) for count in counts[1:])
+
+
+def test_addresses_use_the_cluster_domain():
+    objects = render(GENERATED)
+    assert "cluster.local" not in json.dumps(objects)
+    assert {"*.holdfast-headless.storage.svc.example.internal", "holdfast.storage.svc.example.internal"} <= set(
+        of_kind(objects, "Certificate")[-1]["spec"]["dnsNames"])
+
+
+@pytest.mark.parametrize("values, message", [
+    ({"replicaCount": 3}, "replicaCount"),
+    ({"replicas": 0}, "replicas"),
+    ({"auth": {"enable": True}}, "enable"),
+    ({"backup": {"repository": "exec:script"}}, "repository"),
+    ({"replicas": 2}, "without a witness"),
+    ({"witness": {"repository": "s3://b/w"}}, "even number"),
+    ({"tls": {"enabled": True}}, "needs either"),
+    ({"tls": {"enabled": True, "existingSecret": "tls", "certManager": {"enabled": True}}}, "needs either"),
+    ({"tls": {"existingSecret": "tls"}}, "need tls.enabled"),
+    ({"auth": {"existingSecret": "root"}}, "needs auth.enabled"),
+    ({"backup": {"keysSecret": "keys"}}, "needs backup.repository"),
+    ({"backup": {"repository": "s3://b/p", "keysSecret": "keys", "restoreIfEmpty": False}}, "must decrypt"),
+    ({"prometheusRule": {"enabled": True}}, "needs serviceMonitor.enabled"),
+])
+def test_mistakes_are_refused(values, message):
+    done = template(values, check=False)
+    assert done.returncode != 0 and message in done.stderr.decode()
+
+
+@pytest.mark.skipif(not shutil.which("promtool"), reason="needs promtool, from the prometheus package")
+def test_alerts_fire_for_their_own_release_only(tmp_path):
+    jobs = {}
+    for release in ("one", "two"):
+        objects = render(COMMON, release=release)
+        monitor, = of_kind(objects, "ServiceMonitor")
+        endpoint, = monitor["spec"]["endpoints"]
+        service, = (found for found in of_kind(objects, "Service")
+                    if monitor["spec"]["selector"]["matchLabels"].items() <= found["metadata"]["labels"].items())
+        assert service["spec"]["publishNotReadyAddresses"]
+        assert endpoint["port"] in (port["name"] for port in service["spec"]["ports"])
+        jobs[release], = (step["replacement"] for step in endpoint["relabelings"] if step["targetLabel"] == "job")
+        spec = of_kind(objects, "PrometheusRule")[0]["spec"]
+        (tmp_path / release).write_text(yaml.safe_dump(spec))
+    source = yaml.safe_load(ALERTS.read_text(encoding="utf-8"))["groups"][0]["rules"]
+    assert [rule["alert"] for rule in spec["groups"][0]["rules"]] == [
+        rule["alert"] for rule in source if "Standby" not in rule["alert"]]
+
+    labels = {"job": jobs["one"], "instance": "one-holdfast-0"}
+    (tmp_path / "test").write_text(yaml.safe_dump({"rule_files": list(jobs), "tests": [{
+        "interval": "1m",
+        "input_series": [{"series": 'etcd_server_has_leader{{job="{job}",instance="{instance}"}}'.format(**labels),
+                          "values": "0x5"}],
+        "alert_rule_test": [{"eval_time": "3m", "alertname": "HoldfastNoLeader", "exp_alerts": [{
+            "exp_labels": {**labels, "severity": "critical", "namespace": "storage"},
+            "exp_annotations": {"summary": "one-holdfast-0 has no leader and cannot accept writes",
+                                "runbook": "docs/runbook.md#holdfastnoleader"}}]}]}]}))
+    run(["promtool", "test", "rules", tmp_path / "test"])
+
+
+def test_the_packaged_chart_works_as_a_subchart(tmp_path):
+    run(["helm", "lint", "--strict", CHART])
+    run(["helm", "package", CHART, "--destination", tmp_path / "charts"])
+    shutil.copy(f"{CHART}/Chart.yaml", tmp_path)
+    parent = yaml.safe_load((tmp_path / "Chart.yaml").read_text())
+    parent |= {"name": "shop", "dependencies": [
+        {"name": "holdfast", "version": parent["version"], "alias": "etcd", "condition": "etcd.enabled"}]}
+    (tmp_path / "Chart.yaml").write_text(yaml.safe_dump(parent))
+    objects = render({"global": {"anything": 1}, "etcd": {**GENERATED, "enabled": True}}, release="shop", chart=tmp_path)
+    assert [found["metadata"]["name"] for found in of_kind(objects, "Service")] == ["shop-etcd", "shop-etcd-headless"]
+    assert of_kind(objects, "PrometheusRule")[0]["spec"]["groups"][0]["rules"]
