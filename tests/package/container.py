@@ -49,7 +49,9 @@ class Container:
 
     def call(self, *command, check=True):
         """Runs another program in the container, and returns its output."""
-        done = run(self.crun("exec", self.name, *command), check=check)
+        process = {**self.config["process"], "args": command}
+        (self.directory / "process.json").write_text(json.dumps(process))
+        done = run(self.crun("exec", f"--process={self.directory}/process.json", self.name), check=check)
         return (done.stdout + done.stderr).decode()
 
     def stop(self, signal="TERM"):

@@ -53,8 +53,8 @@ def test_the_image_keeps_its_data_across_a_restart(container):
     container.start()
     container.wait_for(READY)
     assert container.call("etcdctl", "put", "greeting", "hello") == "OK\n"
-    container.call("/usr/local/bin/etcdctl", "snapshot", "save", "/var/lib/holdfast/saved.db")
-    container.call("/usr/local/bin/etcdutl", "snapshot", "status", "/var/lib/holdfast/saved.db")
+    container.call("/usr/local/bin/etcdctl", "snapshot", "save", "saved.db")
+    container.call("/usr/local/bin/etcdutl", "snapshot", "status", "saved.db")
     assert container.stop() == 0  # PID 1 cannot die of a signal that it sends to itself
 
     documented = shlex.split(commands_after("## Run in containers").replace("\\\n", "").splitlines()[1])
@@ -91,15 +91,15 @@ def test_the_plug_ins_and_paths_of_another_distribution(container):
     container.wait_for(READY)
     put = ["etcdctl", "--endpoints=https://member:2379", "put", "greeting", "hello"]
     # The member is no S3 server, but libcurl finds that out only if it trusts the certificate.
-    s3 = ["--env=AWS_ACCESS_KEY_ID=a", "--env=AWS_SECRET_ACCESS_KEY=b", "--env=AWS_ENDPOINT_URL=https://member:2379",
-          container.name, "/usr/local/bin/holdfastctl", "backup", "status", "--repository=s3://bucket/path"]
+    s3 = ["holdfastctl", "backup", "status", "--repository=s3://bucket/path?endpoint=https://member:2379"]
+    container.config["process"]["env"] += ["AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b"]
     assert "certificate" in container.call(*put, check=False)
-    assert b"is not trusted" in run(container.crun("exec", *s3), check=False).stderr
+    assert "is not trusted" in container.call(*s3, check=False)
 
     (etc / "pki/ca-trust/extracted/pem").mkdir(parents=True)
     shutil.copy(authority.cert, etc / "pki/ca-trust/extracted/pem/tls-ca-bundle.pem")
     assert container.call(*put) == "OK\n"
-    assert b"404" in run(container.crun("exec", *s3), check=False).stderr
+    assert "404" in container.call(*s3, check=False)
 
 
 def test_the_fault_handler_can_find_the_code_of_lmdb(arch):
