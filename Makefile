@@ -7,7 +7,7 @@
 PYTHON := /usr/bin/python3
 # Targets install their packages first, and what gets compiled depends on what is installed, so they
 # build in a second invocation of make.
-BUILD = $(MAKE) -s --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell nproc))
+BUILD = $(MAKE) $(if $(V),,-s) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell nproc))
 
 include tools/make/build.mk
 include tools/make/examples.mk
@@ -23,8 +23,8 @@ include tools/make/package.mk
 check-libraries:
 	@$(LIBRARIES) --check
 
-all: check-libraries ## the programs, in build/
-	+@$(BUILD) binaries
+all: check-libraries ## the programs and their manual pages, in build/
+	+@$(BUILD) binaries $(if $(IS_CROSS),,manuals)
 
 clean: ## remove build/
 	rm -rf build

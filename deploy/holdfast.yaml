@@ -4,9 +4,9 @@
 # The documents referred to below are in /usr/share/doc/holdfast, or in share/doc/holdfast under
 # your installation prefix. For troubleshooting, see runbook.md.
 #
-# The defaults create a single-member cluster that is reachable only from this machine. For a larger
-# cluster, edit the settings marked [cluster] on every machine BEFORE the first start, which
-# permanently determines the cluster that the data directory belongs to.
+# Edit the settings marked [cluster] on every machine. The service refuses to start until you have,
+# because its first start permanently determines the cluster that the data directory belongs to. For
+# a single member that only this machine can reach, just delete the setting initial-cluster.
 
 # This member's name in initial-cluster. [cluster]
 name: default
@@ -23,7 +23,7 @@ listen-peer-urls: http://localhost:2380
 initial-advertise-peer-urls: http://localhost:2380
 
 # The initial members. Must be identical on all of them. [cluster]
-#initial-cluster: n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380
+initial-cluster: n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380
 
 # Any string, identical on all members. It keeps two clusters apart if one is accidentally
 # configured with the other's addresses. [cluster]

@@ -69,4 +69,7 @@ jobs:
           docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
           helm push "holdfast-$version.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
       - name: Create the release
-        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md for the changes." ./*
+        run: |
+          [[ $GITHUB_REF_NAME == v0.* ]] && prerelease=true || prerelease=false
+          gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease=$prerelease \
+            --notes "See CHANGELOG.md for the changes." ./*

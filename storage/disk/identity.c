@@ -80,18 +80,23 @@ static int dir_create(struct io *io, const char *path)
     return err < 0 ? err : fd;
 }
 
-/* Failures show when the directory itself is created. */
-static void ancestors_create(struct io *io, const char *path)
+/* An ancestor that exists may be unreadable, so a failure matters only if the directory itself
+ * cannot be created afterwards. Returns the reason to report in that case. */
+static int ancestors_create(struct io *io, const char *path)
 {
+    int err = -ENOENT;
     char *copy = strdup(path);
     for (char *at = copy; at && *at != '\0' && (at = strchr(at + 1, '/'));) {
         *at = '\0';
         int fd = dir_create(io, copy);
         if (fd >= 0)
             io->ops->file_close(io, fd);
+        else if (fd != -ENOENT)
+            err = fd;
         *at = '/';
     }
     free(copy);
+    return err;
 }
 
 int identity_dir_open(struct io *io, const char *path)
@@ -99,8 +104,9 @@ int identity_dir_open(struct io *io, const char *path)
     int fd = dir_create(io, path);
     if (fd != -ENOENT)
         return fd;
-    ancestors_create(io, path);
-    return dir_create(io, path);
+    int err = ancestors_create(io, path);
+    fd = dir_create(io, path);
+    return fd == -ENOENT ? err : fd;
 }
 
 /* ---- lock ---- */

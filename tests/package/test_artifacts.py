@@ -112,7 +112,7 @@ def test_the_fault_handler_can_find_the_code_of_lmdb(arch):
 
 def test_the_bill_of_materials_lists_every_library(arch):
     with open(artifact(f"holdfast-*-{arch}.cdx.json"), encoding="utf-8") as file:
-        listed = " ".join(component["name"] for component in json.load(file)["components"])
+        listed = " ".join(f"{c['name']} {c['description']}" for c in json.load(file)["components"])
     linked = run(["tools/make/libraries", "--libs"], env={"PKG_CONFIG": f"{BUILD}/{arch}/sysroot/pkg-config"})
     for library in [*re.findall(r"(?:^| )-l(\S+)", linked.stdout.decode()), "curl", "glibc"]:
         assert {"crypto": "ssl"}.get(library, library) in listed

@@ -31,10 +31,14 @@ class InstalledNode(Node):
 
 
 def configure(root, client_port, peer_port):
-    """Changes the ports, as an operator might."""
+    """Chooses a single member and changes its ports. Until then, it must not bootstrap a cluster."""
     file = root.path / CONFIGURATION
+    refused = run(InstalledNode(root, client_port, peer_port).command(), check=False)
+    assert refused.returncode == 2 and b"initial-cluster" in refused.stderr
+    assert not (root.path / "var/lib/holdfast/data").exists()
     text = file.read_text().replace("localhost:2379", f"127.0.0.1:{client_port}")
     text = text.replace("localhost:2380", f"127.0.0.1:{peer_port}")
+    text = text.replace("\ninitial-cluster:", "\n#initial-cluster:")
     file.write_text(text)
     return text
 

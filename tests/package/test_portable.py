@@ -41,11 +41,10 @@ class System:
 ], ids=["12-gcc", "13-gcc-packager", "13-clang"])
 def test_build_install_and_run(tmp_path, suite, compiler, flags):
     system = System(tmp_path / "root", suite, "make,clang" if compiler == "clang" else "make")
-    system.sh("apt-get update", user=0)
     advice = system.sh(f"make CC={compiler}", check=False).stderr.decode()
     assert advice.count("cannot be built") == 1 and "dnf install" in advice and "apk add" in advice
     packages = re.search(r"apt-get install (.*)", advice)[1]
-    system.sh(f"apt-get install -y --no-install-recommends {packages}", user=0)
+    system.sh(f"apt-get update; apt-get install -y --no-install-recommends {packages}", user=0)
 
     built = system.sh(f"make CC={compiler} {flags}")
     assert built.stderr.decode() == ""

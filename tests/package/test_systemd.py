@@ -238,4 +238,3 @@ def test_the_tarball_replaces_the_package(machines):
     last.sh(commands_after("If you installed the tarball"))
     assert last.sh("find /usr/local ! -type d -path '*holdfast*'") == ""
     assert last.path("/var/lib/holdfast/data").is_dir()
-    last.sh("systemctl daemon-reload")

@@ -187,9 +187,9 @@ int main(int argc, char **argv)
         return EXIT_FAILURE;
     }
     const struct sigaction action = { .sa_handler = on_signal };
-    sigaction(SIGINT, &action, NULL);
-    sigaction(SIGTERM, &action, NULL);
-    sigaction(SIGCHLD, &action, NULL);
+    static const int handled[] = { SIGINT, SIGTERM, SIGHUP, SIGCHLD };
+    for (size_t i = 0; i < sizeof handled / sizeof handled[0]; i++)
+        sigaction(handled[i], &action, NULL);
     if (!directory_make(options.data_dir, directory, sizeof directory))
         return EXIT_FAILURE;
     int code = EXIT_FAILURE;

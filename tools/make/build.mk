@@ -52,7 +52,8 @@ CLANG_WARN := -Wno-missing-field-initializers
 WARN := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wswitch-enum -Wstrict-prototypes \
         -Wmissing-prototypes -Wvla $(if $(IS_CLANG),$(CLANG_WARN),$(GCC_WARN))
 # Warnings are errors in development, but a newer compiler must not break a user's build.
-export WERROR ?= $(if $(filter-out all install clean build-deps demo cluster certs forum,$(MAKECMDGOALS)),-Werror)
+USER_GOALS := all install clean build-deps demo cluster certs forum
+export WERROR ?= $(if $(filter-out $(USER_GOALS),$(MAKECMDGOALS)),-Werror)
 
 LIBRARIES = CC='$(CC)' PKG_CONFIG='$(PKG_CONFIG)' tools/make/libraries
 LIBRARY_CPPFLAGS := $(shell $(LIBRARIES) --cflags)

@@ -1,11 +1,12 @@
 ##@ Installing and releasing (docs/install.md)
 
-.PHONY: manuals install docs static-deps image packages release test-package test-amd64 test-arm64 \
+.PHONY: manuals install docs static-deps image packages committed release test-package test-amd64 test-arm64 \
 	test-systemd test-portable
 
 # Manual pages and shell completions are generated from the programs' own help. A cross build takes
 # them from a NATIVE one.
-NATIVE := $(B)
+NATIVE   := $(B)
+IS_CROSS := $(filter-out $(shell uname -m)-%,$(MACHINE))
 
 $(B)/man/%.1: $(NATIVE)/% tools/make/manpage
 	@mkdir -p $(@D)
@@ -20,7 +21,9 @@ manuals: $(PROGRAMS:%=$(B)/man/%.1) $(B)/completion/bash $(B)/completion/zsh
 
 PREFIX     ?= /usr/local
 SYSCONFDIR ?= $(if $(filter /usr,$(PREFIX)),/etc,$(PREFIX)/etc)
-install: check-libraries binaries manuals ## install programs, manuals and the service: PREFIX= SYSCONFDIR= DESTDIR=
+# After a build, sudo may have dropped the variables with which the libraries were found.
+install: $(if $(wildcard $(B)/holdfastd),,check-libraries)
+install: binaries manuals ## install programs, manuals and the service: PREFIX= SYSCONFDIR= DESTDIR=
 	@deploy/install '$(B)' '$(PREFIX)' '$(SYSCONFDIR)' '$(DESTDIR)'
 
 docs: build-deps ## build the documentation site, build/site/html/index.html
@@ -38,7 +41,7 @@ IMAGE     := holdfast
 # The same commit and libraries give the same bytes, in any directory and at any time.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || stat -c %Y Makefile)
 DATED = SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH)
-PACK  = $(DATED) tools/release/pack --version $(VERSION) --image $(IMAGE)
+PACK  = $(DATED) tools/release/pack --version $(VERSION)
 
 build/%/sysroot/components.json: tools/release/sysroot | static-deps
 	@$(if $(filter $(HOST_ARCH),$*),,tools/make/deps cross)
@@ -65,8 +68,12 @@ packages: $(ARCHES:%=static-%) ## tarballs, deb and rpm packages and images, in 
 	@tools/make/deps packages
 	@$(PACK) packages $(ARCHES) build/packages
 
-release: docs packages ## those, the sources, the chart, the manual and checksums, in build/release: IMAGE=
-	@$(PACK) release build/packages build/site/html build/release
+committed:
+	@git diff --quiet HEAD && test -z "$$(git status --porcelain)" || \
+		{ echo 'A release needs a git clone without uncommitted changes.' >&2; exit 1; }
+
+release: committed docs packages ## those, the sources, the chart, the manual and checksums, in build/release: IMAGE=
+	@$(PACK) --image $(IMAGE) release build/packages build/site/html build/release
 
 # ---- their tests, which need root ----
 

@@ -14,6 +14,8 @@ from archive import TIMESTAMP, compress, tar
 ALIASES = {"etcd": "holdfastd", "etcdctl": "holdfastctl", "etcdutl": "holdfastctl"}
 USER = 65532  # "nonroot" in distroless images
 DATA = "var/lib/holdfast"
+# A new Docker volume takes its owner from the image. The others are where etcd's users mount theirs.
+DATA_DIRECTORIES = (DATA, "var/lib/etcd", "etcd-data")
 MEDIA = "application/vnd.oci.image"
 
 
@@ -32,13 +34,13 @@ def layer(programs):
         for name, text in files.items():
             (root / name).parent.mkdir(parents=True, exist_ok=True)
             (root / name).write_text(text)
-        for name in ("usr/local/bin", DATA, "tmp"):
+        for name in ("usr/local/bin", "tmp", *DATA_DIRECTORIES):
             (root / name).mkdir(parents=True)
         for program in set(ALIASES.values()):
             programs.copy(program, root / "usr/local/bin" / program)
         for alias, program in ALIASES.items():
             (root / "usr/local/bin" / alias).symlink_to(program)
-        return tar(root, special={DATA: (USER, 0o700), "tmp": (0, 0o1777)})
+        return tar(root, special={"tmp": (0, 0o1777), **dict.fromkeys(DATA_DIRECTORIES, (USER, 0o700))})
 
 
 def digest(data):
@@ -70,10 +72,11 @@ def write_layout(programs, out):
     })
     manifest = blob("manifest.v1+json", {"schemaVersion": 2, "mediaType": f"{MEDIA}.manifest.v1+json",
                                          "config": config, "layers": [packed]})
-    name = f"{programs.image}:{programs.version}"
-    # containerd imports the name as it is, but the kubelet looks for the normalized one.
-    full_name = name if "/" in name else f"docker.io/library/{name}"
-    annotations = {"org.opencontainers.image.ref.name": programs.version, "io.containerd.image.name": full_name}
+    # The name under which it is published is given when it is pushed. containerd imports a name as it is, but
+    # the kubelet looks for the normalized one.
+    name = f"holdfast:{programs.version}"
+    annotations = {"org.opencontainers.image.ref.name": programs.version,
+                   "io.containerd.image.name": f"docker.io/library/{name}"}
     documents = {
         "oci-layout": {"imageLayoutVersion": "1.0.0"},
         "index.json": {"schemaVersion": 2, "mediaType": f"{MEDIA}.index.v1+json",

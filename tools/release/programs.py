@@ -8,12 +8,11 @@ import urllib.parse
 from archive import TIMESTAMP, output
 
 MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
-BUNDLED = {"node-undici": "llhttp"}  # source packages of which we use only a bundled library
 
 
 class Programs:
-    def __init__(self, arch, version, image):
-        self.arch, self.version, self.image = arch, version, image
+    def __init__(self, arch, version):
+        self.arch, self.version = arch, version
         self.machine = MACHINES[arch]
         self.build = pathlib.Path("build", arch)
         self.sysroot = self.build / "sysroot/root"
@@ -53,15 +52,16 @@ class Programs:
 
     def bill_of_materials(self):
         """CycloneDX. Vulnerability scanners match Debian's advisories by source package and version."""
-        def component(name, version, license_id):
-            purl = f"pkg:deb/debian/{name}@{urllib.parse.quote(version)}?arch=source"
-            return {"type": "library", "name": BUNDLED.get(name, name), "version": version, "purl": purl,
-                    "licenses": [{"license": {"id": license_id}}]}
+        def component(c):
+            version = urllib.parse.quote(c["version"])
+            return {"type": "library", "name": c["name"], "version": c["version"], "description": c["package"],
+                    "purl": f"pkg:deb/debian/{c['name']}@{version}?arch={self.arch}&distro={c['distro']}",
+                    "licenses": [{"license": {"id": c["license"]}}]}
 
         return json.dumps({
             "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
             "metadata": {"timestamp": TIMESTAMP,
                          "component": {"type": "application", "name": "holdfast", "version": self.version,
                                        "licenses": [{"license": {"id": "Apache-2.0"}}]}},
-            "components": [component(c["name"], c["version"], c["license"]) for c in self.components],
+            "components": [component(c) for c in self.components],
         }, indent=1) + "\n"

@@ -174,6 +174,11 @@ Test(identity, creates_its_directory)
     cr_assert_eq(rmdir(nested), 0);
     cr_assert_eq(rmdir(dirname(nested)), 0);
     cr_assert_eq(identity_dir_open(io, "/dev/null/data"), -ENOTDIR);
+    uid_t user = geteuid();
+    cr_assert(user != 0 || seteuid(65534) == 0);
+    int denied = identity_dir_open(io, "/not-ours/data/member");
+    cr_assert(denied == -EACCES || denied == -EROFS, "the ancestor's error is reported");
+    cr_assert_eq(seteuid(user), 0);
     int first = identity_dir_open(io, path);
     int second = identity_dir_open(io, path);
     cr_assert_geq(first, 0);
