@@ -200,7 +200,7 @@ void grpc_server_unthrottle(struct grpc_server *s, size_t connections);
 uint64_t grpc_server_drain_count(const struct grpc_server *s);
 
 /* Stops accepting, sends GOAWAY, gives open calls grace_ms to finish, then closes all connections.
- * `fn` runs at the end, after the server has been freed. */
+ * `fn` runs at the end, and may read the final counters. The server is freed when it returns. */
 void grpc_server_close(struct grpc_server *s, uint32_t grace_ms, void (*fn)(void *owner),
                        void *owner);
 

@@ -422,12 +422,10 @@ void grpc_server_flush(struct grpc_server *s)
     conn_set_flush(&s->conns);
     if (!s->closing || !listeners_are_closed(s) || s->conns.count > 0)
         return;
-    void (*fn)(void *owner) = s->closed_fn;
-    void *owner = s->closed_owner;
     io_timer_cancel(s->options.io, &s->grace);
+    if (s->closed_fn)
+        s->closed_fn(s->closed_owner);
     server_free(s);
-    if (fn)
-        fn(owner);
 }
 
 void grpc_server_close(struct grpc_server *s, uint32_t grace_ms, void (*fn)(void *owner),

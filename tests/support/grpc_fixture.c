@@ -266,9 +266,18 @@ static const struct grpc_method methods[] = {
 
 /* ---- server thread ---- */
 
+static void counters_publish(struct grpc_fixture *f)
+{
+    pthread_mutex_lock(&f->mutex);
+    f->counters = *grpc_server_counters(f->server);
+    pthread_cond_broadcast(&f->turn_ended);
+    pthread_mutex_unlock(&f->mutex);
+}
+
 static void on_closed(void *owner)
 {
     struct grpc_fixture *f = owner;
+    counters_publish(f);
     f->server = NULL;
     loop_stop(f->loop);
 }
@@ -279,14 +288,6 @@ static void on_shut(void *owner)
     uint64_t count;
     cr_assert_eq(read(f->shut_fd, &count, sizeof count), (ssize_t)sizeof count);
     grpc_server_close(f->server, f->grace_ms, on_closed, f);
-}
-
-static void counters_publish(struct grpc_fixture *f)
-{
-    pthread_mutex_lock(&f->mutex);
-    f->counters = *grpc_server_counters(f->server);
-    pthread_cond_broadcast(&f->turn_ended);
-    pthread_mutex_unlock(&f->mutex);
 }
 
 static void on_turn_end(void *owner)

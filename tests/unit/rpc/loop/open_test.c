@@ -53,6 +53,8 @@ static void forbid_io_uring(int error)
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
     struct sock_fprog program = { .len = sizeof code / sizeof *code, .filter = code };
+    if (prctl(PR_GET_SECCOMP) < 0)
+        cr_skip_test("needs seccomp, which QEMU lacks");
     cr_assert_eq(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
     cr_assert_eq(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program), 0);
 }

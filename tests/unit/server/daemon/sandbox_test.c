@@ -10,6 +10,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -20,6 +21,8 @@ enum { SETUP_FAILED = 255 };
 /* Returns what `attempt` returns: 0 or an errno. */
 static int in_sandbox(int (*attempt)(void))
 {
+    if (prctl(PR_GET_SECCOMP) < 0)
+        cr_skip_test("needs seccomp, which QEMU lacks");
     int status;
     pid_t pid = fork();
     cr_assert_geq(pid, 0);
