@@ -172,7 +172,11 @@ Test(workload, slow_every_bug_is_detected)
 static void on_stop_timer(void *owner)
 {
     struct run *r = owner;
-    loop_stop(r->loop);
+    struct io *io = loop_io(r->loop);
+    if (workload_counters(r->workload)->began > 10)
+        loop_stop(r->loop);
+    else
+        cr_assert(io_timer_set(io, &r->timer, io_now_ms(io) + 1));
 }
 
 /* Closes with operations in flight. The sanitizers verify that everything is freed. */
@@ -185,7 +189,7 @@ Test(workload, closed_in_flight)
     timer_init(&r.timer, on_stop_timer, &r);
     cr_assert(io_timer_set(io, &r.timer, io_now_ms(io) + 40));
     loop_fixture_run(r.loop);
-    cr_assert_gt(workload_counters(r.workload)->began, 10);
+    cr_assert(!workload_is_drained(r.workload));
     run_close(&r);
 }
 
