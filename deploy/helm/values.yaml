@@ -26,6 +26,7 @@ persistence:
 # How much history to keep for watches, as a duration. "0" keeps everything.
 autoCompactionRetention: 24h
 # More flags for holdfastd, such as --log-level=debug. They override the chart's.
+# --force-new-cluster is refused, here and in extraEnv.
 extraArgs: []
 
 tls:
@@ -93,8 +94,8 @@ networkPolicy:
   enabled: true
 
 admissionPolicy:
-  # Makes the API server refuse an unconfirmed scale-down, also from Argo CD and `kubectl scale`.
-  # Needs Kubernetes 1.30, and the right to create cluster-wide objects.
+  # Makes the API server refuse an unconfirmed scale-down, also from `helm rollback`, Argo CD and
+  # `kubectl scale`. Needs Kubernetes 1.30, and the right to create cluster-wide objects.
   enabled: false
 
 # These two need the Prometheus Operator. Its selectors may require labels.

@@ -6,6 +6,7 @@ import http.client
 import itertools
 import json
 import pathlib
+import re
 import time
 
 from api import UNREACHABLE, Loop
@@ -14,6 +15,7 @@ from network import DOMAIN
 from harness.cluster import WAIT_S, wait_until
 
 CHART = str(pathlib.Path(__file__).resolve().parents[2] / "deploy/helm")
+GUIDE = pathlib.Path(CHART, "../../docs/kubernetes.md")
 REQUEST_TIMEOUT_S = 2  # packets to a deleted pod vanish
 
 
@@ -110,6 +112,16 @@ class Release:
         self.wait_rolled_out()
         self.ctl("member", "remove", f"{self.name}-{count}")
         self.wait_healthy()
+
+    def recovery_start(self):
+        """Follows the guide's recovery from a lost majority, until it has created the pod for holdfast-2."""
+        patch = re.search(r"--patch='([^']*holdfast-recovery[^']*)'", GUIDE.read_text(encoding="utf-8"))[1]
+        survivor = self.namespace.kubectl("get", "pod", "holdfast-2", "--output=yaml")
+        self.namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
+        wait_until(lambda: not self.namespace.get("pods")["items"])
+        self.namespace.kubectl("delete", "pvc", "data-holdfast-0", "data-holdfast-1")
+        self.namespace.kubectl("create", "--filename=-", stdin=self.namespace.kubectl(
+            "patch", "--local", "--filename=-", "--output=yaml", f"--patch={patch}", stdin=survivor))
 
     def wait_log(self, ordinal, text):
         wait_until(lambda: text in self.pod(ordinal).logs(), f"pod {ordinal} did not log {text!r}")

@@ -119,12 +119,11 @@ def test_a_lost_majority_waits_for_the_documented_recovery(release, namespace):
     assert not may_evict(release, 2)
 
     with timed("force a new cluster"):
-        namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
-        wait_until(lambda: not namespace.get("pods")["items"])
-        release.apply(extraArgs=["--force-new-cluster"])
+        release.recovery_start()
+        namespace.kubectl("wait", "pod/holdfast-recovery", "--for=condition=Ready", f"--timeout={WAIT_S}s")
+        namespace.kubectl("delete", "pod", "holdfast-recovery")
+        release.apply()
         release.wait_healthy()
-    release.apply(extraArgs=[])
-    release.wait_healthy()
     assert {key for key, _, _ in load.acknowledged} <= set(release.keys(0))
 
 

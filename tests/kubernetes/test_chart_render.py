@@ -6,9 +6,9 @@ import shutil
 
 import pytest
 import yaml
-from chart import CHART
+from chart import CHART, Release
 
-from harness.cluster import run
+from harness.cluster import run, wait_until
 
 ALERTS = pathlib.Path(CHART, "../observability/alerts.yaml")
 CUSTOM_KINDS = {"cert-manager.io": ["Issuer", "Certificate"], "monitoring.coreos.com": ["ServiceMonitor", "PrometheusRule"]}
@@ -125,6 +125,57 @@ def test_the_api_server_accepts_it_under_the_restricted_standard(namespace, case
                for kind, pod in pod_templates(objects))
 
 
+def unscheduled(namespace):
+    release = Release(namespace)
+    release.values["nodeSelector"] = {"no": "node"}
+    return release
+
+
+def listed_count(namespace):
+    return len(namespace.get("configmap/holdfast-members")["data"]["initial-cluster"].split(","))
+
+
+def test_the_policy_keeps_a_rollback_from_shortening_the_list(namespace):
+    release = unscheduled(namespace)
+    release.apply(replicas=1, admissionPolicy={"enabled": True})
+    release.apply(replicas=3)
+    wait_until(lambda: "refusing to scale down" in namespace.kubectl(
+        "scale", "statefulset/holdfast", "--replicas=1", "--dry-run=server", check=False), "the policy is not in force")
+    assert "refusing to scale down" in namespace.helm("rollback", "holdfast", "1", check=False)
+    assert listed_count(namespace) == namespace.get("statefulset/holdfast")["spec"]["replicas"] == 3
+
+    release.apply(replicas=4)
+    confirmed = render({**release.values, "replicas": 3, "scaleDownTo": 3}, namespace=namespace.name)
+    namespace.kubectl("apply", "--filename=-", stdin=yaml.safe_dump_all(confirmed))
+    assert listed_count(namespace) == namespace.get("statefulset/holdfast")["spec"]["replicas"] == 3
+
+
+def test_an_upgrade_of_stopped_members_does_not_shorten_the_list(namespace):
+    release = unscheduled(namespace)
+    release.apply()
+    namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
+    assert "refusing to scale down from 3 to 1" in release.refusal(replicas=1)
+    release.apply()
+    assert namespace.get("statefulset/holdfast")["spec"]["replicas"] == 3
+
+    namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
+    namespace.kubectl("delete", "configmap/holdfast-members")
+    release.apply(replicas=1)
+    assert listed_count(namespace) == 1
+
+
+def test_the_recovery_pod_forces_one_member_once(namespace):
+    release = unscheduled(namespace)
+    release.apply()
+    wait_until(lambda: len(namespace.get("pods")["items"]) == 3)
+    release.recovery_start()
+    pod, = namespace.get("pods")["items"]
+    env = {entry["name"]: entry.get("value") for entry in pod["spec"]["containers"][0]["env"]}
+    assert (env["POD_NAME"], env["ETCD_FORCE_NEW_CLUSTER"]) == ("holdfast-2", "true")
+    assert pod["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] == "data-holdfast-2"
+    assert pod["spec"]["restartPolicy"] == "Never" and "ownerReferences" not in pod["metadata"]
+
+
 @pytest.mark.parametrize("values, counts", [({}, (1, 3, 5)), (GENERATED, (2, 4, 6))])
 def test_replicas_do_not_change_the_pods_or_certificates(values, counts):
     def fixed_parts(count):
@@ -154,6 +205,9 @@ def test_addresses_use_the_cluster_domain():
     ({"backup": {"keysSecret": "keys"}}, "needs backup.repository"),
     ({"backup": {"repository": "s3://b/p", "keysSecret": "keys", "restoreIfEmpty": False}}, "must decrypt"),
     ({"prometheusRule": {"enabled": True}}, "needs serviceMonitor.enabled"),
+    ({"extraArgs": ["--force-new-cluster"]}, "must not be set for all pods"),
+    ({"extraArgs": ["--log-level=info", "--force-new-cluster=true"]}, "must not be set for all pods"),
+    ({"extraEnv": [{"name": "ETCD_FORCE_NEW_CLUSTER", "value": "true"}]}, "must not be set for all pods"),
 ])
 def test_mistakes_are_refused(values, message):
     done = template(values, check=False)

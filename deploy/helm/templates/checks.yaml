@@ -24,10 +24,22 @@
 {{- if and .Values.prometheusRule.enabled (not .Values.serviceMonitor.enabled) }}
 {{- fail "prometheusRule.enabled needs serviceMonitor.enabled, whose series the rules select" }}
 {{- end }}
+{{- /* A rollback would set the flag again, and any pod with old data would act on it. */}}
+{{- $flags := .Values.extraArgs }}
+{{- range .Values.extraEnv }}
+{{- $flags = append $flags (.name | toString | lower | replace "_" "-" | replace "etcd-" "--") }}
+{{- end }}
+{{- range $flags }}
+{{- if regexMatch "^--force-new-cluster(=|$)" (toString .) }}
+{{- fail "--force-new-cluster must not be set for all pods, or kept in Helm's history: see \"Recover from a lost majority\" in docs/kubernetes.md" }}
+{{- end }}
+{{- end }}
 
 {{- /* `helm template` finds nothing here, which is what admission-policy.yaml is for. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "holdfast.name" $) }}
-{{- $running := int .spec.replicas }}
+{{- /* The list still has the members that `kubectl scale` has stopped. */}}
+{{- $members := lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-members" .metadata.name) }}
+{{- $running := max .spec.replicas (dig "data" "initial-cluster" "" $members | splitList "," | len) }}
 {{- $peerUrls := dig "metadata" "annotations" "holdfast/peer-urls" "" . }}
 {{- if not $peerUrls }}
 {{- fail (printf "the StatefulSet %s does not belong to this chart: see docs/moving-from-bitnami.md" .metadata.name) }}

@@ -13,5 +13,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels:
     {{- include "holdfast.labels" . | nindent 4 }}
+  annotations:
+    holdfast/scale-down-to: {{ int .Values.scaleDownTo | quote }}
 data:
   initial-cluster: {{ join "," $members | quote }}
