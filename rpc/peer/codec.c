@@ -338,6 +338,7 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     pb.kind = (Holdfastpb__JoinQuery__Kind)query->kind;
     pb.first_term = query->first_term;
     pb.group_hash = query->group_hash;
+    pb.recipient_url = pb_string(query->recipient_url ? query->recipient_url : "");
     Holdfastpb__History history;
     pb.history = history_encode(query->history, &history);
     Holdfastpb__Position point = HOLDFASTPB__POSITION__INIT;
@@ -368,6 +369,7 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
         .kind = (enum peer_join_kind)pb->kind,
         .first_term = pb->first_term,
         .group_hash = pb->group_hash,
+        .recipient_url = pb->recipient_url[0] != '\0' ? pb->recipient_url : NULL,
         .history = history_decode(pb->history),
         .point = { .hash_count = (uint32_t)(pb->state_hashes.len / sizeof(uint64_t)) },
     };
@@ -389,6 +391,7 @@ struct peer_out *peer_encode_join_response(const struct peer_join_response *resp
     pb.refusal = pb_string(response->refusal);
     pb.cluster_id = response->cluster_id;
     pb.member_id = response->member_id;
+    pb.is_misdirected = response->is_misdirected;
     pb.is_unformed = response->is_unformed;
     pb.removed_id = response->removed_id;
     pb.is_unstarted = response->is_unstarted;
@@ -408,6 +411,7 @@ bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
     *ret_response = (struct peer_join_response){ .cluster_id = pb->cluster_id,
                                                  .member_id = pb->member_id,
                                                  .history = history_decode(pb->history),
+                                                 .is_misdirected = pb->is_misdirected,
                                                  .is_unformed = pb->is_unformed,
                                                  .is_unstarted = pb->is_unstarted,
                                                  .removed_id = pb->removed_id };

@@ -277,10 +277,29 @@ const struct node_group_contact *node_group_contact(const struct node *node, uin
     return &node->admit->contacts[position];
 }
 
+/* URLs are compared as text, since DNS is what may be wrong. A cluster that has the sender as a
+ * member is the right one to ask for its ID, but no node can say whether another is blank. */
+static bool is_misdirected(const struct node *node, const struct peer_join_query *query)
+{
+    const struct membership_urls meant = { .count = 1, .urls = { query->recipient_url } };
+    const struct membership_member *self =
+        membership_by_id(&node->membership, node->identity.member_id);
+    if (!query->recipient_url || membership_urls_overlap(node->options.own_peer, &meant) ||
+        (self && membership_urls_overlap(&self->peer, &meant)))
+        return false;
+    return query->kind == PEER_JOIN_POLL || !member_of(&node->membership, query);
+}
+
 void node_on_join(void *owner, const struct peer_join_query *query,
                   struct peer_join_response *ret_response)
 {
     struct node *node = owner;
+    if (is_misdirected(node, query)) {
+        ret_response->is_misdirected = true;
+        refuse(ret_response, "the node at %.100s is %.100s; check DNS and --initial-cluster",
+               query->recipient_url, node->options.own_peer->urls[0]);
+        return;
+    }
     ret_response->cluster_id = node->identity.cluster_id;
     ret_response->history = node_history(node);
     /* A disk that was restored to an earlier point does not count: the operator has chosen that

@@ -26,6 +26,8 @@ struct node_blank {
     struct peer_history reported;
     bool peer_has_leader;
     char peer_url[PEER_URL_BYTES_MAX + 1];
+    /* A listed member that waits to bootstrap from another list, and has not connected since. */
+    const struct membership_member *dissenter;
     uint64_t removed_id;
     struct error join_outcome;
     struct error restore_status; /* unset without --restore-if-empty */
@@ -264,6 +266,12 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
                   "reconnect them. Otherwise restore a backup or, to give up that data, start each "
                   "member with %s",
                   start_over_format(b->witnessed.id, b->witnessed.timeline).text);
+    else if (b->dissenter)
+        error_set(ret_text,
+                  "the cluster cannot form, because %.60s (%.150s) was started with another "
+                  "--initial-cluster or --initial-cluster-token. Restart the members whose flags "
+                  "are out of date; on Kubernetes, delete their pods",
+                  b->dissenter->name, b->dissenter->peer.urls[0]);
     else
         return false;
     if (is_restoring(node))
@@ -291,6 +299,8 @@ static void blank_on_peers_open(struct node *node)
 static void blank_on_hello(struct node *node, const struct peer_hello *hello)
 {
     node->blank->is_accepted = true;
+    if (node->blank->dissenter && node->blank->dissenter->id == hello->member_id)
+        node->blank->dissenter = NULL;
     if (node->identity.joined && hello->has_leader)
         node->blank->is_rejected = false;
 }
@@ -303,12 +313,16 @@ static void blank_on_refused(struct node *node, uint64_t member, enum peer_rejec
         node_blank_on_rejected(node, NULL);
 }
 
-static bool is_listed(const struct node *node, const struct peer_hello *hello)
+/* Returns the sender's entry in --initial-cluster, or NULL. */
+static const struct membership_member *listed_find(const struct node *node,
+                                                   const struct peer_hello *hello)
 {
-    for (uint32_t i = 0; i < hello->peer_url_count; i++)
-        if (membership_has_peer_url(node->options.initial, hello->peer_urls[i]))
-            return true;
-    return false;
+    const struct membership_member *found = NULL;
+    for (uint32_t i = 0; i < hello->peer_url_count && !found; i++)
+        found = membership_by_peer_urls(
+            node->options.initial,
+            &(struct membership_urls){ .count = 1, .urls = { hello->peer_urls[i] } });
+    return found;
 }
 
 /* The cluster ID that the flags imply changes whenever --initial-cluster is brought up to date, and
@@ -317,13 +331,16 @@ static bool is_listed(const struct node *node, const struct peer_hello *hello)
 static void blank_on_foreign(void *owner, const struct peer_hello *hello)
 {
     struct node *node = owner;
+    const struct membership_member *listed = listed_find(node, hello);
     bool is_own = hello->cluster_id == node->options.listed_id ||
-                  (hello->token_hash == node->options.token_hash && is_listed(node, hello));
+                  (hello->token_hash == node->options.token_hash && listed);
     /* Data from etcd belongs to no history until its cluster has had a leader. */
     bool has_data =
         hello->history.id != 0 ? must_be_kept(node, hello->history) : hello->was_converted;
     if (is_own && node_is_blank(node) && has_data)
         node_blank_on_rejected(node, hello);
+    if (listed && hello->initial_cluster_hash.size > 0) /* the sender has not formed */
+        node->blank->dissenter = listed;
 }
 
 static void blank_configure_peers(struct node *node, struct peer_options *options)

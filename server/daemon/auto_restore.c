@@ -74,19 +74,24 @@ static bool job_end(struct auto_restore *a)
 
 enum answer { ANSWER_BLANK, ANSWER_NONE, ANSWER_OBJECTS, ANSWER_COUNT };
 
-/* Sets the error unless the member is blank. *ret_removed_id is as in its response. */
+/* Sets the error unless the member is blank. *ret_removed_id is as in its response. No other node
+ * may respond in its place, unless `is_contact`: the URL may then be that of a load balancer. */
 static enum answer member_ask(struct auto_restore *a, const char *name,
-                              const struct membership_urls *peer, uint64_t *ret_removed_id)
+                              const struct membership_urls *peer, bool is_contact,
+                              uint64_t *ret_removed_id)
 {
+    struct peer_join_query query = a->query;
     struct peer_join_response response;
     struct error why = { 0 };
     bool has_response = false;
     *ret_removed_id = a->options.cluster->former.removed_id;
     if (membership_urls_overlap(&a->options.cluster->own_peer, peer))
         return ANSWER_BLANK;
-    for (uint32_t i = 0; i < peer->count && !has_response && !a->is_stopped; i++)
-        has_response = a->options.daemon->send_request(peer->urls[i], a->options.filter, &a->query,
+    for (uint32_t i = 0; i < peer->count && !has_response && !a->is_stopped; i++) {
+        query.recipient_url = is_contact ? NULL : peer->urls[i];
+        has_response = a->options.daemon->send_request(peer->urls[i], a->options.filter, &query,
                                                        REQUEST_TIMEOUT_MS, &response, &why);
+    }
     if (!has_response || response.refusal[0] != '\0')
         return FAIL(&a->error, has_response ? ANSWER_OBJECTS : ANSWER_NONE,
                     "waiting for %.60s (%.100s) to confirm that it is blank: %s", name,
@@ -98,10 +103,10 @@ static enum answer member_ask(struct auto_restore *a, const char *name,
     return ANSWER_BLANK;
 }
 
-static enum answer url_ask(struct auto_restore *a, const char *url)
+static enum answer url_ask(struct auto_restore *a, const char *url, bool is_contact)
 {
     const struct membership_urls peer = { .count = 1, .urls = { url } };
-    return member_ask(a, "another member", &peer, &(uint64_t){ 0 });
+    return member_ask(a, "another member", &peer, is_contact, &(uint64_t){ 0 });
 }
 
 /* Asks the nodes that this one knows without the archive. A silent one may have left the cluster
@@ -111,10 +116,10 @@ static bool known_nodes_have_no_data(struct auto_restore *a)
     const struct initial_cluster *c = a->options.cluster;
     uint32_t counts[ANSWER_COUNT] = { 0 };
     for (uint32_t i = 0; i < c->listed.member_count && counts[ANSWER_OBJECTS] == 0; i++)
-        counts[member_ask(a, c->listed.members[i].name, &c->listed.members[i].peer,
+        counts[member_ask(a, c->listed.members[i].name, &c->listed.members[i].peer, false,
                           &(uint64_t){ 0 })]++;
     for (uint32_t i = 0; i < c->contact_count && counts[ANSWER_OBJECTS] == 0; i++)
-        counts[url_ask(a, c->contacts[i])]++;
+        counts[url_ask(a, c->contacts[i], true)]++;
     a->are_most_blank = counts[ANSWER_BLANK] > counts[ANSWER_NONE];
     return counts[ANSWER_OBJECTS] == 0;
 }
@@ -129,7 +134,7 @@ static bool archived_members_are_blank(struct auto_restore *a)
     for (uint32_t i = 0; i < a->archived.member_count; i++) {
         const struct membership_member *member = &a->archived.members[i];
         uint64_t removed_id;
-        if (member_ask(a, member->name, &member->peer, &removed_id) != ANSWER_BLANK)
+        if (member_ask(a, member->name, &member->peer, false, &removed_id) != ANSWER_BLANK)
             return false;
         if (removed_id != 0 && !membership_is_removed(&a->archived, removed_id))
             return error_set(
@@ -147,7 +152,7 @@ static bool all_are_blank(struct auto_restore *a)
 {
     if (!known_nodes_have_no_data(a) || (a->is_staged && !archived_members_are_blank(a)))
         return false;
-    if (a->rejecter_url[0] == '\0' || url_ask(a, a->rejecter_url) == ANSWER_BLANK)
+    if (a->rejecter_url[0] == '\0' || url_ask(a, a->rejecter_url, false) == ANSWER_BLANK)
         return true;
     error_append(&a->error, ". To restore without its data, stop it and restart the blank members");
     return false;
@@ -365,10 +370,10 @@ static void auto_restore_turn_end(void *self)
         return;
     if (error_is_set(a->options.doubt)) {
         struct error text;
-        error_set(
-            &text,
-            "not restoring, because %.300s; run `holdfastctl restore --cluster ID` for each member",
-            a->options.doubt->message);
+        error_set(&text,
+                  "not restoring, because %.300s. You can also run `holdfastctl restore --cluster "
+                  "ID` for each member",
+                  a->options.doubt->message);
         node_blank_on_restore_status(a->options.node, text.message);
         return;
     }

@@ -72,8 +72,11 @@ static void match_record(struct blank_check *c, uint64_t cluster_id,
     c->current_cluster_id = cluster_id;
     if (!c->initial->only_joins && count <= c->initial->listed.member_count / 2)
         error_set(&c->doubt,
-                  "cluster %016" PRIx64 " in the repository has used only some of these peer URLs",
-                  cluster_id);
+                  "cluster %016" PRIx64 " in the repository has used only %" PRIu32
+                  " of the %" PRIu32
+                  " members in --initial-cluster. If it is this cluster, list only the members "
+                  "that it had, and add the others after the restore",
+                  cluster_id, count, c->initial->listed.member_count);
 }
 
 struct cluster_dir {
@@ -114,6 +117,8 @@ static bool other_clusters_search(struct blank_check *c)
         uint32_t count = known_count(c->initial, &head.current, &heartbeat);
         if (count > 0)
             match_record(c, dir.id, &head.current, count);
+        else
+            c->unrelated_id = dir.id;
     }
     return true;
 }
@@ -135,6 +140,7 @@ static bool look_run(struct repository_job *job)
 {
     struct blank_check *c = LIST_ENTRY(job, struct blank_check, job);
     error_clear(&c->doubt);
+    c->unrelated_id = 0;
     if (!cluster_look(c, c->cluster_id) ||
         (c->current.id == 0 && !cluster_look(c, c->initial->native_id)) ||
         ((c->current.id == 0 || c->initial->may_restore) && !other_clusters_search(c)))
@@ -150,6 +156,12 @@ static void look_done(struct repository_job *job, bool ok)
             warn(c, job->error.message);
         return;
     }
+    if (c->current.id == 0 && c->unrelated_id != 0 && node_blank_may_bootstrap(c->node))
+        LOG_WARNF(
+            "the backup repository holds another cluster, which had other peer URLs and will not "
+            "be restored; a cluster that these members bootstrap starts empty. To continue the "
+            "other one, use its peer URLs or run `holdfastctl restore --cluster ID`",
+            log_id("cluster", c->unrelated_id));
     if (c->current.id == 0 && !c->has_marker && node_blank_may_bootstrap(c->node))
         LOG_WARNF(
             "the backup repository has no history of this cluster, but it lacks the marker of "

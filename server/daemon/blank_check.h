@@ -25,7 +25,8 @@ struct blank_check {
     /* Owned by the job while it runs. */
     struct peer_history current;
     uint64_t current_cluster_id; /* under which `current` is archived */
-    struct error doubt; /* why `current` may belong to another cluster; unset: it does not */
+    struct error doubt;    /* why `current` may belong to another cluster; unset: it does not */
+    uint64_t unrelated_id; /* an archived cluster that has used none of the peer URLs; or 0 */
     bool has_marker;
 };
 

@@ -143,9 +143,9 @@ static void set_identity(const struct daemon *d, struct node_options *options)
 {
     const struct daemon_join *join = d->options.join;
     const struct membership_member *self = membership_by_name(d->cluster.members, options->name);
-    const struct membership_urls *urls = &d->cluster.alone.members[0].peer;
-    options->peer_urls = urls->urls;
-    options->peer_url_count = urls->count;
+    options->peer_urls = d->cluster.alone.members[0].peer.urls;
+    options->peer_url_count = d->cluster.alone.members[0].peer.count;
+    options->own_peer = &d->cluster.own_peer;
     if (join) {
         options->initial_cluster_id = join->cluster_id;
         options->initial_member_id = join->member_id;

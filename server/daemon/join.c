@@ -102,13 +102,19 @@ static enum peer_join_kind kind_of(const struct options *flags)
     return flags->join.count > 0 || flags->auto_join ? PEER_JOIN_ADD : PEER_JOIN_EXISTING;
 }
 
+/* The URLs of --join or --spare. */
+static const struct options_urls *endpoints(const struct join *j)
+{
+    const struct options *flags = j->options->flags;
+    return j->query.kind == PEER_JOIN_SPARE ? &flags->spare : &flags->join;
+}
+
 /* Cycles through the URLs in the flags. Returns NULL if they name no other member. */
 static const char *configured_url(const struct join *j, uint32_t round)
 {
     const struct options *flags = j->options->flags;
     const struct membership *m = &j->cluster->listed;
-    const struct options_urls *given =
-        j->query.kind == PEER_JOIN_SPARE ? &flags->spare : &flags->join;
+    const struct options_urls *given = endpoints(j);
     if (given->count > 0)
         return given->texts[round % given->count];
     for (uint32_t i = 0; i < m->member_count; i++) {
@@ -133,6 +139,18 @@ static const char *next_url(const struct join *j)
         return configured_url(j, j->round);
     const char *configured = configured_url(j, j->round / 2);
     return j->round % 2 == 1 && configured ? configured : heard;
+}
+
+/* Whether only the member that has j->url may respond. An endpoint may be a load balancer. The list
+ * of a member that was already added may consist of aliases, as in etcd, and its request cannot add
+ * it to the wrong cluster. */
+static bool names_recipient(const struct join *j)
+{
+    const struct options_urls *given = endpoints(j);
+    for (size_t i = 0; i < given->count; i++)
+        if (strcmp(given->texts[i], j->url) == 0)
+            return false;
+    return j->query.kind != PEER_JOIN_EXISTING;
 }
 
 /* ---- a request ---- */
@@ -217,8 +235,13 @@ static void request_done(struct io_job *job)
                               &(struct daemon_join){ r->cluster_id, r->member_id, r->history.id });
         return;
     }
+    if (j->has_response && r->is_misdirected && !j->was_misdirected) {
+        j->was_misdirected = true;
+        LOG_WARNF("a request to join reached the wrong node; retrying",
+                  log_text("why", r->refusal));
+    }
     node_blank_on_join_attempt(j->node, pending_text(j));
-    if (j->has_response && r->refusal[0] != '\0')
+    if (j->has_response && r->refusal[0] != '\0' && !r->is_misdirected)
         refusal_handle(j);
 }
 
@@ -240,6 +263,7 @@ static void join_turn_end(void *self)
         return;
     }
     snprintf(j->url, sizeof j->url, "%s", url);
+    j->query.recipient_url = names_recipient(j) ? j->url : NULL;
     j->is_running = true;
     io_job_start(io, &j->job, IO_POOL_REMOTE, request_run, request_done);
 }

@@ -6,6 +6,9 @@
  * it is later removed. A blank initial member asks too, once it knows that its cluster exists
  * (server/cluster/blank.h).
  *
+ * A request to be added names the member that it is meant for, and any other node refuses it. Only
+ * the URLs of --join and --spare may lead to any node.
+ *
  * The node runs meanwhile under a provisional identity, so that it answers health probes and the
  * members that dial it. Once the ID is known, the daemon's owner closes the daemon, empties the
  * data directory, and opens another with that ID.
@@ -35,6 +38,7 @@ struct join {
     uint64_t next_ms;
     bool is_running;
     bool is_stopped;
+    bool was_misdirected; /* which is logged once */
     /* Owned by the job while it runs. */
     struct io_job job;
     char url[PEER_URL_BYTES_MAX + 1];

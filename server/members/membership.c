@@ -174,11 +174,6 @@ void membership_forget_removed(struct membership *m, uint64_t id)
     }
 }
 
-bool membership_has_peer_url(const struct membership *m, const char *url)
-{
-    return membership_by_peer_urls(m, &(struct membership_urls){ .count = 1, .urls = { url } });
-}
-
 bool membership_is_removed(const struct membership *m, uint64_t id)
 {
     for (uint32_t i = 0; i < m->removed_count; i++) {

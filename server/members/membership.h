@@ -94,7 +94,6 @@ enum membership_err membership_put(struct membership *m, const struct membership
     MUST_USE;
 
 bool membership_urls_overlap(const struct membership_urls *x, const struct membership_urls *y);
-bool membership_has_peer_url(const struct membership *m, const char *url);
 
 /* Removes a member, or returns false if there is none with this ID. The last MEMBERSHIP_REMOVED_MAX
  * removed IDs are remembered. */

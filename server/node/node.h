@@ -48,7 +48,8 @@ struct node_options {
     bool has_witness;    /* and for node_blank_on_witness */
     const char *const *peer_urls; /* advertised to other members until the log has them */
     size_t peer_url_count;
-    const char *zone; /* "": none */
+    const struct membership_urls *own_peer; /* those, and how --initial-cluster spells them */
+    const char *zone;                       /* "": none */
     uint32_t leader_priority;
     uint64_t listed_id;             /* the native cluster ID that --initial-cluster implies */
     uint64_t token_hash;            /* of --initial-cluster-token */

@@ -337,6 +337,27 @@ def test_nothing_is_restored_if_two_archived_clusters_have_used_the_peer_url(bac
         holds_back(node.start(), "have used these peer URLs")
 
 
+def test_a_list_that_has_doubled_is_restored_only_once_it_is_shortened_again(backup):
+    with Cluster(1, flags_for(backup)) as cluster:
+        node, = cluster.start().nodes
+        archive(cluster, backup, "real")
+        wipe(node)
+        flags = node.flags
+        node.flags = [*flags, "--initial-cluster", f"{flags[1]},n2=http://127.0.0.1:{free_ports(1)[0]}"]
+        holds_back(node.start(), "only 1 of the 2 members in --initial-cluster. If it is this cluster, list only")
+        node.kill()
+        node.flags = flags
+        assert get(node.start().wait_ready(), "key") == "real"
+
+
+def test_members_with_other_addresses_warn_that_they_start_empty(backup):
+    warning = "the backup repository holds another cluster"
+    with Cluster(1, flags_for(backup)) as old, Cluster(1, flags_for(backup)) as renamed:
+        archive(old.start(), backup, "real")
+        assert warning not in old.nodes[0].log
+        renamed.start().nodes[0].wait_for(warning)
+
+
 def test_a_member_that_is_killed_during_the_restore_starts_it_again(backup, tmp_path):
     gate = tmp_path / "gate"
     with Cluster(1, flags_for(backup)) as cluster:

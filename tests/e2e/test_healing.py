@@ -352,6 +352,18 @@ def test_the_only_initial_member_rejoins_after_its_removal():
         assert get(first, "key") == "kept"
 
 
+def test_only_a_url_of_join_may_lead_to_a_member_with_another_url():
+    with Cluster(1) as cluster:
+        first, = cluster.start().nodes
+        alias = first.peer_url.replace("127.0.0.1", "localhost")
+        node = add_node(cluster, ["--auto-join", "--initial-cluster", f"other={alias}"])
+        node.start().wait_for(f"the node at {alias} is {first.peer_url}")
+        assert node.peer_url not in holdfastctl(first.endpoint, "member", "list").stdout.decode()
+        node.stop()
+        node.flags = ["--join", alias]
+        node.start().wait_ready()
+
+
 def test_a_member_rejoins_while_the_repository_of_its_witness_hangs():
     """Only a new process gets rid of a job on a hung file system."""
     with FaultFs() as disk, Cluster(3) as cluster:

@@ -92,8 +92,9 @@ struct sim_host {
     bool is_cut_off;        /* from the archive */
     bool is_cut_off_from_second; /* from the second repository, which only scenarios add */
     bool is_cut_off_from_witness;
-    bool is_repository_hung;           /* its repository jobs wait, even if they are cancelled */
-    bool drops_join_queries;           /* those that are sent to it */
+    bool is_repository_hung; /* its repository jobs wait, even if they are cancelled */
+    bool drops_join_queries; /* those that are sent to it */
+    const char *stale_url;   /* join queries for this URL reach it, as through stale DNS; or NULL */
     uint32_t repository_call_us;       /* the latency of each call to it */
     bool has_late_puts;                /* its puts time out, and may take effect later */
     enum exit_code expected_exit_code; /* expected by a scenario; suppresses the restart */

@@ -2,9 +2,14 @@
 #include "server/cluster/admit.h"
 #include "tests/sim/host.h"
 
-/* Returns the running host with this peer URL, or NULL. */
+/* Returns the running host that this peer URL leads to, or NULL. */
 static struct sim_host *host_at(struct sim *sim, const char *url)
 {
+    for (uint32_t i = 0; i < sim->host_count; i++) {
+        struct sim_host *h = &sim->hosts[i];
+        if (sim_host_is_up(h) && h->stale_url && strcmp(h->stale_url, url) == 0)
+            return h;
+    }
     for (uint32_t i = 0; i < sim->host_count; i++) {
         struct sim_host *h = &sim->hosts[i];
         if (sim_host_is_up(h) && strcmp(h->peer_urls[0], url) == 0)

@@ -1,5 +1,7 @@
 /* Membership changes that must not cost the quorum, and members that heal without an operator. The
  * clusters start with three members, and the remaining hosts are unused. */
+#include <stdio.h>
+
 #include "base/buffer.h"
 #include "server/cluster/replace.h"
 #include "server/cluster/spare.h"
@@ -406,6 +408,48 @@ static void test_list_has_grown(struct scenario_run *s)
                         "%s is in another cluster", scenario_host(s, i)->name);
 }
 
+/* A blank node of another cluster dials an address that one of our members has taken over. */
+static void test_stale_address(struct scenario_run *s)
+{
+    static const char url[] = "http://10.9.9.9:2380";
+    static char list[256];
+    struct sim_host *h = scenario_host(s, HEALING_INITIAL_MEMBERS);
+    start(s);
+    scenario_host(s, 0)->stale_url = url;
+    snprintf(list, sizeof list, "other=%s,%s=%s", url, h->name, h->peer_urls[0]);
+    h->is_used = h->flags.auto_join = true;
+    h->flags.initial_cluster = list;
+    scenario_start_node(s, HEALING_INITIAL_MEMBERS);
+    scenario_advance(s, 5 * SETTLE_MS);
+    scenario_expect(s, sim_check_config(s->sim)->member_count == HEALING_INITIAL_MEMBERS,
+                    "a node has joined a cluster that its flags do not name");
+}
+
+/* The list grows before the cluster has formed, and the first member keeps the old one. */
+static void test_lists_differ(struct scenario_run *s)
+{
+    static char list[512];
+    struct buffer text = buffer_text(list, sizeof list);
+    for (uint32_t i = 0; i < host_count(s); i++)
+        buffer_add_format(&text, "%s%s=%s", i > 0 ? "," : "", scenario_host(s, i)->name,
+                          scenario_host(s, i)->peer_urls[0]);
+    scenario_host(s, 1)->flags.initial_cluster = list;
+    for (uint32_t i = 0; i < 2; i++)
+        scenario_start_node(s, i);
+    scenario_advance(s, SETTLE_MS);
+    for (uint32_t i = 0; i < 2; i++)
+        scenario_expect(
+            s, strstr(sim_host_waits_for(scenario_host(s, i)), "another --initial-cluster"),
+            "a member does not report that the lists differ");
+    scenario_host(s, 1)->flags.initial_cluster = scenario_host(s, 0)->flags.initial_cluster;
+    wipe_and_start(s, 1); /* holdfastd empties an unused directory before it opens the daemon */
+    scenario_advance(s, SETTLE_MS);
+    scenario_expect(s, strstr(sim_host_waits_for(scenario_host(s, 0)), "once all initial members"),
+                    "a member still reports that the lists differ");
+    scenario_start_node(s, 2);
+    scenario_wait_serving(s, 0);
+}
+
 /* An empty cluster that looks older dials a member that was once replaced, under its initial ID. */
 static void test_replaced_member_keeps_its_data(struct scenario_run *s)
 {
@@ -453,6 +497,9 @@ const struct scenario scenarios_of_healing[] = {
       test_majority_bootstrap, 3 },
     { "list-has-grown", "nodes that were added to --initial-cluster join with --auto-join",
       test_list_has_grown, 7 },
+    { "stale-address", "a node does not join the cluster that a stale address leads to",
+      test_stale_address, 4 },
+    { "lists-differ", "blank members report that their lists differ", test_lists_differ, 4 },
     { "replaced-member-stays", "a member that was replaced once does not yield to an empty cluster",
       test_replaced_member_keeps_its_data, 3 },
     { 0 },

@@ -315,10 +315,31 @@ static void test_grown_unarchived(struct scenario_run *s)
     end(w);
 }
 
+/* The only disk that survives is switched off, and its peer URL leads to a blank member. */
+static void test_survivor_impersonated(struct scenario_run *s)
+{
+    struct world *w = begin(s);
+    expect_healed(w);
+    struct world_host *survivor = &w->hosts[w->host_count - 1];
+    const struct oracle_cluster *primary = w->oracle.primary;
+    world_stop(survivor, false);
+    disks_lose(w, survivor);
+    w->hosts->host->stale_url = survivor->host->peer_urls[0];
+    world_advance(w, 3 * CALM_MS);
+    scenario_expect(s, w->oracle.primary == primary, "the cluster was restored without %s",
+                    survivor->host->name);
+    w->hosts->host->stale_url = NULL;
+    world_wipe(survivor);
+    start(survivor);
+    end(w);
+}
+
 const struct scenario scenarios_of_restores[] = {
     { "all-disks-lost", "--restore-if-empty heals a cluster that has grown or replaced members",
       test_all_disks_lost, 4 },
     { "one-disk-survives", "it waits for a voter that may have data", test_one_disk_survives, 3 },
+    { "survivor-impersonated", "no other node can confirm that the voter is blank",
+      test_survivor_impersonated, 3 },
     { "late-for-restore", "a voter that misses the restore joins the others", test_late_for_restore,
       3 },
     { "volumes-return", "the original or the restored cluster serves, but never both",
