@@ -189,7 +189,7 @@ Test(workload, closed_in_flight)
     timer_init(&r.timer, on_stop_timer, &r);
     cr_assert(io_timer_set(io, &r.timer, io_now_ms(io) + 40));
     loop_fixture_run(r.loop);
-    cr_assert(!workload_is_drained(r.workload));
+    cr_assert_gt(workload_counters(r.workload)->began, 10);
     run_close(&r);
 }
 
