@@ -264,7 +264,7 @@ static void wild_body(void)
 {
     handler_install(dir_fd);
     store_fault_handler_enter();
-    uintptr_t wild = (uintptr_t)1 << 63 | 0x1234;
+    uintptr_t wild = (uintptr_t)0x8040 << 48 | 0x1234; /* arm64 ignores the top byte */
     *(volatile char *)wild = 1;
 }
 
