@@ -146,7 +146,9 @@ $(B)/obj/%.o: %.c $(SETTINGS) | $(GEN_H)
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_CPPFLAGS) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
-# The assembler embeds these files, so the compiler does not list them as dependencies.
+# The assembler embeds these files, so the compiler does not list them as dependencies, and link-time
+# optimisation would not find them.
+$(B)/obj/server/services/reflection.o $(B)/obj/server/monitor/console/console.o: private ALL_CFLAGS += -fno-lto
 $(B)/obj/server/services/reflection.o: $(B)/gen/api.binpb
 $(B)/obj/server/monitor/console/console.o: docs/runbook.md $(filter-out %.c %.h,$(wildcard server/monitor/console/*))
 
