@@ -48,7 +48,8 @@ endif
 NOWARN   := $(if $(SAN)$(TSAN)$(COVERAGE),-Wno-format-truncation)
 GCC_WARN := -Wjump-misses-init $(NOWARN)
 # The rows of our tables omit trailing fields that are zero. gcc accepts that in an indexed table.
-CLANG_WARN := -Wno-missing-field-initializers
+# Constants are enumerators, also where they meet a double.
+CLANG_WARN := -Wno-missing-field-initializers -Wno-enum-float-conversion
 WARN := -Wall -Wextra -Wconversion -Wsign-conversion -Wshadow -Wswitch-enum -Wstrict-prototypes \
         -Wmissing-prototypes -Wvla $(if $(IS_CLANG),$(CLANG_WARN),$(GCC_WARN))
 # Warnings are errors in development, but a newer compiler must not break a user's build.
@@ -126,14 +127,14 @@ CHECK_O  := $(call objects,tools/check)
 
 $(B)/gen/%.pb-c.c $(B)/gen/%.pb-c.h: proto/%.proto
 	@mkdir -p $(@D)
-	$(Q)protoc-c -I proto --c_out=$(B)/gen $(notdir $<)
+	$(Q)protoc -I proto --c_out=$(B)/gen $(notdir $<)
 
 # The messages of the client API, as gRPC reflection serves them.
 API_PROTOS := auth cluster election health lease lock maintenance operations reflection rpc watch
 
 $(B)/gen/api.binpb: $(PROTOS) tools/make/build.mk
 	@mkdir -p $(@D)
-	$(Q)protoc-c -I proto --include_imports -o $@ $(API_PROTOS:=.proto)
+	$(Q)protoc -I proto --include_imports -o $@ $(API_PROTOS:=.proto)
 
 $(B)/gen/%.pb-c.o: $(B)/gen/%.pb-c.c $(GEN_H) $(SETTINGS)
 	$(Q)$(CC) -I$(B)/gen $(GEN_CFLAGS) -c -o $@ $<
