@@ -260,11 +260,12 @@ Test(store_fault_handler, fault_at_any_address_in_a_section_is_damage)
     expect_marked(child_run(section_body));
 }
 
+#ifdef __x86_64__ /* arm64 reports every address, which the previous test covers */
 static void wild_body(void)
 {
     handler_install(dir_fd);
     store_fault_handler_enter();
-    uintptr_t wild = (uintptr_t)0x8040 << 48 | 0x1234; /* arm64 ignores the top byte */
+    uintptr_t wild = (uintptr_t)1 << 63 | 0x1234;
     *(volatile char *)wild = 1;
 }
 
@@ -272,6 +273,7 @@ Test(store_fault_handler, non_canonical_address_in_a_section_is_damage)
 {
     expect_marked(child_run(wild_body));
 }
+#endif
 
 static void after_section_body(void)
 {
