@@ -13,7 +13,7 @@ import subprocess
 
 from harness.cluster import BUILD, WAIT_S, run, wait_until
 
-ROOT = pathlib.Path(BUILD, "debian")
+ROOT = pathlib.Path(BUILD, "machine")
 # What a server has before Holdfast is installed.
 PACKAGES = "systemd,systemd-sysv,dbus,sudo,openssh-server,openssl"
 NSPAWN_REBOOT = 133
