@@ -94,7 +94,7 @@ class Machine:
     def call(self, script, check, online=False):
         return run(["nsenter", f"--target={self.init()}", "--mount", "--uts", "--ipc", "--pid",
                     *([] if online else ["--net"]), "env", "-i", "-C", "/root", "HOME=/root",
-                    "PATH=/usr/sbin:/usr/bin", "bash", "-ec", script], check=check)
+                    "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "bash", "-ec", script], check=check)
 
     def sh(self, script, online=False):
         """Runs a script as root in /root. `online` uses the host's network, for apt."""

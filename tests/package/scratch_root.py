@@ -26,6 +26,7 @@ class ScratchRoot:
             (self.path / name).mkdir(parents=True)
         (self.path / "etc/passwd").write_text("root:x:0:0:root:/root:/bin/sh\n")
         (self.path / "etc/group").write_text("root:x:0:\n")
+        (self.path / "etc/hosts").write_text("127.0.0.1 localhost\n")
         for program in PROGRAMS:
             self.copy_program(program)
         for name in RECORDED:

@@ -120,17 +120,21 @@ def test_the_watchdog_does_not_kill_a_waiting_spare(machines):
 
 
 def test_no_restart_after_a_permanent_failure(machines):
-    lost = machines[2]
+    last = machines[2]
     start(machines)
+    add_setting(last, "election-timeout: soon")
+    assert not last.succeeds("systemctl restart holdfast")
+    assert (show(last, "SubState"), show(last, "ExecMainStatus")) == ("failed", "2")
 
-    def assert_stays_down(code):
-        assert not lost.succeeds("systemctl restart holdfast")
-        assert (show(lost, "SubState"), show(lost, "ExecMainStatus")) == ("failed", code)
 
-    add_setting(lost, "election-timeout: soon")
-    assert_stays_down("2")
-    lost.sh(f"sed -i /soon/d {CONFIGURATION}; rm -r /var/lib/holdfast/data")
-    assert_stays_down("9")
+def test_a_member_that_has_lost_its_disk_is_replaced(machines):
+    first, _, last = machines
+    start(machines)
+    before = first.sh("holdfastctl put a b >/dev/null; holdfastctl member list | grep n3")
+    last.sh("systemctl stop holdfast; rm -r /var/lib/holdfast/data; systemctl start holdfast")
+    wait_until(lambda: first.succeeds("holdfastctl member list | grep 'n3.*false'"), "the learner was not promoted")
+    assert before not in first.sh("holdfastctl member list")
+    assert last.sh("holdfastctl get a") == "a\nb"
 
 
 def test_a_member_is_replaced_by_the_runbook(machines):
