@@ -41,10 +41,10 @@ def test_blocked_puts_raise_no_alarm(repository):
         node.stop()
         with open(os.path.join(disk, "filler"), "wb") as filler:
             os.posix_fallocate(filler.fileno(), 0, (free_mib(disk) - 202) * MIB)
-        node.start().wait_ready()
         unfinished = pathlib.Path(repository[7:], ".unfinished")
         shutil.rmtree(unfinished)
         unfinished.touch()
+        node.start().wait_ready()
         overwrite(node, 250)
         assert not lacks_space(node)
 
