@@ -135,8 +135,16 @@ enum exit_code initial_cluster_read(struct initial_cluster *c, const struct daem
     for (uint32_t i = 0; i < c->listed.member_count; i++)
         c->address_ids[i + 1] =
             membership_member_id(&c->listed.members[i].peer, o->initial_cluster_token, 0);
-    bool is_outsider = c->listed.member_count > 0 && !membership_by_name(&c->listed, o->name) &&
-                       (o->auto_join || join_has_endpoints(o));
+    bool is_listed = membership_by_name(&c->listed, o->name) != NULL;
+    if (o->strict_initial_cluster && !is_listed && !is_initialised) {
+        error_set(error,
+                  "--initial-cluster does not list %s, as --strict-initial-cluster requires: add "
+                  "it to the list of every member (with the Helm chart, raise `replicas`)",
+                  o->name);
+        return EXIT_CODE_USAGE;
+    }
+    bool is_outsider =
+        c->listed.member_count > 0 && !is_listed && (o->auto_join || join_has_endpoints(o));
     bool is_existing = strcmp(o->initial_cluster_state, "existing") == 0;
     former_peers_load(options->io, o->member_dir, &c->former);
     c->only_joins = !options->join &&

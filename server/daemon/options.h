@@ -91,6 +91,7 @@ struct options {
     uint64_t scrub_interval_ms;
     bool auto_replace;
     bool auto_join;
+    bool strict_initial_cluster;
     bool bootstrap_with_majority;
     uint64_t max_learners;
     uint64_t heartbeat_interval_ms;

@@ -78,6 +78,8 @@ static const struct flag *const flags[] = {
            "as in etcd, form a new cluster once a majority of --initial-cluster is running"),
     OPTION(auto_join, "auto-join", FLAG_BOOL, "false",
            "join the members of --initial-cluster if their cluster does not include this node"),
+    OPTION(strict_initial_cluster, "strict-initial-cluster", FLAG_BOOL, "false",
+           "refuse to join a cluster unless --initial-cluster lists this node"),
     OPTION(auto_replace, "auto-replace", FLAG_BOOL, "true",
            "as leader, replace a member that comes back with an empty data directory"),
     OPTION(spare, "spare", FLAG_LIST, "",

@@ -318,6 +318,21 @@ def test_a_removed_member_rejoins_although_the_others_have_new_ids():
         assert get(removed, "key") == "kept"
 
 
+def test_a_strict_cluster_does_not_outgrow_its_list():
+    with Cluster(1, flags=["--auto-join", "--strict-initial-cluster"]) as cluster:
+        [first] = cluster.start().nodes
+        short = first.flags
+        node = add_node(cluster, short)
+        assert node.start().wait_exit() == 2
+        assert f"--initial-cluster does not list {node.name}" in node.log
+        node.flags = [*short, "--initial-cluster", ",".join(f"{n.name}={n.peer_url}" for n in cluster.nodes)]
+        node.start().wait_ready()
+        wait_healthy(cluster)
+        node.stop()
+        node.flags = short  # a member with data ignores the list
+        node.start().wait_ready()
+
+
 @pytest.mark.parametrize("later_removals", [0, 64])
 def test_a_removed_member_rejoins_although_only_one_former_peer_is_left(later_removals):
     with Cluster(3, flags=["--auto-join"]) as cluster:
