@@ -108,9 +108,12 @@ class Release:
     def scale_down(self):
         """Follows the procedure of docs/kubernetes.md."""
         count = self.values["replicas"] - 1
-        assert f"member remove {self.name}-{count}" in self.apply(replicas=count, scaleDownTo=count)
+        notes = self.apply(replicas=count, scaleDownTo=count)
+        members = f"configmap/{self.name}-members-{count + 1}"
+        assert f"member remove {self.name}-{count}" in notes and members in notes
         self.wait_rolled_out()
         self.ctl("member", "remove", f"{self.name}-{count}")
+        self.namespace.kubectl("delete", members)
         self.wait_healthy()
 
     def recovery_start(self):

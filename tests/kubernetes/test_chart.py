@@ -166,16 +166,28 @@ def test_scaling(release, namespace):
     assert "holdfast-0 is not ready" in release.refusal(replicas=4, scaleDownTo=4)
 
 
-def test_a_single_member_grows(release):
+def test_a_single_member_grows_and_never_bootstraps_again(release, namespace):
     release.apply(replicas=1)
     release.wait_healthy()
     with Load(release) as load:
         load.check()
+        namespace.kubectl("scale", "statefulset/holdfast", "--replicas=2")  # which leaves the list alone
+        wait_until(lambda: len(namespace.pods()) == 2)
+        release.wait_log(1, "--initial-cluster does not list holdfast-1")
         with timed("scale from 1 to 3"):
             release.apply(replicas=3)
             release.wait_healthy()
         load.check()
         release.delete_pods(0, volumes=True)
+        release.wait_healthy()
+        load.check()
+
+        namespace.helm("rollback", "holdfast", "1")
+        wait_until(lambda: len(namespace.get("pods")["items"]) == 1)
+        release.delete_pods(0, volumes=True)
+        release.wait_log(0, "this member is waiting")
+        assert "ready to serve" not in release.pod(0).logs()
+        release.apply()
         release.wait_healthy()
         load.check()
 

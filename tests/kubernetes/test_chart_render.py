@@ -131,37 +131,45 @@ def unscheduled(namespace):
     return release
 
 
-def listed_count(namespace):
-    return len(namespace.get("configmap/holdfast-members")["data"]["initial-cluster"].split(","))
+def replica_count(namespace):
+    return namespace.get("statefulset/holdfast")["spec"]["replicas"]
 
 
-def test_the_policy_keeps_a_rollback_from_shortening_the_list(namespace):
+def test_the_policy_refuses_a_rollback_to_fewer_replicas(namespace):
     release = unscheduled(namespace)
     release.apply(replicas=1, admissionPolicy={"enabled": True})
     release.apply(replicas=3)
     wait_until(lambda: "refusing to scale down" in namespace.kubectl(
         "scale", "statefulset/holdfast", "--replicas=1", "--dry-run=server", check=False), "the policy is not in force")
     assert "refusing to scale down" in namespace.helm("rollback", "holdfast", "1", check=False)
-    assert listed_count(namespace) == namespace.get("statefulset/holdfast")["spec"]["replicas"] == 3
+    assert replica_count(namespace) == 3
 
     release.apply(replicas=4)
     confirmed = render({**release.values, "replicas": 3, "scaleDownTo": 3}, namespace=namespace.name)
     namespace.kubectl("apply", "--filename=-", stdin=yaml.safe_dump_all(confirmed))
-    assert listed_count(namespace) == namespace.get("statefulset/holdfast")["spec"]["replicas"] == 3
+    assert replica_count(namespace) == 3
 
 
-def test_an_upgrade_of_stopped_members_does_not_shorten_the_list(namespace):
+def test_members_count_until_their_list_is_deleted(namespace):
     release = unscheduled(namespace)
     release.apply()
     namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
     assert "refusing to scale down from 3 to 1" in release.refusal(replicas=1)
     release.apply()
-    assert namespace.get("statefulset/holdfast")["spec"]["replicas"] == 3
+    assert replica_count(namespace) == 3
 
-    namespace.kubectl("scale", "statefulset/holdfast", "--replicas=0")
-    namespace.kubectl("delete", "configmap/holdfast-members")
+    namespace.helm("uninstall", "holdfast")
+    assert "an earlier installation had 3 members" in release.refusal(replicas=1)
+    namespace.kubectl("delete", "configmap/holdfast-members-3")
     release.apply(replicas=1)
-    assert listed_count(namespace) == 1
+    assert replica_count(namespace) == 1
+
+
+def test_the_pods_look_for_a_list_of_every_size():
+    schema = json.loads(pathlib.Path(CHART, "values.schema.json").read_text(encoding="utf-8"))
+    container, = of_kind(render({}), "StatefulSet")[0]["spec"]["template"]["spec"]["containers"]
+    assert [source["configMapRef"]["name"] for source in container["envFrom"]] == [
+        f"holdfast-members-{size + 1}" for size in range(schema["properties"]["replicas"]["maximum"])]
 
 
 def test_the_recovery_pod_forces_one_member_once(namespace):

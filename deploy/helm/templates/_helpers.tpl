@@ -26,6 +26,11 @@ keeps long names distinct. */}}
 {{ include "holdfast.scheme" . }}://*.{{ include "holdfast.memberDomain" . }}:2380
 {{- end }}
 
+{{/* The values of `replicas` that the schema allows, in ascending order. */}}
+{{- define "holdfast.sizes" -}}
+{{ seq 9 }}
+{{- end }}
+
 {{/* The Prometheus job, which keeps the alerts of several releases apart. */}}
 {{- define "holdfast.job" -}}
 {{ .Release.Namespace }}/{{ include "holdfast.name" . }}

@@ -19,21 +19,12 @@ spec:
         operations: [UPDATE]
         resources: [statefulsets, statefulsets/scale]
         resourceNames: [{{ $name }}]
-      # Helm applies the other objects even if one is refused, and a pod that loses its volume would
-      # bootstrap a second cluster from a shorter list.
-      - apiGroups: [""]
-        apiVersions: [v1]
-        operations: [UPDATE]
-        resources: [configmaps]
-        resourceNames: [{{ $name }}-members]
   variables:
     # A Scale object omits a count of 0, and has no annotations, so `kubectl scale` cannot confirm.
-    {{- range $variable, $object := dict "wanted" "dyn(object)" "running" "dyn(oldObject)" }}
-    - name: {{ $variable }}
-      expression: >-
-        request.kind.kind == 'ConfigMap' ? size({{ $object }}.data['initial-cluster'].split(',')) :
-        int({{ $object }}.spec.?replicas.orValue(0))
-    {{- end }}
+    - name: wanted
+      expression: int(dyn(object).spec.?replicas.orValue(0))
+    - name: running
+      expression: int(dyn(oldObject).spec.?replicas.orValue(0))
     - name: confirmed
       expression: object.metadata.?annotations[?'holdfast/scale-down-to'].orValue('0')
   validations:

@@ -36,30 +36,40 @@
 {{- end }}
 
 {{- /* `helm template` finds nothing here, which is what admission-policy.yaml is for. */}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "holdfast.name" $) }}
-{{- /* The list still has the members that `kubectl scale` has stopped. */}}
-{{- $members := lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-members" .metadata.name) }}
-{{- $running := max .spec.replicas (dig "data" "initial-cluster" "" $members | splitList "," | len) }}
+{{- $name := include "holdfast.name" . }}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- with $statefulSet }}
 {{- $peerUrls := dig "metadata" "annotations" "holdfast/peer-urls" "" . }}
 {{- if not $peerUrls }}
-{{- fail (printf "the StatefulSet %s does not belong to this chart: see docs/moving-from-bitnami.md" .metadata.name) }}
+{{- fail (printf "the StatefulSet %s does not belong to this chart: see docs/moving-from-bitnami.md" $name) }}
 {{- end }}
 {{- if ne $peerUrls (include "holdfast.peerUrls" $) }}
 {{- fail (printf "tls.enabled and clusterDomain cannot change, because the members are registered as %s: install a new release and migrate to it" $peerUrls) }}
 {{- end }}
-{{- if lt $replicas $running }}
-{{- if or (not $isConfirmed) (ne (add1 $replicas) $running) (eq $replicas 1) }}
-{{- fail (printf "refusing to scale down from %d to %d replicas, which could lose quorum: remove one member at a time and confirm it with scaleDownTo, as docs/kubernetes.md describes" $running $replicas) }}
+{{- end }}
+
+{{- /* The longest list has every pod that may be a member, whether or not it is running. */}}
+{{- $listed := 0 }}
+{{- range include "holdfast.sizes" . | splitList " " }}
+{{- if lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-members-%s" $name .) }}
+{{- $listed = int . }}
+{{- end }}
+{{- end }}
+{{- if lt $replicas $listed }}
+{{- if not $statefulSet }}
+{{- fail (printf "an earlier installation had %d members: set replicas to %d to resume it, or delete its volumes and the ConfigMap %s-members-%d to start afresh" $listed $listed $name $listed) }}
+{{- end }}
+{{- if or (not $isConfirmed) (ne (add1 $replicas) $listed) (eq $replicas 1) }}
+{{- fail (printf "refusing to scale down from %d to %d replicas, which could lose quorum: confirm it with scaleDownTo, one member at a time, and then remove that member and the ConfigMap %s-members-%d, as docs/kubernetes.md describes" $listed $replicas $name $listed) }}
 {{- end }}
 {{- range until $replicas }}
-{{- $pod := printf "%s-%d" (include "holdfast.name" $) . }}
+{{- $pod := printf "%s-%d" $name . }}
 {{- $isReady := false }}
 {{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace $pod) }}
 {{- $isReady = or $isReady (and (eq .type "Ready") (eq .status "True")) }}
 {{- end }}
 {{- if not $isReady }}
 {{- fail (printf "refusing to scale down while the pod %s is not ready" $pod) }}
-{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

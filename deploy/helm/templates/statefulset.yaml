@@ -56,6 +56,7 @@ spec:
             - --listen-peer-urls={{ $scheme }}://0.0.0.0:2380
             - --initial-advertise-peer-urls={{ $scheme }}://$(POD_NAME).{{ $domain }}:2380
             - --initial-cluster=$(INITIAL_CLUSTER)
+            - --strict-initial-cluster
             - --auto-join
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --auto-compaction-retention={{ .Values.autoCompactionRetention }}
@@ -102,16 +103,17 @@ spec:
             - name: ZONE # empty before Kubernetes 1.35
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
-            - name: INITIAL_CLUSTER
-              valueFrom:
-                configMapKeyRef: {name: {{ $name }}-members, key: initial-cluster}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
-          {{- with .Values.credentialsSecret }}
           envFrom:
+            {{- with .Values.credentialsSecret }}
             - secretRef: {name: {{ quote . }}}
-          {{- end }}
+            {{- end }}
+            # The last one that exists defines INITIAL_CLUSTER.
+            {{- range include "holdfast.sizes" . | splitList " " }}
+            - configMapRef: {name: {{ $name }}-members-{{ . }}, optional: true}
+            {{- end }}
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}
