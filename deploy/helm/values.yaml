@@ -3,7 +3,7 @@
 # The number of members. Raise it at any time; no running pod restarts.
 replicas: 3
 # Confirms a decrease of `replicas`, by one member at a time. Set both to the same number, and then
-# remove the member as the release notes say.
+# remove the member as the release notes say. Set it to 0 again at the final size.
 scaleDownTo: 0
 
 image:

@@ -51,18 +51,18 @@ class Release:
         self.token = None
         namespace.kubectl("label", "namespace", namespace.name, "pod-security.kubernetes.io/enforce=restricted")
 
-    def helm_upgrade(self, values, check=True):
-        return self.namespace.helm("upgrade", "--install", "holdfast", CHART, "--values=-",
+    def helm_upgrade(self, values, *flags, check=True):
+        return self.namespace.helm("upgrade", "--install", "holdfast", CHART, "--values=-", *flags,
                                    stdin=json.dumps({**self.values, **values}), check=check)
 
-    def apply(self, **values):
+    def apply(self, *flags, **values):
         """Installs or upgrades with these changes to the values, and returns the notes."""
-        notes = self.helm_upgrade(values)
+        notes = self.helm_upgrade(values, *flags)
         self.values |= values
         return notes
 
-    def refusal(self, **values):
-        output = self.helm_upgrade(values, check=False)
+    def refusal(self, *flags, **values):
+        output = self.helm_upgrade(values, *flags, check=False)
         assert "Error" in output, output
         return output
 

@@ -140,6 +140,7 @@ def test_scaling(release, namespace):
 
         for values in ({"replicas": 4}, {"replicas": 3, "scaleDownTo": 3}):
             assert "refusing to scale down from 5" in release.refusal(**values)
+        assert "apply those first" in release.refusal(replicas=4, scaleDownTo=4, image={"tag": "other"})
         for command in (["scale", "--replicas=4"], ["patch", '--patch={"spec": {"replicas": 4}}']):
             assert "refusing to scale down" in namespace.kubectl(*command, "statefulset/holdfast", check=False)
 
@@ -175,7 +176,7 @@ def test_a_single_member_grows_and_never_bootstraps_again(release, namespace):
         wait_until(lambda: len(namespace.pods()) == 2)
         release.wait_log(1, "--initial-cluster does not list holdfast-1")
         with timed("scale from 1 to 3"):
-            release.apply(replicas=3)
+            release.apply("--force-conflicts", replicas=3)
             release.wait_healthy()
         load.check()
         release.delete_pods(0, volumes=True)

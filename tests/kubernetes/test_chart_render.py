@@ -37,7 +37,7 @@ COMMON = {
     "extraVolumes": [{"name": "ca", "configMap": {"name": "ca"}}],
     "extraVolumeMounts": [{"name": "ca", "mountPath": "/ca"}],
     "replicas": 4,
-    "scaleDownTo": 2,
+    "scaleDownTo": 0,
     "witness": {"repository": "s3://bucket/witness"},
 }
 GENERATED = {
@@ -145,9 +145,24 @@ def test_the_policy_refuses_a_rollback_to_fewer_replicas(namespace):
     assert replica_count(namespace) == 3
 
     release.apply(replicas=4)
-    confirmed = render({**release.values, "replicas": 3, "scaleDownTo": 3}, namespace=namespace.name)
-    namespace.kubectl("apply", "--filename=-", stdin=yaml.safe_dump_all(confirmed))
-    assert replica_count(namespace) == 3
+    for change, count in ({"extraArgs": ["--log-level=debug"]}, 4), ({}, 3):
+        objects = render({**release.values, **change, "replicas": 3, "scaleDownTo": 3}, namespace=namespace.name)
+        namespace.kubectl("apply", "--filename=-", stdin=yaml.safe_dump_all(objects), check=False)
+        assert replica_count(namespace) == count
+
+
+def test_a_failed_upgrade_keeps_the_longer_list(namespace):
+    release = unscheduled(namespace)
+    release.apply(replicas=1)
+    release.refusal("--wait", "--timeout=1s", "--cleanup-on-fail", replicas=3)
+    namespace.helm("rollback", "holdfast", "1")
+    assert replica_count(namespace) == 1
+    assert "refusing to scale down from 3 to 1" in release.refusal()
+
+
+def test_a_rendered_list_is_not_a_hook():
+    members, = of_kind(render({}), "ConfigMap")
+    assert "helm.sh/hook" not in members["metadata"]["annotations"]
 
 
 def test_members_count_until_their_list_is_deleted(namespace):
@@ -159,6 +174,7 @@ def test_members_count_until_their_list_is_deleted(namespace):
     assert replica_count(namespace) == 3
 
     namespace.helm("uninstall", "holdfast")
+    assert "registered like holdfast-0=http://" in release.refusal(tls={"enabled": True, "existingSecret": "tls"})
     assert "an earlier installation had 3 members" in release.refusal(replicas=1)
     namespace.kubectl("delete", "configmap/holdfast-members-3")
     release.apply(replicas=1)

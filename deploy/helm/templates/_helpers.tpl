@@ -22,8 +22,18 @@ keeps long names distinct. */}}
 {{ include "holdfast.name" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{- define "holdfast.peerUrls" -}}
-{{ include "holdfast.scheme" . }}://*.{{ include "holdfast.memberDomain" . }}:2380
+{{/* --initial-cluster. Takes a list of the root context and the number of members. */}}
+{{- define "holdfast.members" -}}
+{{- $root := first . -}}
+{{- range until (int (last .)) -}}
+{{- $pod := printf "%s-%d" (include "holdfast.name" $root) . -}}
+{{ if . }},{{ end }}{{ $pod }}={{ include "holdfast.scheme" $root }}://{{ $pod }}.{{ include "holdfast.memberDomain" $root }}:2380
+{{- end -}}
+{{- end }}
+
+{{/* Changes with anything that may restart the pods. */}}
+{{- define "holdfast.settingsHash" -}}
+{{ list .Chart.Version .Chart.AppVersion (omit .Values "replicas" "scaleDownTo") | toJson | sha256sum }}
 {{- end }}
 
 {{/* The values of `replicas` that the schema allows, in ascending order. */}}

@@ -32,10 +32,10 @@ spec:
     - expression: >-
         variables.wanted >= variables.running || variables.wanted == 0 ||
         (variables.wanted == variables.running - 1 && variables.wanted > 1 &&
-         variables.confirmed == string(variables.wanted))
+         variables.confirmed == string(variables.wanted) && dyn(object).spec.template == dyn(oldObject).spec.template)
       message: >-
-        refusing to scale down, which could lose quorum: remove one member at a time and confirm it with the
-        chart's scaleDownTo, as docs/kubernetes.md describes
+        refusing to scale down, which could lose quorum: remove one member at a time, change nothing else,
+        and confirm it with the chart's scaleDownTo, as docs/kubernetes.md describes
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -6,7 +6,7 @@
 {{- if and (eq $replicas 2) (not .Values.witness.repository) }}
 {{- fail "two replicas tolerate no failure without a witness: set replicas to 3, or set witness.repository" }}
 {{- end }}
-{{- if and .Values.witness.repository (eq (mod $replicas 2) 1) (not $isConfirmed) }}
+{{- if and .Values.witness.repository (eq (mod $replicas 2) 1) (not (int .Values.scaleDownTo)) }}
 {{- fail "a witness needs an even number of replicas, such as 2 or 4" }}
 {{- end }}
 {{- if and $tls.enabled (eq (empty $tls.existingSecret) (not $tls.certManager.enabled)) }}
@@ -38,23 +38,23 @@
 {{- /* `helm template` finds nothing here, which is what admission-policy.yaml is for. */}}
 {{- $name := include "holdfast.name" . }}
 {{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-{{- with $statefulSet }}
-{{- $peerUrls := dig "metadata" "annotations" "holdfast/peer-urls" "" . }}
-{{- if not $peerUrls }}
+{{- $settingsHash := dig "metadata" "annotations" "holdfast/settings-hash" "" $statefulSet }}
+{{- if and $statefulSet (not $settingsHash) }}
 {{- fail (printf "the StatefulSet %s does not belong to this chart: see docs/moving-from-bitnami.md" $name) }}
-{{- end }}
-{{- if ne $peerUrls (include "holdfast.peerUrls" $) }}
-{{- fail (printf "tls.enabled and clusterDomain cannot change, because the members are registered as %s: install a new release and migrate to it" $peerUrls) }}
-{{- end }}
 {{- end }}
 
 {{- /* The longest list has every pod that may be a member, whether or not it is running. */}}
 {{- $listed := 0 }}
-{{- range include "holdfast.sizes" . | splitList " " }}
-{{- if lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-members-%s" $name .) }}
-{{- $listed = int . }}
+{{- range $size := include "holdfast.sizes" . | splitList " " }}
+{{- with lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-members-%s" $name $size) }}
+{{- $listed = int $size }}
+{{- $members := dig "data" "INITIAL_CLUSTER" "" . }}
+{{- if ne $members (include "holdfast.members" (list $ $size)) }}
+{{- fail (printf "tls.enabled and clusterDomain cannot change, because the members are registered like %s: install a new release and migrate to it, or start afresh by uninstalling this one and deleting its volumes and the ConfigMap %s" ($members | splitList "," | first) .metadata.name) }}
 {{- end }}
 {{- end }}
+{{- end }}
+
 {{- if lt $replicas $listed }}
 {{- if not $statefulSet }}
 {{- fail (printf "an earlier installation had %d members: set replicas to %d to resume it, or delete its volumes and the ConfigMap %s-members-%d to start afresh" $listed $listed $name $listed) }}
@@ -62,14 +62,18 @@
 {{- if or (not $isConfirmed) (ne (add1 $replicas) $listed) (eq $replicas 1) }}
 {{- fail (printf "refusing to scale down from %d to %d replicas, which could lose quorum: confirm it with scaleDownTo, one member at a time, and then remove that member and the ConfigMap %s-members-%d, as docs/kubernetes.md describes" $listed $replicas $name $listed) }}
 {{- end }}
+{{- /* Until the stopped member is removed, the cluster may not tolerate a restart. */}}
+{{- if ne $settingsHash (include "holdfast.settingsHash" .) }}
+{{- fail (printf "refusing to scale down and change other values or the chart's version at once: apply those first, with %d replicas" $listed) }}
+{{- end }}
 {{- range until $replicas }}
-{{- $pod := printf "%s-%d" $name . }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .) }}
 {{- $isReady := false }}
-{{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace $pod) }}
+{{- range dig "status" "conditions" list $pod }}
 {{- $isReady = or $isReady (and (eq .type "Ready") (eq .status "True")) }}
 {{- end }}
-{{- if not $isReady }}
-{{- fail (printf "refusing to scale down while the pod %s is not ready" $pod) }}
+{{- if not (and $isReady (eq (dig "metadata" "labels" "controller-revision-hash" "" $pod) $statefulSet.status.updateRevision)) }}
+{{- fail (printf "refusing to scale down while the pod %s-%d is not ready or has yet to restart: wait for it, or repair it with %d replicas" $name . $listed) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -9,7 +9,7 @@ metadata:
   labels:
     {{- include "holdfast.labels" . | nindent 4 }}
   annotations:
-    holdfast/peer-urls: {{ include "holdfast.peerUrls" . | quote }}
+    holdfast/settings-hash: {{ include "holdfast.settingsHash" . | quote }}
     holdfast/scale-down-to: {{ int .Values.scaleDownTo | quote }}
 spec:
   serviceName: {{ $name }}-headless

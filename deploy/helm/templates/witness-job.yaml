@@ -1,5 +1,5 @@
 {{- /* During a scale-down, the job would wait for a member that is yet to be removed. */ -}}
-{{- if and .Values.witness.repository (ne (int .Values.scaleDownTo) (int .Values.replicas)) }}
+{{- if and .Values.witness.repository (not (int .Values.scaleDownTo)) }}
 # Adds the witness, and succeeds once every member can use it. Repeating that changes nothing.
 apiVersion: batch/v1
 kind: Job
