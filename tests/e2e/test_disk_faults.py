@@ -20,6 +20,7 @@ EXIT_IO = 8
 WAITS = "waiting for a disk write from the previous process to complete"
 
 
+@pytest.mark.native("lacks io_uring")
 def test_a_start_waits_for_the_last_write_of_the_previous_process():
     """The hazard: a follower is killed while a journal write is in flight, its next process acknowledges
     other entries at the same offset, and then the old write overwrites them. With the third member down, only

@@ -20,6 +20,7 @@ def process_status(node):
     return dict(line.split(":\t", 1) for line in text.splitlines() if ":\t" in line)
 
 
+@pytest.mark.native("lacks seccomp")
 def test_system_calls_and_privileges_are_limited():
     with Cluster(size=1) as cluster:
         node = cluster.start().nodes[0]
@@ -35,7 +36,7 @@ def test_system_calls_and_privileges_are_limited():
 
 @pytest.mark.parametrize("program", ["holdfastd", "holdfastctl"])
 def test_the_programs_are_built_with_hardening(program):
-    elf = run(["readelf", "--wide", "--program-headers", "--dynamic", "--dyn-syms",
+    elf = run(["readelf", "--wide", "--program-headers", "--dynamic", "--syms",
                f"{BUILD}/{program}"]).stdout.decode()
     assert "GNU_RELRO" in elf and "BIND_NOW" in elf, "full RELRO"
     assert re.search(r"FLAGS_1.* PIE", elf), "position-independent"
@@ -136,6 +137,7 @@ def test_a_first_cluster_with_certificates(tmp_path):
     [HOLDFASTCTL, "user", "add", "root", "--new-user-password", "secret"],
     [f"{BUILD}/holdfast-bench", "--user", "root:secret", "put"],
 ], ids=lambda command: " ".join(command[1:]))
+@pytest.mark.native("shows its own copy of the arguments")
 def test_a_command_line_shows_no_password(command):
     """`ps` shows the command line to every user of the machine."""
     with socket.create_server(("127.0.0.1", 0)) as server:

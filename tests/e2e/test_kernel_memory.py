@@ -69,6 +69,7 @@ def exchange(s, request):
     return response_of(s)
 
 
+@pytest.mark.native("lacks SO_BUF_LOCK")
 def test_anonymous_buffers_do_not_grow(node):
     with connect(node.client_port) as s, connect(node.peer_port) as peer:
         for _ in range(100):
@@ -77,12 +78,14 @@ def test_anonymous_buffers_do_not_grow(node):
             assert (end["rb"], end["tb"]) == (FIXED_BYTES, FIXED_BYTES)
 
 
+@pytest.mark.native("lacks SO_BUF_LOCK")
 def test_a_fixed_buffer_holds_several_segments(node):
     with connect(node.client_port) as s:
         exchange(s, put(1 << 20))
         assert s.getsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG) <= FIXED_BYTES // 4
 
 
+@pytest.mark.native("lacks SO_BUF_LOCK")
 def test_a_busy_user_is_autotuned(node):
     with connect(node.client_port) as s:
         def has_grown():
@@ -93,6 +96,7 @@ def test_a_busy_user_is_autotuned(node):
         wait_until(has_grown, "the buffers are still fixed")
 
 
+@pytest.mark.native("lacks SO_BUF_LOCK")
 def test_idle_connections_return_scarce_permits(node):
     with contextlib.ExitStack() as stack:
         sockets = []
@@ -104,6 +108,7 @@ def test_idle_connections_return_scarce_permits(node):
 
 
 @pytest.mark.parametrize("half_closes", [False, True])
+@pytest.mark.native("truncates SO_MEMINFO")
 def test_a_slow_reader_gets_everything_and_is_not_orphaned(node, half_closes):
     with Rpc(node) as rpc:
         rpc.put(b"k", bytes(18000))
@@ -122,6 +127,7 @@ def test_a_slow_reader_gets_everything_and_is_not_orphaned(node, half_closes):
     wait_until(lambda: metric(node, "holdfast_connections_open") == 1, "a drained connection stays open")
 
 
+@pytest.mark.native("truncates SO_MEMINFO")
 def test_a_closed_connection_that_stalls_is_reset(node):
     with Rpc(node) as rpc:
         rpc.put(b"k", bytes(18000))

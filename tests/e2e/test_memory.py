@@ -3,6 +3,8 @@
 import os
 import subprocess
 
+import pytest
+
 from harness.cluster import BUILD, WAIT_S, Cluster, Node, leader_of, revision_of, wait_until
 from harness.metrics import MB, anon_bytes
 from harness.rpc import Client, Put
@@ -25,6 +27,7 @@ def bench(node, workload, **flags):
     return peak
 
 
+@pytest.mark.native("adds its own memory to the member's")
 def test_memory_is_released_after_a_burst():
     with Cluster(1) as c:
         node = c.start().nodes[0]
@@ -57,6 +60,7 @@ class SmallNode(Node):
         return ["prlimit", f"--data={DATA_BYTES}", *super().command()]
 
 
+@pytest.mark.native("itself exceeds the memory limit")
 def test_small_puts_that_copy_a_large_value_wait_for_the_flush():
     with Cluster(1, ["--election-timeout", "50000"], node_class=SmallNode) as c, \
             Client(c.start().endpoints) as client:
@@ -66,6 +70,7 @@ def test_small_puts_that_copy_a_large_value_wait_for_the_flush():
         assert len({put.result().header.revision for put in puts}) == len(puts)
 
 
+@pytest.mark.native("itself exceeds the memory limit")
 def test_a_follower_that_catches_up_on_such_puts_waits_for_the_flush():
     """The leader's admission control does not protect a member that receives them all at once."""
     with Cluster(3, node_class=SmallNode) as c:
@@ -79,6 +84,7 @@ def test_a_follower_that_catches_up_on_such_puts_waits_for_the_flush():
         assert revision_of(follower.start().wait_ready().endpoint) == revision
 
 
+@pytest.mark.native("itself exceeds the memory limit")
 def test_a_background_delete_and_its_replay_stay_under_a_data_limit():
     with Cluster(1, ["--election-timeout", "50000"], node_class=SmallNode) as c:
         node = c.start().nodes[0]

@@ -3,6 +3,8 @@
 import os
 import sys
 
+import pytest
+
 from harness.cluster import Cluster, Node, etcdctl, leader_of
 
 LAUNCHER = os.path.join(os.path.dirname(__file__), "no_io_uring.py")
@@ -33,6 +35,7 @@ def test_a_cluster_serves_and_keeps_what_it_acknowledged():
             node.stop()
 
 
+@pytest.mark.native("lacks io_uring")
 def test_requiring_io_uring_fails_with_the_reason():
     with Cluster(size=1, flags=["--io-engine=io_uring"], node_class=ForbiddenNode) as cluster:
         node = cluster.nodes[0].start()

@@ -101,6 +101,7 @@ def flood(nodes, stop_flood):
                             ("127.0.0.1", node.peer_port), 1, (f"127.0.1.{i + 1}", 0))).send(hello)
 
 
+@pytest.mark.native("makes TLS handshakes too slow to keep up with the flood")
 def test_a_member_reconnects_during_a_flood(tmp_path):
     flags = peer_flags(Authority(str(tmp_path)), "member")
     stop_flood = threading.Event()

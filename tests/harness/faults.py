@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import queue
+import select
 import socket
 import subprocess
 import tempfile
@@ -35,6 +36,7 @@ class Writers:
     def execute(self, command):
         self.process.stdin.write(command.encode() + b"\n")
         self.process.stdin.flush()
+        assert select.select([self.process.stdout], [], [], 4 * WAIT_S)[0], f"writers did not finish {command!r}"
         response = self.process.stdout.readline()
         assert response, f"writers exited with {self.process.wait()} during {command!r}"
         return json.loads(response)
