@@ -19,41 +19,50 @@ extra_css: [docs/site.css]
 plugins: [search]
 markdown_extensions: [tables, fenced_code, sane_lists, toc: {permalink: true}]
 nav:
-  - Start:
-      - Overview: README.md
+  - Overview: README.md
+  - Contents: docs/README.md
+  - Tutorials:
       - Getting started: docs/getting-started.md
       - 快速入门: docs/getting-started.zh.md
-      - Concepts: docs/concepts.md
-      - Glossary: docs/glossary.md
       - API: docs/api.md
       - Example application: examples/forum/README.md
       - 论坛示例: examples/forum/README.zh.md
-  - Operating:
+  - How-to guides:
       - Installing: docs/install.md
       - Running on Kubernetes: docs/kubernetes.md
       - kubeadm: docs/kubeadm.md
-      - Configuration: docs/configuration.md
-      - Securing a cluster: docs/security.md
-      - Threat model: docs/threat-model.md
-      - Reporting a vulnerability: SECURITY.md
       - Migrating from etcd: docs/moving-from-etcd.md
       - Moving from Bitnami's chart: docs/moving-from-bitnami.md
-      - Compatibility with etcd: docs/compatibility.md
-      - Operations: docs/operations.md
-      - Disaster recovery: docs/recovery.md
-      - Automatic restore: docs/automatic-restore.md
-      - Choosing a topology: docs/topologies.md
-      - Backups: docs/backup.md
+      - Sizing: docs/sizing.md
       - Monitoring: docs/monitoring.md
+      - Securing a cluster: docs/security.md
+      - Revoke a certificate: docs/how-to/revoke-a-certificate.md
+      - Issue JWTs: docs/how-to/issue-jwts.md
+      - Open the console over mTLS: docs/how-to/open-the-console-over-mtls.md
+      - Operations: docs/operations.md
+      - Replace a member: docs/how-to/replace-a-member.md
       - Runbook: docs/runbook.md
-      - Resource limits: docs/limits.md
-      - Performance: docs/performance.md
+      - Backups: docs/backup.md
+      - Automatic restore: docs/automatic-restore.md
+      - Restore deleted keys: docs/how-to/restore-deleted-keys.md
+      - Restore a lost cluster: docs/how-to/restore-a-lost-cluster.md
+      - Disaster recovery: docs/recovery.md
+      - Reporting a vulnerability: SECURITY.md
   - Reference:
+      - Configuration: docs/configuration.md
       - holdfastd: reference/holdfastd.md
       - holdfastctl: reference/holdfastctl.md
       - holdfast-bench: reference/holdfast-bench.md
       - holdfast-check: reference/holdfast-check.md
+      - Compatibility with etcd: docs/compatibility.md
+      - Resource limits: docs/limits.md
+      - Glossary: docs/glossary.md
       - Changelog: CHANGELOG.md
+  - Explanation:
+      - Concepts: docs/concepts.md
+      - Choosing a topology: docs/topologies.md
+      - Threat model: docs/threat-model.md
+      - Performance: docs/performance.md
   - Internals:
       - Contributing: CONTRIBUTING.md
       - Releasing: docs/releasing.md

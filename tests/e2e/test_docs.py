@@ -1,5 +1,7 @@
 """The commands in docs/, run in page order, behave as the page describes."""
 
+import collections
+import contextlib
 import os
 import pathlib
 import re
@@ -9,7 +11,7 @@ import urllib.request
 
 import pytest
 
-from harness.cluster import BUILD, run, wait_until
+from harness.cluster import BUILD, WAIT_S, free_ports, run, wait_until
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 BLOCK = re.compile(r"^```(sh|text)\n(.*?)^```$", re.M | re.S)
@@ -86,8 +88,9 @@ def shell(command, directory):
     command = KILL.sub(r"\g<0>; tail --pid=\1 -f /dev/null", command)
     out = directory / f"output-{len(list(directory.iterdir()))}"
     with open(out, "w") as stream:
-        process = subprocess.Popen(["bash", "-c", command], stdout=stream, stderr=stream,
-                                   cwd=directory, env={**os.environ, **LONG_TIMEOUTS})
+        process = subprocess.Popen(["bash", "-c", command], stdout=stream, stderr=stream, cwd=directory,
+                                   stdin=subprocess.DEVNULL, start_new_session=True,
+                                   env={**os.environ, **LONG_TIMEOUTS, "PATH": f"{BUILD}:{os.environ['PATH']}"})
     return process, out
 
 
@@ -99,34 +102,51 @@ def is_watched(demo):
     return False
 
 
-def follow(steps, demo, directory):
+def kill_group(process):
+    """Also kills the members that the command has left in the background."""
+    with contextlib.suppress(ProcessLookupError):
+        os.killpg(process.pid, signal.SIGKILL)
+    process.wait()
+
+
+def follow(steps, directory, demo=None):
     """Runs the steps in order, and compares their output with the page."""
     directory.mkdir()
     settings, running = "", []
-    for step in steps:
-        process, out = shell(settings + step.command, directory)
-        settings += "".join(re.findall(r"^export .*\n", step.command, re.M))
-        if step.keeps_running:
-            running.append((step, process, out))
-            wait_until(lambda: is_watched(demo), "no watch was created")
-        else:
-            code = process.wait()
-            step.check(out.read_text())
-            assert code == 0 or step.expected, f"{step.command} exited with {code}"
-    for step, process, out in running:
-        wait_until(lambda: out.read_text() == step.expected, f"{step.command} did not print the expected output")
-        process.terminate()
-        process.wait()
+    with contextlib.ExitStack() as stack:
+        for step in steps:
+            process, out = shell(settings + step.command, directory)
+            stack.callback(kill_group, process)
+            settings += "".join(re.findall(r"^export .*\n", step.command, re.M))
+            if step.keeps_running:
+                running.append((step, out))
+                wait_until(lambda: is_watched(demo), "no watch was created")
+            else:
+                code = process.wait(WAIT_S)
+                step.check(out.read_text())
+                assert code == 0 or step.expected, f"{step.command} exited with {code}:\n{out.read_text()}"
+        for step, out in running:
+            wait_until(lambda: out.read_text() == step.expected, f"{step.command} did not print the expected output")
+
+
+@pytest.mark.parametrize("page", sorted(page.name for page in DOCS.glob("how-to/*.md")))
+def test_how_to_guide(page, tmp_path):
+    first, *numbered, last = re.findall(r"^## (\S+)", (DOCS / "how-to" / page).read_text(), re.M)
+    assert (first, numbered, last) == ("Prerequisites", [f"{i + 1}." for i in range(len(numbered))], "Check")
+    ports = collections.defaultdict(lambda: str(free_ports(1)[0]))
+    steps = steps_of(f"how-to/{page}", lambda text: re.sub(r"\b\d?23(79|80)\b", lambda port: ports[port[0]], text))
+    assert steps[-1].expected, "the final check shows no output"
+    follow(steps, tmp_path / "work")
 
 
 def test_getting_started(demo, tmp_path):
     first, *steps = steps_of("getting-started.md", demo.fill_in)
     assert first.command == "make cluster\n"
-    follow(steps, demo, tmp_path / "work")
+    follow(steps, tmp_path / "work", demo)
 
 
 def test_api_with_curl(demo, tmp_path):
-    follow(steps_of("api.md", demo.fill_in), demo, tmp_path / "work")
+    follow(steps_of("api.md", demo.fill_in), tmp_path / "work", demo)
 
 
 def test_api_in_python(demo):
