@@ -237,7 +237,9 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
         rejection_describe(node, ret_text);
     else if (node->identity.joined)
         error_set(ret_text, "the cluster has added this member, but its leader has not yet "
-                            "confirmed this data directory; check that it can dial the peer URL");
+                            "confirmed this data directory; check that it can dial the peer URL. "
+                            "If `member list` no longer shows this member, as can happen after a "
+                            "restore, restart it with --auto-join");
     else if (node->options.only_joins)
         error_set(ret_text, "not a member of the cluster yet: %.600s",
                   b->join_outcome.message[0] != '\0' ? b->join_outcome.message : "asking to join");

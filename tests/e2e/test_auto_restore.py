@@ -4,6 +4,7 @@ import contextlib
 import os
 import pathlib
 import shutil
+import signal
 
 import pytest
 
@@ -248,20 +249,43 @@ def test_members_that_were_added_one_by_one_keep_their_ids(backup):
         assert get(cluster.start().nodes[1], "key") == "real" and ids(cluster) == before
 
 
-def test_the_other_volumes_are_lost_while_a_member_rejoins(backup):
+@pytest.mark.parametrize("archived", ["neither", "the removal", "the addition"])
+def test_the_other_volumes_are_lost_while_a_member_rejoins(backup, tmp_path_factory, archived):
+    copy = tmp_path_factory.mktemp("copy")
+
+    def archive_ends_with(change):
+        if change == archived:
+            wait_archived(cluster)
+            leader = leader_of(cluster)
+            leader.signal(signal.SIGSTOP)
+            shutil.copytree(backup.root, copy, dirs_exist_ok=True)
+            leader.signal(signal.SIGCONT)
+
     with Cluster(3, flags_for(backup)) as cluster:
         first, *others = cluster.start().nodes
         archive(cluster, backup, "real")
+        archive_ends_with("neither")
         wipe(first)
         wait_until(lambda: holdfastctl(others[0].endpoint, "member", "replace", "n1", check=False).returncode == 0)
+        archive_ends_with("the removal")
         flags = first.flags
         first.flags = [*flags, "--auto-join", "--listen-peer-urls", f"http://127.0.0.1:{free_ports(1)[0]}"]
         first.start()  # the leader cannot dial it, so it gets an ID but no entries
         wait_until(lambda: "joining the cluster" in first.log.rpartition("listening for peers")[0])
         first.kill()
         first.flags = flags
+        archive_ends_with("the addition")
         wipe(*others)
-        assert get(cluster.start().nodes[0], "key") == "real"
+        shutil.rmtree(backup.root)
+        shutil.copytree(copy, backup.root)
+        for node in cluster.nodes:
+            node.start()
+        if archived == "the removal":
+            others[0].wait_ready()
+            first.wait_for("restart it with --auto-join").kill()
+            first.flags = [*flags, "--auto-join"]
+            first.start()
+        assert get(first.wait_ready(), "key") == "real"
 
 
 def test_a_restored_member_rejoins_if_the_other_volumes_return(backup):
