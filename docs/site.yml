@@ -33,6 +33,7 @@ nav:
       - kubeadm: docs/kubeadm.md
       - Migrating from etcd: docs/moving-from-etcd.md
       - Moving from Bitnami's chart: docs/moving-from-bitnami.md
+      - Production checklist: docs/production-checklist.md
       - Sizing: docs/sizing.md
       - Monitoring: docs/monitoring.md
       - Securing a cluster: docs/security.md

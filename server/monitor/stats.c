@@ -5,6 +5,7 @@
 
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
+#include "rpc/wire/tls.h"
 #include "server/backup/archiver/archives.h"
 #include "server/cluster/leader_rpc.h"
 #include "server/monitor/history.h"
@@ -93,6 +94,30 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     return true;
 }
 
+static bool fill_certificate(const struct tls *tls, struct arena *a,
+                             Holdfastpb__CertificateStats **ret_stats)
+{
+    if (!tls)
+        return true;
+    Holdfastpb__CertificateStats *stats = arena_alloc(a, sizeof *stats);
+    if (!stats)
+        return false;
+    holdfastpb__certificate_stats__init(stats);
+    stats->days_left = tls_days_left(tls);
+    *ret_stats = stats;
+    return true;
+}
+
+static bool fill_tls(const struct monitor *p, struct arena *a, Holdfastpb__MemberStatsResponse *to)
+{
+    to->tls = arena_alloc(a, sizeof *to->tls);
+    if (!to->tls)
+        return false;
+    holdfastpb__tls_stats__init(to->tls);
+    return fill_certificate(p->tls_clients, a, &to->tls->clients) &&
+           fill_certificate(p->tls_members, a, &to->tls->peers);
+}
+
 static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, struct arena *a,
                  Holdfastpb__MemberStatsResponse *to)
 {
@@ -105,7 +130,8 @@ static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, str
     to->unix_ms = api->options.io->ops->wall_ms(api->options.io);
     to->version = (char *)(uintptr_t)HOLDFAST_VERSION;
     return metrics_fill(p, a, to) && fill_methods(p, a, to) && fill_slowest(api, a, to) &&
-           fill_backup(p->archive, a, to) && history_fill(p->history, request->after_ms, a, to);
+           fill_backup(p->archive, a, to) && fill_tls(p, a, to) &&
+           history_fill(p->history, request->after_ms, a, to);
 }
 
 static bool on_peer_request(void *owner, const Holdfastpb__MemberStatsRequest *request,

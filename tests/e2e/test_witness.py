@@ -106,6 +106,14 @@ def test_a_site_that_runs_alone_keeps_its_leader(tmp_path):
         assert "running alone" in output(leader, "move-leader", f"{listed[other.name]['ID']:x}")
 
 
+def test_doctor_probes_the_witness(pair, tmp_path):
+    def findings():
+        return holdfastctl(pair.nodes[0].endpoint, "doctor", check=False).stdout.decode()
+    wait_until(lambda: "3 of 3 voters are healthy" in findings())
+    shutil.rmtree(tmp_path / "witness" / "witness")
+    wait_until(lambda: findings().count("cannot use the witness") == 2)
+
+
 def test_status_probes_the_witness(pair, tmp_path):
     shutil.rmtree(tmp_path / "witness" / "witness")
     lease = output(pair.nodes[0], "lease", "grant", "2").split()[1]  # outlasts the reuse of the last probe

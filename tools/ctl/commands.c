@@ -56,6 +56,7 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_witness_remove_command,
     &ctl_witness_status_command,
     &ctl_top_command,
+    &ctl_doctor_command,
     &ctl_rolling_restart_command,
     &ctl_standby_status_command,
     &ctl_standby_switch_command,

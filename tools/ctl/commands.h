@@ -40,6 +40,9 @@ extern const struct ctl_command ctl_restore_command, ctl_history_command, ctl_bl
     ctl_backup_restore_point_command, ctl_backup_prune_command, ctl_backup_synthetic_command,
     ctl_backup_rotate_keys_command;
 
+/* doctor/: checks of a running cluster */
+extern const struct ctl_command ctl_doctor_command;
+
 /* migrate/: live migration from another cluster */
 extern const struct ctl_command ctl_migrate_command;
 

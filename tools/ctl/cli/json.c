@@ -9,7 +9,8 @@
 
 struct json {
     FILE *out;
-    bool hex_ids; /* with --hex, for member and cluster IDs */
+    bool hex_ids;               /* with --hex, for member and cluster IDs */
+    ctl_json_filter_fn *filter; /* NULL: print all fields */
 };
 
 /* The value of a field of any type. */
@@ -140,7 +141,8 @@ static void print_fields(const struct json *json, const ProtobufCMessage *messag
     const char *separator = "";
     for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
         const ProtobufCFieldDescriptor *field = &message->descriptor->fields[i];
-        if (!field_is_set(field, bytes))
+        if (!field_is_set(field, bytes) ||
+            (json->filter && !json->filter(message->descriptor, field)))
             continue;
         fprintf(json->out, "%s\"%s\":", separator, field->name);
         separator = ",";
@@ -174,6 +176,11 @@ void ctl_json_message(const struct ctl *ctl, const ProtobufCMessage *message)
 void ctl_json_fields(const struct ctl *ctl, const ProtobufCMessage *message)
 {
     print_fields(&(struct json){ .out = ctl->out }, message);
+}
+
+void ctl_json_filtered(FILE *out, const ProtobufCMessage *message, ctl_json_filter_fn *filter)
+{
+    print_message(&(struct json){ .out = out, .filter = filter }, message);
 }
 
 void ctl_show_json(const struct ctl *ctl, const void *message)

@@ -59,6 +59,11 @@ void ctl_field_lease(const struct ctl *ctl, const char *name, int64_t id);
 
 /* ---- for JSON that wraps messages ---- */
 
+/* Prints only the fields, at any depth, for which the filter returns true. */
+typedef bool ctl_json_filter_fn(const ProtobufCMessageDescriptor *message,
+                                const ProtobufCFieldDescriptor *field);
+void ctl_json_filtered(FILE *out, const ProtobufCMessage *message, ctl_json_filter_fn *filter);
+
 /* ctl_json_message prints {"cluster_id":1,...}. ctl_json_fields prints the fields without the
  * braces, for places where Go embeds a header. */
 void ctl_json_message(const struct ctl *ctl, const ProtobufCMessage *message);

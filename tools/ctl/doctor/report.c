@@ -1,0 +1,122 @@
+#include "tools/ctl/doctor/report.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "tools/ctl/cli/show.h"
+#include "tools/ctl/cli/text.h"
+
+void doctor_print_text(FILE *out, const struct doctor_report *report)
+{
+    size_t counts[DOCTOR_STATUSES] = { 0 };
+    fprintf(out, "%-8s %-16s %s\n", "STATUS", "CHECK", "FINDING");
+    for (size_t i = 0; i < report->count; i++) {
+        const struct doctor_finding *f = &report->findings[i];
+        counts[f->status]++;
+        fprintf(out, "%-8s %-16s ", doctor_status_names[f->status], f->check);
+        text_print_safe(out, slice_of_text(f->message));
+        fputc('\n', out);
+        /* Consecutive findings with the same fix share it. */
+        bool is_last = i + 1 == report->count || strcmp(f[1].fix, f->fix) != 0;
+        if (f->status != DOCTOR_OK && is_last)
+            fprintf(out, "%-25s Fix: %s\n", "", f->fix);
+    }
+    fprintf(out, "\n%zu failed, %zu unknown, %zu warning%s, %zu ok\n", counts[DOCTOR_FAILED],
+            counts[DOCTOR_UNKNOWN], counts[DOCTOR_WARNING], counts[DOCTOR_WARNING] == 1 ? "" : "s",
+            counts[DOCTOR_OK]);
+}
+
+/* Prints "name":"text" after the separator. */
+static void print_text_field(FILE *out, const char *separator, const char *name, const char *text)
+{
+    fprintf(out, "%s\"%s\":", separator, name);
+    text_print_json(out, slice_of_text(text));
+}
+
+static void print_report_fields(FILE *out, const struct doctor_report *report)
+{
+    fprintf(out, "\"status\":\"%s\",\"findings\":[", doctor_status_names[report->status]);
+    for (size_t i = 0; i < report->count; i++) {
+        const struct doctor_finding *f = &report->findings[i];
+        print_text_field(out, i == 0 ? "{" : ",{", "check", f->check);
+        print_text_field(out, ",", "status", doctor_status_names[f->status]);
+        print_text_field(out, ",", "message", f->message);
+        print_text_field(out, ",", "fix", f->fix);
+        fputc('}', out);
+    }
+    fputc(']', out);
+}
+
+void doctor_print_json(FILE *out, const struct doctor_report *report)
+{
+    fputc('{', out);
+    print_report_fields(out, report);
+    fputs("}\n", out);
+}
+
+/* ---- the support bundle ---- */
+
+enum { ALLOWED_FIELDS_MAX = 12 };
+
+/* Every string here is a constant of the server: a version, or the name of a metric or an RPC.
+ * Never add one that a client or a configuration can influence, such as an error message. */
+static const struct {
+    const ProtobufCMessageDescriptor *message;
+    const char *fields[ALLOWED_FIELDS_MAX];
+} allowlist[] = {
+    { &holdfastpb__member_stats_response__descriptor,
+      { "unix_ms", "version", "stats", "times", "methods", "slowest", "leader_changes", "samples",
+        "backup", "tls" } },
+    { &holdfastpb__statistic__descriptor, { "name", "value" } },
+    { &holdfastpb__histogram__descriptor, { "name", "counts", "sum_us" } },
+    { &holdfastpb__method_stats__descriptor, { "path", "started", "failed", "times" } },
+    { &holdfastpb__slow_request__descriptor,
+      { "unix_ms", "method", "took_us", "waited_ms", "status" } },
+    { &holdfastpb__leader_change__descriptor, { "unix_ms", "term", "leader" } },
+    { &holdfastpb__sample__descriptor,
+      { "unix_ms", "span_ms", "reads", "writes", "watch_events", "call_p50_us", "call_p99_us",
+        "sync_p99_us", "rtt_p99_us", "cpu_us", "store_bytes", "pause_us" } },
+    { &holdfastpb__backup_stats__descriptor,
+      { "restorable_ms", "behind_ms", "base_age_ms", "verification_age_ms" } },
+    { &holdfastpb__tls_stats__descriptor, { "clients", "peers" } },
+    { &holdfastpb__certificate_stats__descriptor, { "days_left" } },
+};
+
+static bool is_allowed(const ProtobufCMessageDescriptor *message,
+                       const ProtobufCFieldDescriptor *field)
+{
+    for (size_t i = 0; i < sizeof allowlist / sizeof allowlist[0]; i++)
+        for (size_t k = 0; k < ALLOWED_FIELDS_MAX && allowlist[i].fields[k]; k++)
+            if (allowlist[i].message == message && strcmp(allowlist[i].fields[k], field->name) == 0)
+                return true;
+    return false;
+}
+
+static void print_member(FILE *out, const struct top_member *m)
+{
+    fprintf(out, "{\"id\":%" PRIu64, m->id);
+    print_text_field(out, ",", "name", m->name);
+    print_text_field(out, ",", "zone", m->zone);
+    fprintf(out, ",\"votes\":%s,\"is_up\":%s,\"entries_behind\":%" PRIu64 ",\"statistics\":",
+            m->votes ? "true" : "false", m->is_up ? "true" : "false", m->entries_behind);
+    if (m->now)
+        ctl_json_filtered(out, &m->now->base, is_allowed);
+    else
+        fputs("null", out);
+    fputc('}', out);
+}
+
+void doctor_print_bundle(FILE *out, const struct doctor_report *report, const struct top *cluster)
+{
+    print_text_field(out, "{", "holdfastctl", HOLDFAST_VERSION);
+    fputc(',', out);
+    print_report_fields(out, report);
+    fprintf(out,
+            ",\"leader\":%" PRIu64 ",\"term\":%" PRIu64 ",\"revision\":%" PRIu64 ",\"members\":[",
+            cluster->leader, cluster->term, cluster->revision);
+    for (size_t i = 0; i < cluster->count; i++) {
+        fputs(i == 0 ? "\n" : ",\n", out);
+        print_member(out, &cluster->members[i]);
+    }
+    fputs("]}\n", out);
+}
