@@ -21,4 +21,10 @@ struct log_limit {
 /* Returns whether to log this text now, and if so, records it as logged. now_ms is monotonic. */
 bool log_limit_allows(struct log_limit *limit, struct slice text, uint64_t now_ms);
 
+/* Makes the next message count as new, because the condition has cleared. The cap still applies. */
+static inline void log_limit_forget(struct log_limit *limit)
+{
+    limit->text_hash = 0;
+}
+
 #endif

@@ -1,5 +1,6 @@
 /* A single peer connection: sends and receives frames, and detects timeouts. */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -9,6 +10,10 @@ static void conn_on_recv(void *owner, struct slice bytes, int32_t result);
 
 static const char closed_by_peer[] = "the member closed the connection: it has stopped, runs an "
                                      "older version, or rejected the certificate";
+
+static const char rejected_by_us[] = "this member rejected its handshake";
+static const char no_memory[] = "out of memory";
+static const char no_response[] = "the member is not responding";
 
 /* ---- lifecycle ---- */
 
@@ -30,9 +35,7 @@ static bool conn_tick_timed_out(struct peer_conn *c)
         return true;
     if (is_to_source(c)) { /* no pings here: a member responds promptly to each query */
         c->idle_ticks = c->has_input || !c->awaits_log ? 0 : c->idle_ticks + 1;
-        c->error_text =
-            c->idle_ticks >= PEER_PING_TICKS_MAX ? "the member is not responding" : NULL;
-        return c->error_text;
+        return c->idle_ticks >= PEER_PING_TICKS_MAX;
     }
     /* This connection's pings may be stuck behind a large frame, so rely on those of the urgent
      * connection. */
@@ -70,7 +73,7 @@ static void conn_tick(struct peer_conn *c)
     if (conn_tick_timed_out(c)) {
         c->net->counters.connections_timed_out++;
         bool link_timed_out = c->is_urgent && c->is_dialled;
-        peer_conn_fail(link_timed_out ? c->member->dial.conn : c);
+        peer_conn_fail(link_timed_out ? c->member->dial.conn : c, no_response);
         return;
     }
     bool is_link = c->is_dialled && !is_to_source(c);
@@ -80,7 +83,7 @@ static void conn_tick(struct peer_conn *c)
     if (is_link && !c->ping_waiting)
         conn_ping(c);
     if (!conn_timer_set(c, PEER_TICK_MS))
-        peer_conn_fail(c);
+        peer_conn_fail(c, no_memory);
 }
 
 static void conn_on_timer(void *owner)
@@ -91,10 +94,10 @@ static void conn_on_timer(void *owner)
     switch (c->state) {
     case PEER_CONN_HELLO:
         net->counters.connections_timed_out++;
-        peer_conn_fail(c);
+        peer_conn_fail(c, "the member accepts connections, but the handshake timed out");
         break;
     case PEER_CONN_CLOSING:
-        peer_conn_fail(c);
+        peer_conn_fail(c, rejected_by_us);
         break;
     case PEER_CONN_UP:
         conn_tick(c);
@@ -130,6 +133,7 @@ struct peer_conn *peer_conn_new(struct peer_net *net, int fd, struct wire_filter
     list_init(&c->pool_link);
     list_init(&c->source_link);
     list_init(&c->done_link);
+    c->stream.remote = &c->from;
     c->stream.on_ciphertext = peer_accept_on_ciphertext;
     if (!conn_timer_set(c, net->options.handshake_timeout_ms))
         goto fail;
@@ -209,16 +213,37 @@ void peer_conn_close(struct peer_conn *c)
     }
 }
 
-void peer_conn_fail(struct peer_conn *c)
+void peer_conn_fail(struct peer_conn *c, const char *why)
 {
     struct peer_member *m = c->member;
     bool was_up = c->state == PEER_CONN_UP;
     bool was_link = m && m->dial.conn == c;
+    if (was_link)
+        peer_link_set_why(m, why);
     peer_conn_close(c);
     if (was_link && m->is_log_source)
-        peer_log_on_lost(m, c->error_text ? c->error_text : closed_by_peer);
+        peer_log_on_lost(m, m->dial.why_down);
     else if (was_link)
         peer_link_on_lost(m, was_up);
+}
+
+/* Handles the end of the stream (0) or a failed operation (-errno). */
+static void conn_on_stream_error(struct peer_conn *c, int32_t result)
+{
+    const char *tls_error = wire_filter_error(&c->stream);
+    bool is_closed = result >= 0 || result == -ECONNRESET || result == -EPIPE ||
+                     result == -ECANCELED; /* a send that was waiting for the TLS handshake */
+    char why[PEER_WHY_BYTES];
+    if (tls_error)
+        snprintf(why, sizeof why, "TLS failed: %s", tls_error);
+    else if (!is_closed)
+        snprintf(why, sizeof why, "%s", strerror(-result));
+    else if (c->state == PEER_CONN_UP && !is_to_source(c))
+        snprintf(why, sizeof why, "the member closed the connection");
+    else
+        snprintf(why, sizeof why, "%s",
+                 c->state == PEER_CONN_CLOSING ? rejected_by_us : closed_by_peer);
+    peer_conn_fail(c, why);
 }
 
 void peer_conn_free(struct peer_conn *c)
@@ -242,7 +267,7 @@ void peer_conn_up(struct peer_conn *c)
     if (!c->is_dialled)
         peer_accept_on_up(c);
     if (!conn_timer_set(c, PEER_TICK_MS))
-        peer_conn_fail(c);
+        peer_conn_fail(c, no_memory);
 }
 
 /* ---- sending ---- */
@@ -346,7 +371,7 @@ static void final_frame_sent(struct peer_conn *c)
     struct io *io = c->net->options.io;
     bool is_queued = io->ops->queued && io->ops->queued(io, c->stream.fd).bytes[IO_SEND] > 0;
     if (!is_queued || !conn_timer_set(c, LINGER_MS))
-        peer_conn_fail(c);
+        peer_conn_fail(c, rejected_by_us);
 }
 
 /* Continues with any backlog now, since client load determines how late the turn ends. */
@@ -378,7 +403,7 @@ static void conn_on_sent(void *owner, int32_t result)
     c->sending = false;
     if (c->state != PEER_CONN_CLOSED) {
         if (result < 0)
-            peer_conn_fail(c);
+            conn_on_stream_error(c, result);
         else
             out_sent(c, (size_t)result);
     }
@@ -404,7 +429,7 @@ void peer_conn_flush(struct peer_conn *c)
     else if (rc == -EAGAIN)
         conn_dirty(c); /* no free operation slot: retry at the next flush */
     else
-        peer_conn_fail(c);
+        conn_on_stream_error(c, rc);
 }
 
 static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const char *text,
@@ -422,12 +447,12 @@ static struct peer_out *hello_to(const struct peer_conn *c, uint64_t to, const c
 void peer_conn_send_hello(struct peer_conn *c, uint64_t to)
 {
     if (!peer_conn_queue(c, hello_to(c, to, NULL, PEER_REJECTION_TEMPORARY)))
-        peer_conn_fail(c);
+        peer_conn_fail(c, no_memory);
 }
 
 void peer_conn_refuse(struct peer_conn *c, uint64_t to, const char *text, enum peer_rejection why)
 {
-    peer_report_error(c->net, to, text);
+    peer_report_error(c, to, text);
     c->net->counters.hellos_refused++;
     /* Only a final refusal needs to identify us, and only an authenticated sender gets one. */
     static const struct peer_hello anonymous = { .priority = PEER_PRIORITY_NORMAL };
@@ -441,7 +466,7 @@ void peer_conn_send_final(struct peer_conn *c, struct peer_out *out)
     c->state = PEER_CONN_CLOSING;
     bool has_timer = conn_timer_set(c, c->net->options.handshake_timeout_ms);
     if (!peer_conn_queue(c, out) || !has_timer)
-        peer_conn_fail(c);
+        peer_conn_fail(c, no_memory);
 }
 
 /* ---- receiving ---- */
@@ -584,25 +609,24 @@ static void conn_on_protocol_error(struct peer_conn *c)
 {
     struct peer_net *net = c->net;
     net->counters.frames_bad++;
+    const char *why = c->error_text ? c->error_text : "malformed or unexpected message";
     /* a log request gets the error instead */
     if (c->state != PEER_CONN_CLOSED && !net->closing && !is_to_source(c))
-        peer_report_error(net, c->member ? c->member->id : 0,
-                          c->error_text ? c->error_text : "malformed or unexpected message");
+        peer_report_error(c, c->member ? c->member->id : 0, why);
     /* Everything from this process is now suspect, so close both of its connections. */
     bool is_accepted_urgent = c->is_urgent && c->member && !c->is_dialled;
-    peer_conn_fail(is_accepted_urgent ? c->member->accepted : c);
+    peer_conn_fail(is_accepted_urgent ? c->member->accepted : c, why);
 }
 
 static void conn_on_recv(void *owner, struct slice bytes, int32_t result)
 {
-    (void)result;
     struct peer_conn *c = owner;
     struct peer_net *net = c->net;
     peer_net_enter(net);
     if (bytes.size == 0) {
         c->receiving = false;
         if (c->state != PEER_CONN_CLOSED)
-            peer_conn_fail(c);
+            conn_on_stream_error(c, result);
     } else if (c->state != PEER_CONN_CLOSED) {
         net->counters.received_bytes += bytes.size;
         c->has_input = true;

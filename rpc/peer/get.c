@@ -30,7 +30,7 @@ static void respond(struct peer_conn *c, const char *status, const char *type, s
 
 static void refuse(struct peer_conn *c, const char *status, const char *why)
 {
-    peer_report_error(c->net, 0, why);
+    peer_report_error(c, 0, why);
     respond(c, status, "text/plain; charset=utf-8", slice_of_text(why));
 }
 
@@ -49,7 +49,7 @@ static void serve(struct peer_conn *c)
     if (!h->on_get(h->owner, path, &json))
         refuse(c, "404 Not Found", "unknown HTTP path; an etcd member cannot join this cluster");
     else if (json.has_overflowed)
-        peer_conn_fail(c);
+        peer_conn_fail(c, "out of memory");
     else
         respond(c, "200 OK", "application/json", buffer_slice(&json));
     buffer_done(&json);

@@ -33,6 +33,7 @@ enum {
     PEER_READERS_MAX = 16,
     PEER_FIRST_FRAME_BYTES_MAX = 16 << 10, /* the largest Hello is under 6 KiB */
     PEER_CONNS_PER_MEMBER = 5,
+    PEER_WHY_BYTES = 256,
     PEER_SEND_BYTES_MAX = 1 << 18, /* per send, so that a large frame shows progress */
 };
 
@@ -93,7 +94,7 @@ struct peer_conn {
     struct list done_link;      /* net->done */
     struct list link;           /* net->conns */
     struct peer_member *member; /* NULL: before the Hello, or after closing */
-    struct io_addr from;        /* remote address of an accepted connection */
+    struct io_addr from;        /* the remote address */
     enum peer_pool pool;
     bool is_dialled;
     bool is_urgent;  /* the member's urgent connection */
@@ -162,6 +163,8 @@ struct peer_link {
     struct io_addr up_addr; /* the address of the last established link */
     bool was_up;            /* the link was up, and the process is not known to have died */
     struct peer_conn *conn;
+    char why_down[PEER_WHY_BYTES]; /* the last failure, truncated */
+    struct log_limit failure_limit;
 };
 
 struct peer_member {
@@ -271,7 +274,7 @@ void peer_member_on_hello(struct peer_member *m, struct peer_conn *c);
 void peer_member_died(struct peer_member *m);
 
 /* Reports a peer error that closes a connection. `member` is the peer's ID, if known. */
-void peer_report_error(struct peer_net *net, uint64_t member, const char *why);
+void peer_report_error(const struct peer_conn *c, uint64_t member, const char *why);
 
 /* Handles a frame on an established accepted connection. Returns false if it is invalid. */
 bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, struct block *block,
@@ -303,8 +306,8 @@ void peer_conn_send_final(struct peer_conn *c, struct peer_out *out);
 /* Closes the connection without notifying the link or the member. */
 void peer_conn_close(struct peer_conn *c);
 
-/* Closes the connection, and notifies the link that dialled it, if any. */
-void peer_conn_fail(struct peer_conn *c);
+/* Closes the connection, and notifies the link that dialled it, if any, which copies `why`. */
+void peer_conn_fail(struct peer_conn *c, const char *why);
 
 void peer_conn_free(struct peer_conn *c);
 
@@ -323,6 +326,8 @@ void peer_urgent_dial(struct peer_member *m);
 
 /* Handles the response to our Hello. Returns false if the frame is invalid. */
 bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb);
+/* Records the reason for the failure that is about to be reported. */
+void peer_link_set_why(struct peer_member *m, const char *why);
 void peer_link_on_lost(struct peer_member *m, bool was_up);
 
 /* ---- accept.c ---- */

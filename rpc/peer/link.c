@@ -2,6 +2,7 @@
  * is lost. */
 #include <errno.h>
 #include <netdb.h>
+#include <stdio.h>
 
 #include "base/assert.h"
 #include "rpc/peer/internal.h"
@@ -48,15 +49,31 @@ static void link_wait(struct peer_member *m)
     l->backoff_ms = l->backoff_ms > max_ms / 2 ? max_ms : l->backoff_ms * 2;
 }
 
-static void link_failed(struct peer_member *m, const char *why)
+void peer_link_set_why(struct peer_member *m, const char *why)
 {
+    snprintf(m->dial.why_down, sizeof m->dial.why_down, "%s", why);
+}
+
+static void link_retry(struct peer_member *m)
+{
+    struct peer_link *l = &m->dial;
+    const struct peer_options *o = &m->net->options;
     m->net->counters.dials_failed++;
     if (m->is_log_source) {
-        peer_log_on_lost(m, why);
+        peer_log_on_lost(m, l->why_down);
         return;
     }
-    m->dial.url_i = (m->dial.url_i + 1) % m->url_count;
+    l->url_i = (l->url_i + 1) % m->url_count;
     link_wait(m);
+    if (o->handlers.on_dial_failed &&
+        log_limit_allows(&l->failure_limit, slice_of_text(l->why_down), io_now_ms(o->io)))
+        o->handlers.on_dial_failed(o->handlers.owner, m->id);
+}
+
+static void link_failed(struct peer_member *m, const char *why)
+{
+    peer_link_set_why(m, why);
+    link_retry(m);
 }
 
 void peer_link_rearm(struct peer_member *m)
@@ -186,7 +203,10 @@ static struct peer_conn *dialled_conn_new(struct peer_member *m, int fd)
 {
     const struct addr_url *url = &m->dial.job_url;
     struct wire_filter *filter = url->tls ? m->net->options.filter : NULL;
-    return peer_conn_new(m->net, fd, filter, m, url->host);
+    struct peer_conn *c = peer_conn_new(m->net, fd, filter, m, url->host);
+    if (c)
+        c->from = m->dial.addr;
+    return c;
 }
 
 static void link_on_connected(void *owner, int32_t result)
@@ -277,7 +297,7 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
         text.size = text.size < PEER_REFUSAL_BYTES_MAX ? text.size : PEER_REFUSAL_BYTES_MAX;
         uint64_t id = m->id;
         enum peer_rejection kind = peer_refusal_kind(c, pb);
-        peer_conn_fail(c);
+        peer_conn_fail(c, "the member rejected our connection");
         h->on_refused(h->owner, id, text, kind);
         return true;
     }
@@ -294,6 +314,7 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
     }
     memcpy(c->run_id, hello.run_id, PEER_INCARNATION_BYTES);
     net->counters.connects++;
+    log_limit_forget(&m->dial.failure_limit);
     m->dial.up_addr = m->dial.addr;
     m->dial.backoff_ms = net->options.backoff_min_ms;
     peer_conn_up(c);
@@ -330,7 +351,7 @@ void peer_link_on_lost(struct peer_member *m, bool was_up)
 {
     const struct peer_handlers *h = &m->net->options.handlers;
     if (!was_up)
-        link_failed(m, "no handshake");
+        link_retry(m);
     else if (link_may_redial_now(m, io_now_ms(m->net->options.io)))
         link_reconnect(m);
     else

@@ -114,7 +114,7 @@ void peer_log_on_connected(struct peer_conn *c)
 {
     peer_conn_up(c);
     if (c->state == PEER_CONN_UP && !query_send(c, &channel_of(c->member)->request->query))
-        peer_conn_fail(c);
+        peer_conn_fail(c, "out of memory");
 }
 
 bool peer_log_on_response(struct peer_conn *c, const Holdfastpb__LogResponse *pb,

@@ -263,6 +263,12 @@ bool peer_net_is_up(const struct peer_net *net, uint64_t member)
     return m && peer_link_is_up(m);
 }
 
+const char *peer_net_why_down(const struct peer_net *net, uint64_t member)
+{
+    const struct peer_member *m = peer_net_find(net, member);
+    return m && !peer_link_is_up(m) ? m->dial.why_down : "";
+}
+
 void peer_net_redial_now(struct peer_net *net, uint64_t member)
 {
     struct peer_member *m = peer_net_find(net, member);
@@ -295,21 +301,24 @@ void peer_member_on_hello(struct peer_member *m, struct peer_conn *c)
     if (m->accepted && !run_id_equal(m->accepted->run_id, c->run_id))
         peer_conn_close(m->accepted);
     if (peer_link_is_up(m) && !run_id_equal(m->dial.conn->run_id, c->run_id))
-        peer_conn_fail(m->dial.conn);
+        peer_conn_fail(m->dial.conn, "the member has restarted");
 }
 
 /* ---- receiving ---- */
 
-void peer_report_error(struct peer_net *net, uint64_t member, const char *why)
+void peer_report_error(const struct peer_conn *c, uint64_t member, const char *why)
 {
+    struct peer_net *net = c->net;
     const struct peer_handlers *h = &net->options.handlers;
     struct peer_member *m = peer_net_find(net, member);
     /* Any host can connect and cause an endless series of different errors, so all errors from
      * unknown senders share one rate limit. */
     struct slice text = m ? slice_of_text(why) : (struct slice){ 0 };
     struct log_limit *limit = m ? &m->warning_limit : &net->warning_limit;
+    char address[ADDR_TEXT_BYTES_MAX];
     if (log_limit_allows(limit, text, io_now_ms(net->options.io)))
-        h->on_link_error(h->owner, m ? member : 0, why);
+        h->on_link_error(h->owner, m ? member : 0,
+                         c->from.sa_size > 0 ? addr_format(&c->from, address) : "", why);
 }
 
 static bool dispatch_raft(struct peer_conn *c, const Holdfastpb__RaftMessage *pb,

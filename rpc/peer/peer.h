@@ -277,8 +277,11 @@ struct peer_handlers {
                                const struct peer_forward_refused *refused);
     /* For logging: a connection is closing because a member (0 if unknown) sent invalid data or its
      * Hello was refused. Rate-limited by base/log_limit.h, with one limit for all unknown
-     * senders. */
-    void (*on_link_error)(void *owner, uint64_t member, const char *why);
+     * senders. `address` is that of the other end, or "" if it is unknown. */
+    void (*on_link_error)(void *owner, uint64_t member, const char *address, const char *why);
+    /* Optional, for logging: an attempt to connect to the member has failed, for the reason in
+     * peer_net_why_down. Rate-limited for each member. */
+    void (*on_dial_failed)(void *owner, uint64_t member);
     void (*on_forward_query)(void *owner, uint64_t member, const struct peer_forward_query *query);
     void (*on_forward_query_result)(void *owner, uint64_t member,
                                     const struct peer_forward_query_result *result);
@@ -372,6 +375,10 @@ enum peer_err peer_net_add(struct peer_net *net, uint64_t member, const char *co
 void peer_net_remove(struct peer_net *net, uint64_t member);
 
 bool peer_net_is_up(const struct peer_net *net, uint64_t member);
+
+/* Returns why the link to the member was lost or its last dial failed. Returns "" if the link is
+ * up, has not failed yet, or does not exist. Valid until the next event. */
+const char *peer_net_why_down(const struct peer_net *net, uint64_t member);
 
 /* Dials the member now, skipping the backoff. */
 void peer_net_redial_now(struct peer_net *net, uint64_t member);

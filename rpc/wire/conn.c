@@ -562,6 +562,7 @@ static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *f
     }
     wire_schedule(&c->stream, &set->handshakes[conn_account(c)->principal->is_known_address],
                   source);
+    c->stream.remote = &c->remote.addr;
     c->stream.on_memory = on_memory;
     c->stream.on_ciphertext = conn_on_ciphertext;
     c->stream.on_read_time = conn_on_read_time;

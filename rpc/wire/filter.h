@@ -27,6 +27,7 @@ enum wire_handshake {
     WIRE_HANDSHAKE_FAILED,
 };
 
+struct io_addr;
 struct wire_filter;
 
 struct wire_filter_ops {
@@ -34,8 +35,9 @@ struct wire_filter_ops {
     void *(*open)(struct wire_filter *filter, enum wire_side side, const char *host);
     void (*close)(void *state);
     enum wire_handshake (*handshake)(void *state);
-    const char *(*why)(const void *state);           /* the reason for a failure, or "" */
-    void (*handshake_done)(void *state, bool is_ok); /* on the loop: counts and logs the result */
+    const char *(*why)(const void *state); /* the reason for a failure, or "" */
+    /* On the loop: counts and logs the result. `remote` is NULL if it is unknown. */
+    void (*handshake_done)(void *state, bool is_ok, const struct io_addr *remote);
     /* Optional; called after a successful handshake. Returns false if the peer's credentials are
      * revoked. If they are revoked later, `on_revoked` is called once; it must not close any
      * state. */

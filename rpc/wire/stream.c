@@ -400,7 +400,7 @@ static void handshake_finish(struct io_job *job)
     job_input_return(f);
     report_memory(f);
     if (f->handshake_result != WIRE_HANDSHAKE_PENDING)
-        ops->handshake_done(f->state, f->is_established);
+        ops->handshake_done(f->state, f->is_established, f->stream->remote);
     if (f->handshake_result == WIRE_HANDSHAKE_FAILED ||
         (f->is_established && ops->watch && !ops->watch(f->state, on_revoked, f)))
         fail(f, -EPROTO);
@@ -607,6 +607,15 @@ bool wire_is_encrypted(const struct wire_stream *s)
 {
     const struct wire_filtered *f = s->filtered;
     return f && f->is_established && f->filter->ops->is_encrypted(f->state);
+}
+
+const char *wire_filter_error(const struct wire_stream *s)
+{
+    const struct wire_filtered *f = s->filtered;
+    if (!f || f->failed != -EPROTO || f->has_job || !f->state)
+        return NULL;
+    const char *why = f->filter->ops->why(f->state);
+    return why[0] != '\0' ? why : NULL;
 }
 
 const char *wire_cert_name(const struct wire_stream *s)

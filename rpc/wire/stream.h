@@ -34,6 +34,7 @@ struct wire_stream {
     struct io_ref send_ref;
     bool has_priority;
     struct wire_filtered *filtered; /* NULL: bytes pass unchanged */
+    const struct io_addr *remote;   /* for the log; optional, borrowed, and set after wire_open */
     /* The hooks are optional and may be set after wire_open.
      *
      * Lets the owner account for memory. in_handshake is true while the filter holds state for an
@@ -82,6 +83,10 @@ void wire_close(struct wire_stream *s);
 /* Returns whether a TLS handshake has completed. On a port that accepts both schemes, a filtered
  * stream may still be plaintext. */
 bool wire_is_encrypted(const struct wire_stream *s);
+
+/* Returns why the filter has failed the stream, or NULL if it has not or gave no reason. Valid
+ * until wire_shutdown. */
+const char *wire_filter_error(const struct wire_stream *s);
 
 /* Returns the name in the peer's certificate, or NULL. Valid until wire_close. */
 const char *wire_cert_name(const struct wire_stream *s);

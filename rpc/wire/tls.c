@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "base/log.h"
+#include "rpc/wire/addr.h"
 #include "rpc/wire/tls_internal.h"
 #include "rpc/wire/tls_limits.h"
 
@@ -234,6 +235,16 @@ static void unverified_drop(SSL *ssl)
         certs_drop(SSL_get0_verified_chain(ssl));
 }
 
+/* Returns NULL if OpenSSL gives no reason. */
+static const char *handshake_error(const SSL *ssl)
+{
+    long verified = SSL_get_verify_result(ssl);
+    if (verified == X509_V_ERR_APPLICATION_VERIFICATION) /* from tls_context.c:verify */
+        return "the certificate's common name is not allowed";
+    return verified != X509_V_OK ? X509_verify_cert_error_string(verified)
+                                 : ERR_reason_error_string(ERR_peek_last_error());
+}
+
 /* Every TLS handshake starts with this byte, and no HTTP request does. */
 enum { HANDSHAKE_RECORD = 22 };
 
@@ -254,11 +265,7 @@ static enum wire_handshake state_handshake(void *state)
     }
     if (!s->refusal && SSL_get_error(s->ssl, rc) == SSL_ERROR_WANT_READ)
         return WIRE_HANDSHAKE_PENDING;
-    long verified = SSL_get_verify_result(s->ssl);
-    save_reason(s,
-                verified != X509_V_OK ? X509_verify_cert_error_string(verified)
-                                      : ERR_reason_error_string(ERR_peek_last_error()),
-                "the handshake was aborted");
+    save_reason(s, handshake_error(s->ssl), "the handshake was aborted");
     return WIRE_HANDSHAKE_FAILED;
 }
 
@@ -268,7 +275,7 @@ static const char *state_why(const void *state)
     return s->reason;
 }
 
-static void state_handshake_done(void *state, bool is_ok)
+static void state_handshake_done(void *state, bool is_ok, const struct io_addr *remote)
 {
     struct tls_state *s = state;
     struct tls *t = s->tls;
@@ -277,9 +284,12 @@ static void state_handshake_done(void *state, bool is_ok)
     t->counters.handshakes += is_ok;
     t->counters.handshakes_resumed += is_ok && SSL_session_reused(s->ssl);
     t->counters.handshakes_failed += !is_ok;
-    if (!is_ok && log_limit_allows(&t->warning_limit, slice_of_text(s->reason), io_now_ms(t->io)))
-        LOG_WARNF("TLS handshake failed", log_text("with", t->settings.name),
-                  log_text("reason", s->reason));
+    if (is_ok || !log_limit_allows(&t->warning_limit, slice_of_text(s->reason), io_now_ms(t->io)))
+        return;
+    char text[ADDR_TEXT_BYTES_MAX];
+    LOG_WARNF(
+        "TLS handshake failed", log_text("with", t->settings.name), log_text("reason", s->reason),
+        log_text("remote-addr", remote && remote->sa_size > 0 ? addr_format(remote, text) : ""));
 }
 
 /* ---- data transfer ---- */

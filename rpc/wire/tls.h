@@ -60,7 +60,17 @@ struct wire_filter *tls_filter(struct tls *t); /* returns NULL if `t` is NULL */
 
 const struct tls_counters *tls_counters(const struct tls *t);
 
-/* Returns the days until the current certificate expires, or a negative number if it has. */
-int64_t tls_days_left(const struct tls *t);
+enum tls_expiry {
+    TLS_EXPIRY_CERT, /* of cert_file */
+    TLS_EXPIRY_CA,   /* the earliest among the certificates in ca_file */
+    TLS_EXPIRY_CRL,  /* the earliest nextUpdate among the CRLs in crl_file */
+    TLS_EXPIRY_COUNT,
+};
+
+#define TLS_NO_EXPIRY INT64_MAX
+
+/* Returns the whole days until that expiry, or -1 if it has passed. Returns TLS_NO_EXPIRY if the
+ * file is not configured or has no such date. */
+int64_t tls_days_left(const struct tls *t, enum tls_expiry which);
 
 #endif

@@ -424,14 +424,36 @@ static bool dialled_set(SSL_CTX *ctx, const struct tls_settings *s, struct error
 
 /* ---- loading ---- */
 
-static int64_t expiry_of(SSL_CTX *ctx)
+/* Lowers *expires_s to `date`, unless that is NULL. An unreadable date counts as expired. */
+static void expiry_lower(int64_t *expires_s, const ASN1_TIME *date)
 {
+    if (!date)
+        return;
     int days, seconds;
     ASN1_TIME *epoch = ASN1_TIME_set(NULL, 0);
-    bool is_known = epoch && ASN1_TIME_diff(&days, &seconds, epoch,
-                                            X509_get0_notAfter(SSL_CTX_get0_certificate(ctx))) == 1;
+    bool is_known = epoch && ASN1_TIME_diff(&days, &seconds, epoch, date) == 1;
     ASN1_TIME_free(epoch);
-    return is_known ? (int64_t)days * 86400 + seconds : 0;
+    int64_t date_s = is_known ? (int64_t)days * 86400 + seconds : 0;
+    if (date_s < *expires_s)
+        *expires_s = date_s;
+}
+
+static void expiries_read(struct tls_contexts *c, const struct tls_settings *s)
+{
+    for (size_t i = 0; i < TLS_EXPIRY_COUNT; i++)
+        c->expires_s[i] = TLS_NO_EXPIRY;
+    if (c->accepted)
+        expiry_lower(&c->expires_s[TLS_EXPIRY_CERT],
+                     X509_get0_notAfter(SSL_CTX_get0_certificate(c->accepted)));
+    STACK_OF(X509_OBJECT) *trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(c->dialled));
+    for (int i = 0; is_configured(s->ca_file) && i < sk_X509_OBJECT_num(trusted); i++) {
+        const X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i));
+        expiry_lower(&c->expires_s[TLS_EXPIRY_CA], ca ? X509_get0_notAfter(ca) : NULL);
+    }
+    const struct rules *rules = SSL_CTX_get_ex_data(c->dialled, rules_index);
+    for (int i = 0; i < sk_X509_CRL_num(rules->crls); i++)
+        expiry_lower(&c->expires_s[TLS_EXPIRY_CRL],
+                     X509_CRL_get0_nextUpdate(sk_X509_CRL_value(rules->crls, i)));
 }
 
 bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settings,
@@ -443,11 +465,12 @@ bool tls_contexts_read(struct tls_contexts *c, const struct tls_settings *settin
         c->accepted = context_new(TLS_server_method(), settings, error);
         if (!c->accepted || !accepted_set(c->accepted, settings, error))
             goto fail;
-        c->expires_s = expiry_of(c->accepted);
     }
     c->dialled = context_new(TLS_client_method(), settings, error);
-    if (c->dialled && dialled_set(c->dialled, settings, error))
+    if (c->dialled && dialled_set(c->dialled, settings, error)) {
+        expiries_read(c, settings);
         return true;
+    }
 fail:
     tls_contexts_free(c);
     return false;

@@ -23,9 +23,12 @@ static void stamps_take(struct tls_stamps *stamps, const struct tls_settings *s)
 
 /* ---- expiry ---- */
 
-int64_t tls_days_left(const struct tls *t)
+int64_t tls_days_left(const struct tls *t, enum tls_expiry which)
 {
-    int64_t left_s = t->contexts.expires_s - (int64_t)(t->io->ops->wall_ms(t->io) / 1000);
+    int64_t expires_s = t->contexts.expires_s[which];
+    if (expires_s == TLS_NO_EXPIRY)
+        return TLS_NO_EXPIRY;
+    int64_t left_s = expires_s - (int64_t)(t->io->ops->wall_ms(t->io) / 1000);
     return left_s >= 0 ? left_s / DAY_S : -1;
 }
 
@@ -33,8 +36,8 @@ int64_t tls_days_left(const struct tls *t)
 static void warn_of_expiry(struct tls *t)
 {
     static const int64_t thresholds[] = { 0, 1, 7, 30 };
-    int64_t days = tls_days_left(t);
-    for (size_t i = 0; t->contexts.accepted && i < sizeof thresholds / sizeof thresholds[0]; i++) {
+    int64_t days = tls_days_left(t, TLS_EXPIRY_CERT);
+    for (size_t i = 0; i < sizeof thresholds / sizeof thresholds[0]; i++) {
         if (days >= thresholds[i])
             continue;
         if (thresholds[i] < t->warned_days)

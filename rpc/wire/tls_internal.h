@@ -22,7 +22,7 @@ enum {
 struct tls_contexts {
     SSL_CTX *accepted;
     SSL_CTX *dialled;
-    int64_t expires_s; /* Unix time when cert_file expires */
+    int64_t expires_s[TLS_EXPIRY_COUNT]; /* Unix time, or TLS_NO_EXPIRY */
 };
 
 /* Returns false on failure, naming the file in *error. May be called from any thread. */

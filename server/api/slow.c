@@ -1,9 +1,18 @@
 #include "server/api/slow.h"
 
+#include "base/buffer.h"
 #include "base/log.h"
 #include "server/api/api.h"
 
-enum { KEY_PREFIX_BYTES = 128 };
+/* Together, these keep the keys well within a log line. */
+enum { KEY_PREFIX_BYTES = 128, KEYS_MAX = 4 };
+
+/* The prefixes of a request's first distinct keys, which point into the request. */
+struct keys {
+    struct slice of[KEYS_MAX];
+    size_t count;
+    bool has_more;
+};
 
 void slow_raft_wait_begin(struct api_call *call)
 {
@@ -28,16 +37,58 @@ void slow_thread_wait_end(struct api_call *call)
     call->thread_began_ms = 0;
 }
 
-/* Returns a prefix of the request's key, or an empty slice if it has no key. */
-static struct slice key_of(const ProtobufCMessage *request)
+static void keys_add(struct keys *keys, ProtobufCBinaryData key)
 {
-    const ProtobufCFieldDescriptor *field =
-        protobuf_c_message_descriptor_get_field_by_name(request->descriptor, "key");
-    if (!field || field->type != PROTOBUF_C_TYPE_BYTES || field->label == PROTOBUF_C_LABEL_REPEATED)
-        return slice_of(NULL, 0);
-    ProtobufCBinaryData key;
-    memcpy(&key, (const uint8_t *)request + field->offset, sizeof key);
-    return slice_of(key.data, key.len < KEY_PREFIX_BYTES ? key.len : KEY_PREFIX_BYTES);
+    struct slice prefix =
+        slice_of(key.data, key.len < KEY_PREFIX_BYTES ? key.len : KEY_PREFIX_BYTES);
+    for (size_t i = 0; i < keys->count; i++) {
+        if (slice_equal(keys->of[i], prefix))
+            return;
+    }
+    if (keys->count < KEYS_MAX)
+        keys->of[keys->count++] = prefix;
+    else
+        keys->has_more = true;
+}
+
+/* Adds the keys of a message and of those nested in it, such as a transaction's comparisons and
+ * operations. The decoder has limited the depth. */
+static void keys_collect(struct keys *keys, const ProtobufCMessage *request)
+{
+    const ProtobufCMessageDescriptor *type = request->descriptor;
+    if (type == &etcdserverpb__txn_request__descriptor) {
+        const Etcdserverpb__TxnRequest *txn = (const void *)request;
+        for (size_t i = 0; i < txn->n_compare && !keys->has_more; i++)
+            keys_add(keys, txn->compare[i]->key);
+        for (size_t i = 0; i < txn->n_success && !keys->has_more; i++)
+            keys_collect(keys, &txn->success[i]->base);
+        for (size_t i = 0; i < txn->n_failure && !keys->has_more; i++)
+            keys_collect(keys, &txn->failure[i]->base);
+    } else if (type == &etcdserverpb__request_op__descriptor) {
+        const Etcdserverpb__RequestOp *op = (const void *)request;
+        /* The members of the union are all messages, so any of them will do. */
+        if (op->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST__NOT_SET && op->request_range)
+            keys_collect(keys, (const void *)op->request_range);
+    } else {
+        const ProtobufCFieldDescriptor *field =
+            protobuf_c_message_descriptor_get_field_by_name(type, "key");
+        if (!field || field->type != PROTOBUF_C_TYPE_BYTES ||
+            field->label == PROTOBUF_C_LABEL_REPEATED)
+            return;
+        ProtobufCBinaryData key;
+        memcpy(&key, (const uint8_t *)request + field->offset, sizeof key);
+        keys_add(keys, key);
+    }
+}
+
+/* Writes the keys after the first as "b, c, d, ...". */
+static void keys_format_others(const struct keys *keys, struct buffer *text)
+{
+    for (size_t i = 1; i < keys->count; i++) {
+        buffer_add_format(text, "%s", i > 1 ? ", " : "");
+        IGNORE(!buffer_add(text, keys->of[i]), "the buffer is sized for all keys");
+    }
+    buffer_add_format(text, "%s", keys->has_more ? ", ..." : "");
 }
 
 /* Returns an unused or expired slot, or else the slot of the fastest call. */
@@ -68,14 +119,20 @@ static void log_call(struct api *api, const struct api_call *call, const struct 
     uint64_t began_us = api->options.io->ops->now_us(api->options.io) - slow->took_us;
     if (!log_limit_allows(&api->slow_log_limit, slice_of_text(method), slow->at_ms))
         return;
+    struct keys keys = { 0 };
+    char storage[KEYS_MAX * KEY_PREFIX_BYTES];
+    struct buffer others = buffer_text(storage, sizeof storage);
+    keys_collect(&keys, call->request);
+    keys_format_others(&keys, &others);
     LOG_WARNF("slow request", log_text("method", method), log_bytes("user", api_call_user(call)),
-              log_bytes("key", key_of(call->request)), log_number("took_ms", slow->took_us / 1000),
+              log_bytes("key", keys.of[0]), log_number("took_ms", slow->took_us / 1000),
               log_number("waited_for_members_ms", slow->waited_ms),
               log_number("own_disk_ms", node_slowest_write_us(api->options.node, began_us) / 1000),
               log_number("waited_for_thread_ms", call->thread_ms), log_number("keys", call->keys),
               log_number("request_bytes", call->request_bytes),
               log_number("response_bytes", call->response_bytes),
-              log_number("status", (uint64_t)slow->status));
+              log_number("status", (uint64_t)slow->status),
+              log_bytes("other_keys", buffer_slice(&others)));
 }
 
 static bool is_over(uint64_t ms, uint64_t max_ms)

@@ -301,7 +301,7 @@ static bool hand_over(struct node *node, const struct membership *next)
     if (event.transfer.to == 0)
         return false;
     LOG_INFOF("transferring leadership before this member loses its vote",
-              log_id("member", event.transfer.to));
+              LOG_MEMBER(node, event.transfer.to));
     node->change->handover_term = node->status.term;
     finish(node, ETCD_E_NOT_LEADER);
     node_step(node, &event);

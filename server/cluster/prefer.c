@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "server/cluster/transfer.h"
+#include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -124,7 +125,7 @@ static void on_timer(void *owner)
         p->since_ms = now_ms;
     } else if (now_ms - p->since_ms >= stable_ms(node) && !p->transfer.node) {
         LOG_INFOF("transferring leadership to the member with the highest priority",
-                  log_id("member", best->id), log_number("priority", best->leader_priority));
+                  LOG_MEMBER(node, best->id), log_number("priority", best->leader_priority));
         p->transfer = (struct node_transfer){ .to = best->id, .done = on_transferred };
         node_transfer(node, &p->transfer);
         return;

@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "server/cluster/change.h"
+#include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -67,9 +68,9 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
     struct node_promote *p = LIST_ENTRY(request, struct node_promote, request);
     p->is_changing = false;
     if (error == ETCD_OK)
-        LOG_INFOF("promoted a learner that has caught up", log_id("member", p->changes[0].id));
+        LOG_INFOF("promoted a learner that has caught up", LOG_MEMBER(p->node, p->changes[0].id));
     else if (error != p->last_error)
-        LOG_WARNF("cannot promote a learner yet", log_id("member", p->changes[0].id),
+        LOG_WARNF("cannot promote a learner yet", LOG_MEMBER(p->node, p->changes[0].id),
                   log_text("why", etcd_error_text(error)));
     p->last_error = error;
     schedule_check(p->node);

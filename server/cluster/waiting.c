@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "base/log.h"
 #include "server/cluster/blank.h"
 #include "server/cluster/forming.h"
@@ -77,6 +78,21 @@ static void schedule_check(struct node *node)
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
 
+static void log_waiting(const struct node *node, const char *why)
+{
+    const struct membership *m = node_config_current(node);
+    char storage[LOG_LINE_BYTES_MAX / 2];
+    struct buffer links = buffer_text(storage, sizeof storage);
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        const char *why_down = peer_net_why_down(node->peers, m->members[i].id);
+        if (why_down[0] != '\0')
+            buffer_add_format(&links, "%s%.40s: %s", links.size > 0 ? "; " : "", m->members[i].name,
+                              why_down);
+    }
+    LOG_WARNF("this member is waiting", log_text("why", why),
+              log_bytes("unreachable", buffer_slice(&links)));
+}
+
 static void on_timer(void *owner)
 {
     struct node *node = owner;
@@ -85,7 +101,7 @@ static void on_timer(void *owner)
     uint64_t now_ms = io_now_ms(node->io);
     if (node_waiting_describe(node, &text) &&
         (strcmp(text.message, w->logged.message) != 0 || now_ms - w->logged_ms >= REPEAT_MS)) {
-        LOG_WARNF("this member is waiting", log_text("why", text.message));
+        log_waiting(node, text.message);
         w->logged = text;
         w->logged_ms = now_ms;
     }
@@ -97,8 +113,11 @@ static void on_timer(void *owner)
 /* Failed elections change the status all the time, and must not postpone the check. */
 static void waiting_on_status(struct node *node, const struct raft_status *before)
 {
-    if (before->leader != 0)
-        schedule_check(node);
+    if (before->leader == 0)
+        return;
+    /* A new outage is logged even if it looks like the last one. */
+    node->waiting->logged.message[0] = '\0';
+    schedule_check(node);
 }
 
 static bool waiting_open(struct node *node)

@@ -440,17 +440,35 @@ static void write_identity(FILE *out, const struct monitor *p, const struct valu
     fprintf(out, "holdfast_version{version=\"%s\"} 1\n", HOLDFAST_VERSION);
 }
 
+static void write_days_left(FILE *out, const char *name, const char *of, const struct tls *tls,
+                            enum tls_expiry which)
+{
+    int64_t days = tls ? tls_days_left(tls, which) : TLS_NO_EXPIRY;
+    if (days != TLS_NO_EXPIRY)
+        fprintf(out, "%s{of=\"%s\"} %" PRId64 "\n", name, of, days);
+}
+
 static void write_tls(FILE *out, const struct monitor *p)
 {
-    static const char name[] = "holdfast_tls_certificate_days_left";
+    static const struct {
+        const char *name;
+        const char *help;
+    } expiries[TLS_EXPIRY_COUNT] = {
+        [TLS_EXPIRY_CERT] = { "holdfast_tls_certificate_days_left",
+                              "Days until the certificate in use expires; negative if it has "
+                              "expired." },
+        [TLS_EXPIRY_CA] = { "holdfast_tls_ca_days_left", "Days until the first trusted CA expires; "
+                                                         "negative if one has expired." },
+        [TLS_EXPIRY_CRL] = { "holdfast_tls_crl_days_left", "Days until the first CRL is due for an "
+                                                           "update; negative if one is overdue." },
+    };
     if (!p->tls_clients && !p->tls_members)
         return;
-    metrics_write_help(out, name, "gauge",
-                       "Days until the certificate in use expires; negative if it has expired.");
-    if (p->tls_clients)
-        fprintf(out, "%s{of=\"clients\"} %" PRId64 "\n", name, tls_days_left(p->tls_clients));
-    if (p->tls_members)
-        fprintf(out, "%s{of=\"members\"} %" PRId64 "\n", name, tls_days_left(p->tls_members));
+    for (enum tls_expiry i = 0; i < TLS_EXPIRY_COUNT; i++) {
+        metrics_write_help(out, expiries[i].name, "gauge", expiries[i].help);
+        write_days_left(out, expiries[i].name, "clients", p->tls_clients, i);
+        write_days_left(out, expiries[i].name, "members", p->tls_members, i);
+    }
 }
 
 void metrics_write(const struct monitor *p, FILE *out)

@@ -97,13 +97,14 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
 static bool fill_certificate(const struct tls *tls, struct arena *a,
                              Holdfastpb__CertificateStats **ret_stats)
 {
-    if (!tls)
+    int64_t days_left = tls ? tls_days_left(tls, TLS_EXPIRY_CERT) : TLS_NO_EXPIRY;
+    if (days_left == TLS_NO_EXPIRY)
         return true;
     Holdfastpb__CertificateStats *stats = arena_alloc(a, sizeof *stats);
     if (!stats)
         return false;
     holdfastpb__certificate_stats__init(stats);
-    stats->days_left = tls_days_left(tls);
+    stats->days_left = days_left;
     *ret_stats = stats;
     return true;
 }

@@ -94,7 +94,7 @@ static void on_refused(void *owner, uint64_t member, struct slice text, enum pee
 {
     struct node *node = owner;
     if (node_config_should_log_refusal(node, member, text))
-        LOG_WARNF("a member rejected our connection", log_id("member", member),
+        LOG_WARNF("a member rejected our connection", LOG_MEMBER(node, member),
                   log_bytes("why", text));
     node_modules_on_refused(node, member, why);
 }
@@ -102,13 +102,16 @@ static void on_refused(void *owner, uint64_t member, struct slice text, enum pee
 static void on_link(void *owner, uint64_t member, bool up)
 {
     struct node *node = owner;
-    LOG_INFOF(up ? "connected to member" : "lost the connection to member",
-              log_id("member", member));
-    if (up) /* Bitnami's start script waits for this message of etcd */
+    if (up) {
+        LOG_INFOF("connected to member", LOG_MEMBER(node, member));
+        /* Bitnami's start script waits for this message of etcd. */
         LOG_INFOF("established TCP streaming connection with remote peer",
                   log_id("remote-peer-id", member));
-    else
+    } else {
+        LOG_INFOF("lost the connection to member", LOG_MEMBER(node, member),
+                  log_text("why", peer_net_why_down(node->peers, member)));
         node_propose_on_link_lost(node);
+    }
     struct raft_event event = { .type = RAFT_EV_LINK, .link = { .member = member, .up = up } };
     node_step(node, &event);
     node_modules_on_link(node, member, up);
@@ -121,7 +124,7 @@ static void on_process_dead(void *owner, uint64_t member)
         node_step(node, &(struct raft_event){ .type = RAFT_EV_MEMBER_DEAD, .link.member = member });
     if (member != node->status.leader)
         return;
-    LOG_WARNF("the leader's process has died", log_id("member", member));
+    LOG_WARNF("the leader's process has died", LOG_MEMBER(node, member));
     struct raft_event event = { .type = RAFT_EV_LEADER_DEAD };
     node_step(node, &event);
 }
@@ -139,10 +142,18 @@ static bool on_raft(void *owner, const struct raft_msg *msg)
     return false;
 }
 
-static void on_link_error(void *owner, uint64_t member, const char *why)
+static void on_link_error(void *owner, uint64_t member, const char *address, const char *why)
 {
-    (void)owner;
-    LOG_WARNF("closed a connection from a member", log_id("member", member), log_text("why", why));
+    struct node *node = owner;
+    LOG_WARNF("closed a connection from a member", LOG_MEMBER(node, member),
+              log_text("remote-addr", address), log_text("why", why));
+}
+
+static void on_dial_failed(void *owner, uint64_t member)
+{
+    struct node *node = owner;
+    LOG_WARNF("cannot reach a member", LOG_MEMBER(node, member),
+              log_text("why", peer_net_why_down(node->peers, member)));
 }
 
 /* ---- opening ---- */
@@ -166,6 +177,7 @@ static struct peer_options peer_options_of(struct node *node)
                       .on_forward = node_on_forward,
                       .on_forward_refused = node_on_forward_refused,
                       .on_link_error = on_link_error,
+                      .on_dial_failed = on_dial_failed,
                       .on_forward_query = node_on_forward_query,
                       .on_forward_query_result = node_on_forward_query_result,
                       .on_snapshot_chunk = node_on_snapshot_chunk,

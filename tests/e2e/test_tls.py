@@ -2,6 +2,7 @@
 
 import http.client
 import os
+import re
 import ssl
 
 import pytest
@@ -253,6 +254,23 @@ def test_an_expired_certificate_does_not_prevent_startup(authority):
         node.wait_for("the certificate has expired")
         metrics = run(["curl", "-sfk", f"{node.client_url}/metrics"]).stdout
         assert b'holdfast_tls_certificate_days_left{of="clients"} -1\n' in metrics
+
+
+def test_the_earliest_expiry_of_the_cas_and_of_the_crls_is_exported(authority, tmp_path):
+    cas, crls, old_crl = (tmp_path / name for name in ("cas", "crls", "old-crl"))
+    short_lived, _ = authority.sign("short-lived", days=10)
+    cas.write_bytes(run(["cat", authority.cert, short_lived]).stdout)
+    authority.run_ca("-gencrl", "-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z",
+                     "-out", str(old_crl))
+    crls.write_bytes(run(["cat", authority.revoke(), str(old_crl)]).stdout)
+    cert, key = authority.sign("client")
+    flags = server_flags(authority, "--trusted-ca-file", str(cas), "--client-crl-file", str(crls), "--peer-auto-tls")
+    with Cluster(1, flags, node_class=TlsMember) as cluster:
+        node = cluster.start().nodes[0]
+        metrics = run(["curl", "-sfk", "--cert", cert, "--key", key, f"{node.client_url}/metrics"]).stdout.decode()
+    days = dict(re.findall(r"^holdfast_tls_((?:ca|crl)_days_left.*) (.*)$", metrics, re.MULTILINE))
+    assert days.pop('ca_days_left{of="clients"}') in ("9", "10")
+    assert days == {'crl_days_left{of="clients"}': "-1"}
 
 
 def test_sessions_resume(authority):

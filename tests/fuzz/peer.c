@@ -105,9 +105,9 @@ static void on_forward_refused(void *owner, uint64_t member,
     ASSERT(refused->why >= PEER_REFUSED_NOT_LEADER && refused->why <= PEER_REFUSED_FEATURE_LEVEL);
 }
 
-static void on_link_error(void *owner, uint64_t member, const char *why)
+static void on_link_error(void *owner, uint64_t member, const char *address, const char *why)
 {
-    (void)owner, (void)member;
+    (void)owner, (void)member, (void)address;
     ASSERT(why[0] != '\0');
 }
 

@@ -97,9 +97,10 @@ static bool on_bootstrap(void *owner, uint64_t member, struct slice bootstrap)
     return !n->refuse_messages;
 }
 
-static void on_link_error(void *owner, uint64_t member, const char *why)
+static void on_link_error(void *owner, uint64_t member, const char *address, const char *why)
 {
     struct peer_rig_node *n = owner;
+    cr_assert_not_null(address);
     cr_assert_neq(member, n->id);
     n->link_errors++;
     n->link_error_member = member;

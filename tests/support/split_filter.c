@@ -72,8 +72,9 @@ static const char *split_why(const void *state)
     return "unexpected hello";
 }
 
-static void split_handshake_done(void *state, bool is_good)
+static void split_handshake_done(void *state, bool is_good, const struct io_addr *remote)
 {
+    (void)remote;
     struct state *s = state;
     s->filter->handshakes += is_good;
 }

@@ -8,6 +8,7 @@
 #include "base/log.h"
 #include "server/members/agreement.h"
 #include "server/node/flow/write_order.h"
+#include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/read_ahead.h"
 #include "server/node/replica/repair.h"
@@ -71,7 +72,7 @@ static void report_mismatch(struct node *node, uint64_t member, struct raft_stat
 {
     if (!node->is_corrupt)
         LOG_ERRORF("state differs from another member's at the same index: one of them is corrupt",
-                   log_id("member", member), log_number("index", ours.index));
+                   LOG_MEMBER(node, member), log_number("index", ours.index));
     node->is_corrupt = true;
     if (node->status.role == RAFT_LEADER)
         return;

@@ -65,10 +65,27 @@ static void config_load(struct node *node, uint64_t index, struct membership *re
 
 /* ---- links ---- */
 
+static const struct membership_member *member_find(const struct node *node, uint64_t id)
+{
+    const struct membership_member *member = membership_by_id(&node->config->in_force, id);
+    return member ? member : membership_by_id(&node->config->before, id);
+}
+
 bool node_config_is_member(const struct node *node, uint64_t id)
 {
-    return membership_by_id(&node->config->in_force, id) ||
-           membership_by_id(&node->config->before, id);
+    return member_find(node, id) != NULL;
+}
+
+const char *node_config_name(const struct node *node, uint64_t id)
+{
+    const struct membership_member *member = member_find(node, id);
+    return member ? member->name : "";
+}
+
+const char *node_config_url(const struct node *node, uint64_t id)
+{
+    const struct membership_member *member = member_find(node, id);
+    return member && member->peer.count > 0 ? member->peer.urls[0] : "";
 }
 
 static uint32_t link_find(const struct node *node, uint64_t id)
@@ -100,7 +117,7 @@ static bool link_add(struct node *node, uint64_t id, const char *const *urls, si
         return false;
     enum peer_err err = peer_net_add(node->peers, id, urls, url_count);
     if (err != PEER_OK) {
-        LOG_WARNF("cannot dial a member", log_id("member", id),
+        LOG_WARNF("cannot dial a member", LOG_MEMBER(node, id),
                   log_text("why", peer_strerror(err)));
         return false;
     }

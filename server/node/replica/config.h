@@ -3,6 +3,7 @@
 #ifndef SERVER_NODE_REPLICA_CONFIG_H
 #define SERVER_NODE_REPLICA_CONFIG_H
 
+#include "base/log.h"
 #include "rpc/peer/peer.h"
 #include "server/members/membership.h"
 #include "server/node/replica/module.h"
@@ -15,6 +16,15 @@ const struct membership *node_config_current(const struct node *node);
 /* Whether the member is in the configuration in force or, until that is committed, in the previous
  * one. Links can also exist to unknown peers, which we know only from their Hello. */
 bool node_config_is_member(const struct node *node, uint64_t id);
+
+/* A member's name and first peer URL, or "" if it is unknown. Valid until the next change. */
+const char *node_config_name(const struct node *node, uint64_t id);
+const char *node_config_url(const struct node *node, uint64_t id);
+
+/* The log fields that identify a member. */
+#define LOG_MEMBER(node, id)                                            \
+    log_id("member", id), log_text("name", node_config_name(node, id)), \
+        log_text("peer-url", node_config_url(node, id))
 
 bool node_config_is_linked(const struct node *node, uint64_t id);
 /* Sends the bootstrap record to all linked peers. */

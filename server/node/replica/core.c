@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "proto/config.h"
 #include "server/members/epoch.h"
+#include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -158,7 +159,8 @@ static void on_status(struct node *node, const struct raft_status *status)
     struct raft_status before = node->status;
     node->status = *status;
     LOG_INFOF("raft role", log_text("role", role_name(status->role)),
-              log_number("term", status->term), log_id("leader", status->leader));
+              log_number("term", status->term), log_id("leader", status->leader),
+              log_text("leader-name", node_config_name(node, status->leader)));
     if (before.leader != 0 && status->leader != before.leader) {
         node->requests.leader_was_lost = true;
         node->reads.leader_was_lost = true;

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/persist.h"
 #include "server/node/replica/snapshot_receive.h"
@@ -140,7 +141,7 @@ static void install_advance(struct node *node)
         return; /* the blocking activity triggers a turn when it ends */
     if (!is_installable(node, &received)) {
         LOG_WARNF("cannot install a snapshot: it contradicts the log",
-                  log_id("member", received.member), log_number("index", received.pos.index));
+                  LOG_MEMBER(node, received.member), log_number("index", received.pos.index));
         node->counters.snapshots_failed++;
         install_drop(node, PEER_SNAPSHOT_FAILED);
         return;
@@ -229,7 +230,7 @@ static void install_finish(struct node *node)
     node_snapshot_receive_end(node, true);
     peer_net_send_snapshot_ack(node->peers, received.member, &ack);
     node->counters.snapshots_received++;
-    LOG_INFOF("installed a snapshot", log_id("member", received.member),
+    LOG_INFOF("installed a snapshot", LOG_MEMBER(node, received.member),
               log_number("index", pos.index),
               log_number("revision", (uint64_t)machine_state(node->machine)->revision));
     node_want_turn(node);

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "proto/config.h"
+#include "server/node/replica/config.h"
 #include "server/node/replica/snapshot_send.h"
 #include "server/node/replica/state.h"
 
@@ -99,7 +100,7 @@ void node_snapshot_receive_end(struct node *node, bool keep)
 static void receive_fail(struct node *node, const char *why)
 {
     node->counters.snapshots_failed++;
-    LOG_WARNF("cannot receive a snapshot", log_id("member", node->snapshot_receive->member),
+    LOG_WARNF("cannot receive a snapshot", LOG_MEMBER(node, node->snapshot_receive->member),
               log_text("why", why));
     ack_current(node, PEER_SNAPSHOT_FAILED);
     sink_end(node, false);
@@ -108,7 +109,7 @@ static void receive_fail(struct node *node, const char *why)
 static void receive_drop(struct node *node, const char *why)
 {
     node->counters.snapshots_failed++;
-    LOG_WARNF("abandoned an incoming snapshot", log_id("member", node->snapshot_receive->member),
+    LOG_WARNF("abandoned an incoming snapshot", LOG_MEMBER(node, node->snapshot_receive->member),
               log_text("why", why));
     node_snapshot_receive_end(node, false);
 }
@@ -245,7 +246,7 @@ static void receive_begin(struct node *node, uint64_t member,
     IGNORE(
         !io_timer_set(node->io, &node->snapshot_receive->timer, io_now_ms(node->io) + GIVE_UP_MS),
         "it then stays until the next snapshot");
-    LOG_INFOF("receiving a snapshot", log_id("member", member),
+    LOG_INFOF("receiving a snapshot", LOG_MEMBER(node, member),
               log_number("index", chunk->pos.index));
     accept_chunk(node, chunk);
 }

@@ -126,10 +126,11 @@ static void send_end(struct node_snapshot_send *s, const char *why)
     };
     if (why) {
         node->counters.snapshots_failed++;
-        LOG_WARNF("cannot send a snapshot", log_id("member", s->member), log_text("why", why));
+        LOG_WARNF("cannot send a snapshot", LOG_MEMBER(s->node, s->member), log_text("why", why));
     } else {
         node->counters.snapshots_sent++;
-        LOG_INFOF("sent a snapshot", log_id("member", s->member), log_number("index", s->pos.index),
+        LOG_INFOF("sent a snapshot", LOG_MEMBER(s->node, s->member),
+                  log_number("index", s->pos.index),
                   log_number("bytes", snapshot_source_progress(s->source).bytes));
     }
     io_timer_cancel(node->io, &s->timer);
@@ -394,7 +395,8 @@ static void send_start(struct node_snapshot_send *s)
         return;
     }
     s->pos = snapshot_source_pos(s->source);
-    LOG_INFOF("sending a snapshot", log_id("member", s->member), log_number("index", s->pos.index),
+    LOG_INFOF("sending a snapshot", LOG_MEMBER(s->node, s->member),
+              log_number("index", s->pos.index),
               log_number("bytes", snapshot_source_progress(s->source).bytes_estimate));
     send_pump(s);
 }

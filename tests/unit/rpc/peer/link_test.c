@@ -685,7 +685,7 @@ Test(peer_link, a_heartbeat_overtakes_a_large_entry, .init = pair_up, .fini = ri
 Test(peer_link, slow_the_second_connection_may_be_lost, .init = pair_up, .fini = rig_done)
 {
     peer_rig_run(&rig, both_links_are_up);
-    peer_conn_fail(peer_net_find(a->net, b->id)->urgent);
+    peer_conn_fail(peer_net_find(a->net, b->id)->urgent, "lost");
     struct raft_msg heartbeat = { .type = RAFT_MSG_HEARTBEAT, .to = b->id, .term = 3 };
     peer_net_send_raft(a->net, &heartbeat);
     peer_rig_run(&rig, b_has_a_heartbeat);

@@ -128,7 +128,7 @@ static const char *connect_as(SSL_CTX *ctx, SSL_SESSION **session)
     }
     cr_assert_neq(progress, WIRE_HANDSHAKE_PENDING);
     bool is_done = progress == WIRE_HANDSHAKE_DONE;
-    ops->handshake_done(state, is_done);
+    ops->handshake_done(state, is_done, NULL);
     snprintf(user, sizeof user, "%s",
              !is_done           ? "refused"
              : ops->user(state) ? ops->user(state)
