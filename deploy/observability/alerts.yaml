@@ -1,20 +1,32 @@
-# Prometheus alerting rules. They assume that the job that scrapes the members is named "holdfast".
-# Each alert has a section of the same name in docs/runbook.md.
+# Prometheus alerting rules. Each alert has a section of the same name in docs/runbook.md.
+#
+# The rules work with any job name. Targets that have the same `cluster`, `job` and `namespace` labels form a cluster;
+# `cluster` and `namespace` may be absent. To restrict the rules to one job, replace every job!="" with job="NAME".
+#
+# etcd exports metrics of the same names, and standbys export all metrics of a member, so many rules have a filter:
+#   and holdfast_standby         keeps Holdfast's members and standbys
+#   and holdfast_standby == 0    keeps only its members
 groups:
   - name: holdfast
     rules:
       - alert: HoldfastNoLeader
-        expr: etcd_server_has_leader{job="holdfast"} == 0
+        expr: etcd_server_has_leader{job!=""} == 0 and holdfast_standby{job!=""} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader and cannot accept writes"
           runbook: docs/runbook.md#holdfastnoleader
 
+      # A target that is down exports nothing, so this rule and HoldfastMemberDown look back a week to identify it.
       - alert: HoldfastQuorumLost
-        expr: >-
-          sum by (job) (up{job="holdfast"}) <= count by (job) (up{job="holdfast"}) / 2
-          unless max by (job) (holdfast_witness_in_use{job="holdfast"}) == 1
+        expr: |
+          sum by (cluster, job, namespace) (
+            up{job!=""} unless on (cluster, job, namespace, instance) last_over_time(holdfast_standby{job!=""}[1w]) == 1
+          ) <= count by (cluster, job, namespace) (
+            up{job!=""} unless on (cluster, job, namespace, instance) last_over_time(holdfast_standby{job!=""}[1w]) == 1
+          ) / 2
+            and on (cluster, job, namespace) last_over_time(holdfast_version{job!=""}[1w])
+            unless on (cluster, job, namespace) holdfast_witness_in_use{job!=""} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -22,21 +34,27 @@ groups:
           runbook: docs/runbook.md#holdfastquorumlost
 
       - alert: HoldfastMoved
-        expr: max by (job) (holdfast_alarm_moved{job="holdfast"}) == 1
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_alarm_moved{job!=""} and holdfast_standby{job!=""} == 0
+          ) == 1
         labels: {severity: critical}
         annotations:
           summary: "the cluster is fenced and rejects clients: another cluster has replaced it"
           runbook: docs/runbook.md#holdfastmoved
 
       - alert: HoldfastNoSpace
-        expr: max by (job) (holdfast_alarm_nospace{job="holdfast"}) == 1
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_alarm_nospace{job!=""} and holdfast_standby{job!=""} == 0
+          ) == 1
         labels: {severity: critical}
         annotations:
           summary: "the cluster rejects puts: a store has reached its quota, or disks are full"
           runbook: docs/runbook.md#holdfastnospace
 
       - alert: HoldfastStateDiffers
-        expr: holdfast_alarm_corrupt{job="holdfast"} == 1
+        expr: holdfast_alarm_corrupt{job!=""} == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has diverged from its peers and rejects client requests"
@@ -44,8 +62,9 @@ groups:
 
       - alert: HoldfastStoreFillsUp
         expr: |
-          etcd_mvcc_db_total_size_in_use_in_bytes{job="holdfast"}
-            / (etcd_server_quota_backend_bytes{job="holdfast"} > 0) > 0.8
+          etcd_mvcc_db_total_size_in_use_in_bytes{job!=""}
+            / (etcd_server_quota_backend_bytes{job!=""} > 0) > 0.8
+            and holdfast_standby{job!=""}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -53,7 +72,7 @@ groups:
           runbook: docs/runbook.md#holdfaststorefillsup
 
       - alert: HoldfastDiskLow
-        expr: holdfast_disk_free_bytes{job="holdfast"} < 2e9
+        expr: holdfast_disk_free_bytes{job!=""} < 2e9
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -61,7 +80,7 @@ groups:
           runbook: docs/runbook.md#holdfastdisklow
 
       - alert: HoldfastMemberDown
-        expr: up{job="holdfast"} == 0
+        expr: up{job!=""} == 0 and on (cluster, job, namespace) last_over_time(holdfast_version{job!=""}[1w])
         for: 3m
         labels: {severity: warning}
         annotations:
@@ -70,8 +89,9 @@ groups:
 
       - alert: HoldfastMemberBehind
         expr: |
-          max by (job) (etcd_server_proposals_committed_total{job="holdfast"})
-            - on (job) group_right () etcd_server_proposals_applied_total > 10000
+          max by (cluster, job, namespace) (etcd_server_proposals_committed_total{job!=""})
+            - on (cluster, job, namespace) group_right () etcd_server_proposals_applied_total{job!=""} > 10000
+            and holdfast_standby{job!=""} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -79,7 +99,7 @@ groups:
           runbook: docs/runbook.md#holdfastmemberbehind
 
       - alert: HoldfastLeaderChanges
-        expr: increase(etcd_server_leader_changes_seen_total{job="holdfast"}[15m]) >= 4
+        expr: increase(etcd_server_leader_changes_seen_total{job!=""}[15m]) >= 4 and holdfast_standby{job!=""} == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -88,8 +108,9 @@ groups:
 
       - alert: HoldfastDiskSlow
         expr: |
-          histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="holdfast"}[5m]))
+          histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job!=""}[5m]))
             > 0.1
+            and holdfast_standby{job!=""}
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -98,8 +119,9 @@ groups:
 
       - alert: HoldfastNetworkSlow
         expr: |
-          histogram_quantile(0.99, rate(etcd_network_peer_round_trip_time_seconds_bucket{job="holdfast"}[5m]))
+          histogram_quantile(0.99, rate(etcd_network_peer_round_trip_time_seconds_bucket{job!=""}[5m]))
             > 0.15
+            and holdfast_standby{job!=""} == 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -107,7 +129,7 @@ groups:
           runbook: docs/runbook.md#holdfastnetworkslow
 
       - alert: HoldfastPeerUnreachable
-        expr: rate(etcd_network_peer_sent_failures_total{job="holdfast"}[5m]) > 0.01
+        expr: rate(etcd_network_peer_sent_failures_total{job!=""}[5m]) > 0.01 and holdfast_standby{job!=""} == 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -116,9 +138,9 @@ groups:
 
       - alert: HoldfastOverloaded
         expr: |
-          rate(holdfast_requests_refused_total{job="holdfast"}[5m])
-            + rate(holdfast_calls_busy_total{job="holdfast"}[5m])
-            + rate(holdfast_calls_refused_total{job="holdfast"}[5m]) > 0.1
+          rate(holdfast_requests_refused_total{job!=""}[5m])
+            + rate(holdfast_calls_busy_total{job!=""}[5m])
+            + rate(holdfast_calls_refused_total{job!=""}[5m]) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -126,7 +148,7 @@ groups:
           runbook: docs/runbook.md#holdfastoverloaded
 
       - alert: HoldfastRequestsTimeOut
-        expr: rate(holdfast_requests_timed_out_total{job="holdfast"}[5m]) > 0.1
+        expr: rate(holdfast_requests_timed_out_total{job!=""}[5m]) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -134,21 +156,21 @@ groups:
           runbook: docs/runbook.md#holdfastrequeststimeout
 
       - alert: HoldfastConnectionsRefused
-        expr: increase(holdfast_connections_refused_total{job="holdfast"}[10m]) > 0
+        expr: increase(holdfast_connections_refused_total{job!=""}[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has reached a connection limit"
           runbook: docs/runbook.md#holdfastconnectionsrefused
 
       - alert: HoldfastDataRepaired
-        expr: increase(holdfast_repairs_started_total{job="holdfast"}[1d]) > 0
+        expr: increase(holdfast_repairs_started_total{job!=""}[1d]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} detected corrupt data on its disk and started a repair"
           runbook: docs/runbook.md#holdfastdatarepaired
 
       - alert: HoldfastDataDamaged
-        expr: holdfast_scrub_damage_found{job="holdfast"} > 0
+        expr: holdfast_scrub_damage_found{job!=""} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -156,7 +178,7 @@ groups:
           runbook: docs/runbook.md#holdfastdatadamaged
 
       - alert: HoldfastSnapshotsFail
-        expr: increase(holdfast_snapshots_failed_total{job="holdfast"}[1h]) > 3
+        expr: increase(holdfast_snapshots_failed_total{job!=""}[1h]) > 3
         labels: {severity: warning}
         annotations:
           summary: "snapshots to or from {{ $labels.instance }} are failing: a member cannot catch up"
@@ -164,8 +186,9 @@ groups:
 
       - alert: HoldfastNotCompacted
         expr: |
-          delta(etcd_debugging_mvcc_current_revision{job="holdfast"}[2d]) > 1e6
-            and changes(etcd_debugging_mvcc_compact_revision{job="holdfast"}[2d]) == 0
+          delta(etcd_debugging_mvcc_current_revision{job!=""}[2d]) > 1e6
+            and changes(etcd_debugging_mvcc_compact_revision{job!=""}[2d]) == 0
+            and holdfast_standby{job!=""} == 0
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -173,14 +196,17 @@ groups:
           runbook: docs/runbook.md#holdfastnotcompacted
 
       - alert: HoldfastWatchesLost
-        expr: increase(holdfast_watches_lost_total{job="holdfast"}[1h]) > 10
+        expr: increase(holdfast_watches_lost_total{job!=""}[1h]) > 10
         labels: {severity: info}
         annotations:
           summary: "watches on {{ $labels.instance }} were canceled because their revisions had been compacted"
           runbook: docs/runbook.md#holdfastwatcheslost
 
       - alert: HoldfastVersionsDiffer
-        expr: count by (job) (count by (job, version) (holdfast_version{job="holdfast"})) > 1
+        expr: |
+          count by (cluster, job, namespace) (
+            count by (cluster, job, namespace, version) (holdfast_version{job!=""})
+          ) > 1
         for: 1d
         labels: {severity: info}
         annotations:
@@ -188,14 +214,32 @@ groups:
           runbook: docs/runbook.md#holdfastversionsdiffer
 
       - alert: HoldfastCertificateExpires
-        expr: holdfast_tls_certificate_days_left{job="holdfast"} < 14
+        expr: holdfast_tls_certificate_days_left{job!=""} < 14
         labels: {severity: warning}
         annotations:
           summary: "the certificate of {{ $labels.instance }} for {{ $labels.of }} expires in {{ $value }} days"
           runbook: docs/runbook.md#holdfastcertificateexpires
 
+      - alert: HoldfastCAExpires
+        expr: holdfast_tls_ca_days_left{job!=""} < 30
+        labels: {severity: warning}
+        annotations:
+          summary: "a CA that {{ $labels.instance }} trusts for {{ $labels.of }} expires in {{ $value }} days"
+          runbook: docs/runbook.md#holdfastcaexpires
+
+      # No advance warning, because a CRL may be valid for only a day, and stays in force after that.
+      - alert: HoldfastCRLExpired
+        expr: holdfast_tls_crl_days_left{job!=""} < 0
+        labels: {severity: warning}
+        annotations:
+          summary: "a CRL of {{ $labels.instance }} for {{ $labels.of }} has expired: it may lack recent revocations"
+          runbook: docs/runbook.md#holdfastcrlexpired
+
       - alert: HoldfastArchiveBehind
-        expr: max by (job) (holdfast_archive_behind_seconds{job="holdfast"}) > 60
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_archive_behind_seconds{job!=""} and holdfast_standby{job!=""} == 0
+          ) > 60
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -203,14 +247,17 @@ groups:
           runbook: docs/runbook.md#holdfastarchivebehind
 
       - alert: HoldfastArchiveGap
-        expr: increase(holdfast_archive_gaps_total{job="holdfast"}[1h]) > 0
+        expr: increase(holdfast_archive_gaps_total{job!=""}[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "the archive has a gap after a long repository outage: some points in time cannot be restored"
           runbook: docs/runbook.md#holdfastarchivegap
 
       - alert: HoldfastFenceCheckFailing
-        expr: max by (job) (holdfast_archive_fence_check_failing{job="holdfast"}) > 0
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_archive_fence_check_failing{job!=""} and holdfast_standby{job!=""} == 0
+          ) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -218,21 +265,26 @@ groups:
           runbook: docs/runbook.md#holdfastfencecheckfailing
 
       - alert: HoldfastArchiveAnomaly
-        expr: holdfast_archive_alarm{job="holdfast"} > 0 or increase(holdfast_archive_anomalies_total{job="holdfast"}[1h]) > 0
+        expr: holdfast_archive_alarm{job!=""} > 0 or increase(holdfast_archive_anomalies_total{job!=""}[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "most keys under a prefix were deleted or rewritten, or a prefix has grown tenfold"
           runbook: docs/runbook.md#holdfastarchiveanomaly
 
       - alert: HoldfastArchiveUnverified
-        expr: max by (job) (holdfast_archive_verification_age_seconds{job="holdfast"}) > 7 * 86400
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_archive_verification_age_seconds{job!=""} and holdfast_standby{job!=""} == 0
+          ) > 7 * 86400
         labels: {severity: warning}
         annotations:
           summary: "the backup has not been verified for a week: check that the recovery key is still available"
           runbook: docs/runbook.md#holdfastarchiveunverified
 
       - alert: HoldfastWitnessUnusable
-        expr: holdfast_witness_wanted{job="holdfast"} == 1 and holdfast_witness_usable{job="holdfast"} == 0
+        expr: |
+          holdfast_witness_wanted{job!=""} == 1 and holdfast_witness_usable{job!=""} == 0
+            and holdfast_standby{job!=""} == 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -240,16 +292,18 @@ groups:
           runbook: docs/runbook.md#holdfastwitnessunusable
 
       - alert: HoldfastOneSite
-        expr: max by (job) (holdfast_witness_in_use{job="holdfast"}) == 1
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_witness_in_use{job!=""} and holdfast_standby{job!=""} == 0
+          ) == 1
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "the cluster is running on one site, which alone has the latest writes"
           runbook: docs/runbook.md#holdfastonesite
 
-      # Matches any job. Scrape standbys in a separate job, or HoldfastQuorumLost counts them as members.
       - alert: HoldfastStandbyBehind
-        expr: holdfast_standby_behind_seconds > 60
+        expr: holdfast_standby_behind_seconds{job!=""} > 60
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -257,7 +311,7 @@ groups:
           runbook: docs/runbook.md#holdfaststandbybehind
 
       - alert: HoldfastStandbyArchiveSilent
-        expr: holdfast_standby_archive_silent_seconds > 0
+        expr: holdfast_standby_archive_silent_seconds{job!=""} > 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -265,7 +319,7 @@ groups:
           runbook: docs/runbook.md#holdfaststandbyarchivesilent
 
       - alert: HoldfastAuditFails
-        expr: holdfast_audit_failing{job="holdfast"} == 1
+        expr: holdfast_audit_failing{job!=""} == 1
         for: 1m
         labels: {severity: warning}
         annotations:

@@ -1,5 +1,5 @@
 """The alert rules and the dashboard in deploy/observability query metrics that exist, and the runbook has a
-section for each alert. If promtool is installed, it checks all expressions."""
+section and a promtool test for each alert. If promtool is installed, it checks all expressions."""
 
 import json
 import pathlib
@@ -9,6 +9,7 @@ import urllib.request
 
 import grpc
 import pytest
+import yaml
 from etcd3 import etcdrpc as pb
 
 from harness.cluster import WAIT_S, Cluster, Node, run
@@ -17,7 +18,12 @@ from harness.rpc import Client, Put
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 RULES = ROOT / "deploy/observability/alerts.yaml"
 DASHBOARD = ROOT / "deploy/observability/dashboard.json"
+RULE_TESTS = sorted((ROOT / "tests/e2e/data").glob("alerts*_test.yaml"))
 METRIC = re.compile(r"\b(?:etcd|grpc|process|holdfast)_\w+")
+
+
+def alert_rules():
+    return yaml.safe_load(RULES.read_text())["groups"][0]["rules"]
 
 
 def dashboard_expressions():
@@ -35,13 +41,21 @@ class EncryptedPeers(Node):
 
 def test_metrics_exist():
     with Cluster(1, flags=["--peer-auto-tls"], node_class=EncryptedPeers) as cluster:
-        cluster.start()
-        with urllib.request.urlopen(f"{cluster.nodes[0].client_url}/metrics") as page:
-            served = set(METRIC.findall(page.read().decode()))
-    rules = "\n".join(re.findall(r"expr: (?:\|\n)?((?:.+\n)+?) +(?:for|labels):", RULES.read_text()))
+        node = cluster.start().nodes[0]
+        with Client(node.endpoint) as client:
+            client.put(b"key", b"value")  # a method has a latency histogram once it has been called
+        with urllib.request.urlopen(f"{node.client_url}/metrics") as page:
+            text = page.read().decode()
+    served = set(METRIC.findall(text))
+    rules = "\n".join(rule["expr"] for rule in alert_rules())
     queried = set(METRIC.findall(rules + "\n".join(dashboard_expressions())))
     assert len(queried) > 20
     assert queried <= served
+    # The rules match series of different metrics by their labels, so one more label would silence an alert.
+    labelled = {name: set(re.findall(r"(\w+)=", labels)) for name, labels in re.findall(r"^(\w+){(.*)}", text, re.MULTILINE)}
+    for name in METRIC.findall(rules):
+        expected = {"version"} if name == "holdfast_version" else {"of"} if "_tls_" in name else {"le"}
+        assert labelled.get(name, set()) <= expected, name
 
 
 # The metrics that etcd's own dashboard and alert rules (3.4 to 3.7) query, and the labels that they select or
@@ -129,6 +143,18 @@ def test_each_alert_has_a_runbook_section():
     assert sections == alerts
 
 
+def test_each_alert_has_a_test_that_makes_it_fire():
+    fired = {check["alertname"] for path in RULE_TESTS for test in yaml.safe_load(path.read_text())["tests"]
+             for check in test["alert_rule_test"] if check.get("exp_alerts")}
+    assert fired == {rule["alert"] for rule in alert_rules()}
+
+
+def test_each_selector_can_be_restricted_to_a_job():
+    """The Helm chart replaces this matcher, and a selector without it would see other releases."""
+    for rule in alert_rules():
+        assert not re.search(rf'(?:{METRIC.pattern}|\bup)\b(?!{{job!=""}})', rule["expr"]), rule["alert"]
+
+
 def test_a_slow_request_is_explained():
     """Without a quorum, a write waits for the other members until its deadline."""
     with Cluster(3, flags=["--warning-unary-request-duration=10ms"]) as cluster:
@@ -164,11 +190,39 @@ def test_an_expensive_request_is_explained():
     assert (line["msg"], line["key"], line["keys"]) == ("slow request", "much/", 200)
 
 
+def put_op(key):
+    return pb.RequestOp(request_put=Put(key=key, value=b"value"))
+
+
+def get_op(key):
+    return pb.RequestOp(request_range=pb.RangeRequest(key=key))
+
+
+@pytest.mark.parametrize("txn, key, others", [
+    (pb.TxnRequest(compare=[pb.Compare(key=b"pod")], success=[put_op(b"pod")], failure=[get_op(b"pod")]), "pod", ""),
+    (pb.TxnRequest(success=[pb.RequestOp(request_txn=pb.TxnRequest(success=[put_op(b"a")]))],
+                   failure=[pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=b"b"))]), "a", "b"),
+    (pb.TxnRequest(success=[put_op(b"%d" % i * 200) for i in range(5)]), "0" * 128,
+     ", ".join(["1" * 128, "2" * 128, "3" * 128, "..."])),
+], ids=["kubernetes", "nested", "many"])
+def test_a_slow_transaction_names_its_keys(txn, key, others):
+    with Cluster(2, flags=["--warning-unary-request-duration=10ms"]) as cluster:
+        node, other = cluster.start().nodes
+        with Client(node.endpoint) as client:
+            grpc.channel_ready_future(client.channel).result(WAIT_S)
+            other.kill()
+            with pytest.raises(grpc.RpcError):
+                client.kv.Txn(txn, timeout=1)
+        node.wait_for("KV/Txn")
+        line = next(json.loads(x) for x in node.log.splitlines() if "KV/Txn" in x)
+    assert (line["key"], line["other_keys"]) == (key, others)
+
+
 @pytest.mark.skipif(not shutil.which("promtool"), reason="needs promtool, from the prometheus package")
 def test_expressions_are_valid(tmp_path):
     run(["promtool", "check", "rules", str(RULES)])
-    for tests in "alerts_test.yaml", "alerts_days_test.yaml":
-        run(["promtool", "test", "rules", str(ROOT / "tests/e2e/data" / tests)])
+    for tests in RULE_TESTS:
+        run(["promtool", "test", "rules", str(tests)])
     rules = [{"record": f"panel:{i}", "expr": e.replace("$__rate_interval", "5m")}
              for i, e in enumerate(dashboard_expressions())]
     panels = tmp_path / "panels.yaml"  # JSON is YAML

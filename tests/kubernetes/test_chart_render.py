@@ -253,14 +253,15 @@ def test_alerts_fire_for_their_own_release_only(tmp_path):
         spec = of_kind(objects, "PrometheusRule")[0]["spec"]
         (tmp_path / release).write_text(yaml.safe_dump(spec))
     source = yaml.safe_load(ALERTS.read_text(encoding="utf-8"))["groups"][0]["rules"]
-    assert [rule["alert"] for rule in spec["groups"][0]["rules"]] == [
-        rule["alert"] for rule in source if "Standby" not in rule["alert"]]
+    assert [rule["alert"] for rule in spec["groups"][0]["rules"]] == [rule["alert"] for rule in source]
+    for rule in spec["groups"][0]["rules"]:
+        assert f'job="{jobs["two"]}"' in rule["expr"] and "job!=" not in rule["expr"]
 
     labels = {"job": jobs["one"], "instance": "one-holdfast-0"}
     (tmp_path / "test").write_text(yaml.safe_dump({"rule_files": list(jobs), "tests": [{
         "interval": "1m",
-        "input_series": [{"series": 'etcd_server_has_leader{{job="{job}",instance="{instance}"}}'.format(**labels),
-                          "values": "0x5"}],
+        "input_series": [{"series": metric + '{{job="{job}",instance="{instance}"}}'.format(**labels), "values": "0x5"}
+                         for metric in ("etcd_server_has_leader", "holdfast_standby")],
         "alert_rule_test": [{"eval_time": "3m", "alertname": "HoldfastNoLeader", "exp_alerts": [{
             "exp_labels": {**labels, "severity": "critical", "namespace": "storage"},
             "exp_annotations": {"summary": "one-holdfast-0 has no leader and cannot accept writes",

@@ -32,12 +32,9 @@ spec:
     - name: {{ .name }}
       rules:
         {{- range .rules }}
-        {{- /* The rules for standbys match any job, so every release would repeat them. */}}
-        {{- if contains `job="holdfast"` .expr }}
-        {{- $_ := set . "expr" (replace `job="holdfast"` (printf "job=%q" (include "holdfast.job" $)) .expr) }}
+        {{- $_ := set . "expr" (replace `job!=""` (printf "job=%q" (include "holdfast.job" $)) .expr) }}
         {{- $_ := set .labels "namespace" $.Release.Namespace }}
         {{- list . | toYaml | nindent 8 }}
-        {{- end }}
         {{- end }}
     {{- end }}
 {{- end }}
