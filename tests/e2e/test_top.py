@@ -70,3 +70,19 @@ def test_without_a_leader():
         wait_until(lambda: top(node).startswith("Unavailable: quorum is lost. 1 of 3"))
         wait_until(lambda: ["n2", "-", "voter", "down"] in [
             line.split()[:4] for line in top(node).splitlines()], "n2 is not shown as down")
+
+
+def test_without_the_root_role():
+    """The leader's view of the members is denied, so their state comes from their statistics."""
+    with Cluster(3, [*FAST, "--bcrypt-cost=4"]) as cluster:
+        node, second, third = cluster.start().nodes
+        for command in ("user add root:secret", "user grant-role root root", "user add ann:secret", "auth enable"):
+            holdfastctl(node.endpoint, *command.split())
+
+        def shows(verdict, *rows):
+            text = holdfastctl(node.endpoint, "--user=ann:secret", "top", "--interval=100ms", check=False).stdout.decode()
+            found = re.findall(r"^n\d +- +(\w+ +\w+)", text, re.MULTILINE)
+            return text.startswith(verdict) and set(rows) <= {" ".join(row.split()) for row in found}
+        wait_until(lambda: shows("Healthy: tolerates 1 failure. 3 of 3", "leader healthy", "follower healthy"))
+        third.kill()
+        wait_until(lambda: shows("Degraded: one more failure loses quorum. 2 of 3", "leader healthy"))

@@ -1,6 +1,8 @@
 /* top.h: polls the statistics of all members, and renders them for `top`.
  *
- * The member at the endpoint forwards the requests to the others, even without a leader.
+ * The member at the endpoint forwards the requests to the others, even without a leader. The
+ * leader's view of the members requires the root role; for other users it is inferred from the
+ * statistics, and lacks zones and maintenance mode.
  *
  * Owner:    the caller zeroes `struct top` and sets its client; top_done frees everything but the
  *           client.
@@ -34,7 +36,8 @@ struct top {
     struct client *client;
     struct top_member members[QUORUM_MEMBERS_MAX]; /* sorted by name */
     size_t count;
-    uint64_t leader; /* 0: no known leader */
+    uint64_t leader;    /* 0: no known leader */
+    bool is_restricted; /* the user lacks the root role */
     bool has_witness;
     bool is_witness_healthy; /* according to the leader */
     uint64_t term;

@@ -7,6 +7,7 @@
 #include "cluster.pb-c.h"
 
 enum { HISTORY_MS = 10 * 60 * 1000 };
+enum { CAUGHT_UP_ENTRIES = 4096 }; /* as for the leader: NODE_BATCH_ENTRIES_MAX */
 
 static void free_stats(Holdfastpb__MemberStatsResponse *stats)
 {
@@ -99,8 +100,8 @@ static int compare_in_list(const void *a, const void *b)
     return strcmp(name_in_list(*one), name_in_list(*other));
 }
 
-/* Reads the local member list, which works without a leader. read_stats then determines which
- * members are up. */
+/* Reads the local member list, which works without a leader or the root role. infer_state then
+ * determines which members are up. */
 static bool read_list(struct top *t, struct client_error *ret_error)
 {
     Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
@@ -111,7 +112,6 @@ static bool read_list(struct top *t, struct client_error *ret_error)
     size_t count = 0;
     if (list->n_members > 0)
         qsort(list->members, list->n_members, sizeof *list->members, compare_in_list);
-    t->leader = 0;
     for (; count < list->n_members && count < QUORUM_MEMBERS_MAX; count++) {
         const Etcdserverpb__Member *from = list->members[count];
         if (t->count == QUORUM_MEMBERS_MAX)
@@ -120,7 +120,6 @@ static bool read_list(struct top *t, struct client_error *ret_error)
         copy_name(m->name, name_in_list(from));
         m->votes = !from->islearner;
         m->is_started = true;
-        m->entries_behind = 0;
     }
     members_truncate(t, count);
     protobuf_c_message_free_unpacked(response, NULL);
@@ -147,15 +146,70 @@ static void read_stats(struct top *t)
         struct top_member *m = &t->members[i];
         uint64_t after_ms = m->now ? m->now->unix_ms - HISTORY_MS : 0;
         update_stats(m, m->is_started ? stats_fetch(t, m->id, after_ms, &ignored) : NULL);
-        if (t->leader == 0)
-            m->is_up = m->is_caught_up = m->now != NULL;
     }
+}
+
+/* ---- without the leader's view; server/monitor/console/cluster.js has the same rules ---- */
+
+/* Returns the leader that a member follows, or 0 if it has none or did not respond. */
+static uint64_t followed_by(const Holdfastpb__MemberStatsResponse *stats)
+{
+    size_t count = stats ? stats->n_leader_changes : 0;
+    return count > 0 ? stats->leader_changes[count - 1]->leader : 0;
+}
+
+static uint64_t statistic_of(const Holdfastpb__MemberStatsResponse *stats, const char *name)
+{
+    return stats ? ctl_state_statistic(stats, name) : 0;
+}
+
+/* `followed` counts as the leader only if it says so itself. Lag is measured against its previous
+ * commit index, or a member that was queried a moment earlier would appear to lag. */
+static void infer_state(struct top *t, uint64_t followed)
+{
+    uint64_t committed = 0;
+    t->leader = 0;
+    t->has_witness = t->is_witness_healthy = false;
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        t->has_witness |= statistic_of(m->now, "holdfast_witness_wanted") != 0;
+        if (m->id != followed || followed_by(m->now) != followed)
+            continue;
+        t->leader = followed;
+        committed = statistic_of(m->before, "etcd_server_proposals_committed_total");
+        t->is_witness_healthy = statistic_of(m->now, "holdfast_witness_wanted") != 0 &&
+                                (statistic_of(m->now, "holdfast_witness_usable") != 0 ||
+                                 statistic_of(m->now, "holdfast_witness_in_use") != 0);
+    }
+    for (size_t i = 0; i < t->count; i++) {
+        struct top_member *m = &t->members[i];
+        uint64_t applied = statistic_of(m->now, "etcd_server_proposals_applied_total");
+        m->is_up = m->now != NULL;
+        m->entries_behind = m->is_up && committed > applied ? committed - applied : 0;
+        m->is_caught_up = m->is_up && m->entries_behind <= CAUGHT_UP_ENTRIES &&
+                          (t->leader == 0 || followed_by(m->now) == t->leader);
+    }
+}
+
+/* A denied request is not repeated, because every denial is written to the audit log. */
+static bool read_state(struct top *t)
+{
+    struct client_error error;
+    Holdfastpb__ClusterStateResponse *state = NULL;
+    if (t->is_restricted)
+        return false;
+    if (!ctl_state_read(t->client, &state, &error)) {
+        t->is_restricted = error.code == GRPC_PERMISSION_DENIED;
+        return false;
+    }
+    update_state(t, state);
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    return true;
 }
 
 bool top_read(struct top *t, struct ctl_error *ret_error)
 {
     struct client_error error;
-    Holdfastpb__ClusterStateResponse *state = NULL;
     Holdfastpb__MemberStatsResponse *local = stats_fetch(t, 0, UINT64_MAX, &error);
     if (!local) {
         ctl_error_of_call(&error, ret_error);
@@ -163,17 +217,16 @@ bool top_read(struct top *t, struct ctl_error *ret_error)
     }
     t->term = local->header->raft_term;
     t->revision = (uint64_t)local->header->revision;
-    bool has_leader = local->n_leader_changes > 0 &&
-                      local->leader_changes[local->n_leader_changes - 1]->leader != 0;
+    uint64_t followed = followed_by(local);
     free_stats(local);
-    if (has_leader && ctl_state_read(t->client, &state, &error)) {
-        update_state(t, state);
-        protobuf_c_message_free_unpacked(&state->base, NULL);
-    } else if (!read_list(t, &error)) {
+    bool has_state = followed != 0 && read_state(t);
+    if (!has_state && !read_list(t, &error)) {
         ctl_error_of_call(&error, ret_error);
         return false;
     }
     read_stats(t);
+    if (!has_state)
+        infer_state(t, t->is_restricted ? followed : 0);
     return true;
 }
 
