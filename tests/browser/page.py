@@ -1,5 +1,6 @@
 """A page in headless Chromium."""
 
+import contextlib
 import os
 
 from selenium import webdriver
@@ -30,6 +31,16 @@ class Page:
         """Emulates the system's color scheme: "light" or "dark"."""
         self.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {
             "features": [{"name": "prefers-color-scheme", "value": name}]})
+
+    @contextlib.contextmanager
+    def header(self, name, value):
+        """Adds a header to every request."""
+        self.browser.execute_cdp_cmd("Network.enable", {})
+        self.browser.execute_cdp_cmd("Network.setExtraHTTPHeaders", {"headers": {name: value}})
+        try:
+            yield
+        finally:
+            self.browser.execute_cdp_cmd("Network.setExtraHTTPHeaders", {"headers": {}})
 
     def open(self, url):
         self.browser.get(url)

@@ -2,13 +2,17 @@
 
 import base64
 import json
+import shlex
 import urllib.request
 
 import pytest
 from selenium.webdriver.common.keys import Keys
 
-from harness.cluster import Cluster, holdfastctl, leader_of
+from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
 from harness.faults import FAST
+from harness.http1 import post
+from harness.standby import standbys_of, wait_replicating, wait_value
+from harness.witness import two_sites
 from page import Page
 
 ZONES = "rack-a", "rack-b", "rack-c"
@@ -51,6 +55,37 @@ def put(node, key, value):
     urllib.request.urlopen(f"{node.client_url}/v3/kv/put", json.dumps(request).encode()).close()
 
 
+def contains(page, selector, text):
+    page.wait_for("document.querySelector(arguments[0]).innerText.includes(arguments[1])", selector, text)
+
+
+def texts(page, selector):
+    return page.run("[...document.querySelectorAll(arguments[0])].map((e) => e.innerText.trim())", selector)
+
+
+def dot_colors(page):
+    """Returns the color in which each member's dot is drawn, as the name of a state."""
+    return page.run("""[...document.querySelectorAll('.stacks .dot')].map((dot) => ['good', 'warn', 'bad', 'quiet'].find((name) => {
+        const sample = document.body.appendChild(document.createElement('i'));
+        sample.className = name;
+        const isSame = getComputedStyle(sample).color === getComputedStyle(dot, '::before').backgroundColor;
+        sample.remove();
+        return isSame;
+    }))""")
+
+
+def enable_auth(node, *commands):
+    for command in ("user add root:secret", "user grant-role root root", "user add ann:secret", *commands, "auth enable"):
+        holdfastctl(node.endpoint, *command.split())
+
+
+def sign_in(page, url, name):
+    page.open(url)
+    page.wait_for("document.querySelector('dialog').open")
+    page.press(name, Keys.TAB, "secret", Keys.ENTER)
+    page.shows("#user", f"Sign out {name}")
+
+
 def test_heading_shows_fault_tolerance(page):
     with Cluster(3, FAST) as cluster:
         node, *others = cluster.start().nodes
@@ -60,10 +95,15 @@ def test_heading_shows_fault_tolerance(page):
         others[0].kill()
         page.shows("h1", "Degraded: one more failure loses quorum")
         page.wait_for("document.querySelector('.findings').innerText.includes('n2 is unreachable')")
+        wait_until(lambda: dot_colors(page) == ["good", "bad", "good"])
         others[1].kill()
         page.shows("h1", "Unavailable: quorum is lost")
         page.click(".findings a")
         page.wait_for("document.querySelector('.finding[open]').innerText.includes('start the members')")
+        page.click("#views a", "Cluster")
+        node.kill()
+        page.shows("h1", "State unknown")
+        assert dot_colors(page) == 3 * ["quiet"]
         page.errors()  # discard the errors of requests without a quorum
 
 
@@ -160,8 +200,7 @@ def test_users_log_in(page):
     with Cluster(1, FAST) as cluster:
         node = cluster.start().nodes[0]
         put(node, b"theirs", b"value")
-        for command in ("user add root:secret", "user grant-role root root", "user add ann:secret", "auth enable"):
-            holdfastctl(node.endpoint, *command.split())
+        enable_auth(node)
         page.open(console(node, "keys/theirs"))
         page.wait_for("document.querySelector('dialog').open")
         page.press("ann", Keys.TAB, "wrong", Keys.ENTER)
@@ -177,20 +216,207 @@ def test_users_log_in(page):
         page.errors()  # discard the errors of denied requests
 
 
-def test_backups_view_shows_the_latest_restore_point(tmp_path, page):
+def test_the_cluster_view_does_not_need_the_root_role(page):
+    with Cluster(3, FAST) as cluster:
+        node, second, last = cluster.start().nodes
+        enable_auth(node)
+        sign_in(page, console(node), "ann")
+        page.shows("h1", "Healthy: tolerates 1 failure")
+        assert sorted(texts(page, "[data-label=Role]")) == ["follower", "follower", "leader"]
+        assert texts(page, ".address") == [n.client_url for n in cluster.nodes]
+        assert texts(page, ".findings .bad") == []
+        last.kill()
+        page.shows("h1", "Degraded: one more failure loses quorum")
+        wait_until(lambda: dot_colors(page) == ["good", "good", "bad"])
+        second.kill()
+        page.shows("h1", "Unavailable: quorum is lost")
+        assert sum("cluster/state" in error and "403" in error for error in page.errors()) == 1
+
+
+def test_a_slow_login_does_not_look_like_a_lost_leader(page):
+    with Cluster(1, FAST) as cluster:
+        node = cluster.start().nodes[0]
+        enable_auth(node)
+        page.open(console(node))
+        page.wait_for("document.querySelector('dialog').open")
+        page.wait_for("(window.timeout ??= AbortSignal.timeout(3000)).aborted")  # as has that of the first request
+        page.press("root", Keys.TAB, "secret", Keys.ENTER)
+        page.wait_for("document.querySelector('h1').innerText !== 'Connecting…'")
+        assert page.text("h1") == "Single member: no fault tolerance"
+        page.errors()  # discard the error of the anonymous request
+
+
+def test_a_user_sees_the_keys_and_roles_that_they_may_read(page):
+    with Cluster(1, FAST) as cluster:
+        node = cluster.start().nodes[0]
+        for key in "app/a/1", "app/a/2", "app/b/1", "app/c/1", "app/c/2", "drop/1", "other/1", "z1":
+            put(node, key.encode(), b"value")
+        enable_auth(node, "role add app", "role add more", "role add unused",
+                    "user grant-role ann app", "user grant-role ann more",
+                    "role grant-permission app read app/a/ --prefix", "role grant-permission more readwrite app/a/1",
+                    "role grant-permission app read app/c/1", "role grant-permission app write drop/ --prefix",
+                    "role grant-permission more read z --from-key")
+        sign_in(page, console(node, "keys/app/c/1"), "ann")
+        rows = ["app/", "3", "a/", "2", "c/", "1", "1", "z1"]
+        page.wait_for("document.querySelector('[role=tree]').innerText.split(/\\s+/).join() === arguments[0]", ",".join(rows))
+        search(page, "1")
+        page.shows(".tree [role=status]", "3 matches in 4 keys.")
+        assert texts(page, ".matches a") == ["app/a/1", "app/c/1", "z1"]
+        page.click("#views a", "Users")
+        contains(page, "main", "write: prefix drop/")
+        assert texts(page, "tbody th") == ["ann", "app", "more"]
+        page.click("#user")
+        sign_in(page, console(node, "users"), "root")
+        contains(page, "main", "unused")
+        assert texts(page, "tbody th")[:2] == ["ann", "root"]
+        page.errors()  # discard the errors of denied requests
+
+
+def test_a_user_with_a_certificate_is_asked_for_their_name(page):
+    """The browser's certificate is simulated by a token that the page does not know about."""
+    with Cluster(1, FAST) as cluster:
+        node = cluster.start().nodes[0]
+        put(node, b"mine", b"value")
+        enable_auth(node, "role add app", "user grant-role ann app", "role grant-permission app read mine")
+        token = post(node, "/v3/auth/authenticate", {"name": "ann", "password": "secret"})[1]["token"]
+        with page.header("Authorization", token):
+            page.open(console(node, "keys/"))
+            page.wait_for("document.querySelector('.tree input[name=name]')")
+            page.run("document.querySelector('.tree input[name=name]').focus()")
+            page.press("ann", Keys.ENTER)
+            page.shows("[role=treeitem]", "mine")
+        page.errors()  # discard the errors of denied requests
+
+
+def search(page, text):
+    page.wait_for("document.querySelector('.go input')")
+    page.run("document.querySelector('.go input').value = arguments[0]", text)
+    page.click("button", "Search")
+
+
+def test_the_tree_and_the_search_continue_across_batches(page):
+    with Cluster(1, FAST) as cluster:
+        node = cluster.start().nodes[0]
+        for i in range(1100):
+            put(node, b"%s/%04d" % (b"a" if i < 1050 else b"b", i), b"")
+        page.open(console(node, "keys/"))
+        page.wait_for("document.querySelector('[role=tree]').innerText.split(/\\s+/).join() === 'a/,1,050,b/,50'")
+        search(page, "099")
+        page.shows(".tree [role=status]", "12 matches in 1,100 keys.")
+
+
+def test_the_witness_and_spares_are_shown(page):
+    with two_sites() as cluster:
+        node = cluster.nodes[0]
+        flags = [*node.flags, "--spare", node.peer_url]
+        cluster.nodes.append(spare := Node("extra", cluster.directory, *free_ports(2), flags).start())
+        page.open(console(node))
+        contains(page, ".others", f"Witness is usable\nSpare extra is available at {spare.peer_url}")
+        enable_auth(node)
+        page.open("about:blank")
+        sign_in(page, console(node), "ann")
+        page.shows(".others", "Witness is usable\n1 spare available")
+        page.shows("h1", "Healthy: tolerates 1 failure")
+        page.errors()  # discard the errors of denied requests
+
+
+def test_standbys_are_shown(tmp_path, page):
+    with Cluster(1, [*FAST, f"--backup-repository=file://{tmp_path}"]) as cluster:
+        node = cluster.start().nodes[0]
+        wait_until(lambda: list(tmp_path.glob("*/*/base/*/manifest")), "no base backup")
+        with standbys_of(node.peer_url, f"file://{tmp_path}") as group:
+            wait_replicating(group.start())
+            put(node, b"key", b"value")
+            page.open(console(node))
+            contains(page, ".others", "of log from n1")
+            page.open(console(group.nodes[0]))
+            page.shows("h1", "Standby: read-only")
+            assert texts(page, ".findings .bad") == []
+            contains(page, ".headline p", "This standby follows a member")
+            wait_value(group, "value")
+            page.click("#views a", "Keys")
+            page.shows("[role=treeitem]", "key")
+            page.errors()  # a standby rejects everything but serializable reads
+
+
+def message(*fields):
+    """Encodes (number, value) pairs in protobuf. A value is an integer or bytes."""
+    def varint(n):
+        return bytes([n]) if n < 128 else bytes([n & 127 | 128]) + varint(n >> 7)
+    return b"".join(varint(number << 3) + varint(value) if isinstance(value, int)
+                    else varint(number << 3 | 2) + varint(len(value)) + value for number, value in fields)
+
+
+def pair(key, value):
+    return message((1, key), (2, value))
+
+
+def kubernetes(version, kind, metadata, *fields):
+    body = message((1, message((1, b"web"), (2, b""), (3, b"shop"), *metadata)), *fields)
+    return b"k8s\0" + message((1, pair(version, kind)), (2, body), (3, b""), (4, b""))
+
+
+def test_kubernetes_objects_are_decoded_and_compared_by_field(node, page):
+    metadata = (8, message((1, 1700000000))), (11, pair(b"app", b"web"))
+    for replicas in 2, 3:
+        put(node, b"/registry/deployments/shop/web",
+            kubernetes(b"apps/v1", b"Deployment", metadata, (2, message((1, replicas), (4, message((1, b"Recreate")))))))
+    page.open(console(node, "keys//registry/deployments/shop/web"))
+    page.shows("pre", "apiVersion: apps/v1\nkind: Deployment\nmetadata.name: web\nmetadata.namespace: shop\n"
+               "metadata.creationTimestamp: 2023-11-14T22:13:20Z\nmetadata.labels[app]: web\n"
+               "spec.replicas: 3\nspec.4.1: Recreate")
+    page.click("tbody tr:nth-child(2) input[name=from]")
+    assert texts(page, ".removed, .added") == ["- spec.replicas: 2", "+ spec.replicas: 3"]
+
+
+def secret(password):
+    applied = pair(b"kubectl.kubernetes.io/last-applied-configuration", b'{"stringData":\n"%s"}' % password)
+    return kubernetes(b"v1", b"Secret", [(12, applied)], (2, pair(b"password", password)), (2, pair(b"user", b"hunter0")))
+
+
+@pytest.mark.parametrize("name, encode, changed", [
+    ("protobuf", secret, "+ data[password]: (hidden)"),
+    ("damaged", lambda password: secret(password)[:-8], "+ contents: (hidden)"),
+    ("json", lambda password: b'{"kind":"Secret","data":{"password":"%s"}}' % password, "+ contents: (hidden)")])
+def test_a_secret_is_hidden_until_asked_for(node, page, name, encode, changed):
+    key = f"/registry/secrets/shop/{name}"
+    page.open(console(node, "watch//registry/secrets/"))
+    page.shows("main [role=status]", "No events yet.")
+    for password in b"hunter1", b"hunter2":
+        put(node, key.encode(), encode(password))
+    page.shows("main [role=status]", "2 events.")
+    assert "hunter" not in page.run("document.body.outerHTML")
+    page.click(".events .key a")
+    contains(page, "pre", "kind: Secret")
+    assert "hunter" not in page.run("document.body.outerHTML")
+    assert texts(page, ".value .actions button") == ["Show secret", "Reload", "Delete"]
+    page.click("tbody tr:nth-child(2) input[name=from]")
+    assert changed in texts(page, ".added")
+    assert "hunter" not in page.run("document.body.outerHTML")
+    page.click("button", "Show secret")
+    assert "(hidden)" not in page.text("pre") and (name == "damaged" or "hunter2" in page.text("pre"))
+
+
+def test_backups_view_shows_the_latest_restore_point(tmp_path, tmp_path_factory, page):
     with Cluster(1, [*FAST, f"--backup-repository=file://{tmp_path}"]) as cluster:
         node = cluster.start().nodes[0]
         put(node, b"key", b"value")
         page.open(console(node, "backups"))
         page.wait_for("/^Latest restore point: [-\\d]{10} [:\\d]{8}Z$/.test(document.querySelector('h1').innerText)")
+        page.wait_for("document.querySelector('.target input')")
+        page.run("document.querySelector('.target input').focus()")
+        page.press(Keys.HOME)
+        command = shlex.split(page.text("section pre").replace("URL", f"file://{tmp_path}"))
+        command[-1] = str(tmp_path_factory.mktemp("restored") / "data")
+        holdfastctl(node.endpoint, *command[1:])
 
 
-@pytest.mark.parametrize("width", [1280, 390])
+@pytest.mark.parametrize("width", [1280, 800, 390])
 def test_nothing_is_wider_than_the_window(node, page, width):
     """Even on a phone, only the text of a value may scroll horizontally."""
     put(node, b"wide/" + 60 * b"key" + b"/name", 60 * b"value" + bytes(range(256)))
     page.resize(width, 800)
-    for view in "", "keys/", "keys/wide/" + 60 * "key" + "/name", "watch/wide/", "leases", "backups", "alarms":
+    for view in "", "keys/", "keys/wide/" + 60 * "key" + "/name", "watch/wide/", "leases", "users", "backups", "alarms":
         page.open(console(node, view))
         page.wait_for("document.querySelector('#served').innerText !== ''")
         wide = page.run("""document.documentElement.scrollWidth <= arguments[0] ? [] : [...document.querySelectorAll('main *')]
@@ -201,7 +427,7 @@ def test_nothing_is_wider_than_the_window(node, page, width):
 
 def test_every_control_has_an_accessible_name(node, page):
     """Screen readers need a label for every interactive element."""
-    for view in "", "keys/edit", "watch/", "leases", "backups", "alarms":
+    for view in "", "keys/edit", "watch/", "leases", "users", "backups", "alarms":
         page.open(console(node, view))
         page.wait_for("document.querySelector('h1')")
         nameless = page.run("""[...document.querySelectorAll('a, button, input, textarea, summary, meter, [tabindex="0"]')]

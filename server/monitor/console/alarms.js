@@ -1,7 +1,7 @@
 // alarms.js: the Alarms view, which shows each finding with its section of the runbook.
 
 import { findings } from "./checks.js";
-import { onChange } from "./cluster.js";
+import { cluster, onChange } from "./cluster.js";
 import { h, show } from "./dom.js";
 
 let sections; // alert name -> lines of its section
@@ -56,7 +56,7 @@ export function open(root, path) {
   const draw = () => {
     const found = findings();
     show(root,
-      h("h1", null, found.length === 0 ? "No problems detected" : "Problems detected"),
+      h("h1", null, cluster.isStale ? "State unknown" : found.length === 0 ? "No problems detected" : "Problems detected"),
       found.length === 0 && h("p", null, "The console runs only basic checks. For full coverage, load deploy/observability/alerts.yaml into Prometheus."),
       found.length > 0 && h("section", null, found.map((f) => finding(f, path ? f.alert === path : found.length === 1))),
       h("section", null, h("h2", null, "Runbook"),

@@ -19,6 +19,8 @@ export function setLogin(prompt) {
   onLogin = prompt;
 }
 
+export const isDenied = (error) => /permission denied/.test(error.message);
+
 function needsLogin(error) {
   return error.status === 401 || /user name is empty|invalid auth token/.test(error.message);
 }
@@ -39,23 +41,24 @@ async function send(path, request, signal) {
   throw new ApiError(response.status, error.code, error.message ?? text);
 }
 
-async function sendAsUser(path, request, signal) {
+// `signalOf` is called for each attempt, so that the time spent signing in does not count against a timeout.
+async function sendAsUser(path, request, signalOf) {
   try {
-    return await send(path, request, signal);
+    return await send(path, request, signalOf());
   } catch (error) {
     if (!(error instanceof ApiError) || !needsLogin(error)) throw error;
   }
   await onLogin();
-  return send(path, request, signal);
+  return send(path, request, signalOf());
 }
 
-export async function call(path, request = {}, signal = AbortSignal.timeout(10000)) {
-  return (await sendAsUser(path, request, signal)).json();
+export async function call(path, request = {}, timeoutMs = 10000) {
+  return (await sendAsUser(path, request, () => AbortSignal.timeout(timeoutMs))).json();
 }
 
 // Calls `onMessage` for each message of a stream, until the stream ends or `signal` aborts it.
 export async function stream(path, request, signal, onMessage) {
-  const response = await sendAsUser(path, request, signal);
+  const response = await sendAsUser(path, request, () => signal);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (;;) {
@@ -76,7 +79,7 @@ export async function logIn(name, password) {
   const response = await (await send("/v3/auth/authenticate", { name, password })).json();
   token = response.token;
   sessionStorage.setItem("token", token);
-  sessionStorage.setItem("user", name);
+  setUserName(name);
 }
 
 export function logOut() {
@@ -86,6 +89,8 @@ export function logOut() {
 }
 
 export const userName = () => sessionStorage.getItem("user");
+export const setUserName = (name) => sessionStorage.setItem("user", name);
+export const hasToken = () => Boolean(token);
 
 // ---- bytes ----
 

@@ -27,7 +27,7 @@ function checkCluster() {
   const s = faultTolerance();
   if (s.voters > 0 && !s.hasQuorum)
     found.push(bad("HoldfastQuorumLost", "Quorum is lost: a majority of the members is down."));
-  else if (cluster.members.length > 0 && cluster.leader === "0")
+  else if (cluster.members.length > 0 && cluster.leader === "0" && !cluster.isStandby)
     found.push(bad("HoldfastNoLeader", `No leader: ${cluster.error || "an election is in progress"}.`));
   const changes = cluster.leaderChanges.filter((r) => r.leader !== "0" && r.at > Date.now() - 15 * 60 * 1000);
   if (changes.length >= 5)
@@ -94,6 +94,7 @@ function join(found) {
 }
 
 export function findings() {
+  if (cluster.isStale) return [];
   const ofMembers = cluster.members.flatMap((m) => checkMember(m).map((f) => ({ ...f, member: m.name })));
   const all = [...checkCluster(), ...join(ofMembers)];
   return all.sort((a, b) => (a.level === "bad" ? 0 : 1) - (b.level === "bad" ? 0 : 1));

@@ -1,19 +1,26 @@
 // cluster.js: the state of the cluster and its members, polled while the page is visible.
 //
 // All requests go to the member that serves the page, which fetches the cluster state from the leader and the
-// statistics from each of the other members.
+// statistics from each of the other members. The cluster state requires a leader and the root role. Without
+// either, it is inferred from the member list and the statistics, which any user may read.
 
-import { call } from "./api.js";
+import { call, isDenied, userName } from "./api.js";
 
 const PERIOD_MS = 5000;
 const HISTORY_MS = 3600 * 1000;
+const STATE_TIMEOUT_MS = 3000;
+const CAUGHT_UP_ENTRIES = 4096; // as for the leader: NODE_BATCH_ENTRIES_MAX
 
 // The bucket bounds of the server's histograms start at 62.5 µs and double (base/histogram.h).
 const FIRST_BOUND_US = 62.5;
 
 export const cluster = {
   members: [],  // see updateMember
-  spares: [],   // their names
+  spares: [],   // { name, zone, url }; empty if isRestricted
+  witness: null, // { healthy, isInUse, problem }
+  isRestricted: false, // the user lacks the root role
+  isStandby: false,    // the page is served by a standby, which is then the only entry in `members`
+  isStale: false,      // the member that serves the page did not respond
   leader: "0",
   term: 0,
   self: "0",
@@ -123,8 +130,8 @@ function ratesBetween(now, before) {
 async function refreshStats(member) {
   const last = member.samples.at(-1)?.at ?? 0;
   try {
-    const response = await call("/v3/holdfast/member/stats", { id: member.id, after_ms: String(last) },
-      AbortSignal.timeout(PERIOD_MS));
+    const id = member.id === cluster.self ? "0" : member.id; // a standby is not in its own member list
+    const response = await call("/v3/holdfast/member/stats", { id, after_ms: String(last) }, PERIOD_MS);
     if (response.is_unreachable) throw new Error("unreachable");
     const now = readStats(response);
     member.rates = member.now && now.at > member.now.at ? ratesBetween(now, member.now) ?? member.rates : member.rates;
@@ -149,6 +156,7 @@ function updateMember(state) {
     name: state.name || `member ${BigInt(state.id).toString(16)}`,
     zone: state.zone ?? "",
     url: state.client_urls?.[0] ?? "",
+    peerUrl: state.peer_urls?.[0] ?? "",
     votes: Boolean(state.votes),
     started: Boolean(state.is_started),
     up: Boolean(state.is_up),
@@ -159,32 +167,76 @@ function updateMember(state) {
   });
 }
 
+function setMembers(header, states) {
+  cluster.self = header.member_id;
+  cluster.term = Number(header.raft_term);
+  cluster.members = states.map(updateMember).sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+}
+
+// A denied request is not repeated for the same user, because every denial is written to the audit log.
+let deniedUser;
+
+// Returns false if the leader's view is unavailable.
 async function refreshState() {
+  if (cluster.isRestricted && deniedUser === userName()) return false;
   try {
-    const state = await call("/v3/holdfast/cluster/state", {}, AbortSignal.timeout(3000));
-    cluster.self = state.header.member_id;
-    cluster.term = Number(state.header.raft_term);
+    const state = await call("/v3/holdfast/cluster/state", {}, STATE_TIMEOUT_MS);
+    setMembers(state.header, state.members ?? []);
     cluster.leader = state.leader ?? "0";
-    cluster.witness = state.witness?.id
-      ? { name: "the witness", zone: "", healthy: Boolean(state.witness.is_usable || state.witness.half) } : null;
-    cluster.members = (state.members ?? []).map(updateMember)
-      .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
-    cluster.spares = (state.spares ?? []).map((spare) => spare.name);
+    cluster.witness = state.witness?.id ? { healthy: Boolean(state.witness.is_usable || state.witness.half),
+      isInUse: Boolean(state.witness.half), problem: state.witness.problem ?? "" } : null;
+    cluster.spares = (state.spares ?? []).map((s) => ({ name: s.name, zone: s.zone ?? "", url: s.peer_urls?.[0] ?? "" }));
+    cluster.isRestricted = cluster.isStandby = false;
     cluster.error = "";
+    return true;
   } catch (error) {
-    cluster.leader = "0";
+    cluster.isRestricted = isDenied(error);
+    deniedUser = userName();
     cluster.error = error.name === "TimeoutError" ? "the leader did not respond" : error.message;
-    if (cluster.members.length === 0) await refreshLocalState();
+    return false;
   }
 }
 
-// Falls back to the member's local member list, which is available without a leader.
-async function refreshLocalState() {
-  const list = await call("/v3/cluster/member/list", { linearizable: false }, AbortSignal.timeout(3000));
-  cluster.self = list.header.member_id;
-  cluster.members = (list.members ?? []).map((m) => updateMember({
-    id: m.ID, name: m.name, client_urls: m.clientURLs, votes: !m.isLearner, is_started: true,
+// Reads the member's local member list. A member has no name until it has started. A standby has the list of
+// the cluster that it follows, but cannot query those members.
+async function refreshList() {
+  const own = await call("/v3/holdfast/member/stats", { after_ms: String(Number.MAX_SAFE_INTEGER) }, STATE_TIMEOUT_MS);
+  cluster.isStandby = readStats(own).values.get("holdfast_standby") > 0;
+  cluster.spares = [];
+  if (cluster.isStandby) {
+    setMembers(own.header, [{ id: own.id, name: "standby", client_urls: [location.origin], is_started: true }]);
+    return;
+  }
+  const list = await call("/v3/cluster/member/list", { linearizable: false }, STATE_TIMEOUT_MS);
+  setMembers(list.header, (list.members ?? []).map((m) => {
+    const old = cluster.members.find((known) => known.id === m.ID);
+    return { id: m.ID, name: m.name, zone: old?.zone, client_urls: m.clientURLs, peer_urls: m.peerURLs,
+      votes: !m.isLearner, is_started: m.name, is_up: old?.up, is_caught_up: old?.healthy };
   }));
+}
+
+export const memberOf = (id) => cluster.members.find((m) => m.id === id);
+
+// Returns one of a member's current statistics, or 0 if the member is unknown or did not respond.
+export const statOf = (member, name) => (member?.reachable && member.now.values.get(name)) || 0;
+
+const followedBy = (member) => (member?.reachable && member.leaderChanges.at(-1)?.leader) || "0";
+
+// `committed` is the leader's commit index at the previous poll. The current one would make a member whose
+// statistics were taken a moment earlier appear to lag. tools/ctl/cluster/top_read.c has the same rules.
+function inferState(committed) {
+  const followed = followedBy(memberOf(cluster.self));
+  const leader = cluster.isRestricted && followedBy(memberOf(followed)) === followed ? memberOf(followed) : undefined;
+  cluster.leader = leader?.id ?? "0";
+  for (const m of cluster.members) {
+    m.up = m.reachable;
+    m.behind = leader && m.up ? Math.max(0, committed - statOf(m, "etcd_server_proposals_applied_total")) : 0;
+    m.healthy = m.up && (!leader || (followedBy(m) === leader.id && m.behind <= CAUGHT_UP_ENTRIES));
+  }
+  const isInUse = statOf(leader, "holdfast_witness_in_use") > 0;
+  cluster.witness = !cluster.isStandby && cluster.members.some((m) => statOf(m, "holdfast_witness_wanted"))
+    ? { healthy: isInUse || statOf(leader, "holdfast_witness_usable") > 0, isInUse, problem: "" } : null;
+  if (cluster.isRestricted) cluster.error = "";
 }
 
 // Returns the leader history that reaches furthest back.
@@ -194,11 +246,12 @@ function longestLeaderHistory() {
 }
 
 async function refresh() {
-  await refreshState();
+  const committed = statOf(memberOf(cluster.leader), "etcd_server_proposals_committed_total");
+  const hasState = await refreshState();
+  if (!hasState) await refreshList();
   await Promise.all(cluster.members.map(refreshStats));
-  if (cluster.error) {
-    for (const member of cluster.members) member.up = member.healthy = member.reachable;
-  }
+  if (!hasState) inferState(committed);
+  cluster.isStale = false;
   cluster.leaderChanges = longestLeaderHistory();
   cluster.seenAt = Date.now();
 }
@@ -211,6 +264,7 @@ async function poll() {
     await refresh();
   } catch (error) {
     cluster.error = error.name === "TypeError" ? "this member is unreachable" : error.message;
+    cluster.isStale = true;
     for (const member of cluster.members) member.reachable = false;
   }
   for (const fn of listeners) fn();
@@ -225,7 +279,7 @@ export function begin() {
 
 // ---- fault tolerance ----
 
-export const nameOf = (id) => cluster.members.find((m) => m.id === id)?.name ?? `member ${BigInt(id).toString(16)}`;
+export const nameOf = (id) => memberOf(id)?.name ?? `member ${BigInt(id).toString(16)}`;
 
 export function faultTolerance() {
   const voters = [...cluster.members.filter((m) => m.votes), ...cluster.witness ? [cluster.witness] : []];

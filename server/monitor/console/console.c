@@ -15,6 +15,7 @@
 FILE_BYTES(index_html, "index.html");
 FILE_BYTES(style_css, "style.css");
 FILE_BYTES(icon_svg, "icon.svg");
+FILE_BYTES(access_js, "access.js");
 FILE_BYTES(alarms_js, "alarms.js");
 FILE_BYTES(api_js, "api.js");
 FILE_BYTES(backups_js, "backups.js");
@@ -24,10 +25,12 @@ FILE_BYTES(diff_js, "diff.js");
 FILE_BYTES(dom_js, "dom.js");
 FILE_BYTES(forms_js, "forms.js");
 FILE_BYTES(keys_js, "keys.js");
+FILE_BYTES(kubernetes_js, "kubernetes.js");
 FILE_BYTES(leases_js, "leases.js");
 FILE_BYTES(main_js, "main.js");
 FILE_BYTES(overview_js, "overview.js");
 FILE_BYTES(strips_js, "strips.js");
+FILE_BYTES(users_js, "users.js");
 FILE_BYTES(value_js, "value.js");
 FILE_BYTES(watch_js, "watch.js");
 FILE_BYTES(runbook_md, "../../../docs/runbook.md");
@@ -48,6 +51,7 @@ static const struct console_file {
     { "/console/", html_type, index_html, index_html_end },
     { "/console/style.css", css_type, style_css, style_css_end },
     { "/console/icon.svg", svg_type, icon_svg, icon_svg_end },
+    { "/console/access.js", js_type, access_js, access_js_end },
     { "/console/alarms.js", js_type, alarms_js, alarms_js_end },
     { "/console/api.js", js_type, api_js, api_js_end },
     { "/console/backups.js", js_type, backups_js, backups_js_end },
@@ -57,10 +61,12 @@ static const struct console_file {
     { "/console/dom.js", js_type, dom_js, dom_js_end },
     { "/console/forms.js", js_type, forms_js, forms_js_end },
     { "/console/keys.js", js_type, keys_js, keys_js_end },
+    { "/console/kubernetes.js", js_type, kubernetes_js, kubernetes_js_end },
     { "/console/leases.js", js_type, leases_js, leases_js_end },
     { "/console/main.js", js_type, main_js, main_js_end },
     { "/console/overview.js", js_type, overview_js, overview_js_end },
     { "/console/strips.js", js_type, strips_js, strips_js_end },
+    { "/console/users.js", js_type, users_js, users_js_end },
     { "/console/value.js", js_type, value_js, value_js_end },
     { "/console/watch.js", js_type, watch_js, watch_js_end },
     { "/console/runbook.md", text_type, runbook_md, runbook_md_end },

@@ -1,6 +1,7 @@
-// forms.js: the display formats of a value: text, pretty-printed JSON and hex dump.
+// forms.js: the display formats of a value: text, pretty-printed JSON, Kubernetes object and hex dump.
 
 import { fromText, toText } from "./api.js";
+import { isObject, objectLines } from "./kubernetes.js";
 
 // Indentation is capped, or the output would grow quadratically with the nesting depth.
 const INDENT_LEVELS_MAX = 20;
@@ -59,10 +60,12 @@ function isJson(value) {
 export const FORMATS = {
   Text: { lines: toText, edit: toText, parse: fromText },
   JSON: { lines: (v) => jsonLines(toText(v)), edit: (v) => jsonLines(toText(v)), parse: (t) => { JSON.parse(t); return fromText(t); } },
+  Kubernetes: { lines: objectLines }, // read-only
   Hex: { lines: hexLines, edit: plainHex, parse: parseHex },
 };
 
 export function formatsOf(value) {
+  if (isObject(value)) return ["Kubernetes", "Hex"];
   if (toText(value) === undefined || value.includes("\0")) return ["Hex"];
   return isJson(value) ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
 }

@@ -1,24 +1,45 @@
 // keys.js: the Keys view: a tree of keys, split at "/", and the value of the selected key.
 //
 // Each level is loaded when it is expanded, with paginated keys-only ranges. A hundred names take a few
-// requests, regardless of how many keys are below them.
+// requests, regardless of how many keys are below them. Requests cover only the ranges that the user may read.
 
-import { call, decode, encode, endOf, fromPath, fromText, readable, toPath } from "./api.js";
-import { h, number, show } from "./dom.js";
+import { clip, nameForm, rangeOf, readableRanges, requestFor } from "./access.js";
+import { call, decode, endOf, fromPath, fromText, readable, toPath } from "./api.js";
+import { h, number, plural, show } from "./dom.js";
 import { valuePane } from "./value.js";
 
 const PAGE = 100;
 const BATCH_MAX = 256;
 const COUNT_CONCURRENCY = 4;
+const SEARCH_BATCH = 1000;
+const SEARCH_KEYS = 50000; // a search pauses after this many keys, to limit the load that one click causes
+
+// Keeps its state while other views are shown. `root` is a Level, and `search` a Search that replaces it.
+const tree = { ranges: [], root: undefined, search: undefined, redraw: () => {} };
+
+// Redraws the view if it is open. A request may outlive the view that sent it.
+const redraw = () => tree.redraw();
 
 // Falls back to a serializable read if the cluster has no leader.
 async function range(request) {
   try {
-    return await call("/v3/kv/range", request, AbortSignal.timeout(3000));
+    return await call("/v3/kv/range", request, 3000);
   } catch (error) {
     if (error.name !== "TimeoutError" && error.status !== 503) throw error;
     return call("/v3/kv/range", { ...request, serializable: true });
   }
+}
+
+// Returns the readable parts of a prefix, from the key `from` on.
+const rangesBelow = (prefix, from = prefix) => clip(tree.ranges, rangeOf(from, endOf(prefix)));
+
+// Reads up to `limit` readable keys with a prefix, starting at `from`. `next` is undefined after the last one.
+async function readKeys(prefix, from, limit) {
+  const [first, second] = rangesBelow(prefix, from);
+  if (!first) return { keys: [], next: undefined };
+  const response = await range({ ...requestFor(first), limit: String(limit), keys_only: true });
+  const keys = (response.kvs ?? []).map((kv) => decode(kv.key));
+  return { keys, next: response.more ? `${keys.at(-1)}\0` : second?.from };
 }
 
 // Truncates a key after the first "/" that follows the prefix, ignoring one directly after the prefix.
@@ -28,20 +49,19 @@ function nameBelow(prefix, key) {
 }
 
 // Reads a page of names, starting at `from`. Returns { entries, next }; next is undefined on the last page.
-async function readLevel(prefix, from = prefix) {
-  const end = prefix === "" ? "\0" : endOf(prefix);
+async function readLevel(prefix, from) {
   const entries = [];
-  let next = from === "" ? "\0" : from;
+  let next = from;
   let batch = 32;
-  while (entries.length < PAGE) {
-    const response = await range({ key: encode(next), range_end: encode(end), limit: String(batch), keys_only: true });
+  while (entries.length < PAGE && next !== undefined) {
+    const page = await readKeys(prefix, next, batch);
     const before = entries.length;
-    for (const kv of response.kvs ?? []) {
-      const entry = nameBelow(prefix, decode(kv.key));
+    for (const key of page.keys) {
+      const entry = nameBelow(prefix, key);
       if (entries.at(-1)?.key !== entry.key) entries.push(entry);
-      next = entry.isLeaf ? `${entry.key}\0` : endOf(entry.key);
     }
-    if (!response.more) return { entries, next: undefined };
+    const last = entries.at(-1);
+    next = last && !last.isLeaf && page.next?.startsWith(last.key) ? endOf(last.key) : page.next;
     // Use smaller batches when most keys fall under the same name, since those keys are skipped anyway.
     batch = entries.length - before > 4 ? Math.min(2 * batch, BATCH_MAX) : Math.max(batch >> 1, 4);
   }
@@ -57,32 +77,34 @@ class Level {
     this.open = new Map(); // entry key -> its Level
     this.counts = new Map();
     this.next = prefix;
-    this.error = "";
+    this.error = undefined;
     this.isReading = false;
   }
 
-  async read(redraw) {
+  async read() {
     if (this.isReading || this.next === undefined) return;
     this.isReading = true;
     redraw();
     try {
+      if (this.prefix === "") tree.ranges = await readableRanges();
       const { entries, next } = await readLevel(this.prefix, this.next);
       this.entries.push(...entries);
       this.next = next;
-      this.count(entries.filter((e) => !e.isLeaf), redraw);
+      this.count(entries.filter((e) => !e.isLeaf));
     } catch (error) {
-      this.error = error.message;
+      this.error = error;
     }
     this.isReading = false;
     redraw();
   }
 
-  async count(entries, redraw) {
+  async count(entries) {
     const left = [...entries];
     await Promise.allSettled(Array.from({ length: COUNT_CONCURRENCY }, async () => {
       for (let e = left.shift(); e; e = left.shift()) {
-        const response = await range({ key: encode(e.key), range_end: encode(endOf(e.key)), count_only: true });
-        this.counts.set(e.key, Number(response.count ?? 0));
+        let count = 0;
+        for (const part of rangesBelow(e.key)) count += Number((await range({ ...requestFor(part), count_only: true })).count ?? 0);
+        this.counts.set(e.key, count);
         redraw();
       }
     }));
@@ -96,26 +118,26 @@ function rowsOf(level, depth, state, rows = []) {
     if (below) rowsOf(below, depth + 1, state, rows);
   });
   if (level.isReading) rows.push({ text: "Loading…", depth });
-  else if (level.error) rows.push({ text: level.error, depth, isBad: true });
+  else if (level.error) rows.push({ text: level.error.message, depth, isBad: true });
   else if (level.next !== undefined) rows.push({ more: level, depth });
   return rows;
 }
 
-function toggle(row, state) {
+function toggle(row) {
   if (row.below) {
     row.level.open.delete(row.entry.key);
-    state.redraw();
+    redraw();
     return;
   }
   const below = new Level(row.entry.key);
   row.level.open.set(row.entry.key, below);
-  below.read(state.redraw);
+  below.read();
 }
 
-function choose(row, state) {
-  if (row.more) row.more.read(state.redraw);
+function choose(row) {
+  if (row.more) row.more.read();
   else if (row.entry?.isLeaf) location.hash = `#/keys/${toPath(row.entry.key)}`;
-  else if (row.entry) toggle(row, state);
+  else if (row.entry) toggle(row);
 }
 
 // Handles keyboard navigation (WAI-ARIA Tree View Pattern).
@@ -126,13 +148,13 @@ function onKey(event, rows, state) {
   state.active = idOf(row);
   const to = { ArrowDown: i + 1, ArrowUp: i - 1, Home: 0, End: rows.length - 1 }[event.key];
   if (to !== undefined) state.active = idOf(rows[Math.min(Math.max(to, 0), rows.length - 1)]);
-  else if (event.key === "ArrowRight" && row.entry && !row.entry.isLeaf && !row.below) toggle(row, state);
-  else if (event.key === "ArrowLeft" && row.below) toggle(row, state);
+  else if (event.key === "ArrowRight" && row.entry && !row.entry.isLeaf && !row.below) toggle(row);
+  else if (event.key === "ArrowLeft" && row.below) toggle(row);
   else if (event.key === "ArrowLeft" && row.depth > 0) state.active = idOf(rows.slice(0, i).findLast((r) => r.depth < row.depth));
-  else if (event.key === "Enter" || event.key === " ") choose(row, state);
+  else if (event.key === "Enter" || event.key === " ") choose(row);
   else return;
   event.preventDefault();
-  state.redraw();
+  redraw();
   document.getElementById(state.active)?.focus();
 }
 
@@ -148,41 +170,87 @@ function rowView(row, state, rows) {
     "aria-expanded": row.entry && !row.entry.isLeaf && String(Boolean(row.below)),
     "aria-selected": String(row.entry?.key === state.key),
     class: row.more ? "more" : row.entry.isLeaf ? "leaf" : "branch", style: { "--depth": row.depth },
-    onclick: () => { state.active = idOf(row); choose(row, state); state.redraw(); },
+    onclick: () => { state.active = idOf(row); choose(row); redraw(); },
   }, h("span", { class: "name" }, row.more ? `Next ${PAGE}` : name),
   row.count !== undefined && h("span", { class: "count" }, number(row.count)));
+}
+
+// ---- search: the API has none, so the console scans the names of the keys ----
+
+class Search {
+  constructor(text) {
+    Object.assign(this, { text, matches: [], scanned: 0, next: "", error: undefined, isReading: false });
+  }
+
+  async read() {
+    const [matchesMax, scannedMax] = [this.matches.length + PAGE, this.scanned + SEARCH_KEYS];
+    this.isReading = true;
+    this.error = undefined;
+    try {
+      tree.ranges = await readableRanges();
+      while (tree.search === this && this.next !== undefined && this.matches.length < matchesMax && this.scanned < scannedMax) {
+        redraw();
+        const { keys, next } = await readKeys("", this.next, SEARCH_BATCH);
+        this.matches.push(...keys.filter((key) => key.includes(this.text)));
+        this.scanned += keys.length;
+        this.next = next;
+      }
+    } catch (error) {
+      this.error = error;
+    }
+    this.isReading = false;
+    redraw();
+  }
+
+  view() {
+    return [
+      h("p", { class: this.error ? "bad" : "quiet", role: "status" }, this.error?.message ??
+        `${plural(this.matches.length, "match", "matches")} in ${plural(this.scanned, "key")}${this.next === undefined ? "." : " so far."}`),
+      h("ul", { class: "matches" }, this.matches.map((key) =>
+        h("li", { class: "key" }, h("a", { href: `#/keys/${toPath(key)}` }, readable(key))))),
+      h("p", { class: "actions" },
+        !this.isReading && this.next !== undefined && h("button", { type: "button", onclick: () => this.read() }, "Search further"),
+        h("button", { type: "button", onclick: () => { tree.search = undefined; redraw(); } }, "Back to the tree")),
+    ];
+  }
 }
 
 // ---- the view ----
 
 // Expands the ancestors of the key in the URL.
-async function reveal(root, key, state) {
+async function reveal(root, key) {
   let level = root;
   while (level.entries.length > 0) {
     const entry = level.entries.find((e) => !e.isLeaf && key.startsWith(e.key) && key !== e.key);
     if (!entry) return;
     if (!level.open.has(entry.key)) {
       level.open.set(entry.key, new Level(entry.key));
-      await level.open.get(entry.key).read(state.redraw);
+      await level.open.get(entry.key).read();
     }
     level = level.open.get(entry.key);
   }
 }
 
-const tree = { root: new Level("") }; // keeps its state while other views are shown
-
 export function open(root, path) {
-  const state = { key: fromPath(path), active: "", redraw: () => {} };
+  const state = { key: fromPath(path), active: "" };
   const pane = h("article", { class: "value", "data-own": true });
   const go = (event) => {
     event.preventDefault();
     location.hash = `#/keys/${toPath(fromText(new FormData(event.target).get("key")))}`;
   };
-  const restart = () => {
-    tree.root = new Level("");
-    tree.root.read(state.redraw).then(() => reveal(tree.root, state.key, state));
+  const search = (event) => {
+    const text = fromText(new FormData(event.target.form).get("key"));
+    tree.search = text ? new Search(text) : undefined;
+    tree.search?.read();
+    redraw();
+    location.hash = "#/keys/"; // a narrow screen shows either a value or the matches
   };
-  state.redraw = () => {
+  const restart = () => {
+    tree.search = undefined;
+    tree.root = new Level("");
+    tree.root.read().then(() => reveal(tree.root, state.key));
+  };
+  tree.redraw = () => {
     const rows = rowsOf(tree.root, 0, state);
     const places = rows.filter((r) => !r.text);
     show(root,
@@ -190,18 +258,21 @@ export function open(root, path) {
       h("div", { class: `browser ${state.key ? "has-key" : ""}` },
         h("div", { class: "tree" },
           h("form", { class: "go", onsubmit: go },
-            h("input", { name: "key", "aria-label": "Key", placeholder: "Go to key", value: readable(state.key), spellcheck: "false", autocapitalize: "off" }),
-            h("button", null, "Go"), h("button", { type: "button", onclick: restart }, "Reload")),
-          rows.length === 0 ? h("p", { class: "quiet" }, "No keys.") :
+            h("input", { name: "key", "aria-label": "Key", placeholder: "Key, or text to find", value: readable(state.key), spellcheck: "false", autocapitalize: "off" }),
+            h("button", null, "Go"), h("button", { type: "button", onclick: search }, "Search"),
+            h("button", { type: "button", onclick: restart }, "Reload")),
+          tree.search ? tree.search.view() : rows.length === 0 ? h("p", { class: "quiet" }, tree.ranges.length > 0 ? "No keys." : "You may not read any keys.") :
             h("ul", { role: "tree", "aria-label": "Keys", onkeydown: (event) => onKey(event, places, state) },
-              rows.map((row) => rowView(row, state, places)))),
+              rows.map((row) => rowView(row, state, places))),
+          nameForm(tree.root.error, restart)),
         pane));
   };
-  state.redraw();
+  tree.root ??= new Level("");
+  redraw();
   valuePane(root.querySelector(".value"), state.key, restart);
   if (tree.root.next === "") restart();
-  else reveal(tree.root, state.key, state);
-  return () => { state.redraw = () => {}; };
+  else reveal(tree.root, state.key);
+  return () => { tree.redraw = () => {}; };
 }
 
 export const title = (path) => (path ? readable(fromPath(path)) : "Keys");

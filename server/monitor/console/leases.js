@@ -1,7 +1,8 @@
 // leases.js: the Leases view: leases, their attached keys, and the locks and elections built on them.
 
-import { call, decode, encode, endOf, readable, toPath } from "./api.js";
+import { call, decode, encode, endOf, isDenied, readable, toPath } from "./api.js";
 import { h, headRow, number, plural, show, span } from "./dom.js";
+import { summary } from "./kubernetes.js";
 
 const SHOWN = 200;
 const CONCURRENCY = 5;
@@ -43,7 +44,7 @@ function lockTable(locks) {
       h("thead", null, headRow(["Name", "Held by lease", "Value"], ["Waiting"])),
       h("tbody", null, locks.map((l) => h("tr", { "data-key": l.prefix },
         h("th", { scope: "row", class: "key" }, h("a", { href: `#/keys/${toPath(l.holder)}` }, readable(l.prefix.slice(0, -1)))),
-        h("td", { class: "key" }, hex(l.lease ?? 0)), h("td", { class: "preview" }, readable(l.value.slice(0, 100))),
+        h("td", { class: "key" }, hex(l.lease ?? 0)), h("td", { class: "preview" }, summary(l.value, 100)),
         h("td", { class: "number" }, number(l.waiting)))))));
 }
 
@@ -78,7 +79,7 @@ export function open(root, path) {
       state.locks = (await Promise.all(lockPrefixes(state.leases).slice(0, 50).map(readLock))).filter(Boolean);
       state.text = "";
     } catch (error) {
-      state.text = error.message;
+      state.text = isDenied(error) ? "Listing leases requires read permission on all of their keys." : error.message;
     }
     draw();
     if (path) document.getElementById(`lease-${path}`)?.scrollIntoView({ block: "center" });

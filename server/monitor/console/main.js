@@ -1,6 +1,6 @@
 // main.js: routing, theme and login.
 
-import { logIn, logOut, setLogin, userName } from "./api.js";
+import { hasToken, logIn, logOut, setLogin, userName } from "./api.js";
 import { findings } from "./checks.js";
 import { begin, cluster, nameOf, onChange } from "./cluster.js";
 import { show } from "./dom.js";
@@ -9,9 +9,10 @@ import * as backups from "./backups.js";
 import * as keys from "./keys.js";
 import * as leases from "./leases.js";
 import * as overview from "./overview.js";
+import * as users from "./users.js";
 import * as watch from "./watch.js";
 
-const VIEWS = { "": overview, keys, watch, leases, backups, alarms };
+const VIEWS = { "": overview, keys, watch, leases, users, backups, alarms };
 const byId = (id) => document.getElementById(id);
 
 // ---- views: #/keys/registry/pods ----
@@ -80,7 +81,7 @@ function promptLogin() {
 }
 
 function showUser() {
-  byId("user").hidden = !userName();
+  byId("user").hidden = !hasToken();
   byId("user").textContent = `Sign out ${userName()}`;
 }
 
@@ -92,7 +93,7 @@ function showBar() {
   const link = document.querySelector('#views a[href="#/alarms"]');
   link.dataset.count = found.length || "";
   link.dataset.level = found[0]?.level ?? "";
-  byId("notice").hidden = !cluster.error || cluster.members.some((m) => m.reachable);
+  byId("notice").hidden = !cluster.isStale;
   byId("notice").textContent = cluster.error && `The data shown is stale: ${cluster.error}.`;
 }
 

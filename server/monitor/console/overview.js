@@ -1,18 +1,28 @@
 // overview.js: the Cluster view: fault tolerance, members, requests and limits.
 
-import { cluster, nameOf, onChange, quantile, faultTolerance } from "./cluster.js";
+import { cluster, faultTolerance, memberOf, onChange, quantile, statOf } from "./cluster.js";
 import { findings } from "./checks.js";
-import { bytes, clock, duration, h, headRow, number, plural, show } from "./dom.js";
-import { colorOf, strips } from "./strips.js";
+import { bytes, clock, duration, h, headRow, number, plural, show, span } from "./dom.js";
+import { strips } from "./strips.js";
 
 // ---- fault tolerance ----
 
+// Returns [level, text].
 function verdict(s) {
-  if (s.voters === 0) return "Connecting…";
-  if (!s.hasQuorum) return "Unavailable: quorum is lost";
-  if (cluster.leader === "0") return "No leader";
-  if (s.tolerated === 0) return s.voters === 1 ? "Single member: no fault tolerance" : "Degraded: one more failure loses quorum";
-  return s.tolerated === 1 ? "Healthy: tolerates 1 failure" : `Healthy: tolerates ${s.tolerated} failures`;
+  if (cluster.isStale) return ["", "State unknown"];
+  if (cluster.isStandby) return ["", "Standby: read-only"];
+  if (s.voters === 0) return ["", "Connecting…"];
+  if (!s.hasQuorum) return ["bad", "Unavailable: quorum is lost"];
+  if (cluster.leader === "0") return ["bad", "No leader"];
+  if (s.voters === 1) return ["good", "Single member: no fault tolerance"];
+  if (s.tolerated === 0) return ["warn", "Degraded: one more failure loses quorum"];
+  return ["good", `Healthy: tolerates ${plural(s.tolerated, "failure")}`];
+}
+
+function standbyReasons() {
+  const stat = (name) => statOf(memberOf(cluster.self), name);
+  return `This standby follows ${stat("holdfast_standby_follows_member") ? "a member" : "the archive"}, ` +
+    `and is ${span(stat("holdfast_standby_behind_seconds") / 1e6)} behind.`;
 }
 
 function reasons(s) {
@@ -23,17 +33,16 @@ function reasons(s) {
   else if (s.hasQuorum && s.zones.length > 1) {
     texts.push(`Losing zone ${critical.join(" or ")} loses quorum${safe.length > 0 ? `; losing ${safe.join(" or ")} does not` : ""}.`);
   }
-  if (cluster.spares.length > 0) texts.push(`${plural(cluster.spares.length, "spare")}: ${cluster.spares.join(", ")}.`);
   return texts.join(" ");
 }
 
 function headline() {
   const s = faultTolerance();
-  const level = s.voters === 0 ? "" : !s.hasQuorum || cluster.leader === "0" ? "bad" : s.tolerated === 0 && s.voters > 1 ? "warn" : "good";
+  const [level, text] = verdict(s);
   const found = findings();
   return h("section", { class: "headline" },
-    h("h1", { class: level }, verdict(s)),
-    h("p", null, s.voters > 0 ? reasons(s) : cluster.error),
+    h("h1", { class: level }, text),
+    h("p", null, !cluster.isStale && (cluster.isStandby ? standbyReasons() : s.voters > 0 && reasons(s))),
     found.length > 0 && h("ul", { class: "findings" }, found.slice(0, 4).map((f) =>
       h("li", { class: f.level }, h("a", { href: `#/alarms/${f.alert}` }, f.text))),
     found.length > 4 && h("li", null, h("a", { href: "#/alarms" }, `${found.length - 4} more`))));
@@ -42,22 +51,25 @@ function headline() {
 // ---- members ----
 
 function stateOf(m) {
+  if (cluster.isStale) return ["quiet", "unknown"];
   if (!m.started) return ["warn", "never started"];
   if (!m.up) return ["bad", "down"];
+  if (cluster.isStandby) return ["quiet", "running"];
   if (m.inMaintenance) return ["warn", "in maintenance"];
-  if (!m.healthy) return ["warn", `${number(m.behind)} entries behind`];
+  if (!m.healthy) return ["warn", m.behind > 0 ? `${number(m.behind)} entries behind` : "catching up"];
   return ["good", "healthy"];
 }
 
 function roleOf(m) {
+  if (cluster.isStandby) return "standby";
   if (m.id === cluster.leader) return "leader";
-  return m.votes ? "follower" : m.autoPromote ? "learner, to be promoted" : "learner";
+  return m.votes ? (m.up ? "follower" : "voter") : m.autoPromote ? "learner, to be promoted" : "learner";
 }
 
 function storeOf(m) {
   const used = m.now?.values.get("etcd_mvcc_db_total_size_in_use_in_bytes");
   const quota = m.now?.values.get("etcd_server_quota_backend_bytes");
-  if (used === undefined) return "–";
+  if (!m.reachable || used === undefined) return "–";
   if (!quota) return bytes(used);
   return [`${bytes(used)} `, h("span", { class: "quiet" }, `of ${bytes(quota)}`),
     h("meter", { value: used, max: quota, high: quota * 0.8, "aria-label": `Store usage of ${m.name}` })];
@@ -66,27 +78,56 @@ function storeOf(m) {
 function memberRow(m) {
   const [level, state] = stateOf(m);
   const recent = m.reachable ? m.rates ?? m.samples.at(-1) : undefined;
-  const memory = m.now?.values.get("process_resident_memory_bytes");
+  const memory = statOf(m, "process_resident_memory_bytes");
   const cell = (label, ...content) => h("td", { "data-label": label, class: "number" }, content);
   return h("tr", { "data-key": m.id },
-    h("th", { scope: "row" }, h("span", { class: `dot ${colorOf(m.id)}` }, m.name),
+    h("th", { scope: "row" }, h("span", { class: `dot ${level}` }, m.name),
       m.id === cluster.self && h("span", { class: "quiet" }, " (serving this page)")),
-    h("td", { "data-label": "Zone" }, m.zone || "–"),
+    h("td", { "data-label": "Address", class: "address", title: m.peerUrl && `Peer URL: ${m.peerUrl}` }, m.url || m.peerUrl),
+    h("td", { "data-label": "Version" }, m.now?.version ?? "–"),
+    !cluster.isRestricted && h("td", { "data-label": "Zone" }, m.zone || "–"),
     h("td", { "data-label": "Role", class: m.id === cluster.leader ? "leads" : "" }, h("span", null, roleOf(m))),
     h("td", { "data-label": "State" }, h("span", { class: `state ${level}` }, state)),
     cell("Requests/s", recent ? number(recent.requests) : "–"),
     cell("Latency p99", recent?.p99 ? duration(recent.p99) : "–"),
     cell("Fsync p99", recent?.sync ? duration(recent.sync) : "–"),
     cell("Store", storeOf(m)),
-    cell("Memory", memory === undefined ? "–" : bytes(memory)));
+    cell("Memory", memory ? bytes(memory) : "–"));
+}
+
+// ---- the witness, spares and standbys: each function returns lines of [level, name, text] ----
+
+function witnessLines() {
+  const w = cluster.witness;
+  if (!w) return [];
+  if (cluster.leader === "0") return [["quiet", "Witness", "is in an unknown state without a leader"]];
+  if (w.isInUse) return [["warn", "Witness", "is in use: the leader depends on its vote"]];
+  return [w.healthy ? ["good", "Witness", "is usable"] : ["bad", "Witness", `is unusable${w.problem && `: ${w.problem}`}`]];
+}
+
+function spareLines() {
+  const count = statOf(memberOf(cluster.leader), "holdfast_spares");
+  if (cluster.isRestricted) return count > 0 ? [["good", plural(count, "spare"), "available"]] : [];
+  return cluster.spares.map((s) => ["good", `Spare ${s.name}`, `is available at ${s.url}${s.zone && ` in zone ${s.zone}`}`]);
+}
+
+// Standbys do not register with the cluster. A member knows only how much of the log it sends to them.
+function standbyLines() {
+  const name = "holdfast_standby_sent_bytes_total";
+  return cluster.members.filter((m) => statOf(m, name) > 0).map((m) => ["quiet", "Standbys",
+    `have received ${bytes(statOf(m, name))} of log from ${m.name}${m.rates ? `, now ${bytes(m.rates.of(name))}/s` : ""}`]);
 }
 
 function memberTable() {
   return h("section", { "aria-labelledby": "members-title" },
     h("h2", { id: "members-title" }, "Members"),
     h("table", { class: "stacks" },
-      h("thead", null, headRow(["Member", "Zone", "Role", "State"], ["Requests/s", "Latency p99", "Fsync p99", "Store", "Memory"])),
-      h("tbody", null, cluster.members.map(memberRow))));
+      h("thead", null, headRow(["Member", "Address", "Version", ...cluster.isRestricted ? [] : ["Zone"], "Role", "State"],
+        ["Requests/s", "Latency p99", "Fsync p99", "Store", "Memory"])),
+      h("tbody", null, cluster.members.map(memberRow))),
+    !cluster.isStale && h("ul", { class: "others" }, [...witnessLines(), ...spareLines(), ...standbyLines()].map(([level, name, text]) =>
+      h("li", null, h("span", { class: `dot ${level}` }, name), h("span", { class: "quiet" }, ` ${text}`)))),
+    cluster.isRestricted && h("p", { class: "quiet" }, "Zones, maintenance mode and the names of spares require the root role."));
 }
 
 // ---- requests ----
@@ -142,7 +183,7 @@ function slowTable() {
         h("thead", null, headRow(["Time", "Method", "Member"], ["Duration", "Raft wait"])),
         h("tbody", null, rows.map((s) => h("tr", null,
           h("td", { class: "quiet" }, clock(s.at)), h("td", { class: "method" }, methodName(s.method)),
-          h("td", null, h("span", { class: `dot ${colorOf(s.member.id)}` }, s.member.name)),
+          h("td", null, s.member.name),
           h("td", { class: "number" }, duration(s.took)),
           h("td", { class: "number quiet", title: "Time spent waiting for consensus" }, `${s.waited} ms`))))));
 }
@@ -171,7 +212,7 @@ function readLimit([title, used, max, refused, format]) {
 function limitRow(r) {
   return h("tr", { "data-key": r.title },
     h("th", { scope: "row" }, r.title),
-    h("td", null, h("span", { class: `dot ${colorOf(r.member.id)}` }, r.member.name)),
+    h("td", null, r.member.name),
     h("td", { class: "number" }, `${r.format(r.used)} `, h("span", { class: "quiet" }, `of ${r.format(r.max)}`),
       h("meter", { value: r.used, max: r.max, high: r.max * 0.8, "aria-label": r.title })),
     h("td", { class: `number ${r.refused > 0 ? "warn" : ""}` }, number(r.refused)));
@@ -191,4 +232,4 @@ export function open(root) {
   return onChange(draw);
 }
 
-export const title = () => (cluster.leader === "0" ? "No leader" : `Leader: ${nameOf(cluster.leader)}`);
+export const title = () => "Cluster";

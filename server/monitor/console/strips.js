@@ -23,11 +23,11 @@ const SHOWN_MS_MIN = 120 * 1000;
 // shownMs is less than the selected spanMs until the members have been running that long.
 const view = { spanMs: 600 * 1000, shownMs: 600 * 1000, cursor: null };
 
-export const colorOf = (id) => `member-${cluster.members.findIndex((m) => m.id === id) % 9}`;
+const colorOf = (id) => `member-${cluster.members.findIndex((m) => m.id === id) % 9}`;
 
 // Rounds up to 1, 2, 5, 10, ..., or to a power of two for bytes.
 function roundUp(value, isBinary) {
-  if (value <= 0) return 1;
+  if (value <= 0) return 2; // so that the middle of the axis is a whole number
   if (isBinary) return 2 ** Math.ceil(Math.log2(value));
   const power = 10 ** Math.floor(Math.log10(value));
   return [1, 2, 5, 10].map((n) => n * power).find((n) => n >= value);
@@ -56,7 +56,7 @@ function readings(strip, end) {
   return h("dl", { class: "readings" }, cluster.members.map((m) => {
     const s = sampleAt(m, view.cursor ?? end);
     return h("div", null,
-      h("dt", { class: `dot ${colorOf(m.id)}` }, m.name),
+      h("dt", { class: `series ${colorOf(m.id)}` }, m.name),
       h("dd", null, s ? strip.format(s[strip.name]) : "–"));
   }));
 }
@@ -69,7 +69,8 @@ function plot(strip, begin, end) {
     h("div", { class: "plot" },
       svg("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" },
         cluster.members.map((m) => svg("path", { class: colorOf(m.id), d: pathOf(m.samples, strip.name, begin, top) }))),
-      h("span", { class: "top" }, strip.axis(top))));
+      [0, 0.5, 1].map((part) => h("div", { class: "tick", style: { bottom: `${part * 100}%` } },
+        h("span", null, part === 0 ? "0" : strip.axis(part * top))))));
 }
 
 function leaderSpansWithin(begin, end) {
@@ -86,7 +87,7 @@ function leaderStrip(begin, end) {
   return h("div", { class: "strip" },
     h("div", { class: "strip-head" }, h("h3", null, "Leader"),
       h("dl", { class: "readings" }, h("div", null,
-        h("dt", { class: now && now.leader !== "0" ? `dot ${colorOf(now.leader)}` : "" },
+        h("dt", { class: now && now.leader !== "0" ? `series ${colorOf(now.leader)}` : "" },
           !now ? "unknown" : now.leader === "0" ? "none" : nameOf(now.leader)),
         h("dd", null, now ? `term ${now.term}` : "")))),
     h("div", { class: "plot band" }, spans.map((r) => h("div", {
@@ -152,6 +153,6 @@ export function strips(redraw) {
       onpointerleave: () => moveTo(null, begin, end, redraw),
       onkeydown: (event) => step(event, begin, end, redraw),
     },
-    leaderStrip(begin, end), STRIPS.map((s) => plot(s, begin, end)), timeAxis(begin, end),
+    !cluster.isStandby && leaderStrip(begin, end), STRIPS.map((s) => plot(s, begin, end)), timeAxis(begin, end),
     h("div", { class: "cursor", hidden: cursor === null, style: { "--at": String(cursor ?? 0) } })));
 }

@@ -7,6 +7,7 @@ import { call, decode, encode, readable } from "./api.js";
 import { diffLines, withContext } from "./diff.js";
 import { bytes, h, headRow, number, plural, show } from "./dom.js";
 import { FORMATS, formatsOf } from "./forms.js";
+import { conceal, disclose, isSecret, secretLines } from "./kubernetes.js";
 
 const VERSIONS = 10; // versions per page
 const SHOWN_BYTES = 64 * 1024;
@@ -31,6 +32,10 @@ class Pane {
 
   get kv() {
     return this.versions[0];
+  }
+
+  isHidden(kv) {
+    return !this.showsSecret && isSecret(kv.value);
   }
 
   async read() {
@@ -153,35 +158,51 @@ class Pane {
   }
 
   actions() {
-    const one = this.to === this.from;
+    const canEdit = this.to === this.from && FORMATS[this.format].edit && !this.isHidden(this.kv);
+    const toggleSecret = () => { this.showsSecret = !this.showsSecret; this.draw(); };
     return h("div", { class: "actions" },
-      h("div", { class: "choice", role: "group", "aria-label": "Format" }, formatsOf(this.kv.value).map((format) => h("button", {
+      this.versions.some((kv) => isSecret(kv.value)) &&
+        h("button", { type: "button", onclick: toggleSecret }, this.showsSecret ? "Hide secret" : "Show secret"),
+      !this.isHidden(this.kv) && h("div", { class: "choice", role: "group", "aria-label": "Format" }, formatsOf(this.kv.value).map((format) => h("button", {
         type: "button", "aria-pressed": String(format === this.format), onclick: () => { this.format = format; this.draw(); },
       }, format))),
       h("button", { type: "button", onclick: () => this.read() }, "Reload"),
-      one && h("button", { type: "button", onclick: () => this.edit(FORMATS[this.format].edit(this.kv.value)) }, "Edit"),
+      canEdit && h("button", { type: "button", onclick: () => this.edit(FORMATS[this.format].edit(this.kv.value)) }, "Edit"),
       h("button", { type: "button", onclick: () => this.remove() }, "Delete"));
   }
 
+  formatOf(kv) {
+    const formats = formatsOf(kv.value);
+    return formats.includes(this.format) ? this.format : formats[0];
+  }
+
+  // A Kubernetes object can be decoded only as a whole.
+  isTruncated(kv) {
+    return kv.value.length > SHOWN_BYTES && !this.isHidden(kv) && this.formatOf(kv) !== "Kubernetes";
+  }
+
   linesOf(kv) {
-    const value = kv.value.slice(0, SHOWN_BYTES);
-    const format = formatsOf(kv.value).includes(this.format) ? this.format : formatsOf(kv.value)[0];
-    return kv.value.length > SHOWN_BYTES && format !== "Hex" ? kv.value.slice(0, SHOWN_BYTES) : FORMATS[format].lines(value);
+    if (this.isHidden(kv)) return secretLines(kv.value);
+    const format = this.formatOf(kv);
+    if (!this.isTruncated(kv)) return FORMATS[format].lines(kv.value);
+    const start = kv.value.slice(0, SHOWN_BYTES);
+    return format === "Hex" ? FORMATS.Hex.lines(start) : start;
   }
 
   content() {
     const from = this.versions[this.from];
     const to = this.versions[this.to];
+    const display = this.showsSecret ? disclose : conceal; // after the diff, which then shows which entries changed
     if (from === to) {
       return h("div", null,
-        h("pre", { class: `text ${this.format.toLowerCase()}`, tabindex: "0", "aria-label": "Value" }, this.linesOf(to)),
-        to.value.length > SHOWN_BYTES && h("p", { class: "quiet" }, `Showing the first ${bytes(SHOWN_BYTES)} of ${bytes(to.value.length)}.`));
+        h("pre", { class: `text ${this.format.toLowerCase()}`, tabindex: "0", "aria-label": "Value" }, display(this.linesOf(to))),
+        this.isTruncated(to) && h("p", { class: "quiet" }, `Showing the first ${bytes(SHOWN_BYTES)} of ${bytes(to.value.length)}.`));
     }
     const lines = withContext(diffLines(this.linesOf(from), this.linesOf(to)));
     const names = { "-": "removed", "+": "added", " ": "" };
     return h("pre", { class: "text", tabindex: "0", "aria-label": `From revision ${from.revision} to ${to.revision}` },
       lines.map((line) => (line === null ? h("span", { class: "gap" }, "⋯\n")
-        : h("span", { class: names[line.sign] }, `${line.sign} ${line.text}\n`))));
+        : h("span", { class: names[line.sign] }, `${line.sign} ${display(line.text)}\n`))));
   }
 
   history() {

@@ -1,12 +1,11 @@
 // watch.js: the Watch view, a live list of the events under a prefix.
 
-import { decode, encode, endOf, fromPath, fromText, readable, stream, toPath } from "./api.js";
+import { decode, encode, endOf, fromPath, fromText, isDenied, readable, stream, toPath } from "./api.js";
 import { bytes, clock, h, number, plural, show } from "./dom.js";
+import { summary } from "./kubernetes.js";
 
 const KEPT = 500;
 const DRAW_MS = 200;
-
-const preview = (value) => readable(value.slice(0, 200));
 
 class Watch {
   constructor(prefix, redraw) {
@@ -23,8 +22,11 @@ class Watch {
         this.state = "The stream ended; reconnecting.";
       } catch (error) {
         if (this.stop.signal.aborted) return;
+        if (isDenied(error)) {
+          this.state = "Permission denied. The Users view lists the prefixes that you may read.";
+          return this.scheduleRedraw();
+        }
         this.state = `${error.message}; retrying.`;
-        if (error.code === 7) return this.scheduleRedraw(); // PERMISSION_DENIED: do not retry
       }
       this.scheduleRedraw();
       await new Promise((resolve) => { setTimeout(resolve, 2000); });
@@ -37,8 +39,9 @@ class Watch {
     this.next = Number(message.header.revision) + 1; // resume here after reconnecting
     for (const event of message.events ?? []) {
       this.seen++;
+      const value = decode(event.kv.value);
       this.events.unshift({ at: Date.now(), id: this.seen, isDelete: event.type === "DELETE", key: decode(event.kv.key),
-        value: decode(event.kv.value), revision: Number(event.kv.mod_revision) });
+        preview: summary(value, 200), size: value.length, revision: Number(event.kv.mod_revision) });
     }
     this.events.length = Math.min(this.events.length, KEPT);
     this.scheduleRedraw();
@@ -57,7 +60,7 @@ function rowOf(e) {
     h("td", { class: "quiet" }, clock(e.at)), h("td", { class: "number" }, number(e.revision)),
     h("td", { class: e.isDelete ? "bad" : "" }, e.isDelete ? "delete" : "put"),
     h("td", { class: "key" }, h("a", { href: `#/keys/${toPath(e.key)}` }, readable(e.key))),
-    h("td", { class: "preview" }, e.isDelete ? "" : [preview(e.value), e.value.length > 200 && h("span", { class: "quiet" }, ` … ${bytes(e.value.length)}`)]));
+    h("td", { class: "preview" }, e.isDelete ? "" : [e.preview, e.size > 200 && h("span", { class: "quiet" }, ` … ${bytes(e.size)}`)]));
 }
 
 export function open(root, path) {
