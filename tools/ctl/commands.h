@@ -8,6 +8,15 @@
 /* In help order, terminated by NULL. The commands of a group must be adjacent. */
 extern const struct ctl_command *const ctl_commands[];
 
+/* A heading in the help. It covers ctl_commands from `first` up to the next heading. */
+struct ctl_task {
+    const char *heading;
+    const struct ctl_command *first;
+};
+
+/* In the order of ctl_commands, terminated by a task without a command. */
+extern const struct ctl_task ctl_tasks[];
+
 /* etcd/: the commands of etcdctl and etcdutl */
 extern const struct ctl_command ctl_put_command, ctl_get_command, ctl_del_command, ctl_txn_command,
     ctl_compaction_command, ctl_watch_command, ctl_lease_grant_command, ctl_lease_revoke_command,

@@ -121,5 +121,6 @@ const struct ctl_command ctl_completion_command = {
     .arguments = "bash|zsh",
     .summary = "Generates a shell completion script",
     .details = "source <(holdfastctl completion bash)",
+    .is_etcd = true,
     .run = completion_run,
 };

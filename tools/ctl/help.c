@@ -33,20 +33,28 @@ static void print_global_flags(FILE *out)
           out);
 }
 
+static void print_section(FILE *out, const char *heading, const char *text)
+{
+    if (text == NULL)
+        return;
+    fprintf(out, "\n%s:\n", heading);
+    for (const char *line = text; *line != '\0';) {
+        int size = (int)strcspn(line, "\n");
+        fprintf(out, size == 0 ? "%.*s\n" : "  %.*s\n", size, line);
+        line += size + (line[size] == '\n');
+    }
+}
+
 static void print_command(FILE *out, const struct ctl_command *command)
 {
     fprintf(out, "NAME:\n  %s - %s\n\nUSAGE:\n  holdfastctl %s", command->name, command->summary,
             command->name);
     fprintf(out, "%s%s [flags]\n", command->arguments ? " " : "",
             command->arguments ? command->arguments : "");
-    if (command->details != NULL) {
-        fputs("\nDESCRIPTION:\n", out);
-        for (const char *line = command->details; *line != '\0';) {
-            int size = (int)strcspn(line, "\n");
-            fprintf(out, size == 0 ? "%.*s\n" : "  %.*s\n", size, line);
-            line += size + (line[size] == '\n');
-        }
-    }
+    print_section(out, "DESCRIPTION", command->details);
+    print_section(out, "EXAMPLES", command->examples);
+    if (!command->is_etcd)
+        print_section(out, "OUTPUT FORMATS", command->has_json ? "simple, json" : "simple");
     if (command->flags != NULL) {
         fputs("\nFLAGS:\n", out);
         for (size_t i = 0; command->flags[i] != NULL; i++)
@@ -55,16 +63,19 @@ static void print_command(FILE *out, const struct ctl_command *command)
     print_global_flags(out);
 }
 
-static void print_command_lines(FILE *out, struct slice group)
+static void print_command_line(FILE *out, const struct ctl_command *command)
 {
-    fputs("\nCOMMANDS:\n", out);
+    fprintf(out, "  %-24s%s\n", command->name, command->summary);
+}
+
+static void print_group(FILE *out, struct slice group)
+{
+    fprintf(out, "USAGE:\n  holdfastctl %s <command> [flags]\n\nCOMMANDS:\n",
+            (const char *)group.data);
     for (size_t i = 0; ctl_commands[i] != NULL; i++) {
-        const struct ctl_command *c = ctl_commands[i];
-        const char *name = c->name;
-        if (group.size > 0 &&
-            (strncmp(name, (const char *)group.data, group.size) != 0 || name[group.size] != ' '))
-            continue;
-        fprintf(out, "  %-24s%s\n", name, c->summary);
+        const char *name = ctl_commands[i]->name;
+        if (strncmp(name, (const char *)group.data, group.size) == 0 && name[group.size] == ' ')
+            print_command_line(out, ctl_commands[i]);
     }
 }
 
@@ -73,7 +84,18 @@ static void print_all(FILE *out)
     fputs("NAME:\n  holdfastctl - a command line client for Holdfast and etcd v3\n\n"
           "USAGE:\n  holdfastctl [flags] <command> [arguments]\n",
           out);
-    print_command_lines(out, slice_of(NULL, 0));
+    const struct ctl_task *next = ctl_tasks;
+    for (size_t i = 0; ctl_commands[i] != NULL; i++) {
+        if (ctl_commands[i] == next->first)
+            fprintf(out, "\n%s:\n", next++->heading);
+        print_command_line(out, ctl_commands[i]);
+    }
+    print_section(out, "EXAMPLES",
+                  "holdfastctl put app/name forum\n"
+                  "holdfastctl get --prefix app/\n"
+                  "holdfastctl --endpoints n1:2379,n2:2379,n3:2379 top\n"
+                  "holdfastctl survive -w json\n"
+                  "holdfastctl backup status --repository s3://bucket/prefix --keys recovery.key");
     print_global_flags(out);
     fputs("\n"
           "Run `holdfastctl help <command>` for more information about a command.\n",
@@ -97,8 +119,7 @@ enum ctl_exit ctl_help_run(struct ctl *ctl)
     if (command != NULL) {
         print_command(out, command);
     } else if (group.size > 0) {
-        fprintf(out, "USAGE:\n  holdfastctl %s <command> [flags]\n", (const char *)group.data);
-        print_command_lines(out, group);
+        print_group(out, group);
     } else {
         print_all(out);
     }
@@ -124,12 +145,14 @@ static enum ctl_exit version_run(struct ctl *ctl)
 const struct ctl_command ctl_version_command = {
     .name = "version",
     .summary = "Prints the version of holdfastctl",
+    .is_etcd = true,
     .run = version_run,
 };
 
 const struct ctl_command ctl_options_command = {
     .name = "options",
     .summary = "Prints the global flags",
+    .is_etcd = true,
     .run = options_run,
 };
 
@@ -137,5 +160,6 @@ const struct ctl_command ctl_help_command = {
     .name = "help",
     .arguments = "[command]",
     .summary = "Prints help for holdfastctl or for one command",
+    .is_etcd = true,
     .run = ctl_help_run,
 };

@@ -21,6 +21,21 @@ static bool format_choose(struct ctl *ctl, struct ctl_error *ret_error)
     return ctl_fail(ret_error, CTL_EXIT_BAD_FEATURE, "unsupported output format");
 }
 
+/* Refuses what our own commands would otherwise ignore. A stray word may be meant as a query, as in
+ * `standby promote status`. */
+static bool usage_check(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    const struct ctl_command *c = ctl->args.command;
+    if (c->is_etcd)
+        return true;
+    if (c->arguments == NULL && ctl->args.argument_count > 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s takes no arguments", c->name);
+    return ctl->format == CTL_SIMPLE || (ctl->format == CTL_JSON && c->has_json) ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_FEATURE,
+                    "%s does not support the output format %s: use -w simple%s", c->name,
+                    ctl_format_names[ctl->format], c->has_json ? " or -w json" : "");
+}
+
 static void debug_print(const struct ctl *ctl)
 {
     for (size_t i = 0; i < ctl_global_flags.count; i++) {
@@ -58,8 +73,9 @@ static enum ctl_exit run(struct ctl *ctl, const struct slice *words, size_t coun
     }
     if (ctl->args.command == NULL || ctl_flag_bool(&ctl->args, &ctl_help_flag))
         return ctl_help_run(ctl);
-    if (!format_choose(ctl, &error) || !ctl_control_choose(ctl, &error) ||
-        !ctl_discovery_choose(ctl, &error) || !ctl_credentials_parse(ctl, &error))
+    if (!format_choose(ctl, &error) || !usage_check(ctl, &error) ||
+        !ctl_control_choose(ctl, &error) || !ctl_discovery_choose(ctl, &error) ||
+        !ctl_credentials_parse(ctl, &error))
         return ctl_report(ctl, &error);
     ctl->hex = ctl_flag_bool(&ctl->args, &ctl_hex_flag);
     if (ctl_flag_bool(&ctl->args, &ctl_debug_flag))

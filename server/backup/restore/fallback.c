@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* An older base backup does not help if the disk is full or the repository is unreachable. */
 static bool is_damaged(struct repository *r, const struct base *base, struct error *error)
@@ -20,11 +21,12 @@ static bool is_damaged(struct repository *r, const struct base *base, struct err
 static bool fail_without_older(const struct catalog *c, const struct base *wanted,
                                const char *damage, struct error *error)
 {
+    bool lacks_key = strstr(damage, container_strerror(CONTAINER_E_NO_KEY)) != NULL;
     if (wanted == &c->bases[c->base_count - 1])
         return error_set(error,
                          "%s; this timeline has no other readable base backup, so nothing can be "
-                         "restored from it",
-                         damage);
+                         "restored from it%s",
+                         damage, lacks_key ? " without the right key" : "");
     return error_set(error,
                      "%s; no older base backup is readable, but the next one can be restored: "
                      "--revision %" PRId64,

@@ -20,24 +20,27 @@ struct times {
     uint64_t responded_ms;
 };
 
-static void result_print(const struct source *s, const struct recovery_result *result,
-                         struct times took)
+static void result_print(struct output *o, const struct recovery_result *result, struct times took)
 {
     char time[TIME_SPEC_TEXT_BYTES];
-    FILE *out = s->ctl->out;
-    fprintf(out, "Passed    revision %" PRId64, result->restored_revision);
+    output_int(o, "revision", result->restored_revision);
+    output_time(o, "time", result->wall_ms);
+    output_uint(o, "entries_replayed", result->entries);
+    output_uint(o, "restore_ms", took.restored_ms);
+    output_uint(o, "recovery_ms", took.responded_ms);
+    output_line(o, "Passed    revision %" PRId64, result->restored_revision);
     if (result->wall_ms > 0)
-        fprintf(out, " of %s", time_spec_format(result->wall_ms, time));
-    fprintf(out,
-            "\n"
-            "          restored in %" PRIu64 ".%" PRIu64 " s, replaying %" PRIu64
-            " log entries; a server responded after %" PRIu64 ".%" PRIu64 " s\n",
-            took.restored_ms / 1000, took.restored_ms % 1000 / 100, result->entries,
-            took.responded_ms / 1000, took.responded_ms % 1000 / 100);
+        output_line(o, " of %s", time_spec_format(result->wall_ms, time));
+    output_line(o,
+                "\n"
+                "          restored in %" PRIu64 ".%" PRIu64 " s, replaying %" PRIu64
+                " log entries; a server responded after %" PRIu64 ".%" PRIu64 " s\n",
+                took.restored_ms / 1000, took.restored_ms % 1000 / 100, result->entries,
+                took.responded_ms / 1000, took.responded_ms % 1000 / 100);
 }
 
 /* Replay also verifies the state against the cluster's hashes (server/backup/restore/replay.h). */
-static bool drill(struct source *s, struct ctl_error *ret_error)
+static bool drill(struct source *s, struct output *o, struct ctl_error *ret_error)
 {
     struct plan plan;
     char data_dir[SOURCE_PATH_BYTES + 8];
@@ -76,7 +79,7 @@ static bool drill(struct source *s, struct ctl_error *ret_error)
     took.responded_ms = clock_now_ms() - start_ms;
     if (result.is_fenced)
         source_fence_warn(s);
-    result_print(s, &result, took);
+    result_print(o, &result, took);
     if (error_is_set(&s->catalog.fallback))
         return ctl_fail(
             ret_error, CTL_EXIT_ERROR,
@@ -89,9 +92,11 @@ static enum ctl_exit drill_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
-    bool ok = source_open(&s, ctl, &error) && drill(&s, &error);
+    struct output o = output_begin(ctl);
+    struct ctl aside = output_aside(&o);
+    bool ok = source_open(&s, &aside, &error) && drill(&s, &o, &error);
     source_close(&s);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return output_end(&o, ok ? NULL : &error);
 }
 
 const struct ctl_command ctl_backup_drill_command = {
@@ -102,6 +107,10 @@ const struct ctl_command ctl_backup_drill_command = {
                "--revision, --mark or --before-delete-of, and starts a server on the result.\n"
                "Exits with status 1 on failure. Run it regularly on a machine comparable to the\n"
                "cluster's members.",
+    .examples = "holdfastctl backup drill --repository s3://bucket/prefix --keys recovery.key\n"
+                "holdfastctl backup drill --repository s3://bucket/prefix --keys recovery.key "
+                "--time \"1h ago\"",
+    .has_json = true,
     .run = drill_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, TARGET_FLAGS),
 };

@@ -233,6 +233,7 @@ static enum ctl_exit blame_run(struct ctl *ctl)
 
 const struct ctl_command ctl_history_command = {
     .name = "history",
+    .has_json = true,
     .arguments = "<key> --repository <URL>",
     .summary = "Prints every change to a key, from the archive",
     .details = "Shows the time, user and size of each change, including compacted revisions.",
@@ -242,6 +243,7 @@ const struct ctl_command ctl_history_command = {
 
 const struct ctl_command ctl_blame_command = {
     .name = "blame",
+    .has_json = true,
     .arguments = "<prefix> --repository <URL>",
     .summary = "Prints who last modified or deleted each key under a prefix, from the archive",
     .run = blame_run,

@@ -1,7 +1,8 @@
 /* backup init: tests and marks a repository, and generates the backup keys.
  *
  * The members get public keys for encryption and a signing key. The recovery key is displayed once
- * and kept by the operator, so an attacker who compromises a member cannot read the backup. */
+ * or written to a file of its own. The operator keeps it, so an attacker who compromises a member
+ * cannot read the backup. */
 #include <unistd.h>
 
 #include "server/backup/format/marker.h"
@@ -15,6 +16,8 @@
 static const struct flag another_cluster_flag =
     FLAG("another-cluster", FLAG_BOOL, "false",
          "generate keys for a further cluster in a repository that has a signed backup");
+static const struct flag recovery_key_flag = FLAG(
+    "recovery-key", FLAG_TEXT, "", "write the recovery key to this new file, without prompting");
 
 /* ---- the repository ---- */
 
@@ -34,8 +37,9 @@ static bool new_signer_check(const struct ctl *ctl, struct repository *repositor
                              "--another-cluster if the keys are for a different cluster"));
 }
 
-static bool repository_prepare(const struct ctl *ctl, struct ctl_error *ret_error)
+static bool repository_prepare(struct output *o, struct ctl_error *ret_error)
 {
+    const struct ctl *ctl = o->ctl;
     struct error error = { 0 };
     struct repository *repository;
     const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
@@ -48,15 +52,28 @@ static bool repository_prepare(const struct ctl *ctl, struct ctl_error *ret_erro
     bool ok = probe_run(repository, &error) == REPOSITORY_OK && marker_put(repository, &error) &&
               new_signer_check(ctl, repository, &error);
     if (ok) {
-        fprintf(ctl->out, "The repository passed the read and write test.\n");
-        object_lock_print(repository, ctl->out);
-        fputc('\n', ctl->out);
+        output_line(o, "The repository passed the read and write test.\n");
+        object_lock_print(repository, o);
+        output_line(o, "\n");
     }
     repository_close(repository);
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
 }
 
 /* ---- the keys ---- */
+
+static bool recovery_key_issue(const struct ctl *ctl, const struct backup_keys *recovery,
+                               struct ctl_error *ret_error)
+{
+    const char *path = ctl_flag_text(&ctl->args, &recovery_key_flag);
+    if (path[0] != '\0')
+        return key_files_save_recovery_key(ctl, recovery, path, ret_error);
+    if (key_files_show_recovery_key(ctl, recovery, ret_error))
+        return true;
+    if (feof(ctl->in))
+        error_append(&ret_error->cause, ". To run it unattended, pass --recovery-key FILE");
+    return false;
+}
 
 static bool recovery_key_generate(const struct ctl *ctl, const struct signer *signer,
                                   struct backup_keys *keys, struct ctl_error *ret_error)
@@ -65,7 +82,7 @@ static bool recovery_key_generate(const struct ctl *ctl, const struct signer *si
     struct age_recipient recipient;
     bool ok = key_files_add_identity(&recovery, &recipient, ret_error) &&
               key_files_add_recipient(keys, &recipient, ret_error) &&
-              key_files_show_recovery_key(ctl, &recovery, ret_error);
+              recovery_key_issue(ctl, &recovery, ret_error);
     explicit_bzero(&recovery, sizeof recovery);
     return ok;
 }
@@ -111,17 +128,32 @@ static bool path_check(const char *path, struct ctl_error *ret_error)
                     "%.300s already exists; to replace its keys, use `backup rotate-keys`", path);
 }
 
-static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_error *ret_error)
+static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    const struct ctl_args *args = &ctl->args;
+    bool has_keys = ctl_flag_text(args, &source_keys_flag)[0] != '\0';
+    bool has_standby = ctl_flag_text(args, &key_files_standby_flag)[0] != '\0';
+    bool has_recipient = ctl_flag_text(args, &key_files_recipient_flag)[0] != '\0';
+    bool has_recovery = ctl_flag_text(args, &recovery_key_flag)[0] != '\0';
+    if (!has_keys && (has_standby || has_recipient || has_recovery))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--standby-keys, --recipient and --recovery-key require --keys: the key "
+                        "file to create for the members");
+    return !has_recipient || !has_recovery ||
+           ctl_fail(
+               ret_error, CTL_EXIT_BAD_ARGS,
+               "--recipient uses your own keys, so there is nothing to write to --recovery-key");
+}
+
+static bool init(struct output *o, struct backup_keys *keys, struct ctl_error *ret_error)
 {
     struct signer signer;
+    const struct ctl *ctl = o->ctl;
     const char *path = ctl_flag_text(&ctl->args, &source_keys_flag);
     const char *standby_path = ctl_flag_text(&ctl->args, &key_files_standby_flag);
+    const char *recovery_path = ctl_flag_text(&ctl->args, &recovery_key_flag);
     bool is_given = ctl_flag_text(&ctl->args, &key_files_recipient_flag)[0] != '\0';
-    if (path[0] == '\0' && (standby_path[0] != '\0' || is_given))
-        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                        "--standby-keys and --recipient require --keys: the key file to create for "
-                        "the members");
-    if (!repository_prepare(ctl, ret_error))
+    if (!flags_check(ctl, ret_error) || !repository_prepare(o, ret_error))
         return false;
     if (path[0] == '\0') {
         fputs("No keys were generated, because --keys was not given. Members that run without\n"
@@ -134,9 +166,18 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
         return false;
     if (!signing_key_make(&keys->signing_key) || !signing_key_signer(&keys->signing_key, &signer))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
-    if (!(is_given ? recipients_use : recovery_key_generate)(ctl, &signer, keys, ret_error) ||
-        !files_write(keys, path, standby_path, ret_error))
+    if (!(is_given ? recipients_use : recovery_key_generate)(ctl, &signer, keys, ret_error))
         return false;
+    if (!files_write(keys, path, standby_path, ret_error)) {
+        if (recovery_path[0] != '\0')
+            unlink(recovery_path); /* created above; it would only block the next attempt */
+        return false;
+    }
+    if (recovery_path[0] != '\0')
+        fprintf(ctl->out,
+                "The recovery key is in %s. Nobody can read the backup without it, so move it\n"
+                "somewhere that will survive the loss of the cluster.\n",
+                recovery_path);
     fprintf(ctl->out,
             "\n"
             "Copy %s to every member, and start the members with\n"
@@ -153,9 +194,10 @@ static enum ctl_exit backup_init_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct backup_keys keys = { 0 };
-    bool ok = init(ctl, &keys, &error);
+    struct output o = output_begin(ctl);
+    bool ok = init(&o, &keys, &error);
     explicit_bzero(&keys, sizeof keys);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return output_end(&o, ok ? NULL : &error);
 }
 
 const struct ctl_command ctl_backup_init_command = {
@@ -163,12 +205,16 @@ const struct ctl_command ctl_backup_init_command = {
     .arguments = "--repository <URL> [--keys <file>]",
     .summary = "Tests a backup repository and generates encryption and signing keys",
     .details = "Prints the recovery key, which decrypts the backup, and asks you to confirm it.\n"
+               "To run unattended, have it written to a new file instead with --recovery-key.\n"
                "The members' keys are written to --keys. To use existing keys from age-keygen\n"
                "instead, pass their public keys: --recipient age1…,age1…\n"
                "Standbys must decrypt the backup, so --standby-keys writes a separate key file\n"
                "for them. Without --keys, only tests the repository and marks it as initialized.",
+    .examples = "holdfastctl backup init --repository s3://bucket/prefix --keys members.keys\n"
+                "holdfastctl backup init --repository s3://bucket/prefix --keys members.keys "
+                "--recovery-key recovery.key",
     .run = backup_init_run,
     .flags =
         CTL_COMMAND_FLAGS(&source_repository_flag, &source_keys_flag, &key_files_recipient_flag,
-                          &key_files_standby_flag, &another_cluster_flag),
+                          &key_files_standby_flag, &recovery_key_flag, &another_cluster_flag),
 };

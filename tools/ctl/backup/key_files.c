@@ -91,14 +91,22 @@ static size_t signers_print(const struct backup_keys *keys, const struct signer 
 
 /* ---- the recovery key ---- */
 
+/* Returns the number of lines. */
+static size_t recovery_key_print(const struct ctl *ctl, const struct backup_keys *recovery,
+                                 FILE *out)
+{
+    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
+    fprintf(out, "# Recovery key for the backup%s%s\n", url[0] != '\0' ? " in " : "", url);
+    size_t signer_count = signers_print(recovery, NULL, out);
+    identities_print(recovery, out);
+    return 1 + signer_count + recovery->identity_count;
+}
+
 bool key_files_show_recovery_key(const struct ctl *ctl, const struct backup_keys *recovery,
                                  struct ctl_error *ret_error)
 {
     char expected[AGE_IDENTITY_TEXT_BYTES], line[AGE_IDENTITY_TEXT_BYTES + 2];
-    const char *url = ctl_flag_text(&ctl->args, &source_repository_flag);
-    fprintf(ctl->out, "# Recovery key for the backup%s%s\n", url[0] != '\0' ? " in " : "", url);
-    size_t line_count = 1 + signers_print(recovery, NULL, ctl->out) + recovery->identity_count;
-    identities_print(recovery, ctl->out);
+    size_t line_count = recovery_key_print(ctl, recovery, ctl->out);
     fprintf(ctl->out,
             "\n"
             "Store these %zu lines somewhere that will survive the loss of the cluster.\n"
@@ -153,11 +161,20 @@ static bool write_failed(const char *path, struct ctl_error *ret_error)
     return ctl_fail(ret_error, CTL_EXIT_IO, "cannot write %.300s: %s", path, strerror(errno));
 }
 
-bool key_files_create(const struct backup_keys *keys, const char *path, struct ctl_error *ret_error)
+/* Returns the descriptor, or -1. */
+static int file_create(const char *path, struct ctl_error *ret_error)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
-        return ctl_fail(ret_error, CTL_EXIT_IO, "cannot create %.300s: %s", path, strerror(errno));
+        ctl_fail(ret_error, CTL_EXIT_IO, "cannot create %.300s: %s", path, strerror(errno));
+    return fd;
+}
+
+bool key_files_create(const struct backup_keys *keys, const char *path, struct ctl_error *ret_error)
+{
+    int fd = file_create(path, ret_error);
+    if (fd < 0)
+        return false;
     if (file_write(keys, fd))
         return true;
     write_failed(path, ret_error);
@@ -173,6 +190,29 @@ static bool parent_sync(char *path)
     if (fd >= 0)
         close(fd);
     return ok;
+}
+
+bool key_files_save_recovery_key(const struct ctl *ctl, const struct backup_keys *recovery,
+                                 const char *path, struct ctl_error *ret_error)
+{
+    char target[PATH_MAX];
+    int fd = file_create(path, ret_error);
+    if (fd < 0)
+        return false;
+    FILE *file = fdopen(fd, "w");
+    bool ok = file != NULL;
+    if (ok) {
+        recovery_key_print(ctl, recovery, file);
+        ok = fflush(file) == 0 && fsync(fd) == 0;
+        ok = fclose(file) == 0 && ok;
+    } else {
+        close(fd);
+    }
+    if (ok && realpath(path, target) != NULL && parent_sync(target))
+        return true;
+    write_failed(path, ret_error);
+    unlink(path);
+    return false;
 }
 
 bool key_files_replace(const struct backup_keys *keys, const char *path,

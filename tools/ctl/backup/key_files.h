@@ -29,6 +29,11 @@ bool key_files_add_identity(struct backup_keys *keys, struct age_recipient *ret_
 bool key_files_show_recovery_key(const struct ctl *ctl, const struct backup_keys *recovery,
                                  struct ctl_error *ret_error) MUST_USE;
 
+/* Writes the same lines to a new file, which only its owner can read, and makes it durable. Leaves
+ * no file behind on failure. */
+bool key_files_save_recovery_key(const struct ctl *ctl, const struct backup_keys *recovery,
+                                 const char *path, struct ctl_error *ret_error) MUST_USE;
+
 /* Both write a file for holdfastd --backup-keys, so `keys` must be able to sign. The first fails if
  * the file exists. The second replaces it atomically, and keeps its owner and mode. */
 bool key_files_create(const struct backup_keys *keys, const char *path, struct ctl_error *ret_error)

@@ -570,6 +570,7 @@ const struct ctl_command ctl_standby_lost_command = {
         "    holdfastctl standby lost --repository URL --values -w json > lost.json\n"
         "Forced restarts and restores are covered too; --timeline selects one old cluster.\n"
         "Exits with status 1, and says what is unknown, if the list may be incomplete.",
+    .has_json = true,
     .run = lost_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &change_values_flag, &uncommitted_flag),
 };

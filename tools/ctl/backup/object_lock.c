@@ -3,17 +3,23 @@
 #include <inttypes.h>
 
 #include "server/backup/repository/repository.h"
+#include "tools/ctl/cli/output.h"
 
-void object_lock_print(struct repository *repository, FILE *out)
+void object_lock_print(struct repository *repository, struct output *o)
 {
     uint32_t days;
-    if (repository_lock_days(repository, &days) != REPOSITORY_OK)
-        fprintf(out, "Locked    unknown: %s\n", repository_error(repository));
-    else if (days > 0)
-        fprintf(out,
-                "Locked    object lock protects each new file from deletion for %" PRIu32 " days\n",
-                days);
+    if (repository_lock_days(repository, &days) != REPOSITORY_OK) {
+        output_line(o, "Locked    unknown: %s\n", repository_error(repository));
+        output_null(o, "object_lock_days");
+        return;
+    }
+    output_uint(o, "object_lock_days", days);
+    if (days > 0)
+        output_line(
+            o, "Locked    object lock protects each new file from deletion for %" PRIu32 " days\n",
+            days);
     else
-        fputs("Locked    no: enable object lock, or deny the members permission to delete files\n",
-              out);
+        output_line(
+            o,
+            "Locked    no: enable object lock, or deny the members permission to delete files\n");
 }

@@ -2,10 +2,9 @@
 #ifndef TOOLS_CTL_BACKUP_OBJECT_LOCK_H
 #define TOOLS_CTL_BACKUP_OBJECT_LOCK_H
 
-#include <stdio.h>
-
+struct output;
 struct repository;
 
-void object_lock_print(struct repository *repository, FILE *out);
+void object_lock_print(struct repository *repository, struct output *o);
 
 #endif

@@ -71,21 +71,28 @@ static bool merge(struct source *s, struct merge_result *ret_result, struct ctl_
            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
-static void result_print(const struct ctl *ctl, const struct prune_result *result)
+static void result_print(struct output *o, const struct prune_result *result)
 {
     char size[NUMBER_SIZE_TEXT_BYTES], since[TIME_SPEC_TEXT_BYTES];
-    bool is_dry = ctl_flag_bool(&ctl->args, &dry_run_flag);
+    bool is_dry = ctl_flag_bool(&o->ctl->args, &dry_run_flag);
+    output_bool(o, "is_dry_run", is_dry);
+    output_uint(o, "files_removed", result->objects_removed);
+    output_uint(o, "bytes_removed", result->bytes_removed);
+    output_uint(o, "base_backups_removed", result->bases_removed);
+    output_uint(o, "base_backups_kept", result->bases_kept);
+    output_uint(o, "files_locked", result->objects_locked);
+    output_time(o, "recoverable_from", result->since_ms);
     number_format_size(size, result->bytes_removed);
-    fprintf(ctl->out, "%s   %zu files, %s; %zu base backups, %zu kept\n",
-            is_dry ? "To prune" : "Removed ", result->objects_removed, size, result->bases_removed,
-            result->bases_kept);
+    output_line(o, "%s   %zu files, %s; %zu base backups, %zu kept\n",
+                is_dry ? "To prune" : "Removed ", result->objects_removed, size,
+                result->bases_removed, result->bases_kept);
     if (result->objects_locked > 0)
-        fprintf(ctl->out,
-                "Locked    %zu expired files are still under object lock; "
-                "a later run will remove them\n",
-                result->objects_locked);
-    fprintf(ctl->out, "Kept      everything since %s, and every restore point\n",
-            time_spec_format(result->since_ms, since));
+        output_line(o,
+                    "Locked    %zu expired files are still under object lock; "
+                    "a later run will remove them\n",
+                    result->objects_locked);
+    output_line(o, "Kept      everything since %s, and every restore point\n",
+                time_spec_format(result->since_ms, since));
 }
 
 static enum ctl_exit backup_prune_run(struct ctl *ctl)
@@ -95,17 +102,20 @@ static enum ctl_exit backup_prune_run(struct ctl *ctl)
     struct retention_rules rules;
     struct prune_result result = { .has_alarm = false };
     struct merge_result merged = { .files = 0 };
+    struct output o = output_begin(ctl);
     bool ok = rules_read(ctl, &rules, &error) && source_open(&s, ctl, &error) &&
               prune(&s, &rules, &result, &error);
     if (ok)
-        result_print(ctl, &result);
+        result_print(&o, &result);
     if (ok || result.has_alarm) /* merging discards no data */
         ok = merge(&s, &merged, &error) && ok;
     if (merged.files > 0)
-        fprintf(ctl->out, "Merged    %zu log segments into %zu bundles\n", merged.segments,
-                merged.files);
+        output_line(&o, "Merged    %zu log segments into %zu bundles\n", merged.segments,
+                    merged.files);
+    output_uint(&o, "segments_merged", merged.segments);
+    output_uint(&o, "bundles_created", merged.files);
     source_close(&s);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return output_end(&o, ok ? NULL : &error);
 }
 
 const struct ctl_command ctl_backup_prune_command = {
@@ -116,6 +126,9 @@ const struct ctl_command ctl_backup_prune_command = {
         "Keeps everything needed for point-in-time recovery within --window, the last base\n"
         "backup of each of the most recent --days, --weeks and --months, all restore points,\n"
         "and always the newest base backup. Packs each hour of log segments into one bundle.",
+    .examples =
+        "holdfastctl backup prune --repository s3://bucket/prefix --keys recovery.key --dry-run",
+    .has_json = true,
     .run = backup_prune_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag, &days_flag, &weeks_flag,
                                &months_flag, &dry_run_flag, &force_flag),

@@ -200,6 +200,8 @@ const struct ctl_command ctl_backup_restore_point_command = {
     .details = "Uses the cluster's current position, or the revision given by --revision.\n"
                "Waits until the repository can restore that position, and otherwise fails.\n"
                "With --services, it first backs up other services with the commands in that file.",
+    .examples = "holdfastctl backup mark before-upgrade --repository s3://bucket/prefix --keys "
+                "members.keys",
     .run = backup_restore_point_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &target_revision_flag, &backup_services_flag,
                                &archive_timeout_flag),

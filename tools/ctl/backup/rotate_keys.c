@@ -334,6 +334,7 @@ const struct ctl_command ctl_backup_rotate_keys_command = {
                "the new recovery key, and all standbys in --endpoints. It checks that they have\n"
                "the new key, and updates --keys and --standby-keys to encrypt to the new keys.\n"
                "Both files are changed in place. The signing key is not replaced.",
+    .examples = "holdfastctl backup rotate-keys --keys members.keys --recovery-key recovery.key",
     .run = backup_rotate_keys_run,
     .flags =
         CTL_COMMAND_FLAGS(&source_keys_flag, &key_files_standby_flag, &recovery_key_flag,

@@ -180,15 +180,20 @@ void source_plan_warn(const struct source *s, const struct plan *plan)
     plan_warn(&s->catalog, plan, on_warning, s->ctl->errors);
 }
 
-void source_clock_print(const struct source *s, const struct verify_result *result)
+void source_window_print(struct output *o, const struct verify_result *result)
 {
     char from[TIME_SPEC_TEXT_BYTES], to[TIME_SPEC_TEXT_BYTES];
+    output_time(o, "recoverable_from", result->since_ms);
+    output_time(o, "latest_restore_point", result->until_ms);
+    output_time(o, "ambiguous_from", result->ambiguous_to_ms > 0 ? result->ambiguous_from_ms : 0);
+    output_time(o, "ambiguous_to", result->ambiguous_to_ms);
     if (result->ambiguous_to_ms > 0)
-        fprintf(s->ctl->out,
-                "Clock     a leader's clock was wrong: times from %s to %s may be ambiguous,\n"
-                "          including any shown above; restore to those points with --revision\n",
-                time_spec_format(result->ambiguous_from_ms, from),
-                time_spec_format(result->ambiguous_to_ms, to));
+        output_line(
+            o,
+            "Clock     a leader's clock was wrong: times from %s to %s may be ambiguous,\n"
+            "          including any shown above; restore to those points with --revision\n",
+            time_spec_format(result->ambiguous_from_ms, from),
+            time_spec_format(result->ambiguous_to_ms, to));
 }
 
 void source_record_verification(const struct source *s, uint64_t restore_ms)

@@ -10,6 +10,7 @@
 #include "server/backup/restore/redo.h"
 #include "server/backup/restore/verify.h"
 #include "server/backup/restore/worker_pool.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/cli/run.h"
 
@@ -76,8 +77,9 @@ void source_fence_warn(const struct source *s);
 /* Prints the warnings of plan_warn. */
 void source_plan_warn(const struct source *s, const struct plan *plan);
 
-/* Prints the range of times that a wrong clock has made ambiguous, if there is one. */
-void source_clock_print(const struct source *s, const struct verify_result *result);
+/* Adds the recovery window to the JSON, and reports in both formats the range of times that a wrong
+ * clock has made ambiguous. */
+void source_window_print(struct output *o, const struct verify_result *result);
 
 /* Creates s->scratch as an empty directory, removing the previous one. */
 bool source_scratch_make(struct source *s, struct ctl_error *ret_error) MUST_USE;

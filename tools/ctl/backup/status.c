@@ -11,28 +11,36 @@
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/commands.h"
 
-static void totals_print(const struct source *s)
+static void totals_print(const struct source *s, struct output *o)
 {
     const struct catalog *c = &s->catalog;
     char time[TIME_SPEC_TEXT_BYTES], size[NUMBER_SIZE_TEXT_BYTES];
     uint64_t base_bytes = 0, log_bytes = 0;
-    FILE *out = s->ctl->out;
     for (size_t i = 0; i < c->base_count; i++)
         base_bytes += c->bases[i].file_bytes;
     for (size_t i = 0; i < c->segment_count; i++)
         log_bytes += c->segments[i].bytes;
-    fprintf(out, "Cluster   %016" PRIx64 ", timeline %s\n", c->timeline.id.cluster_id,
-            c->timeline.id.name);
+    output_line(o, "Cluster   %016" PRIx64 ", timeline %s\n", c->timeline.id.cluster_id,
+                c->timeline.id.name);
     number_format_size(size, base_bytes);
-    fprintf(out, "Backups   %zu base backups, %s, oldest from %s\n", c->base_count, size,
-            time_spec_format(c->bases[0].wall_ms, time));
+    output_line(o, "Backups   %zu base backups, %s, oldest from %s\n", c->base_count, size,
+                time_spec_format(c->bases[0].wall_ms, time));
     number_format_size(size, log_bytes);
-    fprintf(out, "Log       %zu files, %s\n", c->segment_count, size);
+    output_line(o, "Log       %zu files, %s\n", c->segment_count, size);
+    output_id(o, "cluster_id", c->timeline.id.cluster_id);
+    output_text(o, "timeline", c->timeline.id.name);
+    output_uint(o, "base_backups", c->base_count);
+    output_uint(o, "base_backup_bytes", base_bytes);
+    output_time(o, "oldest_base_backup", c->bases[0].wall_ms);
+    output_time(o, "newest_base_backup", c->bases[c->base_count - 1].wall_ms);
+    output_uint(o, "log_files", c->segment_count);
+    output_uint(o, "log_bytes", log_bytes);
 }
 
 static void on_problem(void *owner, const char *text)
 {
-    fprintf(owner, "Problem   %s\n", text);
+    output_line(owner, "Problem   %s\n", text);
+    output_text(owner, NULL, text);
 }
 
 static void on_progress(void *owner, uint64_t bytes, uint64_t total)
@@ -41,35 +49,39 @@ static void on_progress(void *owner, uint64_t bytes, uint64_t total)
 }
 
 /* Prints the recovery window, checking for gaps as `backup check` does. */
-static bool restorable_print(struct source *s, size_t *ret_problems, struct ctl_error *ret_error)
+static bool restorable_print(struct source *s, struct output *o, size_t *ret_problems,
+                             struct ctl_error *ret_error)
 {
-    char time[TIME_SPEC_TEXT_BYTES];
-    FILE *out = s->ctl->out;
+    char since[TIME_SPEC_TEXT_BYTES], until[TIME_SPEC_TEXT_BYTES];
     struct verify_result result;
     const struct verify_options options = { .catalog = &s->catalog,
                                             .worker_pool = source_worker_pool(s),
                                             .sample = { .wall_ms = source_now_ms() },
                                             .problem = on_problem,
                                             .progress = on_progress,
-                                            .owner = out };
+                                            .owner = o };
+    output_list(o, "problems");
     if (!verify_run(&options, &result, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    output_close(o);
     *ret_problems = result.problems;
-    if (result.until_ms == 0) {
-        fputs("Nothing can be restored: every base backup is missing files\n", out);
-        return true;
-    }
-    fprintf(out, "Latest restore point: %s", time_spec_format(result.until_ms, time));
-    if (result.since_ms > 0)
-        fprintf(out, "; recoverable to any point in time since %s\n",
-                time_spec_format(result.since_ms, time));
+    if (result.until_ms == 0)
+        output_line(o, "Nothing can be restored: every base backup is missing files\n");
+    else if (result.since_ms > 0)
+        output_line(o, "Latest restore point: %s; recoverable to any point in time since %s\n",
+                    time_spec_format(result.until_ms, until),
+                    time_spec_format(result.since_ms, since));
     else
-        fputs("; the log has a gap after it (run `backup check` for details)\n", out);
-    source_clock_print(s, &result);
+        output_line(o,
+                    "Latest restore point: %s; the log has a gap after it "
+                    "(run `backup check` for details)\n",
+                    time_spec_format(result.until_ms, until));
+    source_window_print(o, &result);
     return true;
 }
 
-static bool verification_print(const struct source *s, struct ctl_error *ret_error)
+static bool verification_print(const struct source *s, struct output *o,
+                               struct ctl_error *ret_error)
 {
     uint64_t verified_ms, drilled_ms, restore_ms = 0;
     char time[TIME_SPEC_TEXT_BYTES];
@@ -79,18 +91,24 @@ static bool verification_print(const struct source *s, struct ctl_error *ret_err
         (drilled_ms > 0 &&
          verification_read(s->repository, timeline, drilled_ms, &restore_ms) != REPOSITORY_OK))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", repository_error(s->repository));
+    output_time(o, "last_verification", verified_ms);
+    output_time(o, "last_drill", drilled_ms);
+    if (restore_ms > 0)
+        output_uint(o, "recovery_ms", restore_ms);
+    else
+        output_null(o, "recovery_ms");
     if (verified_ms == 0) {
-        fputs("Verified  never: run `holdfastctl backup drill`\n", s->ctl->out);
+        output_line(o, "Verified  never: run `holdfastctl backup drill`\n");
         return true;
     }
-    fprintf(s->ctl->out, "Verified  %s\n", time_spec_format(verified_ms, time));
+    output_line(o, "Verified  %s\n", time_spec_format(verified_ms, time));
     if (restore_ms > 0)
-        fprintf(s->ctl->out, "Drill     %s: a server responded after %" PRIu64 ".%" PRIu64 " s\n",
-                time_spec_format(drilled_ms, time), restore_ms / 1000, restore_ms % 1000 / 100);
+        output_line(o, "Drill     %s: a server responded after %" PRIu64 ".%" PRIu64 " s\n",
+                    time_spec_format(drilled_ms, time), restore_ms / 1000, restore_ms % 1000 / 100);
     return true;
 }
 
-static bool restore_points_print(struct source *s, struct ctl_error *ret_error)
+static bool restore_points_print(struct source *s, struct output *o, struct ctl_error *ret_error)
 {
     struct restore_point *restore_points;
     size_t count;
@@ -99,30 +117,47 @@ static bool restore_points_print(struct source *s, struct ctl_error *ret_error)
     if (restore_points_read(s->repository, &s->catalog.timeline.id, &restore_points, &count,
                             &error) != FETCH_OK)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
-    for (size_t i = 0; i < count; i++)
-        fprintf(s->ctl->out, "Named     restore point %s: revision %" PRId64 ", created %s%s%s\n",
-                restore_points[i].name, restore_points[i].revision,
-                time_spec_format(restore_points[i].created_ms, time),
-                restore_points[i].reason[0] != '\0' ? ": " : "", restore_points[i].reason);
+    output_list(o, "restore_points");
+    for (size_t i = 0; i < count; i++) {
+        output_line(o, "Named     restore point %s: revision %" PRId64 ", created %s%s%s\n",
+                    restore_points[i].name, restore_points[i].revision,
+                    time_spec_format(restore_points[i].created_ms, time),
+                    restore_points[i].reason[0] != '\0' ? ": " : "", restore_points[i].reason);
+        output_object(o, NULL);
+        output_text(o, "name", restore_points[i].name);
+        output_int(o, "revision", restore_points[i].revision);
+        output_time(o, "created", restore_points[i].created_ms);
+        output_text(o, "reason", restore_points[i].reason);
+        output_close(o);
+    }
+    output_close(o);
     free(restore_points);
     return true;
 }
 
-static bool alarm_print(struct source *s, struct ctl_error *ret_error)
+static bool alarm_print(struct source *s, struct output *o, struct ctl_error *ret_error)
 {
     struct anomaly_alarm alarm;
     if (!anomaly_alarm_find(s->repository, &s->catalog.timeline.id, &alarm, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
-    if (alarm.revision > 0)
-        fprintf(s->ctl->out,
+    if (alarm.revision <= 0) {
+        output_null(o, "alarm");
+        return true;
+    }
+    output_object(o, "alarm");
+    output_text(o, "restore_point", alarm.restore_point.name);
+    output_text(o, "reason", alarm.restore_point.reason);
+    output_uint(o, "count", alarm.count);
+    output_close(o);
+    output_line(o,
                 "Alarm     since restore point %s, %s\n"
                 "          Pruning is suspended until you acknowledge this with "
                 "`backup prune --force`\n",
                 alarm.restore_point.name, alarm.restore_point.reason);
     if (alarm.count > 1)
-        fprintf(s->ctl->out,
-                "          That also acknowledges %u earlier alarm(s); see the restore points\n",
-                (unsigned)alarm.count - 1);
+        output_line(
+            o, "          That also acknowledges %u earlier alarm(s); see the restore points\n",
+            (unsigned)alarm.count - 1);
     return true;
 }
 
@@ -131,17 +166,18 @@ static enum ctl_exit backup_status_run(struct ctl *ctl)
     struct ctl_error error;
     struct source s = { 0 };
     size_t problems = 0;
+    struct output o = output_begin(ctl);
     bool ok = source_open(&s, ctl, &error);
     if (ok) {
-        totals_print(&s);
-        object_lock_print(s.repository, ctl->out);
-        ok = restorable_print(&s, &problems, &error) && verification_print(&s, &error) &&
-             restore_points_print(&s, &error) && alarm_print(&s, &error);
+        totals_print(&s, &o);
+        object_lock_print(s.repository, &o);
+        ok = restorable_print(&s, &o, &problems, &error) && verification_print(&s, &o, &error) &&
+             restore_points_print(&s, &o, &error) && alarm_print(&s, &o, &error);
     }
     if (ok && problems > 0)
         ok = ctl_fail(&error, CTL_EXIT_ERROR, "problems found in the backup: %zu", problems);
     source_close(&s);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return output_end(&o, ok ? NULL : &error);
 }
 
 const struct ctl_command ctl_backup_status_command = {
@@ -149,6 +185,8 @@ const struct ctl_command ctl_backup_status_command = {
     .arguments = "--repository <URL>",
     .summary = "Shows a cluster's base backups, recovery window and restore points",
     .details = "Exits with status 1 if the latest state or a restore point cannot be restored.",
+    .examples = "holdfastctl backup status --repository s3://bucket/prefix --keys recovery.key",
+    .has_json = true,
     .run = backup_status_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
 };

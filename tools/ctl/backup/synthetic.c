@@ -58,26 +58,34 @@ static bool on_confirm(void *owner, int64_t revision, uint64_t hash)
     return true;
 }
 
-static void result_print(FILE *out, const struct synthetic_result *result)
+static void result_print(struct output *o, const struct synthetic_result *result)
 {
     char time[TIME_SPEC_TEXT_BYTES], size[NUMBER_SIZE_TEXT_BYTES];
     const struct base *base = &result->base;
+    output_bool(o, "is_created", base->file_count > 0);
     if (base->file_count == 0) {
-        fputs("No changes since the newest base backup\n", out);
+        output_line(o, "No changes since the newest base backup\n");
         return;
     }
+    output_time(o, "time", base->wall_ms);
+    output_int(o, "revision", base->revision);
+    output_uint(o, "rows", base->row_count);
+    output_uint(o, "bytes", base->file_bytes);
     number_format_size(size, base->file_bytes);
-    fprintf(out, "Created   base backup of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
-            time_spec_format(base->wall_ms, time), base->revision, base->row_count, size);
+    output_line(o, "Created   base backup of %s, revision %" PRId64 ": %" PRIu64 " rows, %s\n",
+                time_spec_format(base->wall_ms, time), base->revision, base->row_count, size);
 }
 
-static void findings_print(FILE *out, const struct profile_findings *others)
+static void findings_print(struct output *o, const struct profile_findings *others)
 {
+    output_list(o, "findings");
     for (size_t i = 0; i < others->count; i++) {
         char what[RESTORE_POINT_REASON_BYTES];
         anomaly_describe(&others->items[i], what);
-        fprintf(out, "Finding   %s\n", what);
+        output_line(o, "Finding   %s\n", what);
+        output_text(o, NULL, what);
     }
+    output_close(o);
 }
 
 static bool finding_check(const struct profile_finding *finding, struct ctl_error *ret_error)
@@ -92,7 +100,7 @@ static bool finding_check(const struct profile_finding *finding, struct ctl_erro
                     what);
 }
 
-static bool synthetic(struct source *s, struct ctl_error *ret_error)
+static bool synthetic(struct source *s, struct output *o, struct ctl_error *ret_error)
 {
     struct synthetic_result result;
     struct io *io = loop_io(s->loop);
@@ -116,8 +124,8 @@ static bool synthetic(struct source *s, struct ctl_error *ret_error)
     ctl_progress_end(&s->progress);
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
-    result_print(s->ctl->out, &result);
-    findings_print(s->ctl->out, &result.others);
+    result_print(o, &result);
+    findings_print(o, &result.others);
     return finding_check(&result.finding, ret_error);
 }
 
@@ -125,9 +133,11 @@ static enum ctl_exit backup_synthetic_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
-    bool ok = source_open(&s, ctl, &error) && synthetic(&s, &error);
+    struct output o = output_begin(ctl);
+    struct ctl aside = output_aside(&o);
+    bool ok = source_open(&s, &aside, &error) && synthetic(&s, &o, &error);
     source_close(&s);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return output_end(&o, ok ? NULL : &error);
 }
 
 const struct ctl_command ctl_backup_synthetic_command = {
@@ -139,6 +149,7 @@ const struct ctl_command ctl_backup_synthetic_command = {
         "a restore. The --keys file must contain both the recovery key and the members' keys.\n"
         "With --endpoints, the result's hash is compared with a member's. Exits with status 1\n"
         "if anomaly detection finds a suspicious change.",
+    .has_json = true,
     .run = backup_synthetic_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
 };

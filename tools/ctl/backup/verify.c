@@ -2,8 +2,10 @@
 #include "server/backup/restore/verify.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/number.h"
+#include "server/backup/format/container.h"
 #include "server/backup/format/meta.h"
 #include "server/backup/format/restore_point.h"
 #include "tools/ctl/backup/source.h"
@@ -17,17 +19,30 @@ static const struct flag replay_flag =
 
 enum { DAYS_MAX = 365 };
 
+struct listener {
+    struct ctl_progress *progress;
+    struct output *out;
+    bool lacks_key; /* a file could not be decrypted */
+};
+
+static void problem_print(struct output *o, const char *text)
+{
+    output_line(o, "Problem   %s\n", text);
+    output_text(o, NULL, text);
+}
+
 static void on_problem(void *owner, const char *text)
 {
-    struct source *s = owner;
-    ctl_progress_end(&s->progress);
-    fprintf(s->ctl->out, "Problem   %s\n", text);
+    struct listener *listener = owner;
+    ctl_progress_end(listener->progress);
+    problem_print(listener->out, text);
+    listener->lacks_key |= strstr(text, container_strerror(CONTAINER_E_NO_KEY)) != NULL;
 }
 
 static void on_progress(void *owner, uint64_t bytes, uint64_t total)
 {
-    struct source *s = owner;
-    ctl_progress_show(&s->progress, "backup", bytes, total);
+    struct listener *listener = owner;
+    ctl_progress_show(listener->progress, "backup", bytes, total);
 }
 
 /* Without --window, expects no more than `backup prune` was told to keep. */
@@ -44,9 +59,11 @@ static bool window_find(const struct source *s, uint64_t *ret_window_ms,
     return true;
 }
 
-static bool verify(struct source *s, const struct sample *sample, uint64_t window_ms,
-                   struct verify_result *ret_result, struct ctl_error *ret_error)
+static bool verify(struct source *s, struct output *o, const struct sample *sample,
+                   uint64_t window_ms, struct verify_result *ret_result,
+                   struct ctl_error *ret_error)
 {
+    struct listener listener = { .progress = &s->progress, .out = o };
     const struct verify_options options = {
         .catalog = &s->catalog,
         .worker_pool = source_worker_pool(s),
@@ -54,10 +71,14 @@ static bool verify(struct source *s, const struct sample *sample, uint64_t windo
         .window_ms = window_ms,
         .problem = on_problem,
         .progress = on_progress,
-        .owner = s,
+        .owner = &listener,
     };
     bool ok = verify_run(&options, ret_result, &s->error);
     ctl_progress_end(&s->progress);
+    if (listener.lacks_key)
+        fputs("Warning: files that cannot be decrypted may be intact: pass the file with the "
+              "recovery key as --keys\n",
+              s->ctl->errors);
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
 
@@ -79,8 +100,8 @@ static struct recovery_target replay_target(const struct source *s, size_t numbe
 
 /* Replays the log from each base backup in today's sample to the next, which compares their
  * hashes. */
-static bool bases_replay(struct source *s, const struct sample *sample, uint64_t window_ms,
-                         struct ctl_error *ret_error)
+static bool bases_replay(struct source *s, struct output *o, const struct sample *sample,
+                         uint64_t window_ms, struct ctl_error *ret_error)
 {
     size_t count = 0, equal = 0;
     for (size_t i = 0; i < s->catalog.base_count; i++) {
@@ -95,14 +116,17 @@ static bool bases_replay(struct source *s, const struct sample *sample, uint64_t
         equal += s->replayed.bases_verified;
         count++;
     }
-    fprintf(s->ctl->out, "Replayed  %zu base backups; %zu matched the replay of the previous one\n",
-            count, equal);
+    output_line(o, "Replayed  %zu base backups; %zu matched the replay of the previous one\n",
+                count, equal);
+    output_uint(o, "base_backups_replayed", count);
+    output_uint(o, "base_backups_matched", equal);
     return true;
 }
 
 /* ---- earlier timelines ---- */
 
-static bool restore_points_check(struct source *s, struct catalog *c, size_t *problems)
+static bool restore_points_check(struct source *s, struct output *o, struct catalog *c,
+                                 size_t *problems)
 {
     const struct worker_pool worker_pool = source_worker_pool(s);
     struct restore_point *points;
@@ -113,8 +137,10 @@ static bool restore_points_check(struct source *s, struct catalog *c, size_t *pr
         struct error why = { "its timeline has no base backup" };
         if (c->base_count > 0 && verify_restore_point(c, &worker_pool, &points[i], &why))
             continue;
-        fprintf(s->ctl->out, "Problem   %s: the restore point cannot be restored: %s\n",
-                path_restore_point(&c->timeline.id, points[i].name).text, why.message);
+        struct error text;
+        error_set(&text, "%s: the restore point cannot be restored: %s",
+                  path_restore_point(&c->timeline.id, points[i].name).text, why.message);
+        problem_print(o, text.message);
         ++*problems;
     }
     free(points);
@@ -140,7 +166,8 @@ static bool is_parent_removed(struct repository *repository, const struct timeli
 
 /* The recovery window ends at the current timeline, and the operator may remove earlier ones. Their
  * restore points remain valid until then. */
-static bool earlier_timelines_check(struct source *s, size_t *problems, struct ctl_error *ret_error)
+static bool earlier_timelines_check(struct source *s, struct output *o, size_t *problems,
+                                    struct ctl_error *ret_error)
 {
     struct catalog c;
     bool found = !s->catalog.is_chosen;
@@ -152,13 +179,13 @@ static bool earlier_timelines_check(struct source *s, size_t *problems, struct c
         if (!recovery_target_timeline_previous(&c, &found)) {
             ok = is_parent_removed(s->repository, &id);
             if (ok)
-                fprintf(s->ctl->out, "Skipped   earlier timelines: %s\n", s->error.message);
+                output_line(o, "Skipped   earlier timelines: %s\n", s->error.message);
             break;
         }
         if (found)
-            fprintf(s->ctl->out, "Earlier   timeline %s: only restore points are checked\n",
-                    c.timeline.id.name);
-        ok = !found || restore_points_check(s, &c, problems);
+            output_line(o, "Earlier   timeline %s: only restore points are checked\n",
+                        c.timeline.id.name);
+        ok = !found || restore_points_check(s, o, &c, problems);
     }
     catalog_done(&c);
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
@@ -167,19 +194,23 @@ static bool earlier_timelines_check(struct source *s, size_t *problems, struct c
 /* ---- both commands ---- */
 
 /* Claims recoverability only if every file was read (days == 1). */
-static void result_print(const struct source *s, uint32_t days, const struct verify_result *result)
+static void result_print(const struct source *s, struct output *o, uint32_t days,
+                         const struct verify_result *result)
 {
     char size[NUMBER_SIZE_TEXT_BYTES], since[TIME_SPEC_TEXT_BYTES], end[TIME_SPEC_TEXT_BYTES];
-    FILE *out = s->ctl->out;
     number_format_size(size, result->bytes);
     if (days > 0)
-        fprintf(out, "Read      %zu files, %s\n", result->objects, size);
+        output_line(o, "Read      %zu files, %s\n", result->objects, size);
     if (result->since_ms > 0)
-        fprintf(out, "%s from %s to %s%s\n",
-                days == 1 ? "Recoverable to any point in time" : "Nothing is missing",
-                time_spec_format(result->since_ms, since), time_spec_format(result->until_ms, end),
-                keys_can_verify(&s->keys) ? "" : " (not authenticated)");
-    source_clock_print(s, result);
+        output_line(o, "%s from %s to %s%s\n",
+                    days == 1 ? "Recoverable to any point in time" : "Nothing is missing",
+                    time_spec_format(result->since_ms, since),
+                    time_spec_format(result->until_ms, end),
+                    keys_can_verify(&s->keys) ? "" : " (not authenticated)");
+    output_uint(o, "files_read", result->objects);
+    output_uint(o, "bytes_read", result->bytes);
+    output_bool(o, "is_authenticated", keys_can_verify(&s->keys));
+    source_window_print(o, result);
 }
 
 /* days: as in struct sample. */
@@ -190,22 +221,26 @@ static enum ctl_exit run(struct ctl *ctl, uint32_t days)
     struct verify_result result;
     uint64_t window_ms = 0;
     bool replays = days > 0 && ctl_flag_bool(&ctl->args, &replay_flag);
+    struct output o = output_begin(ctl);
     bool ok = source_open(&s, ctl, &error) && window_find(&s, &window_ms, &error);
     const struct sample sample = { .days = days, .wall_ms = source_now_ms() };
-    ok = ok && verify(&s, &sample, window_ms, &result, &error) &&
-         earlier_timelines_check(&s, &result.problems, &error);
+    if (ok)
+        output_list(&o, "problems");
+    ok = ok && verify(&s, &o, &sample, window_ms, &result, &error) &&
+         earlier_timelines_check(&s, &o, &result.problems, &error);
     if (ok) {
-        result_print(&s, days, &result);
+        output_close(&o);
+        result_print(&s, &o, days, &result);
         if (result.problems > 0)
             ok = ctl_fail(&error, CTL_EXIT_ERROR, "problems found in the backup: %zu",
                           result.problems);
         else
-            ok = !replays || bases_replay(&s, &sample, window_ms, &error);
+            ok = !replays || bases_replay(&s, &o, &sample, window_ms, &error);
         if (ok && result.objects > 0) /* the keys decrypted them */
             source_record_verification(&s, 0);
     }
     source_close(&s);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return output_end(&o, ok ? NULL : &error);
 }
 
 static enum ctl_exit backup_verify_run(struct ctl *ctl)
@@ -228,6 +263,9 @@ const struct ctl_command ctl_backup_verify_command = {
     .details = "Exits with status 1 if a file is missing, damaged or not signed by the cluster.\n"
                "The --keys file must contain the recovery key. For a large backup, --days 7 reads\n"
                "one seventh each day. --replay needs enough free space in TMPDIR for all keys.",
+    .examples =
+        "holdfastctl backup verify --repository s3://bucket/prefix --keys recovery.key --days 7",
+    .has_json = true,
     .run = backup_verify_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag, &days_flag, &replay_flag),
 };
@@ -238,6 +276,8 @@ const struct ctl_command ctl_backup_check_command = {
     .summary = "Quickly checks a backup for missing files",
     .details = "Reads only the file listing and the headers of log segments. Exits with\n"
                "status 1 if anything is missing. Use `backup verify` to read the contents.",
+    .examples = "holdfastctl backup check --repository s3://bucket/prefix --keys recovery.key",
+    .has_json = true,
     .run = backup_check_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &source_window_flag),
 };

@@ -32,10 +32,15 @@ struct ctl_call;
 
 struct ctl_command {
     const char *name;      /* one word, or a group and a word */
-    const char *arguments; /* for the help's usage line; may be NULL */
+    const char *arguments; /* for the help's usage line; NULL: it takes none */
     const char *summary;
     const char *details;             /* paragraphs for the help; may be NULL */
+    const char *examples;            /* command lines for the help, one per line; may be NULL */
     const struct flag *const *flags; /* CTL_COMMAND_FLAGS(...), or NULL */
+
+    /* A command with neither of these is refused any format but simple, so it cannot ignore -w. */
+    bool has_json; /* it also supports -w json; see output.h */
+    bool is_etcd;  /* it is etcdctl's or etcdutl's, and treats -w and arguments as they do */
 
     /* Exactly one of these is set. */
     enum ctl_exit (*run)(struct ctl *ctl);

@@ -19,6 +19,48 @@ static bool is_response_timeout(const char *text)
     return at != NULL && at[strlen(timeout)] != ':';
 }
 
+static bool has_flag(const struct ctl_command *command, const char *name)
+{
+    for (size_t i = 0; command != NULL && command->flags != NULL && command->flags[i] != NULL; i++)
+        if (strcmp(command->flags[i]->name, name) == 0)
+            return true;
+    return false;
+}
+
+/* Says what to do about errors that come from the server, from OpenSSL or from code that holdfastd
+ * shares, whose text cannot name our flags. */
+static void hint_print(const struct ctl *ctl, const char *message)
+{
+    static const char ca[] = "pass the CA that signed the server's certificate as --cacert";
+    static const struct {
+        const char *text;
+        const char *flag; /* that the command must have; NULL: the hint is about a global flag */
+        const char *hint;
+    } hints[] = {
+        { "none of the given keys decrypts it", "keys",
+          "the backup may be intact: pass the file with its recovery key as --keys" },
+        { "not signed by this cluster", "keys", "check that --keys is a key file of this cluster" },
+        { "the repository contains no archive", "repository",
+          "check that --repository is the URL that the members have as --backup-repository" },
+        { "etcdserver: user name is empty", NULL, "authentication is enabled: pass --user" },
+        { "TLS handshake: unable to get local issuer certificate", NULL, ca },
+        { "TLS handshake: self-signed certificate", NULL, ca },
+        { "alert certificate required", NULL,
+          "the server requires a client certificate: pass --cert and --key" },
+    };
+    const struct ctl_command *command = ctl->args.command;
+    for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++) {
+        if (strstr(message, hints[i].text) == NULL ||
+            (hints[i].flag != NULL && !has_flag(command, hints[i].flag)))
+            continue;
+        bool has_two_clusters = hints[i].flag == NULL && has_flag(command, "from-user");
+        fprintf(ctl->errors, "\n%s%s\n", hints[i].hint,
+                has_two_clusters ? " (for the cluster in --from, these flags begin with --from-)"
+                                 : "");
+        return;
+    }
+}
+
 enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error)
 {
     fflush(ctl->out);
@@ -28,6 +70,8 @@ enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error)
               "the cluster may have lost quorum: run `holdfastctl top --once` to see which members "
               "are up\n",
               ctl->errors);
+    else
+        hint_print(ctl, error->cause.message);
     return error->code;
 }
 

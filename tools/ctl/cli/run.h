@@ -39,7 +39,7 @@ struct ctl {
     FILE *errors;
 };
 
-/* Prints the error and returns its code. */
+/* Prints the error, with a hint if a flag would fix it, and returns its code. */
 enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error);
 
 /* ctl_fail, then ctl_report. */

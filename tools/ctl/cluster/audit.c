@@ -6,6 +6,7 @@
 
 #include "base/sort.h"
 #include "server/audit/chain.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
 
 enum { TIME_BYTES = 24 }; /* "2026-12-21T03:55:13.123Z" */
@@ -21,6 +22,7 @@ struct log_file {
 };
 
 struct verification {
+    struct output out;
     struct log_file files[CTL_ARGUMENT_COUNT_MAX];
     size_t file_count;
     struct audit_chain chain;
@@ -64,6 +66,16 @@ static bool bad_line(const struct log_file *f, struct ctl_error *ret_error, cons
     return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s:%" PRIu64 ": %s", f->name, f->line, why);
 }
 
+static void warning_print(struct output *o, const struct log_file *f, const char *text)
+{
+    output_line(o, "%s:%" PRIu64 ": %s\n", f->name, f->line, text);
+    output_object(o, NULL);
+    output_text(o, "file", f->name);
+    output_uint(o, "line", f->line);
+    output_text(o, "text", text);
+    output_close(o);
+}
+
 /* Starts a new hash chain if this line begins one. A restarted member does that when it cannot read
  * its previous line, as with syslog and journald. */
 static void chain_start_if_new(struct verification *v, const struct log_file *f)
@@ -74,9 +86,8 @@ static void chain_start_if_new(struct verification *v, const struct log_file *f)
         return;
     bool is_new = after.next == 1 && memcmp(after.hash, none, sizeof none) == 0;
     if (v->has_begun && is_new && v->chain.next != 1)
-        printf("%s:%" PRIu64
-               ": a new log starts here; lines missing just before it cannot be detected\n",
-               f->name, f->line);
+        warning_print(&v->out, f,
+                      "a new log starts here; lines missing just before it cannot be detected");
     if (!v->has_begun || is_new)
         v->chain = after;
     v->has_begun = true;
@@ -116,9 +127,8 @@ static bool check_file(struct verification *v, struct log_file *f, struct ctl_er
 {
     for (bool has_line = f->line > 0; has_line; has_line = next_line(f)) {
         if (!f->is_complete) {
-            printf("%s:%" PRIu64 ": the last line is incomplete: the machine stopped while it was "
-                   "written\n",
-                   f->name, f->line);
+            warning_print(&v->out, f,
+                          "the last line is incomplete: the machine stopped while it was written");
             return true;
         }
         if (!check_line(v, f, ret_error))
@@ -146,9 +156,10 @@ static bool open_files(struct ctl *ctl, struct verification *v, struct ctl_error
 
 static enum ctl_exit audit_verify_run(struct ctl *ctl)
 {
-    struct verification v = { 0 };
+    struct verification v = { .out = output_begin(ctl) };
     struct ctl_error error;
     char hash[AUDIT_HASH_TEXT_BYTES];
+    output_list(&v.out, "warnings");
     bool is_good = open_files(ctl, &v, &error);
     for (size_t i = 0; i < v.file_count && is_good; i++)
         is_good = check_file(&v, &v.files[i], &error);
@@ -159,20 +170,25 @@ static enum ctl_exit audit_verify_run(struct ctl *ctl)
     }
     if (is_good && v.lines == 0)
         is_good = ctl_fail(&error, CTL_EXIT_ERROR, "there are no lines to check");
+    output_close(&v.out);
+    output_uint(&v.out, "lines", v.lines);
     if (!is_good)
-        return ctl_report(ctl, &error);
+        return output_end(&v.out, &error);
     audit_chain_text(&v.chain, hash);
-    printf("%" PRIu64 " lines verified; the last has number %" PRIu64 " and hash %s\n", v.lines,
-           v.chain.next - 1, hash);
-    return CTL_EXIT_SUCCESS;
+    output_line(&v.out, "%" PRIu64 " lines verified; the last has number %" PRIu64 " and hash %s\n",
+                v.lines, v.chain.next - 1, hash);
+    output_uint(&v.out, "last_number", v.chain.next - 1);
+    output_text(&v.out, "last_hash", hash);
+    return output_end(&v.out, NULL);
 }
 
 const struct ctl_command ctl_audit_verify_command = {
     .name = "audit verify",
     .arguments = "<file>...",
     .summary = "Verifies the hash chain of an audit log to detect tampering",
-    .details = "Takes one member's log files in any order, and reports the first bad line:\n"
-               "    holdfastctl audit verify /var/log/holdfast/audit.log*\n"
-               "    journalctl -t holdfast-audit -o cat | holdfastctl audit verify -",
+    .details = "Takes one member's log files in any order, and reports the first bad line.",
+    .examples = "holdfastctl audit verify /var/log/holdfast/audit.log*\n"
+                "journalctl -t holdfast-audit -o cat | holdfastctl audit verify -",
+    .has_json = true,
     .run = audit_verify_run,
 };

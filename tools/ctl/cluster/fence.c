@@ -109,8 +109,6 @@ static enum ctl_exit unfence_run(struct ctl *ctl)
 {
     struct ctl_error error;
     int64_t supersedes = ctl_flag_int(&ctl->args, &supersede_flag);
-    if (ctl->args.argument_count > 0)
-        return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "unfence takes no arguments");
     if (supersedes < 0 || supersedes > UINT32_MAX)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
                                  "invalid --supersede-timeline %" PRId64
@@ -130,6 +128,7 @@ const struct ctl_command ctl_unfence_command = {
         "Without flags, this aborts an interrupted switchover and loses nothing: it is refused\n"
         "if another cluster has been promoted. The refusal names that cluster's timeline. With\n"
         "--supersede-timeline, this cluster replaces that one, whose writes are given up.",
+    .examples = "holdfastctl unfence --endpoints n1:2379,n2:2379,n3:2379",
     .run = unfence_run,
     .flags = CTL_COMMAND_FLAGS(&supersede_flag, &timeout_flag),
 };

@@ -114,6 +114,7 @@ const struct ctl_command ctl_standby_promote_command = {
         "standbys in its --initial-cluster, a majority of which must be reachable. The revision\n"
         "is bumped by 1,000,000,000, because clients may have seen revisions that were lost.\n"
         "If standbys in several regions are promoted, only the first promotion succeeds.",
+    .examples = "holdfastctl standby promote --endpoints s1:2379",
     .run = standby_promote_run,
     .flags = CTL_COMMAND_FLAGS(&keep_revisions_flag, &force_flag, &without_archive_flag,
                                &standby_instead_of_flag),

@@ -8,6 +8,7 @@
 #include "server/daemon/data_dir_info.h"
 #include "storage/disk/operator_keys.h"
 #include "tools/ctl/backup/source.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
 
@@ -30,29 +31,39 @@ static bool loop_make(struct loop **ret_loop, struct ctl_error *ret_error)
            ctl_fail(ret_error, CTL_EXIT_IO, "%s: %s", loop_strerror(err), error.message);
 }
 
-static void print_data_dir(const struct data_dir_info *s)
+static void print_data_dir(struct output *o, const struct data_dir_info *s)
 {
-    printf("%s\n", s->dir);
+    output_line(o, "%s\n", s->dir);
+    output_text(o, "path", s->dir);
+    output_text(o, "problem", s->why.message);
     if (error_is_set(&s->why)) {
-        printf("    cannot be used: %s\n", s->why.message);
+        output_line(o, "    cannot be used: %s\n", s->why.message);
         return;
     }
     const struct membership_member *self = membership_by_id(&s->members, s->member_id);
-    printf("    member %" PRIx64 "%s%s of cluster %" PRIx64 "\n", s->member_id, self ? ", " : "",
-           self ? self->name : "", s->cluster_id);
-    printf("    last log index %" PRIu64 ", term %" PRIu64 "; committed up to at least %" PRIu64
-           "\n",
-           s->last.index, s->last.term, s->log.commit);
+    output_line(o, "    member %" PRIx64 "%s%s of cluster %" PRIx64 "\n", s->member_id,
+                self ? ", " : "", self ? self->name : "", s->cluster_id);
+    output_line(o,
+                "    last log index %" PRIu64 ", term %" PRIu64
+                "; committed up to at least %" PRIu64 "\n",
+                s->last.index, s->last.term, s->log.commit);
+    output_text(o, "name", self ? self->name : NULL);
+    output_id(o, "id", s->member_id);
+    output_id(o, "cluster_id", s->cluster_id);
+    output_uint(o, "last_index", s->last.index);
+    output_uint(o, "last_term", s->last.term);
+    output_uint(o, "commit_index", s->log.commit);
 }
 
-static void print_time(const char *what, uint64_t unix_ms)
+static void print_last_write(struct output *o, uint64_t unix_ms)
 {
     char text[64];
     struct tm utc;
     time_t seconds = (time_t)(unix_ms / 1000);
     if (unix_ms != 0 && gmtime_r(&seconds, &utc) &&
         strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S UTC", &utc) > 0)
-        printf("%s%s\n", what, text);
+        output_line(o, "Last write: %s\n", text);
+    output_time(o, "last_write", unix_ms);
 }
 
 /* ---- the archive ---- */
@@ -127,59 +138,68 @@ static bool forecast_make(const struct ctl *ctl, const struct data_dir_info *bes
 
 /* ---- the plan ---- */
 
-static void print_last_writes(const struct data_dir_info *best)
+static void print_last_keys(const struct output *o, const struct data_dir_info *best)
 {
-    print_time("Last write: ", best->last_ms);
+    if (o->is_json || best->key_count == 0)
+        return;
     for (size_t i = 0; i < best->key_count; i++) {
-        fputs(i == 0 ? "Most recently written keys: " : ", ", stdout);
-        text_print_quoted(stdout, best->keys[i]);
+        output_line(o, "%s", i == 0 ? "Most recently written keys: " : ", ");
+        text_print_quoted(o->ctl->out, best->keys[i]);
     }
-    if (best->key_count > 0)
-        puts("");
+    output_line(o, "\n");
 }
 
 /* `archive` is NULL if it was not read. */
-static void print_outcome(const struct data_dir_info *best, const struct forecast *archive)
+static void print_outcome(struct output *o, const struct data_dir_info *best,
+                          const struct forecast *archive)
 {
     bool replays = archive && archive->first_index > 0;
     if (replays)
-        printf("The archive has entries that it lacks. The member will replay entries %" PRIu64
-               " to %" PRIu64 " from --backup-repository.\n",
-               archive->first_index, archive->end.index);
+        output_line(o,
+                    "The archive has entries that it lacks. The member will replay entries %" PRIu64
+                    " to %" PRIu64 " from --backup-repository.\n",
+                    archive->first_index, archive->end.index);
     else if (archive)
-        printf("The archive ends at index %" PRIu64 ", and has nothing that it lacks.\n",
-               archive->end.index);
-    printf("Everything up to index %" PRIu64 " is preserved. ",
-           replays ? archive->end.index : best->last.index);
-    puts(archive ? "Any later writes that only the failed members had are lost."
-                 : "Later writes are lost unless an archive has them.\n"
-                   "Whether it does is unknown: pass --repository to find out.");
-    if (replays)
-        print_time("Last write: ", archive->last_ms);
-    else
-        print_last_writes(best);
+        output_line(o, "The archive ends at index %" PRIu64 ", and has nothing that it lacks.\n",
+                    archive->end.index);
+    output_line(o, "Everything up to index %" PRIu64 " is preserved. ",
+                replays ? archive->end.index : best->last.index);
+    output_uint(o, "preserved_index", replays ? archive->end.index : best->last.index);
+    output_bool(o, "replays_archive", replays);
+    output_line(o, "%s\n",
+                archive ? "Any later writes that only the failed members had are lost."
+                        : "Later writes are lost unless an archive has them.\n"
+                          "Whether it does is unknown: pass --repository to find out.");
+    print_last_write(o, replays ? archive->last_ms : best->last_ms);
+    if (!replays)
+        print_last_keys(o, best);
 }
 
-static void print_steps(const struct data_dir_info *best, bool needs_key)
+static void print_steps(struct output *o, const struct data_dir_info *best, bool needs_key)
 {
-    printf("\nRecover from %s:\n"
-           "1. Make sure that no other member is running or can restart automatically.\n"
-           "2. Keep a copy: cp -a %s %s.before\n"
-           "3. Start this member with its usual flags plus --force-new-cluster, "
-           "which takes effect once.\n"
-           "   If it uses a configuration file, as the package does, add this line instead:\n"
-           "   force-new-cluster: true\n"
-           "%s"
-           "4. Add members with empty data directories: holdfastd --join PEER_URL_OF_THIS_MEMBER\n",
-           best->dir, best->dir, best->dir,
-           needs_key ? "   For this one start, add the recovery key to the file in --backup-keys.\n"
-                     : "");
+    output_text(o, "action", "force-new-cluster");
+    output_bool(o, "needs_recovery_key", needs_key);
+    output_line(
+        o,
+        "\nRecover from %s:\n"
+        "1. Make sure that no other member is running or can restart automatically.\n"
+        "2. Keep a copy: cp -a %s %s.before\n"
+        "3. Start this member with its usual flags plus --force-new-cluster, "
+        "which takes effect once.\n"
+        "   If it uses a configuration file, as the package does, add this line instead:\n"
+        "   force-new-cluster: true\n"
+        "%s"
+        "4. Add members with empty data directories: holdfastd --join PEER_URL_OF_THIS_MEMBER\n",
+        best->dir, best->dir, best->dir,
+        needs_key ? "   For this one start, add the recovery key to the file in --backup-keys.\n"
+                  : "");
 }
 
 /* A quorum has every entry that its cluster committed, unless the directories are old copies or the
  * cluster was superseded. Only the archive can show either. `archive` is NULL if it was not read.
  */
-static bool quorum_report(const struct forecast *archive, struct ctl_error *ret_error)
+static bool quorum_report(struct output *o, const struct forecast *archive,
+                          struct ctl_error *ret_error)
 {
     if (archive && archive->first_index > 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
@@ -187,18 +207,23 @@ static bool quorum_report(const struct forecast *archive, struct ctl_error *ret_
                         "entries up to %" PRIu64 " that they lack, so they are old copies. Find "
                         "the current ones, or use `holdfastctl restore`",
                         archive->end.index);
-    puts("The usable directories belong to a majority of the voters, which is a quorum: start "
-         "these members normally.");
-    puts(archive ? "The archive has nothing that the most up-to-date log lacks."
-                 : "They have every acknowledged write, unless they are old copies or another "
-                   "cluster has taken their place.\n"
-                   "Whether that is so is unknown: pass --repository to find out.");
+    output_text(o, "action", "start");
+    output_line(
+        o, "The usable directories belong to a majority of the voters, which is a quorum: start "
+           "these members normally.\n");
+    output_line(o, "%s\n",
+                archive
+                    ? "The archive has nothing that the most up-to-date log lacks."
+                    : "They have every acknowledged write, unless they are old copies or another "
+                      "cluster has taken their place.\n"
+                      "Whether that is so is unknown: pass --repository to find out.");
     return true;
 }
 
-static bool plan_choose(const struct ctl *ctl, const struct data_dir_info *all, size_t count,
+static bool plan_choose(struct output *o, const struct data_dir_info *all, size_t count,
                         struct ctl_error *ret_error)
 {
+    const struct ctl *ctl = o->ctl;
     struct error error;
     for (size_t i = 0; i < count; i++) {
         if (all[i].is_inaccessible)
@@ -210,17 +235,21 @@ static bool plan_choose(const struct ctl *ctl, const struct data_dir_info *all, 
     const struct data_dir_info *best = data_dir_info_best(all, count, &error);
     if (!best)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", error.message);
-    printf("\n%s has the most up-to-date log.\n", best->dir);
+    output_line(o, "\n%s has the most up-to-date log.\n", best->dir);
     struct forecast forecast = { 0 };
     bool has_quorum = data_dir_info_has_quorum(all, count, best);
     bool has_archive = ctl_flag_text(&ctl->args, &source_repository_flag)[0] != '\0';
+    output_text(o, "newest", best->dir);
+    output_bool(o, "has_quorum", has_quorum);
+    output_bool(o, "is_archive_checked", has_archive);
     if (has_archive && !forecast_make(ctl, best, !has_quorum, &forecast, ret_error))
         return false;
     if (has_quorum)
-        return quorum_report(has_archive ? &forecast : NULL, ret_error);
-    print_outcome(best, has_archive ? &forecast : NULL);
-    print_steps(best, forecast.first_index > 0 &&
-                          ctl_flag_text(&ctl->args, &source_keys_flag)[0] != '\0');
+        return quorum_report(o, has_archive ? &forecast : NULL, ret_error);
+    print_outcome(o, best, has_archive ? &forecast : NULL);
+    print_steps(o, best,
+                forecast.first_index > 0 &&
+                    ctl_flag_text(&ctl->args, &source_keys_flag)[0] != '\0');
     return true;
 }
 
@@ -242,16 +271,21 @@ static enum ctl_exit recover_plan_run(struct ctl *ctl)
         free(all);
         return ctl_report(ctl, &error);
     }
+    struct output o = output_begin(ctl);
+    output_list(&o, "directories");
     for (size_t i = 0; i < count; i++) {
         data_dir_inspect(&all[i], loop_io(loop), ctl_argument(ctl, i), &owner);
-        print_data_dir(&all[i]);
+        output_object(&o, NULL);
+        print_data_dir(&o, &all[i]);
+        output_close(&o);
     }
-    bool ok = plan_choose(ctl, all, count, &error);
+    output_close(&o);
+    bool ok = plan_choose(&o, all, count, &error);
     for (size_t i = 0; i < count; i++)
         data_dir_info_done(&all[i]);
     free(all);
     loop_close(loop);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return output_end(&o, ok ? NULL : &error);
 }
 
 const struct ctl_command ctl_recover_plan_command = {
@@ -262,6 +296,10 @@ const struct ctl_command ctl_recover_plan_command = {
         "Pass all surviving data directories. The command finds the one with the newest data\n"
         "and prints the next steps. With --repository, it also reports what the member will\n"
         "replay from the archive. It changes nothing.",
+    .examples =
+        "holdfastctl recover plan /mnt/n1 /mnt/n2\n"
+        "holdfastctl recover plan /mnt/n1 --repository s3://bucket/prefix --keys recovery.key",
+    .has_json = true,
     .run = recover_plan_run,
     .flags = CTL_COMMAND_FLAGS(&source_repository_flag, &source_keys_flag, &encryption_key_flag),
 };

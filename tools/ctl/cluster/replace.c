@@ -135,5 +135,7 @@ const struct ctl_command ctl_member_replace_command = {
     .summary = "Replaces a member with a new one in a single step",
     .details = "The old member keeps its vote until the new one has caught up. Without a URL, the\n"
                "member is removed so that it can rejoin at the same address after losing its disk.",
+    .examples = "holdfastctl member replace n3\n"
+                "holdfastctl member replace n3 http://10.0.0.4:2380",
     .run = member_replace_run,
 };

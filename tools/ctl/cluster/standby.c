@@ -175,5 +175,7 @@ const struct ctl_command ctl_standby_status_command = {
     .name = "standby status",
     .summary = "Shows a standby's replication status",
     .details = "A standby is a read-only replica of another cluster: holdfastd --standby-of URL.",
+    .examples = "holdfastctl standby status --endpoints s1:2379",
+    .has_json = true,
     .run = standby_status_run,
 };

@@ -97,6 +97,13 @@ bool ctl_state_id_of(const struct ctl *ctl, const char *name, uint64_t *ret_id)
     return member != NULL;
 }
 
+void ctl_state_output_member(struct output *o, const Holdfastpb__MemberState *member)
+{
+    output_text(o, "name", ctl_state_name(member));
+    output_id(o, "id", member->id);
+    output_text(o, "zone", member->zone);
+}
+
 void ctl_state_print_spares(FILE *out, const Holdfastpb__ClusterStateResponse *state)
 {
     for (size_t i = 0; i < state->n_spares; i++) {

@@ -2,7 +2,7 @@
 #ifndef TOOLS_CTL_CLUSTER_STATE_H
 #define TOOLS_CTL_CLUSTER_STATE_H
 
-#include "tools/ctl/cli/run.h"
+#include "tools/ctl/cli/output.h"
 
 #include "operations.pb-c.h"
 
@@ -24,6 +24,9 @@ bool ctl_state_id_of(const struct ctl *ctl, const char *name, uint64_t *ret_id) 
 
 /* Returns the member's name, or its peer URL if it has no name yet. */
 const char *ctl_state_name(const Holdfastpb__MemberState *member);
+
+/* Adds the member's name, ID and zone to the current JSON object. */
+void ctl_state_output_member(struct output *o, const Holdfastpb__MemberState *member);
 
 /* Prints a line for each spare. */
 void ctl_state_print_spares(FILE *out, const Holdfastpb__ClusterStateResponse *state);

@@ -2,11 +2,13 @@
 #include <stdio.h>
 
 #include "server/members/quorum.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cluster/correlation.h"
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"
 
 struct cluster {
+    struct output *out;
     const Holdfastpb__ClusterStateResponse *state;
     struct quorum_member members[QUORUM_MEMBERS_MAX];
     size_t count;
@@ -46,16 +48,28 @@ static size_t voter_count(const struct cluster *c)
     return count;
 }
 
-static bool print_loss(const struct cluster *c, const char *what, uint32_t lost)
+/* `zone` is NULL unless the members in `lost` are those of a zone. */
+static bool print_loss(const struct cluster *c, const char *what, const char *zone, uint32_t lost)
 {
+    struct output *o = c->out;
     size_t voters = voter_count(c);
     bool holds = voters_left(c, lost) > voters / 2;
-    printf("%-32s ", what);
     if (holds)
-        puts("available");
+        output_line(o, "%-32s available\n", what);
     else
-        printf("UNAVAILABLE: %zu of %zu voters would remain; quorum is %zu\n", voters_left(c, lost),
-               voters, voters / 2 + 1);
+        output_line(o, "%-32s UNAVAILABLE: %zu of %zu voters would remain; quorum is %zu\n", what,
+                    voters_left(c, lost), voters, voters / 2 + 1);
+    output_object(o, NULL);
+    output_list(o, "members");
+    for (size_t i = 0; i < c->count; i++)
+        if (lost >> i & 1)
+            output_text(o, NULL, ctl_state_name(c->state->members[i]));
+    output_close(o);
+    output_text(o, "zone", zone);
+    output_bool(o, "is_witness", lost >> c->count & 1);
+    output_uint(o, "voters_left", voters_left(c, lost));
+    output_bool(o, "is_available", holds);
+    output_close(o);
     return holds;
 }
 
@@ -63,9 +77,10 @@ static void print_members(struct cluster *c)
 {
     c->tolerates_any_member = true;
     for (size_t i = 0; i < c->count; i++)
-        c->tolerates_any_member &= print_loss(c, ctl_state_name(c->state->members[i]), 1u << i);
+        c->tolerates_any_member &=
+            print_loss(c, ctl_state_name(c->state->members[i]), NULL, 1u << i);
     if (c->has_witness)
-        c->tolerates_any_member &= print_loss(c, "the witness", 1u << c->count);
+        c->tolerates_any_member &= print_loss(c, "the witness", NULL, 1u << c->count);
 }
 
 static void print_zones(const struct cluster *c)
@@ -77,7 +92,7 @@ static void print_zones(const struct cluster *c)
         if (c->members[i].zone[0] == '\0' || !is_first)
             continue;
         snprintf(what, sizeof what, "zone %s", c->members[i].zone);
-        print_loss(c, what, zone);
+        print_loss(c, what, c->members[i].zone, zone);
     }
 }
 
@@ -88,32 +103,68 @@ static void print_pairs(const struct cluster *c)
         for (size_t k = i + 1; k < c->count; k++) {
             snprintf(what, sizeof what, "%s and %s", ctl_state_name(c->state->members[i]),
                      ctl_state_name(c->state->members[k]));
-            print_loss(c, what, 1u << i | 1u << k);
+            print_loss(c, what, NULL, 1u << i | 1u << k);
         }
     }
 }
 
+static void print_member_fields(const struct cluster *c, size_t i)
+{
+    struct output *o = c->out;
+    const Holdfastpb__MemberState *m = c->state->members[i];
+    output_object(o, NULL);
+    ctl_state_output_member(o, m);
+    output_bool(o, "votes", m->votes);
+    output_bool(o, "is_started", m->is_started);
+    output_bool(o, "is_up", m->is_up);
+    output_bool(o, "is_caught_up", m->is_caught_up);
+    output_uint(o, "entries_behind", m->entries_behind);
+    output_bool(o, "is_in_maintenance", m->is_in_maintenance);
+    output_bool(o, "reaches_witness", c->reaching_witness >> i & 1);
+    output_close(o);
+}
+
 static void print_member_notes(const struct cluster *c)
 {
+    struct output *o = c->out;
+    output_list(o, "members");
     for (size_t i = 0; i < c->count; i++) {
         const Holdfastpb__MemberState *m = c->state->members[i];
+        print_member_fields(c, i);
         if (!m->is_started)
-            printf("%s has never started\n", ctl_state_name(m));
+            output_line(o, "%s has never started\n", ctl_state_name(m));
         else if (!m->is_up)
-            printf("%s is down\n", ctl_state_name(m));
+            output_line(o, "%s is down\n", ctl_state_name(m));
         else if (!m->is_caught_up)
-            printf("%s is %llu entries behind\n", ctl_state_name(m),
-                   (unsigned long long)m->entries_behind);
+            output_line(o, "%s is %llu entries behind\n", ctl_state_name(m),
+                        (unsigned long long)m->entries_behind);
         if (!m->votes)
-            printf("%s is a learner%s\n", ctl_state_name(m),
-                   m->auto_promote ? ", and will be promoted once it has caught up" : "");
+            output_line(o, "%s is a learner%s\n", ctl_state_name(m),
+                        m->auto_promote ? ", and will be promoted once it has caught up" : "");
         if (m->is_in_maintenance)
-            printf("%s is in maintenance\n", ctl_state_name(m));
+            output_line(o, "%s is in maintenance\n", ctl_state_name(m));
         if (c->has_witness && m->is_up && !(c->reaching_witness >> i & 1))
-            printf("%s cannot use the witness\n", ctl_state_name(m));
+            output_line(o, "%s cannot use the witness\n", ctl_state_name(m));
     }
-    if (c->has_witness && c->state->witness->is_in_use)
-        puts("the cluster is running on one site, which alone has the latest writes");
+    output_close(o);
+    bool is_on_one_site = c->has_witness && c->state->witness->is_in_use;
+    output_bool(o, "has_witness", c->has_witness);
+    output_bool(o, "is_on_one_site", is_on_one_site);
+    if (is_on_one_site)
+        output_line(o, "the cluster is running on one site, which alone has the latest writes\n");
+}
+
+static void print_spares(struct output *o, const Holdfastpb__ClusterStateResponse *state)
+{
+    if (!o->is_json)
+        ctl_state_print_spares(o->ctl->out, state);
+    output_list(o, "spares");
+    for (size_t i = 0; i < state->n_spares; i++) {
+        output_object(o, NULL);
+        ctl_state_output_member(o, state->spares[i]);
+        output_close(o);
+    }
+    output_close(o);
 }
 
 /* ---- correlated failures across zones ---- */
@@ -140,22 +191,36 @@ static bool signals_read(const struct ctl *ctl, uint64_t id,
 
 static void print_correlated(const struct cluster *c, const struct correlation *t)
 {
-    static const char *const what[CORRELATION_SIGNALS] = {
-        [CORRELATION_DISK] = "had slow disks",
-        [CORRELATION_RTT] = "had slow links",
-        [CORRELATION_PAUSE] = "paused",
-        [CORRELATION_LOSS] = "lost the leader",
+    static const struct {
+        const char *name;
+        const char *text;
+    } signals[CORRELATION_SIGNALS] = {
+        [CORRELATION_DISK] = { "disk", "had slow disks" },
+        [CORRELATION_RTT] = { "rtt", "had slow links" },
+        [CORRELATION_PAUSE] = { "pause", "paused" },
+        [CORRELATION_LOSS] = { "leader_loss", "lost the leader" },
     };
+    struct output *o = c->out;
     for (size_t i = 0; i < c->count; i++)
         for (size_t k = i + 1; k < c->count; k++) {
             int percent = (int)(100 * correlation_of(t, i, k));
-            if (percent >= CORRELATION_PERCENT &&
-                !(quorum_zone_mask(c->members, c->count, i) >> k & 1))
-                printf("\n"
-                       "%s and %s %s at the same times in the last hour (correlation 0.%02d).\n"
-                       "They may share hardware and fail together.\n",
-                       ctl_state_name(c->state->members[i]), ctl_state_name(c->state->members[k]),
-                       what[t->signal], percent < 100 ? percent : 99);
+            if (percent < CORRELATION_PERCENT || quorum_zone_mask(c->members, c->count, i) >> k & 1)
+                continue;
+            const char *one = ctl_state_name(c->state->members[i]);
+            const char *other = ctl_state_name(c->state->members[k]);
+            output_line(o,
+                        "\n"
+                        "%s and %s %s at the same times in the last hour (correlation 0.%02d).\n"
+                        "They may share hardware and fail together.\n",
+                        one, other, signals[t->signal].text, percent < 100 ? percent : 99);
+            output_object(o, NULL);
+            output_list(o, "members");
+            output_text(o, NULL, one);
+            output_text(o, NULL, other);
+            output_close(o);
+            output_text(o, "signal", signals[t->signal].name);
+            output_int(o, "percent", percent);
+            output_close(o);
         }
 }
 
@@ -185,23 +250,33 @@ static enum ctl_exit survive_run(struct ctl *ctl)
 {
     struct ctl_error error;
     Holdfastpb__ClusterStateResponse *state = NULL;
+    struct output o = output_begin(ctl);
     if (!ctl_state_get(ctl, &state, &error))
-        return ctl_report(ctl, &error);
-    struct cluster c = { .state = state };
+        return output_end(&o, &error);
+    struct cluster c = { .out = &o, .state = state };
     for (; c.count < state->n_members && c.count < QUORUM_MEMBERS_MAX; c.count++) {
         const Holdfastpb__MemberState *m = state->members[c.count];
         c.members[c.count] = (struct quorum_member){ m->zone, m->votes, ctl_state_is_healthy(m) };
     }
     witness_read(ctl, &c);
-    printf("%zu of %zu voters%s are healthy; quorum is %zu\n", voters_left(&c, 0), voter_count(&c),
-           c.has_witness ? ", counting the witness," : "", voter_count(&c) / 2 + 1);
+    size_t voters = voter_count(&c);
+    output_line(&o, "%zu of %zu voters%s are healthy; quorum is %zu\n", voters_left(&c, 0), voters,
+                c.has_witness ? ", counting the witness," : "", voters / 2 + 1);
+    output_uint(&o, "voters", voters);
+    output_uint(&o, "healthy_voters", voters_left(&c, 0));
+    output_uint(&o, "quorum", voters / 2 + 1);
     print_member_notes(&c);
-    ctl_state_print_spares(stdout, state);
-    printf("\n%-32s %s\n", "IF THIS FAILS", "SERVICE");
+    print_spares(&o, state);
+    output_line(&o, "\n%-32s %s\n", "IF THIS FAILS", "SERVICE");
+    output_list(&o, "failures");
     print_members(&c);
     print_zones(&c);
     print_pairs(&c);
+    output_close(&o);
+    output_bool(&o, "tolerates_any_member", c.tolerates_any_member);
+    output_list(&o, "correlations");
     print_correlation(ctl, &c);
+    output_end(&o, NULL);
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return c.tolerates_any_member ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
@@ -211,5 +286,8 @@ const struct ctl_command ctl_survive_command = {
     .summary = "Shows which failures the cluster can currently tolerate",
     .details = "Checks whether quorum survives the loss of each member, zone and pair of members.\n"
                "Exits with status 1 if losing a single member would lose quorum.",
+    .examples = "holdfastctl survive\n"
+                "holdfastctl survive -w json",
+    .has_json = true,
     .run = survive_run,
 };

@@ -375,6 +375,7 @@ const struct ctl_command ctl_standby_switch_command = {
         "--endpoints is the standby, and --from is the primary cluster. Checks that the standby\n"
         "and a majority of its group are ready, stops writes on the primary, waits for the\n"
         "standby to catch up, and promotes it. To abort, run `unfence` against the primary.",
+    .examples = "holdfastctl standby switch --endpoints s1:2379 --from n1:2379,n2:2379,n3:2379",
     .run = standby_switch_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &ctl_from_user_flag, &ctl_from_password_flag,
                                &ctl_from_cacert_flag, &ctl_from_cert_flag, &ctl_from_key_flag,

@@ -113,14 +113,18 @@ static void show_live(struct top *t, uint64_t interval_ms)
     screen_close(&before);
 }
 
-static bool show_once(struct top *t, uint64_t interval_ms, struct ctl_error *ret_error)
+static bool show_once(struct output *o, struct top *t, uint64_t interval_ms,
+                      struct ctl_error *ret_error)
 {
     if (!top_read(t, ret_error))
         return false;
     poll(NULL, 0, (int)interval_ms);
     if (!top_read(t, ret_error))
         return false;
-    top_show(stdout, t, false);
+    if (o->is_json)
+        top_show_json(o, t);
+    else
+        top_show(stdout, t, false);
     return true;
 }
 
@@ -133,23 +137,27 @@ static enum ctl_exit top_run(struct ctl *ctl)
     bool ok = true;
     if (interval_ms < 100 || interval_ms > 3600000)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "--interval must be between 100ms and 1h");
+    struct output o = output_begin(ctl);
     if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &t.client, &error))
-        return ctl_report(ctl, &error);
-    if (is_live && !ctl_flag_bool(&ctl->args, &once_flag))
+        return output_end(&o, &error);
+    if (is_live && !o.is_json && !ctl_flag_bool(&ctl->args, &once_flag))
         show_live(&t, interval_ms);
     else
-        ok = show_once(&t, interval_ms, &error);
+        ok = show_once(&o, &t, interval_ms, &error);
     top_done(&t);
     client_close(t.client);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return output_end(&o, ok ? NULL : &error);
 }
 
 const struct ctl_command ctl_top_command = {
     .name = "top",
     .summary = "Shows live statistics for all members: requests, latency, disk and memory",
     .details =
-        "On a terminal, refreshes until you press q. Otherwise, prints the statistics for one\n"
-        "interval. Works even if the cluster has no leader.",
+        "On a terminal, refreshes until you press q. Otherwise, or with -w json, prints the\n"
+        "statistics for one interval. Works even if the cluster has no leader.",
+    .examples = "holdfastctl top\n"
+                "holdfastctl top -w json --interval 10s",
+    .has_json = true,
     .run = top_run,
     .flags = CTL_COMMAND_FLAGS(&interval_flag, &once_flag),
 };

@@ -12,7 +12,7 @@
 #define TOOLS_CTL_CLUSTER_TOP_H
 
 #include "server/members/quorum.h"
-#include "tools/ctl/cli/run.h"
+#include "tools/ctl/cli/output.h"
 
 #include "operations.pb-c.h"
 
@@ -49,5 +49,8 @@ void top_done(struct top *t);
 
 /* Prints one frame. Rates are computed from the last two responses. */
 void top_show(FILE *out, const struct top *t, bool is_colored);
+
+/* Adds the same figures, without the history, to a JSON report. */
+void top_show_json(struct output *o, const struct top *t);
 
 #endif

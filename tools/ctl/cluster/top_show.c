@@ -216,18 +216,19 @@ static void show_health(FILE *out, const struct top *t, bool is_colored)
 
 /* ---- alarms ---- */
 
+static const struct {
+    const char *statistic;
+    const char *text;
+    const char *section; /* in docs/runbook.md */
+} alarms[] = {
+    { "holdfast_alarm_nospace", "the cluster rejects puts", "HoldfastNoSpace" },
+    { "holdfast_alarm_moved", "fenced by a failover or migration", "HoldfastMoved" },
+    { "holdfast_alarm_corrupt", "data has diverged from the majority", "HoldfastStateDiffers" },
+    { "holdfast_disk_low", "disk is nearly full", "HoldfastDiskLow" },
+};
+
 static void show_alarms(FILE *out, const struct top *t)
 {
-    static const struct {
-        const char *statistic;
-        const char *text;
-        const char *section; /* in docs/runbook.md */
-    } alarms[] = {
-        { "holdfast_alarm_nospace", "the cluster rejects puts", "HoldfastNoSpace" },
-        { "holdfast_alarm_moved", "fenced by a failover or migration", "HoldfastMoved" },
-        { "holdfast_alarm_corrupt", "data has diverged from the majority", "HoldfastStateDiffers" },
-        { "holdfast_disk_low", "disk is nearly full", "HoldfastDiskLow" },
-    };
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
         for (size_t k = 0; m->now && k < sizeof alarms / sizeof alarms[0]; k++) {
@@ -287,7 +288,17 @@ static struct cell state_cell(const struct top_member *m)
 
 enum { MEMBER, ZONE, ROLE, STATE, RATE, P50, P99, JOURNAL, PEERS, STORE, MEMORY, CPU, COLUMNS };
 
-static void set_rates(struct ctl_rows *rows, size_t row, const struct top_member *m)
+struct rates {
+    double requests; /* per second, to the KV service */
+    uint64_t p50_us;
+    uint64_t p99_us;
+    uint64_t journal_us; /* p99, like the next */
+    uint64_t peers_us;
+    double cpu_percent;
+};
+
+/* Requires has_interval. */
+static struct rates rates_of(const struct top_member *m)
 {
     static const char journal[] = "etcd_disk_wal_fsync_duration_seconds";
     static const char peers[] = "etcd_network_peer_round_trip_time_seconds";
@@ -304,14 +315,25 @@ static void set_rates(struct ctl_rows *rows, size_t row, const struct top_member
     uint64_t peers_us = histogram_quantile_us(&now, &before, 0.99);
     double cpu_us = (double)(ctl_state_statistic(m->now, "process_cpu_seconds_total") -
                              ctl_state_statistic(m->before, "process_cpu_seconds_total"));
-    ctl_rows_set(rows, row, RATE, "%s", rate_cell(keys.rate).text);
-    ctl_rows_set(rows, row, P50, "%s",
-                 time_cell(histogram_quantile_us(&keys.now, &keys.before, 0.5)).text);
-    ctl_rows_set(rows, row, P99, "%s",
-                 time_cell(histogram_quantile_us(&keys.now, &keys.before, 0.99)).text);
-    ctl_rows_set(rows, row, JOURNAL, "%s", time_cell(journal_us).text);
-    ctl_rows_set(rows, row, PEERS, "%s", time_cell(peers_us).text);
-    ctl_rows_set(rows, row, CPU, "%.0f %%", cpu_us / 1e4 / seconds_of(m));
+    return (struct rates){
+        .requests = keys.rate,
+        .p50_us = histogram_quantile_us(&keys.now, &keys.before, 0.5),
+        .p99_us = histogram_quantile_us(&keys.now, &keys.before, 0.99),
+        .journal_us = journal_us,
+        .peers_us = peers_us,
+        .cpu_percent = cpu_us / 1e4 / seconds_of(m),
+    };
+}
+
+static void set_rates(struct ctl_rows *rows, size_t row, const struct top_member *m)
+{
+    struct rates rates = rates_of(m);
+    ctl_rows_set(rows, row, RATE, "%s", rate_cell(rates.requests).text);
+    ctl_rows_set(rows, row, P50, "%s", time_cell(rates.p50_us).text);
+    ctl_rows_set(rows, row, P99, "%s", time_cell(rates.p99_us).text);
+    ctl_rows_set(rows, row, JOURNAL, "%s", time_cell(rates.journal_us).text);
+    ctl_rows_set(rows, row, PEERS, "%s", time_cell(rates.peers_us).text);
+    ctl_rows_set(rows, row, CPU, "%.0f %%", rates.cpu_percent);
 }
 
 static void show_members(FILE *out, const struct top *t)
@@ -390,11 +412,10 @@ static int compare_slow(const void *a, const void *b)
     return (one < other) - (one > other);
 }
 
-static void show_slowest(FILE *out, const struct top *t)
+/* Returns how many to show, slowest first. */
+static size_t find_slowest(const struct top *t,
+                           struct slow calls[QUORUM_MEMBERS_MAX * SLOWEST_SHOWN])
 {
-    static const char *const headings[] = { "SLOWEST (5 MIN)", "MEMBER", "TIME", "DURATION",
-                                            "RAFT WAIT" };
-    struct slow calls[QUORUM_MEMBERS_MAX * SLOWEST_SHOWN];
     size_t count = 0;
     for (size_t i = 0; i < t->count; i++) {
         const struct top_member *m = &t->members[i];
@@ -407,7 +428,15 @@ static void show_slowest(FILE *out, const struct top *t)
         }
     }
     qsort(calls, count, sizeof *calls, compare_slow);
-    count = count < SLOWEST_SHOWN ? count : SLOWEST_SHOWN;
+    return count < SLOWEST_SHOWN ? count : SLOWEST_SHOWN;
+}
+
+static void show_slowest(FILE *out, const struct top *t)
+{
+    static const char *const headings[] = { "SLOWEST (5 MIN)", "MEMBER", "TIME", "DURATION",
+                                            "RAFT WAIT" };
+    struct slow calls[QUORUM_MEMBERS_MAX * SLOWEST_SHOWN];
+    size_t count = find_slowest(t, calls);
     struct ctl_rows rows = ctl_rows_make(headings, 5, count);
     for (size_t i = 0; i < count; i++) {
         const Holdfastpb__SlowRequest *call = calls[i].call;
@@ -478,4 +507,94 @@ void top_show(FILE *out, const struct top *t, bool is_colored)
     show_methods(out, t);
     fputc('\n', out);
     show_slowest(out, t);
+}
+
+/* ---- JSON ---- */
+
+static void json_statistics(struct output *o, const struct top_member *m)
+{
+    output_uint(o, "store_bytes",
+                ctl_state_statistic(m->now, "etcd_mvcc_db_total_size_in_use_in_bytes"));
+    output_uint(o, "memory_bytes", ctl_state_statistic(m->now, "process_resident_memory_bytes"));
+    output_list(o, "alarms");
+    for (size_t i = 0; i < sizeof alarms / sizeof alarms[0]; i++)
+        if (ctl_state_statistic(m->now, alarms[i].statistic) != 0)
+            output_text(o, NULL, alarms[i].section);
+    output_close(o);
+    if (!has_interval(m))
+        return;
+    struct rates rates = rates_of(m);
+    output_real(o, "requests_per_second", rates.requests);
+    output_uint(o, "p50_us", rates.p50_us);
+    output_uint(o, "p99_us", rates.p99_us);
+    output_uint(o, "fsync_p99_us", rates.journal_us);
+    output_uint(o, "rtt_p99_us", rates.peers_us);
+    output_real(o, "cpu_percent", rates.cpu_percent);
+}
+
+static void json_members(struct output *o, const struct top *t)
+{
+    output_list(o, "members");
+    for (size_t i = 0; i < t->count; i++) {
+        const struct top_member *m = &t->members[i];
+        output_object(o, NULL);
+        output_text(o, "name", m->name);
+        output_id(o, "id", m->id);
+        output_text(o, "zone", m->zone);
+        output_bool(o, "votes", m->votes);
+        output_bool(o, "is_started", m->is_started);
+        output_bool(o, "is_up", m->is_up);
+        output_bool(o, "is_caught_up", m->is_caught_up);
+        output_uint(o, "entries_behind", m->entries_behind);
+        output_bool(o, "is_in_maintenance", m->is_in_maintenance);
+        if (m->now)
+            json_statistics(o, m);
+        output_close(o);
+    }
+    output_close(o);
+}
+
+static void json_requests(struct output *o, const struct top *t)
+{
+    struct method methods[METHODS_MAX];
+    struct slow calls[QUORUM_MEMBERS_MAX * SLOWEST_SHOWN];
+    output_list(o, "methods");
+    for (size_t i = 0, count = sum_methods(t, methods); i < count; i++) {
+        const struct method *m = &methods[i];
+        output_object(o, NULL);
+        output_text(o, "method", m->path);
+        output_real(o, "requests_per_second", m->rate);
+        output_real(o, "failures_per_second", m->failed);
+        output_uint(o, "p50_us", histogram_quantile_us(&m->now, &m->before, 0.5));
+        output_uint(o, "p99_us", histogram_quantile_us(&m->now, &m->before, 0.99));
+        output_close(o);
+    }
+    output_close(o);
+    output_list(o, "slowest");
+    for (size_t i = 0, count = find_slowest(t, calls); i < count; i++) {
+        output_object(o, NULL);
+        output_text(o, "method", calls[i].call->method);
+        output_text(o, "member", calls[i].member->name);
+        output_time(o, "time", calls[i].call->unix_ms);
+        output_uint(o, "duration_us", calls[i].call->took_us);
+        output_uint(o, "raft_wait_ms", calls[i].call->waited_ms);
+        output_close(o);
+    }
+    output_close(o);
+}
+
+void top_show_json(struct output *o, const struct top *t)
+{
+    const Holdfastpb__BackupStats *backup = backup_of(t);
+    output_uint(o, "voters", voters_of(t, false));
+    output_uint(o, "healthy_voters", voters_of(t, true));
+    output_uint(o, "quorum", voters_of(t, false) / 2 + 1);
+    output_id(o, "leader", t->leader);
+    output_uint(o, "revision", t->revision);
+    output_uint(o, "term", t->term);
+    output_bool(o, "has_archive", backup != NULL);
+    output_time(o, "latest_restore_point", backup ? backup->restorable_ms : 0);
+    output_text(o, "repository_error", backup ? backup->error : NULL);
+    json_members(o, t);
+    json_requests(o, t);
 }

@@ -23,37 +23,48 @@ static uint32_t newest_level(const Holdfastpb__ClusterStateResponse *state)
 }
 
 /* Prints each member's version. Returns how many do not support the newest feature level. */
-static size_t print_members(const Holdfastpb__ClusterStateResponse *state, uint32_t newest)
+static size_t print_members(struct output *o, const Holdfastpb__ClusterStateResponse *state,
+                            uint32_t newest)
 {
     size_t behind = 0;
-    printf("%-32s %s\n", "MEMBER", "VERSION");
+    output_line(o, "%-32s %s\n", "MEMBER", "VERSION");
+    output_list(o, "members");
     for (size_t i = 0; i < state->n_members; i++) {
         const Holdfastpb__MemberState *m = state->members[i];
         bool is_new = m->level_max == newest;
         behind += !is_new;
-        printf("%-32s %s\n", ctl_state_name(m),
-               is_new              ? "new"
-               : m->level_max == 0 ? "unknown: it has not contacted the leader"
-                                   : "OLD: upgrade and restart it");
+        output_line(o, "%-32s %s\n", ctl_state_name(m),
+                    is_new              ? "new"
+                    : m->level_max == 0 ? "unknown: it has not contacted the leader"
+                                        : "OLD: upgrade and restart it");
+        output_object(o, NULL);
+        ctl_state_output_member(o, m);
+        output_uint(o, "level_max", m->level_max);
+        output_close(o);
     }
+    output_close(o);
     return behind;
 }
 
-static void print_next(uint32_t level, uint32_t newest, size_t behind)
+static void print_next(struct output *o, uint32_t level, uint32_t newest, size_t behind)
 {
+    output_uint(o, "level", level);
+    output_uint(o, "newest_level", newest);
+    output_bool(o, "is_in_progress", level != newest);
+    output_bool(o, "can_finish", level != newest && behind == 0);
     if (level == newest)
-        puts("\nNo upgrade is in progress.");
+        output_line(o, "\nNo upgrade is in progress.\n");
     else if (behind > 0)
-        puts("\n"
-             "Upgrade the remaining members, one at a time. You can still roll back to the old "
-             "version.");
+        output_line(o, "\n"
+                       "Upgrade the remaining members, one at a time. You can still roll back to "
+                       "the old version.\n");
     else
-        puts("\n"
-             "All members run the new version, and you can still roll back. New features are "
-             "enabled\n"
-             "by `holdfastctl upgrade finish`, or automatically after a day. After that, rollback "
-             "is\n"
-             "no longer possible.");
+        output_line(o, "\n"
+                       "All members run the new version, and you can still roll back. New features "
+                       "are enabled\n"
+                       "by `holdfastctl upgrade finish`, or automatically after a day. After that, "
+                       "rollback is\n"
+                       "no longer possible.\n");
 }
 
 /* Waits for the feature level to rise. The leader has accepted the request, but a leader change
@@ -76,23 +87,26 @@ static bool wait_until_raised(const struct ctl *ctl, struct ctl_error *ret_error
         "the cluster has not finished the upgrade; check `holdfastctl upgrade` and try again");
 }
 
-static bool finish(const struct ctl *ctl, struct ctl_error *ret_error)
+static bool finish(struct output *o, struct ctl_error *ret_error)
 {
+    const struct ctl *ctl = o->ctl;
     Holdfastpb__FinishUpgradeRequest request = HOLDFASTPB__FINISH_UPGRADE_REQUEST__INIT;
     Holdfastpb__ClusterStateResponse *state = NULL;
     if (!ctl_state_get(ctl, &state, ret_error))
         return false;
     bool is_done = state->level == newest_level(state);
     protobuf_c_message_free_unpacked(&state->base, NULL);
+    output_bool(o, "was_in_progress", !is_done);
     if (is_done) {
-        puts("No upgrade is in progress.");
+        output_line(o, "No upgrade is in progress.\n");
         return true;
     }
     if (!ctl_call(ctl, &finish_upgrade, &request.base, NULL, ret_error))
         return false;
     if (!wait_until_raised(ctl, ret_error))
         return false;
-    puts("The upgrade is finished. Members running the previous version can no longer join.");
+    output_line(
+        o, "The upgrade is finished. Members running the previous version can no longer join.\n");
     return true;
 }
 
@@ -104,14 +118,15 @@ static enum ctl_exit upgrade_run(struct ctl *ctl)
     if (count > 1 || (count == 1 && strcmp(ctl_argument(ctl, 0), "finish") != 0))
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS,
                                  "upgrade takes no argument other than \"finish\"");
+    struct output o = output_begin(ctl);
     if (count == 1)
-        return finish(ctl, &error) ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+        return output_end(&o, finish(&o, &error) ? NULL : &error);
     if (!ctl_state_get(ctl, &state, &error))
-        return ctl_report(ctl, &error);
+        return output_end(&o, &error);
     uint32_t newest = newest_level(state);
-    print_next(state->level, newest, print_members(state, newest));
+    print_next(&o, state->level, newest, print_members(&o, state, newest));
     protobuf_c_message_free_unpacked(&state->base, NULL);
-    return CTL_EXIT_SUCCESS;
+    return output_end(&o, NULL);
 }
 
 const struct ctl_command ctl_upgrade_command = {
@@ -121,5 +136,8 @@ const struct ctl_command ctl_upgrade_command = {
     .details =
         "You can roll back to the previous version until the upgrade is finished. It finishes\n"
         "automatically once all members have run the new version for a day.",
+    .examples = "holdfastctl upgrade\n"
+                "holdfastctl upgrade finish",
+    .has_json = true,
     .run = upgrade_run,
 };

@@ -38,56 +38,78 @@ static bool is_ready(const struct ctl *ctl, const Holdfastpb__ClusterStateRespon
     return holds;
 }
 
-static const char *member_text(const struct ctl *ctl, const Holdfastpb__MemberState *m)
+static void member_print(struct output *o, const Holdfastpb__MemberState *m)
 {
-    if (!m->is_up)
-        return "unknown: the member is down";
-    return ctl_state_reaches_witness(ctl, m->id) ? "usable"
-                                                 : "UNUSABLE: see --witness and the member's log";
+    bool reaches = m->is_up && ctl_state_reaches_witness(o->ctl, m->id);
+    output_line(o, "%-32s %-16s %s\n", ctl_state_name(m), m->zone,
+                reaches    ? "usable"
+                : m->is_up ? "UNUSABLE: see --witness and the member's log"
+                           : "unknown: the member is down");
+    output_object(o, NULL);
+    ctl_state_output_member(o, m);
+    output_bool(o, "is_up", m->is_up);
+    output_bool(o, "reaches_witness", reaches);
+    output_close(o);
 }
 
 /* Returns whether either site may be lost now. */
-static bool status_print(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state)
+static bool status_print(struct output *o, const Holdfastpb__ClusterStateResponse *state)
 {
     const Holdfastpb__WitnessState *w = state->witness;
+    output_bool(o, "is_wanted", w != NULL);
+    output_id(o, "id", w ? w->id : 0);
+    output_text(o, "problem", w ? w->problem : NULL);
+    output_bool(o, "is_on_one_site", w && w->is_in_use);
     if (!w) {
-        puts("The cluster has no witness. Add one with `holdfastctl witness add`.");
+        output_line(o, "The cluster has no witness. Add one with `holdfastctl witness add`.\n");
         return false;
     }
     if (w->id == 0) {
-        printf("The leader has not added the witness yet: %s\n",
-               w->problem[0] != '\0' ? w->problem : "it needs an even number of voting members");
+        output_line(o, "The leader has not added the witness yet: %s\n",
+                    w->problem[0] != '\0' ? w->problem
+                                          : "it needs an even number of voting members");
         return false;
     }
-    printf("Witness %" PRIx64 "\n\n%-32s %-16s %s\n", w->id, "MEMBER", "ZONE", "WITNESS");
-    for (size_t i = 0; i < state->n_members; i++) {
-        const Holdfastpb__MemberState *m = state->members[i];
-        printf("%-32s %-16s %s\n", ctl_state_name(m), m->zone, member_text(ctl, m));
-    }
+    output_line(o, "Witness %" PRIx64 "\n\n%-32s %-16s %s\n", w->id, "MEMBER", "ZONE", "WITNESS");
+    output_list(o, "members");
+    for (size_t i = 0; i < state->n_members; i++)
+        member_print(o, state->members[i]);
+    output_close(o);
     if (w->problem[0] != '\0')
-        printf("\nThe leader reports: %s\n", w->problem);
-    bool is_healthy = is_ready(ctl, state);
-    puts(is_healthy     ? "\nHealthy: the witness can break a tie"
-         : w->is_in_use ? "\nDegraded: running on one site, which alone has the latest writes"
-                        : "\nDegraded: losing a site may lose quorum");
+        output_line(o, "\nThe leader reports: %s\n", w->problem);
+    bool is_healthy = is_ready(o->ctl, state);
+    output_line(o, "\n%s\n",
+                is_healthy     ? "Healthy: the witness can break a tie"
+                : w->is_in_use ? "Degraded: running on one site, which alone has the latest writes"
+                               : "Degraded: losing a site may lose quorum");
     return is_healthy;
+}
+
+/* Ends the output. */
+static enum ctl_exit status_report(struct output *o)
+{
+    struct ctl_error error;
+    Holdfastpb__ClusterStateResponse *state = NULL;
+    if (!ctl_state_get(o->ctl, &state, &error))
+        return output_end(o, &error);
+    bool is_healthy = status_print(o, state);
+    output_bool(o, "is_healthy", is_healthy);
+    output_end(o, NULL);
+    protobuf_c_message_free_unpacked(&state->base, NULL);
+    return is_healthy ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 
 static enum ctl_exit status_run(struct ctl *ctl)
 {
-    struct ctl_error error;
-    Holdfastpb__ClusterStateResponse *state = NULL;
-    if (!ctl_state_get(ctl, &state, &error))
-        return ctl_report(ctl, &error);
-    bool is_healthy = status_print(ctl, state);
-    protobuf_c_message_free_unpacked(&state->base, NULL);
-    return is_healthy ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
+    struct output o = output_begin(ctl);
+    return status_report(&o);
 }
 
 const struct ctl_command ctl_witness_status_command = {
     .name = "witness status",
     .summary = "Shows whether each member can use the witness",
     .details = "Exits with status 1 unless every voter is healthy and can use the witness.",
+    .has_json = true,
     .run = status_run,
 };
 
@@ -96,18 +118,19 @@ const struct ctl_command ctl_witness_status_command = {
 static enum ctl_exit add_run(struct ctl *ctl)
 {
     struct ctl_error error;
+    struct output o = output_begin(ctl);
     if (!wanted_set(ctl, true, &error))
-        return ctl_report(ctl, &error);
+        return output_end(&o, &error);
     uint64_t end_ms = clock_now_ms() + TIMEOUT_MS;
     for (bool is_done = false; !is_done && clock_now_ms() < end_ms;) {
         Holdfastpb__ClusterStateResponse *state = NULL;
         clock_sleep_ms(POLL_MS);
         if (!ctl_state_get(ctl, &state, &error))
-            return ctl_report(ctl, &error);
+            return output_end(&o, &error);
         is_done = is_ready(ctl, state);
         protobuf_c_message_free_unpacked(&state->base, NULL);
     }
-    return status_run(ctl);
+    return status_report(&o);
 }
 
 const struct ctl_command ctl_witness_add_command = {
@@ -117,6 +140,7 @@ const struct ctl_command ctl_witness_add_command = {
         "Start every member with the same --witness URL first. The cluster must have an even\n"
         "number of voters. If the witness cannot be created, the leader keeps trying until\n"
         "you run `holdfastctl witness remove`.",
+    .has_json = true,
     .run = add_run,
 };
 

@@ -137,12 +137,7 @@ static enum ctl_exit doctor_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct top t = { 0 };
-    if (ctl->args.argument_count > 0)
-        return ctl_report_format(
-            ctl, CTL_EXIT_BAD_ARGS,
-            "doctor takes no arguments; to write a support bundle, use --bundle FILE");
-    if (!ctl_printer_check(ctl, &printer, &error) ||
-        !ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &t.client, &error))
+    if (!ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &t.client, &error))
         return ctl_report(ctl, &error);
     enum ctl_exit code = examine(ctl, &t);
     top_done(&t);
@@ -158,8 +153,10 @@ const struct ctl_command ctl_doctor_command = {
         "the\n"
         "quota, certificates and backups. It changes nothing, and works without a leader.\n"
         "Exits with status 1 if a check failed, or else 2 if a check could not be made.\n"
-        "The support bundle has the findings and statistics, but no keys, values or secrets:\n"
-        "    holdfastctl doctor --bundle holdfast-support.json",
+        "The support bundle has the findings and statistics, but no keys, values or secrets.",
+    .examples = "holdfastctl doctor\n"
+                "holdfastctl doctor --bundle holdfast-support.json",
+    .has_json = true,
     .run = doctor_run,
     .flags = CTL_COMMAND_FLAGS(&bundle_flag),
 };

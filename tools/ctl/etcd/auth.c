@@ -70,17 +70,20 @@ static enum ctl_exit disable_run(struct ctl *ctl)
 const struct ctl_command ctl_auth_enable_command = {
     .name = "auth enable",
     .summary = "Enables authentication and RBAC; the root user must exist",
+    .is_etcd = true,
     .run = enable_run,
 };
 
 const struct ctl_command ctl_auth_disable_command = {
     .name = "auth disable",
     .summary = "Disables authentication and RBAC",
+    .is_etcd = true,
     .run = disable_run,
 };
 
 const struct ctl_command ctl_auth_status_command = {
     .name = "auth status",
     .summary = "Prints whether authentication is enabled",
+    .is_etcd = true,
     .call = &status,
 };

@@ -312,6 +312,7 @@ static enum ctl_exit check_datascale_run(struct ctl *ctl)
 const struct ctl_command ctl_check_perf_command = {
     .name = "check perf",
     .summary = "Checks whether the cluster sustains a fixed write rate for one minute",
+    .is_etcd = true,
     .run = check_perf_run,
     .flags =
         CTL_COMMAND_FLAGS(&load_flag, &perf_prefix_flag, &auto_compact_flag, &auto_defrag_flag),
@@ -320,6 +321,7 @@ const struct ctl_command ctl_check_perf_command = {
 const struct ctl_command ctl_check_datascale_command = {
     .name = "check datascale",
     .summary = "Writes many keys and reports the memory that they use",
+    .is_etcd = true,
     .run = check_datascale_run,
     .flags = CTL_COMMAND_FLAGS(&load_flag, &datascale_prefix_flag, &auto_compact_flag,
                                &auto_defrag_flag),

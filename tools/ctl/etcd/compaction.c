@@ -31,6 +31,7 @@ const struct ctl_command ctl_compaction_command = {
     .arguments = "<revision>",
     .summary = "Compacts the event history",
     .details = "Discards all values that were superseded at or before <revision>.",
+    .is_etcd = true,
     .run = compaction_run,
     .flags = CTL_COMMAND_FLAGS(&physical_flag),
 };

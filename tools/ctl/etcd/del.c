@@ -81,6 +81,9 @@ const struct ctl_command ctl_del_command = {
     .arguments = "<key> [range_end]",
     .summary = "Removes the specified key or range of keys [key, range_end)",
     .details = "Prints the number of deleted keys.",
+    .examples = "holdfastctl del app/name\n"
+                "holdfastctl del --prefix session/",
+    .is_etcd = true,
     .run = del_run,
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag, &prev_kv_flag, &range_flag),
 };

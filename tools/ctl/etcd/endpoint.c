@@ -463,6 +463,8 @@ const struct ctl_command ctl_endpoint_status_command = {
     .summary = "Prints the version, size, leader and Raft index of each endpoint",
     .details = "The simple format has the same columns as -w table, without headings.\n"
                "VERSION is the etcd version whose API the member implements, which clients check.",
+    .examples = "holdfastctl endpoint status --cluster -w table",
+    .is_etcd = true,
     .run = status_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag),
 };
@@ -472,6 +474,8 @@ const struct ctl_command ctl_endpoint_health_command = {
     .summary = "Checks whether each endpoint can serve requests",
     .details =
         "Sends a linearizable read to each endpoint. Exits with status 1 if any is unhealthy.",
+    .examples = "holdfastctl endpoint health --cluster",
+    .is_etcd = true,
     .run = health_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag),
 };
@@ -480,6 +484,7 @@ const struct ctl_command ctl_endpoint_hashkv_command = {
     .name = "endpoint hashkv",
     .summary = "Prints the KV history hash of each endpoint",
     .details = "Members with the same history up to a revision print the same hash.",
+    .is_etcd = true,
     .run = hash_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag, &rev_flag),
 };

@@ -235,6 +235,10 @@ const struct ctl_command ctl_get_command = {
         "A range includes <key> and excludes [range_end]. Each key and each value is printed\n"
         "on its own line:\n"
         "    holdfastctl get --prefix users/ --limit 10",
+    .examples = "holdfastctl get app/name\n"
+                "holdfastctl get --prefix app/ --keys-only\n"
+                "holdfastctl get app/name --rev 1200 -w json",
+    .is_etcd = true,
     .run = get_run,
     .flags =
         CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag, &limit_flag, &order_flag, &sort_by_flag,

@@ -291,6 +291,8 @@ const struct ctl_command ctl_lease_grant_command = {
     .name = "lease grant",
     .arguments = "<ttl>",
     .summary = "Creates a lease with a TTL in seconds",
+    .examples = "holdfastctl lease grant 60",
+    .is_etcd = true,
     .call = &grant,
 };
 
@@ -298,6 +300,7 @@ const struct ctl_command ctl_lease_revoke_command = {
     .name = "lease revoke",
     .arguments = "<leaseID>",
     .summary = "Revokes a lease and deletes its attached keys",
+    .is_etcd = true,
     .call = &revoke,
 };
 
@@ -306,12 +309,14 @@ const struct ctl_command ctl_lease_timetolive_command = {
     .arguments = "<leaseID>",
     .summary = "Prints the remaining TTL of a lease",
     .flags = CTL_COMMAND_FLAGS(&keys_flag),
+    .is_etcd = true,
     .call = &time_to_live,
 };
 
 const struct ctl_command ctl_lease_list_command = {
     .name = "lease list",
     .summary = "Lists all leases",
+    .is_etcd = true,
     .call = &list,
 };
 
@@ -319,6 +324,7 @@ const struct ctl_command ctl_lease_keep_alive_command = {
     .name = "lease keep-alive",
     .arguments = "<leaseID>",
     .summary = "Keeps a lease alive until interrupted",
+    .is_etcd = true,
     .run = keep_alive_run,
     .flags = CTL_COMMAND_FLAGS(&once_flag),
 };

@@ -201,6 +201,8 @@ const struct ctl_command ctl_lock_command = {
     .details = "The program receives the lock's key in ETCD_LOCK_KEY and its revision in\n"
                "ETCD_LOCK_REV. Use '--' before a program that has flags:\n"
                "    holdfastctl lock nightly -- sh -c 'make backup'",
+    .examples = "holdfastctl lock nightly-job ./job.sh",
+    .is_etcd = true,
     .run = lock_run,
     .flags = CTL_COMMAND_FLAGS(&ttl_flag),
 };
@@ -210,6 +212,7 @@ const struct ctl_command ctl_elect_command = {
     .arguments = "<election> [proposal]",
     .summary = "Campaigns in a leader election and holds leadership until interrupted",
     .details = "With --listen, prints the current leader and each new one.",
+    .is_etcd = true,
     .run = elect_run,
     .flags = CTL_COMMAND_FLAGS(&listen_flag),
 };

@@ -207,18 +207,21 @@ static const struct ctl_call downgrade_cancel = {
 const struct ctl_command ctl_alarm_list_command = {
     .name = "alarm list",
     .summary = "Lists all alarms",
+    .is_etcd = true,
     .call = &alarm_list,
 };
 
 const struct ctl_command ctl_alarm_disarm_command = {
     .name = "alarm disarm",
     .summary = "Disarms all alarms",
+    .is_etcd = true,
     .run = alarm_disarm_run,
 };
 
 const struct ctl_command ctl_defrag_command = {
     .name = "defrag",
     .summary = "Defragments each endpoint's store, releasing unused disk space",
+    .is_etcd = true,
     .run = defrag_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_cluster_flag, &ctl_offline_data_dir_flag),
 };
@@ -227,6 +230,7 @@ const struct ctl_command ctl_downgrade_validate_command = {
     .name = "downgrade validate",
     .arguments = "<version>",
     .summary = "Checks whether the cluster can be downgraded to this version",
+    .is_etcd = true,
     .call = &downgrade_validate,
 };
 
@@ -234,11 +238,13 @@ const struct ctl_command ctl_downgrade_enable_command = {
     .name = "downgrade enable",
     .arguments = "<version>",
     .summary = "Starts a downgrade to this version",
+    .is_etcd = true,
     .call = &downgrade_enable,
 };
 
 const struct ctl_command ctl_downgrade_cancel_command = {
     .name = "downgrade cancel",
     .summary = "Cancels a downgrade",
+    .is_etcd = true,
     .call = &downgrade_cancel,
 };

@@ -332,6 +332,8 @@ const struct ctl_command ctl_member_list_command = {
     .summary = "Lists all members in the cluster",
     .details = "The columns are: ID, status, name, peer addresses, client addresses, is learner.",
     .flags = CTL_COMMAND_FLAGS(&consistency_flag),
+    .examples = "holdfastctl member list -w table",
+    .is_etcd = true,
     .call = &list,
 };
 
@@ -341,6 +343,8 @@ const struct ctl_command ctl_member_add_command = {
     .summary = "Adds a member to the cluster; start the member afterwards",
     .details = "Prints the settings needed to start the new member.",
     .flags = CTL_COMMAND_FLAGS(&peer_urls_flag, &learner_flag, &auto_promote_flag),
+    .examples = "holdfastctl member add n4 --peer-urls http://10.0.0.4:2380 --learner",
+    .is_etcd = true,
     .call = &add,
 };
 
@@ -348,6 +352,8 @@ const struct ctl_command ctl_member_remove_command = {
     .name = "member remove",
     .arguments = "<memberID or name>",
     .summary = "Removes a member from the cluster",
+    .examples = "holdfastctl member remove n3",
+    .is_etcd = true,
     .call = &removal,
 };
 
@@ -356,6 +362,7 @@ const struct ctl_command ctl_member_update_command = {
     .arguments = "<memberID or name>",
     .summary = "Changes the peer URLs of a member",
     .flags = CTL_COMMAND_FLAGS(&peer_urls_flag),
+    .is_etcd = true,
     .call = &update,
 };
 
@@ -363,5 +370,6 @@ const struct ctl_command ctl_member_promote_command = {
     .name = "member promote",
     .arguments = "<memberID or name>",
     .summary = "Promotes a learner to a voter",
+    .is_etcd = true,
     .call = &promote,
 };

@@ -301,6 +301,7 @@ const struct ctl_command ctl_make_mirror_command = {
     .arguments = "<destination>",
     .summary = "Mirrors keys to another cluster continuously",
     .details = "Runs until interrupted, and periodically prints the number of copied keys.",
+    .is_etcd = true,
     .run = make_mirror_run,
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &rev_flag, &dest_prefix_flag, &no_dest_prefix_flag,
                                &max_txn_ops_flag, &dest_user_flag, &dest_password_flag,

@@ -106,5 +106,6 @@ const struct ctl_command ctl_move_leader_command = {
     .arguments = "<memberID or name>",
     .summary = "Transfers leadership to another member",
     .details = "--endpoints must include the current leader.",
+    .is_etcd = true,
     .run = move_leader_run,
 };

@@ -75,6 +75,9 @@ const struct ctl_command ctl_put_command = {
                "    cat file | holdfastctl put key\n"
                "Use '--' before a value that starts with '-':\n"
                "    holdfastctl put key -- -1",
+    .examples = "holdfastctl put app/name forum\n"
+                "holdfastctl put session/42 alice --lease 694d77aa9e38260f",
+    .is_etcd = true,
     .run = put_run,
     .flags = CTL_COMMAND_FLAGS(&lease_flag, &prev_kv_flag, &ignore_value_flag, &ignore_lease_flag),
 };

@@ -266,6 +266,7 @@ const struct ctl_command ctl_role_add_command = {
     .name = "role add",
     .arguments = "<role>",
     .summary = "Adds an RBAC role with no permissions",
+    .is_etcd = true,
     .call = &add,
 };
 
@@ -273,6 +274,7 @@ const struct ctl_command ctl_role_delete_command = {
     .name = "role delete",
     .arguments = "<role>",
     .summary = "Deletes a role and revokes it from all users",
+    .is_etcd = true,
     .call = &deletion,
 };
 
@@ -280,12 +282,14 @@ const struct ctl_command ctl_role_get_command = {
     .name = "role get",
     .arguments = "<role>",
     .summary = "Prints the permissions of a role",
+    .is_etcd = true,
     .call = &get,
 };
 
 const struct ctl_command ctl_role_list_command = {
     .name = "role list",
     .summary = "Lists all roles",
+    .is_etcd = true,
     .call = &list,
 };
 
@@ -294,6 +298,8 @@ const struct ctl_command ctl_role_grant_permission_command = {
     .arguments = "<role> <read|write|readwrite> <key> [endkey]",
     .summary = "Grants a role read or write access to a key or range",
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag),
+    .examples = "holdfastctl role grant-permission app readwrite app/ --prefix",
+    .is_etcd = true,
     .call = &grant,
 };
 
@@ -302,5 +308,6 @@ const struct ctl_command ctl_role_revoke_permission_command = {
     .arguments = "<role> <key> [endkey]",
     .summary = "Revokes a role's permission; the key or range must match the grant",
     .flags = CTL_COMMAND_FLAGS(&prefix_flag, &from_key_flag),
+    .is_etcd = true,
     .call = &revoke,
 };

@@ -244,6 +244,8 @@ const struct ctl_command ctl_snapshot_save_command = {
     .details =
         "The snapshot contains everything that the member has applied, and needs no quorum.\n"
         "The download resumes after a lost connection.",
+    .examples = "holdfastctl snapshot save backup.db --endpoints n1:2379",
+    .is_etcd = true,
     .run = save_run,
 };
 
@@ -254,6 +256,7 @@ const struct ctl_command ctl_snapshot_export_command = {
     .details =
         "Equivalent to `snapshot save`, which also writes etcd's format. To restore in etcd:\n"
         "    etcdutl snapshot restore <file> --data-dir <directory>",
+    .examples = "holdfastctl snapshot export --etcd etcd.db",
     .run = save_run,
     .flags = CTL_COMMAND_FLAGS(&etcd_flag),
 };

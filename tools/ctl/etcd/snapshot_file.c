@@ -198,6 +198,7 @@ const struct ctl_command ctl_snapshot_status_command = {
     .summary = "Prints the revision, key count and size of a snapshot file",
     .details = "The columns are: hash, revision, total keys, total size, version. <file> is a\n"
                "Holdfast or etcd snapshot, or a copy of member/snap/db.",
+    .is_etcd = true,
     .run = status_run,
 };
 
@@ -206,6 +207,7 @@ const struct ctl_command ctl_hashkv_command = {
     .arguments = "<file>",
     .summary = "Prints the KV history hash of a given file",
     .details = "Uses etcd's hash, so snapshots with the same history have the same hash.",
+    .is_etcd = true,
     .run = hash_run,
     .flags = CTL_COMMAND_FLAGS(&rev_flag),
 };

@@ -133,6 +133,7 @@ const struct ctl_command ctl_snapshot_restore_command = {
         "Run it once per member with the same file and the same --initial-cluster, then start\n"
         "the members with the same flags. <file> is a Holdfast or etcd snapshot, a copy of\n"
         "member/snap/db (with --skip-hash-check), or the data directory of a stopped etcd.",
+    .is_etcd = true,
     .run = snapshot_restore_run,
     .flags = CTL_COMMAND_FLAGS(
         &new_member_data_dir_flag, &new_member_name_flag, &new_member_cluster_flag,

@@ -105,6 +105,7 @@ const struct ctl_command ctl_txn_command = {
         "    get key2\n\n"
         "A compare tests mod, create, version, value or lease with =, !=, > or <.\n"
         "A request is a get, put or del with that command's flags.",
+    .is_etcd = true,
     .run = run_txn,
     .flags = CTL_COMMAND_FLAGS(&interactive_flag),
 };

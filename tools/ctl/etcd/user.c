@@ -239,6 +239,7 @@ const struct ctl_command ctl_user_add_command = {
     .arguments = "<name>[:<password>]",
     .summary = "Adds a user",
     .flags = CTL_COMMAND_FLAGS(&interactive_flag, &new_user_password_flag, &no_password_flag),
+    .is_etcd = true,
     .call = &add,
 };
 
@@ -246,6 +247,7 @@ const struct ctl_command ctl_user_delete_command = {
     .name = "user delete",
     .arguments = "<name>",
     .summary = "Deletes a user",
+    .is_etcd = true,
     .call = &deletion,
 };
 
@@ -253,6 +255,7 @@ const struct ctl_command ctl_user_get_command = {
     .name = "user get",
     .arguments = "<name>",
     .summary = "Prints the roles of a user",
+    .is_etcd = true,
     .run = get_run,
     .flags = CTL_COMMAND_FLAGS(&detail_flag),
 };
@@ -260,6 +263,7 @@ const struct ctl_command ctl_user_get_command = {
 const struct ctl_command ctl_user_list_command = {
     .name = "user list",
     .summary = "Lists all users",
+    .is_etcd = true,
     .call = &list,
 };
 
@@ -268,6 +272,7 @@ const struct ctl_command ctl_user_passwd_command = {
     .arguments = "<name>",
     .summary = "Changes the password of a user",
     .flags = CTL_COMMAND_FLAGS(&interactive_flag),
+    .is_etcd = true,
     .call = &passwd,
 };
 
@@ -275,6 +280,8 @@ const struct ctl_command ctl_user_grant_role_command = {
     .name = "user grant-role",
     .arguments = "<name> <role>",
     .summary = "Grants a role to a user",
+    .examples = "holdfastctl user grant-role alice app",
+    .is_etcd = true,
     .call = &grant,
 };
 
@@ -282,5 +289,6 @@ const struct ctl_command ctl_user_revoke_role_command = {
     .name = "user revoke-role",
     .arguments = "<name> <role>",
     .summary = "Revokes a role from a user",
+    .is_etcd = true,
     .call = &revoke,
 };

@@ -373,6 +373,9 @@ const struct ctl_command ctl_watch_command = {
         "commands such as `watch users/ --prefix` are read from standard input, and `progress`\n"
         "requests a progress notification. The key and range end can also be set with\n"
         "ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END.",
+    .examples = "holdfastctl watch --prefix app/\n"
+                "holdfastctl watch --prefix app/ --rev 1200",
+    .is_etcd = true,
     .run = watch_run,
     .flags = CTL_COMMAND_FLAGS(&interactive_flag, &prefix_flag, &rev_flag, &prev_kv_flag,
                                &progress_notify_flag),

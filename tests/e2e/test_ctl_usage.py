@@ -1,0 +1,221 @@
+"""What all of holdfastctl's own commands have in common: help, -w json, and errors that name a flag."""
+
+import json
+import pathlib
+import re
+import shlex
+import stat
+import sys
+
+import pytest
+
+from harness.backup import wait_archived
+from harness.cluster import HOLDFASTCTL, Cluster, free_ports, holdfastctl, run, wait_until
+from harness.faults import FAST
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+ETCD = json.loads((ROOT / "tests/interop/compatibility/etcd.json").read_text())
+NOWHERE = "unix:///nonexistent"
+# These act, and print their progress or instructions. Any other command of our own must support -w json.
+TEXT_ONLY = {"backup init", "backup mark", "backup rotate-keys", "certs", "diff", "member replace",
+             "migrate", "restore", "rolling-restart", "snapshot export", "standby promote", "standby switch",
+             "unfence", "witness remove"}
+
+
+def ctl(*words, check=True):
+    return run([HOLDFASTCTL, *words], check=check)
+
+
+def help_of(*words):
+    """Returns {heading: lines}."""
+    parts = re.split(r"^([A-Z][A-Z ]+):\n", ctl("help", *words).stdout.decode(), flags=re.M)
+    return {heading: [line.strip() for line in text.splitlines() if line]
+            for heading, text in zip(parts[1::2], parts[2::2])}
+
+
+@pytest.fixture(scope="module")
+def commands():
+    """The command table, in its order."""
+    return [line.split("  ")[0] for heading, lines in help_of().items() for line in lines
+            if heading not in ("NAME", "USAGE", "EXAMPLES", "GLOBAL FLAGS")]
+
+
+@pytest.fixture(scope="module")
+def own(commands):
+    return sorted(set(commands) - {*ETCD["etcdctl"], *ETCD["etcdutl"], "help", "options"} | {"migrate"})
+
+
+def report(*words, code=0):
+    result = ctl(*words, "-w", "json", check=False)
+    assert result.returncode == code, result
+    return json.loads(result.stdout)
+
+
+# ---- help ----
+
+def test_help_lists_every_command_under_a_task(commands):
+    table = (ROOT / "tools/ctl/commands.c").read_text()
+    assert len(set(commands)) == len(re.findall(r"^    &ctl_\w+_command,$", table, re.M))
+    assert set(re.findall(r'\{ "([A-Z ]+)", &', table)) <= set(help_of())
+    groups = [name.split()[0] for name in commands]
+    runs = [group for i, group in enumerate(groups) if i == 0 or groups[i - 1] != group]
+    assert len(runs) == len(set(runs)), "completion needs the commands of a group to be adjacent"
+
+
+def test_the_examples_parse(commands):
+    for name in ["", *commands]:
+        for line in help_of(*name.split()).get("EXAMPLES", []):
+            words = shlex.split(line.partition("holdfastctl ")[2])
+            assert ctl("--help", *words).stdout.decode().startswith(f"NAME:\n  {name}"), line
+
+
+def test_the_manual_page_has_every_command(commands):
+    page = run([sys.executable, ROOT / "tools/make/manpage", HOLDFASTCTL, "1"]).stdout.decode().replace("\\-", "-")
+    assert [name for name in commands if f'\n.SS "{name} ' not in page] == []
+
+
+# ---- formats and arguments ----
+
+def test_every_command_supports_a_format_or_refuses_it(own):
+    for name in own:
+        formats = help_of(*name.split())["OUTPUT FORMATS"][0].split(", ")
+        assert ("json" in formats) == (name not in TEXT_ONLY), name
+        for wanted in ("json", "fields", "table", "protobuf"):
+            result = ctl(f"--endpoints={NOWHERE}", "--command-timeout=1ms", *name.split(), "-w", wanted, check=False)
+            is_refused = result.returncode == 4 and b"use -w simple" in result.stderr
+            assert is_refused == (wanted not in formats), result
+            assert result.stdout == b"" or json.loads(result.stdout) is not None, result
+
+
+def test_a_stray_word_does_not_run_a_command():
+    for name in ("standby promote", "witness remove", "unfence"):
+        result = holdfastctl(NOWHERE, "--command-timeout=1ms", *name.split(), "status", check=False)
+        assert (result.returncode, result.stderr.decode()) == (128, f"Error: {name} takes no arguments\n")
+
+
+def test_reports_of_a_cluster():
+    with Cluster(3, FAST) as cluster:
+        at = f"--endpoints={cluster.start().endpoints}"
+        wait_until(lambda: ctl(at, "survive", check=False).returncode == 0)
+        survive = report(at, "survive")
+        assert (survive["voters"], survive["quorum"], survive["tolerates_any_member"]) == (3, 2, True)
+        assert {tuple(f["members"]): f["is_available"] for f in survive["failures"]} == {
+            ("n1",): True, ("n2",): True, ("n3",): True, ("n1", "n2"): False, ("n1", "n3"): False, ("n2", "n3"): False}
+        ctl(at, "put", "key", "value")
+        top = report(at, "top", "--interval=100ms")
+        assert "/etcdserverpb.KV/Put" in [method["method"] for method in top["methods"]]
+        assert [m["id"] for m in top["members"]] == [m["id"] for m in survive["members"]]
+        assert top["voters"] == 3 and not top["has_archive"] and top["members"][0]["memory_bytes"] > 0
+        assert not report(at, "upgrade")["is_in_progress"] and not report(at, "upgrade", "finish")["was_in_progress"]
+        assert not report(at, "witness", "status", code=1)["is_wanted"]
+        assert "nobody" in report(at, "maintenance", "nobody", code=128)["error"]
+        for node in cluster.nodes:
+            node.stop()
+        plan = report("recover", "plan", cluster.nodes[0].data_dir)
+        assert plan["action"] == "force-new-cluster" and plan["directories"][0]["name"] == "n1"
+        assert report("recover", "plan", *(node.data_dir for node in cluster.nodes))["action"] == "start"
+
+
+def test_the_report_of_a_witness(backup):
+    with Cluster(2, [*FAST, f"--witness={backup.url}"]) as cluster:
+        at = f"--endpoints={cluster.start().endpoints}"
+        assert json.loads(ctl(at, "witness", "add", "-w", "json", check=False).stdout)["is_wanted"]
+        wait_until(lambda: json.loads(ctl(at, "witness", "status", "-w", "json", check=False).stdout).get("is_healthy"))
+        assert [member["name"] for member in report(at, "witness", "status")["members"]] == ["n1", "n2"]
+
+
+def test_maintenance_without_a_mode_changes_nothing():
+    with Cluster(1, FAST) as cluster:
+        at = f"--endpoints={cluster.start().endpoints}"
+        assert ctl(at, "maintenance", "n1").stdout == b"n1 is not in maintenance\n"
+        assert not report(at, "survive", code=1)["members"][0]["is_in_maintenance"]
+        for mode in ("on", "off"):
+            ctl(at, "maintenance", "n1", mode)
+            assert report(at, "maintenance", "n1")["is_in_maintenance"] == (mode == "on")
+
+
+def test_reports_of_a_backup(saved, backup):
+    source = ("--repository", backup.url, "--keys", backup.recovery)
+    ctl(f"--endpoints={saved.endpoints}", "backup", "mark", "kept", "--repository", backup.url, "--keys",
+        backup.all_keys())
+    assert report("backup", "status", *source)["last_verification"] is None
+    assert report("backup", "check", *source)["problems"] == []
+    assert report("backup", "verify", "--replay", *source)["base_backups_replayed"] == 1
+    assert report("backup", "drill", *source)["revision"] == 2
+    assert report("backup", "prune", "--dry-run", *source)["base_backups_kept"] == 1
+    status = report("backup", "status", *source)
+    assert status["recoverable_from"] <= status["latest_restore_point"] and status["recovery_ms"] > 0
+    assert [point["name"] for point in status["restore_points"]] == ["kept"] and status["alarm"] is None
+    rolled = report("backup", "roll", "--repository", backup.url, "--keys", backup.all_keys())
+    assert (rolled["revision"], rolled["findings"]) == (2, [])
+    for rows in backup.root.glob("*/*/base/*/rows-*"):
+        rows.unlink()
+    for command in ("status", "check"):
+        damaged = report("backup", command, *source, code=1)
+        assert "the file is missing" in damaged["problems"][0] and damaged["latest_restore_point"] is None
+        assert damaged["error"].startswith("problems found in the backup")
+
+
+def test_the_report_of_an_audit_log(tmp_path):
+    log = tmp_path / "audit.log"
+    with Cluster(1, [*FAST, f"--audit-log={log}"]) as cluster:
+        holdfastctl(cluster.start().endpoints, "role", "add", "app")
+        cluster.nodes[0].stop()
+    lines = log.read_text().count("\n")
+    log.write_text(log.read_text() + '{"n":')
+    verified = report("audit", "verify", log)
+    assert verified["lines"] == lines and [warning["line"] for warning in verified["warnings"]] == [lines + 1]
+
+
+# ---- errors ----
+
+def test_an_error_about_backup_keys_names_the_flag(saved, backup, tmp_path):
+    other = tmp_path / "other.keys"
+    ctl("backup", "init", "--repository", backup.url, "--another-cluster", "--keys", other, "--recovery-key",
+        tmp_path / "other.key")
+    for keys in ([], ["--allow-unverified"], ["--keys", backup.members], ["--keys", other]):
+        for command in (["backup", "verify"], ["backup", "drill"], ["history", "app/name"]):
+            result = ctl(*command, "--repository", backup.url, *keys, check=False)
+            assert result.returncode == 1 and b"--keys" in result.stderr, result
+            assert b"nothing can be restored from it\n" not in result.stderr
+
+
+def test_an_error_about_tls_or_authentication_names_the_flag(tmp_path):
+    certs = tmp_path / "certs"
+    ctl("certs", certs, "n1=127.0.0.1")
+    secure = f"https://127.0.0.1:{free_ports(1)[0]}"
+    with Cluster(1, FAST) as cluster:
+        node = cluster.nodes[0]
+        node.flags += [f"--listen-client-urls=http://{node.endpoint},{secure}", f"--cert-file={certs}/n1.crt",
+                       f"--key-file={certs}/n1.key", f"--trusted-ca-file={certs}/ca.crt", "--client-cert-auth"]
+        cluster.start()
+
+        def names(flag, endpoint, *flags):
+            return flag in holdfastctl(endpoint, "--command-timeout=500ms", *flags, "get", "a", check=False).stderr
+        wait_until(lambda: names(b"as --cacert", secure))
+        wait_until(lambda: names(b"pass --cert and --key", secure, f"--cacert={certs}/ca.crt"))
+        for words in (["user", "add", "root:secret"], ["user", "grant-role", "root", "root"], ["auth", "enable"]):
+            holdfastctl(node.endpoint, *words)
+        wait_until(lambda: names(b"pass --user", node.endpoint))
+
+
+# ---- backup init ----
+
+def test_backup_init_runs_unattended(backup, tmp_path):
+    init = ("backup", "init", "--repository", backup.url, "--keys")
+    key = tmp_path / "new.key"
+    assert b"pass --recovery-key FILE" in ctl(*init, backup.members, check=False).stderr
+    # An existing file may be the only copy of another backup's key.
+    backup.recovery.write_text("precious")
+    assert ctl(*init, backup.members, "--recovery-key", backup.recovery, check=False).returncode != 0
+    assert backup.recovery.read_text() == "precious" and not backup.members.exists()
+    assert ctl(*init, tmp_path / "absent/keys", "--recovery-key", key, check=False).returncode != 0
+    assert not key.exists()
+
+    result = ctl(*init, backup.members, "--recovery-key", key)
+    assert b"AGE-SECRET-KEY" not in result.stdout + result.stderr
+    assert stat.S_IMODE(key.stat().st_mode) == 0o600
+    with Cluster(1, ["--backup-repository", backup.url, "--backup-keys", str(backup.members)]) as cluster:
+        holdfastctl(cluster.start().endpoints, "put", "app/name", "a secret")
+        wait_archived(cluster)
+        assert "a secret" in backup.ctl("history", "app/name", "--values", keys=key)
