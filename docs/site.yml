@@ -46,6 +46,7 @@ nav:
       - Backups: docs/backup.md
       - Automatic restore: docs/automatic-restore.md
       - Restore deleted keys: docs/how-to/restore-deleted-keys.md
+      - Undelete a Kubernetes namespace: docs/kubernetes-undelete.md
       - Restore a lost cluster: docs/how-to/restore-a-lost-cluster.md
       - Disaster recovery: docs/recovery.md
       - Reporting a vulnerability: SECURITY.md

@@ -2,9 +2,14 @@
 
 #include <inttypes.h>
 
+enum { VALUE_BYTES_MAX = 256 << 20 }; /* as in prefix.c */
+
 struct search {
     struct slice key;
-    int64_t revision; /* of the latest deletion found so far; 0: none */
+    deletion_state_fn *state_of;
+    enum deletion_state state; /* of the key, before the change being visited */
+    bool is_uncertain;         /* the deletion may have begun at another revision */
+    int64_t revision;          /* of the latest deletion found so far; 0: none */
     uint64_t wall_ms;
     uint64_t index;         /* of its entry; 0 if that entry also created earlier revisions */
     uint64_t entry_index;   /* the entry being visited */
@@ -18,12 +23,55 @@ static bool on_change(void *owner, const struct kv_record *change, const struct 
         search->entry_index = entry->pos.index;
         search->entry_revision = change->mod.main;
     }
-    if (change->tombstone && slice_equal(change->key, search->key)) {
+    if (!slice_equal(change->key, search->key))
+        return true;
+    enum deletion_state before = search->state;
+    search->state = change->tombstone  ? DELETION_BEGUN
+                    : search->state_of ? search->state_of(change->value)
+                                       : DELETION_NONE;
+    if (search->state == DELETION_BEGUN && before != DELETION_BEGUN) {
+        search->is_uncertain = before == DELETION_UNKNOWN;
         search->revision = change->mod.main;
         search->wall_ms = entry->wall_ms;
         search->index = change->mod.main == search->entry_revision ? entry->pos.index : 0;
     }
     return true;
+}
+
+static bool state_read(struct search *search, struct replay *replay, struct ctl_error *ret_error)
+{
+    struct kv_view *view = replay_view(replay);
+    struct kv_record record;
+    struct arena arena;
+    bool found;
+    arena_init(&arena, VALUE_BYTES_MAX);
+    bool ok = view != NULL && kv_view_get(view, search->key, replay_state(replay)->revision, true,
+                                          &arena, &record, &found) == KV_OK;
+    if (ok && found)
+        search->state = search->state_of(record.value);
+    kv_view_close(view);
+    arena_done(&arena);
+    return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
+}
+
+/* With state_of, the replay pauses at the base backup, where the deletion may already have begun.
+ */
+static bool base_search(struct source *s, struct search *search, const struct plan *plan,
+                        struct ctl_error *ret_error)
+{
+    const struct plan start = { .recovery_target = { .kind = RECOVERY_TARGET_ENTRY,
+                                                     .index = plan->base->pos.index },
+                                .base = plan->base };
+    struct replay *replay = NULL;
+    search->state = DELETION_NONE;
+    bool ok = search->state_of == NULL
+                  ? source_replay(s, plan, on_change, search, &replay, ret_error)
+                  : source_replay(s, &start, NULL, NULL, &replay, ret_error) &&
+                        state_read(search, replay, ret_error) &&
+                        source_replay_continue(s, replay, &plan->recovery_target, on_change, search,
+                                               ret_error);
+    replay_close(replay);
+    return ok;
 }
 
 /* Replays the log after each base backup of the timeline, newest first, until a deletion is
@@ -36,15 +84,13 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
         if (!recovery_target_follows(&until, &c->bases[i - 1]))
             continue; /* taken after the child timeline branched off */
         const struct plan plan = { .recovery_target = until, .base = &c->bases[i - 1] };
-        struct replay *replay;
         s->replayed.is_broken = false;
-        if (source_replay(s, &plan, on_change, search, &replay, ret_error))
-            replay_close(replay);
-        else if (s->replayed.is_broken)
+        if (!base_search(s, search, &plan, ret_error)) {
+            if (!s->replayed.is_broken)
+                return false;
             fprintf(s->ctl->errors, "Warning: a later deletion may be missing: %s\n",
                     s->error.message);
-        else
-            return false;
+        }
         if (!s->replayed.is_broken && s->replayed_index < until.index)
             fprintf(s->ctl->errors, "Warning: a later deletion may be missing: the log ends before "
                                     "the next base backup\n");
@@ -54,10 +100,10 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
     return true;
 }
 
-bool before_delete(struct source *s, struct slice key, struct recovery_target *ret_target,
-                   struct ctl_error *ret_error)
+bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_of,
+                   struct recovery_target *ret_target, struct ctl_error *ret_error)
 {
-    struct search search = { .key = key };
+    struct search search = { .key = key, .state_of = state_of };
     bool has_timeline = true;
     struct recovery_target until = { .kind = RECOVERY_TARGET_LATEST };
     if (!plan_check_timeline(&s->catalog, &until, &s->error))
@@ -79,6 +125,12 @@ bool before_delete(struct source *s, struct slice key, struct recovery_target *r
                         "the archive contains no deletion of this key since revision %" PRId64
                         "; run `holdfastctl blame PREFIX` to list deleted keys",
                         s->catalog.bases[0].revision);
+    if (search.is_uncertain)
+        return ctl_fail(
+            ret_error, CTL_EXIT_ERROR,
+            "the value is encrypted by the API server or in an unknown format, so it is unknown "
+            "when its deletion began; if it had no finalizers, pass --revision %" PRId64,
+            search.revision - 1);
     char time[TIME_SPEC_TEXT_BYTES];
     fprintf(s->ctl->out, "Deleted   at revision %" PRId64 ", %s\n", search.revision,
             time_spec_format(search.wall_ms, time));

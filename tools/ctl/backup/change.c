@@ -4,10 +4,14 @@
 
 #include "server/backup/restore/recovery_target.h"
 #include "tools/ctl/cli/text.h"
+#include "tools/ctl/kubernetes/value.h"
 
 const struct flag change_values_flag = FLAG("values", FLAG_BOOL, "false", "also print the values");
+const struct flag change_secrets_flag =
+    FLAG("show-secrets", FLAG_BOOL, "false",
+         "with --values, also print the contents of Kubernetes Secrets");
 
-static void json_print(FILE *out, const struct change *c, bool shows_value)
+static void json_print(FILE *out, const struct change *c, bool shows_value, bool shows_secrets)
 {
     char time[TIME_SPEC_TEXT_BYTES];
     fprintf(out, "{\"revision\":%" PRId64 ",\"time\":\"%s\",\"type\":\"%s\",\"key\":\"",
@@ -24,7 +28,9 @@ static void json_print(FILE *out, const struct change *c, bool shows_value)
         fprintf(out, ",\"cause\":\"%s\",\"in_doubt\":%s", c->cause,
                 c->is_in_doubt ? "true" : "false");
     }
-    if (shows_value) {
+    if (shows_value && !shows_secrets && value_is_secret(c->record.key, c->record.value)) {
+        fputs(",\"value_hidden\":true", out);
+    } else if (shows_value) {
         fputs(",\"value\":\"", out);
         text_print_base64(out, c->record.value);
         fputc('"', out);
@@ -34,7 +40,8 @@ static void json_print(FILE *out, const struct change *c, bool shows_value)
 
 /* "4711  2026-12-21T04:01:02.345Z  put     version 3, 12 bytes  request 00c4e1f07a2b0019  by alice"
  */
-static void line_print(FILE *out, const struct change *c, bool shows_key, bool shows_value)
+static void line_print(FILE *out, const struct change *c, bool shows_key, bool shows_value,
+                       bool shows_secrets)
 {
     char time[TIME_SPEC_TEXT_BYTES];
     fprintf(out, "%-10" PRId64 " %-24s  ", c->record.mod.main,
@@ -59,7 +66,8 @@ static void line_print(FILE *out, const struct change *c, bool shows_key, bool s
         text_print_safe(out, c->record.key);
     }
     fputc('\n', out);
-    if (shows_value) {
+    if (shows_value &&
+        !value_print_object(out, c->record.key, c->previous, c->record.value, shows_secrets)) {
         text_print_safe(out, c->record.value);
         fputc('\n', out);
     }
@@ -69,11 +77,12 @@ void change_print(struct change_printer *printer, const struct change *change)
 {
     struct ctl *ctl = printer->ctl;
     bool shows_value = ctl_flag_bool(&ctl->args, &change_values_flag);
+    bool shows_secrets = ctl_flag_bool(&ctl->args, &change_secrets_flag);
     if (ctl->format == CTL_JSON) {
         fputc(printer->count == 0 ? '[' : ',', ctl->out);
-        json_print(ctl->out, change, shows_value);
+        json_print(ctl->out, change, shows_value, shows_secrets);
     } else {
-        line_print(ctl->out, change, printer->shows_keys, shows_value);
+        line_print(ctl->out, change, printer->shows_keys, shows_value, shows_secrets);
     }
     printer->count++;
 }

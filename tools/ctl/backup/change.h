@@ -9,10 +9,11 @@
 #include "storage/kv/kv.h"
 #include "tools/ctl/cli/run.h"
 
-extern const struct flag change_values_flag;
+extern const struct flag change_values_flag, change_secrets_flag;
 
 struct change {
     struct kv_record record; /* the value's bytes are needed only with --values */
+    struct slice previous;   /* the value that it replaced; empty: unknown or none */
     struct slice user;
     uint64_t wall_ms; /* 0: unknown, as are the user and the request */
     uint64_t request_id;

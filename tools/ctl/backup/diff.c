@@ -2,9 +2,11 @@
 #include <inttypes.h>
 
 #include "base/arena.h"
+#include "tools/ctl/backup/change.h"
 #include "tools/ctl/backup/source.h"
 #include "tools/ctl/cli/text.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/kubernetes/value.h"
 
 enum { ARENA_BYTES_MAX = 256 << 20 };
 
@@ -20,6 +22,8 @@ struct side {
 struct diff {
     FILE *out;
     struct slice prefix;
+    bool shows_values;
+    bool shows_secrets;
     struct side before;
     struct side after;
     uint64_t added;
@@ -62,6 +66,33 @@ static void key_print(struct diff *d, const char *what, struct slice key, uint64
     (*count)++;
 }
 
+static void raw_print(FILE *out, const char *sign, struct slice value)
+{
+    fprintf(out, "    %s ", sign);
+    text_print_safe(out, value);
+    fputc('\n', out);
+}
+
+/* `order` says which sides have the key, as in walk. */
+static bool values_print(struct diff *d, int order)
+{
+    struct kv_record before = order <= 0 ? d->before.record : (struct kv_record){ 0 };
+    struct kv_record after = order >= 0 ? d->after.record : (struct kv_record){ 0 };
+    struct arena arena;
+    arena_init(&arena, ARENA_BYTES_MAX);
+    bool ok = (order > 0 || kv_cursor_value(d->before.cursor, &arena, &before) == KV_OK) &&
+              (order < 0 || kv_cursor_value(d->after.cursor, &arena, &after) == KV_OK);
+    if (ok && !value_print_object(d->out, order < 0 ? before.key : after.key, before.value,
+                                  after.value, d->shows_secrets)) {
+        if (order <= 0)
+            raw_print(d->out, "-", before.value);
+        if (order >= 0)
+            raw_print(d->out, "+", after.value);
+    }
+    arena_done(&arena);
+    return ok;
+}
+
 /* Merges both sides in key order. */
 static bool walk(struct diff *d)
 {
@@ -69,12 +100,15 @@ static bool walk(struct diff *d)
         int order = !d->before.found  ? 1
                     : !d->after.found ? -1
                                       : slice_compare(d->before.record.key, d->after.record.key);
+        bool differs = order != 0 || d->before.record.mod.main != d->after.record.mod.main;
         if (order < 0)
             key_print(d, "- ", d->before.record.key, &d->removed);
         else if (order > 0)
             key_print(d, "+ ", d->after.record.key, &d->added);
-        else if (d->before.record.mod.main != d->after.record.mod.main)
+        else if (differs)
             key_print(d, "~ ", d->after.record.key, &d->changed);
+        if (differs && d->shows_values && !values_print(d, order))
+            return false;
         if ((order <= 0 && !side_next(d, &d->before)) || (order >= 0 && !side_next(d, &d->after)))
             return false;
     }
@@ -118,7 +152,10 @@ static bool run(struct source *s, struct ctl_error *ret_error)
     struct plan plan;
     struct plan last;
     struct replay *replay;
-    struct diff d = { .out = ctl->out, .prefix = ctl->args.arguments[2] };
+    struct diff d = { .out = ctl->out,
+                      .prefix = ctl->args.arguments[2],
+                      .shows_values = ctl_flag_bool(&ctl->args, &change_values_flag),
+                      .shows_secrets = ctl_flag_bool(&ctl->args, &change_secrets_flag) };
     if (!targets_read(ctl, &from, &to, ret_error))
         return false;
     if (!plan_make(&s->catalog, &from, &plan, &s->error) ||
@@ -158,5 +195,5 @@ const struct ctl_command ctl_diff_command = {
     .details = "<from> and <to> are recovery targets: a time, a revision or \"latest\".\n"
                "    holdfastctl diff \"1h ago\" latest app/ --repository file:///srv/backup",
     .run = diff_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS),
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &change_values_flag, &change_secrets_flag),
 };

@@ -45,7 +45,7 @@ static bool drill(struct source *s, struct output *o, struct ctl_error *ret_erro
     struct plan plan;
     char data_dir[SOURCE_PATH_BYTES + 8];
     char member_dir[PATH_MAX];
-    if (!target_plan(s, &plan, ret_error) || !source_scratch_make(s, ret_error))
+    if (!target_plan(s, NULL, &plan, ret_error) || !source_scratch_make(s, ret_error))
         return false;
     if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);

@@ -181,8 +181,14 @@ static void changes_reduce(struct history *h)
 static void changes_print(const struct history *h)
 {
     struct change_printer printer = { .ctl = h->ctl, .shows_keys = h->is_prefix };
-    for (size_t i = 0; i < h->count; i++)
-        change_print(&printer, &h->changes[i]);
+    for (size_t i = 0; i < h->count; i++) {
+        struct change change = h->changes[i];
+        if (i > 0 && !h->is_prefix &&
+            change.record.version == h->changes[i - 1].record.version + 1 &&
+            !change.record.tombstone)
+            change.previous = h->changes[i - 1].record.value;
+        change_print(&printer, &change);
+    }
     change_print_end(&printer);
 }
 
@@ -238,7 +244,8 @@ const struct ctl_command ctl_history_command = {
     .summary = "Prints every change to a key, from the archive",
     .details = "Shows the time, user and size of each change, including compacted revisions.",
     .run = history_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &change_values_flag),
+    .flags =
+        CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &change_values_flag, &change_secrets_flag),
 };
 
 const struct ctl_command ctl_blame_command = {
@@ -247,5 +254,6 @@ const struct ctl_command ctl_blame_command = {
     .arguments = "<prefix> --repository <URL>",
     .summary = "Prints who last modified or deleted each key under a prefix, from the archive",
     .run = blame_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &change_values_flag),
+    .flags =
+        CTL_COMMAND_FLAGS(SOURCE_FLAGS, &since_flag, &change_values_flag, &change_secrets_flag),
 };

@@ -572,5 +572,6 @@ const struct ctl_command ctl_standby_lost_command = {
         "Exits with status 1, and says what is unknown, if the list may be incomplete.",
     .has_json = true,
     .run = lost_run,
-    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &change_values_flag, &uncommitted_flag),
+    .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &change_values_flag, &change_secrets_flag,
+                               &uncommitted_flag),
 };

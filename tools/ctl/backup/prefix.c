@@ -23,8 +23,6 @@ const struct flag restore_with_leased_flag =
          "also restore keys that had a lease; they will never expire");
 
 enum {
-    BATCH_KEYS = 100, /* a server accepts 128 operations per transaction */
-    BATCH_BYTES = 512 << 10,
     ARENA_BYTES_MAX = 256 << 20,
     ARCHIVE_WAIT_MS = 10000, /* ten times the usual lag */
     ARCHIVE_POLL_MS = 200,
@@ -51,7 +49,7 @@ struct prefix {
     struct kv_cursor *cursor;
     struct arena arena; /* for the cursor */
     struct arena batch_arena;
-    struct item items[BATCH_KEYS];
+    struct item items[PREFIX_BATCH_KEYS];
     size_t count;
     struct {
         uint64_t keys;
@@ -88,7 +86,7 @@ static bool batch_gather(struct prefix *p, bool *ret_end, struct ctl_error *ret_
     size_t bytes = 0;
     p->count = 0;
     arena_reset(&p->batch_arena);
-    while (p->count < BATCH_KEYS && bytes < BATCH_BYTES) {
+    while (p->count < PREFIX_BATCH_KEYS && bytes < PREFIX_BATCH_BYTES) {
         struct kv_record record;
         bool found;
         if (kv_cursor_next(p->cursor, &record, &found) != KV_OK)
@@ -164,7 +162,7 @@ static Etcdserverpb__RequestOp *get_make(struct prefix *p, struct slice key)
 /* Reads the batch's keys from the cluster and compares their values. */
 static bool batch_compare(struct prefix *p, struct ctl_error *ret_error)
 {
-    Etcdserverpb__RequestOp *gets[BATCH_KEYS];
+    Etcdserverpb__RequestOp *gets[PREFIX_BATCH_KEYS];
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     Etcdserverpb__TxnResponse *response;
     for (size_t i = 0; i < p->count; i++)
@@ -189,8 +187,8 @@ static bool batch_compare(struct prefix *p, struct ctl_error *ret_error)
 /* Finds the missing keys that still existed when the command began. */
 static bool batch_find_deleted(struct prefix *p, struct ctl_error *ret_error)
 {
-    Etcdserverpb__RequestOp *gets[BATCH_KEYS];
-    struct item *missing[BATCH_KEYS];
+    Etcdserverpb__RequestOp *gets[PREFIX_BATCH_KEYS];
+    struct item *missing[PREFIX_BATCH_KEYS];
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     Etcdserverpb__TxnResponse *response;
     struct client_error why;
@@ -227,26 +225,25 @@ static bool needs_put(const struct prefix *p, const struct item *item)
     return !item->is_conflict && (item->mod_revision == 0 || (!item->is_same && p->overwrites));
 }
 
-static Etcdserverpb__Compare *compare_make(struct prefix *p, const struct item *item)
+Etcdserverpb__Compare *prefix_compare_init(Etcdserverpb__Compare *compare, struct slice key,
+                                           int64_t mod_revision)
 {
-    Etcdserverpb__Compare *compare = batch_alloc(p, sizeof *compare);
     etcdserverpb__compare__init(compare);
-    compare->key = pb_of_slice(item->record.key);
+    compare->key = pb_of_slice(key);
     compare->result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL;
     compare->target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
     compare->target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
-    compare->mod_revision = item->mod_revision;
+    compare->mod_revision = mod_revision;
     return compare;
 }
 
-static Etcdserverpb__RequestOp *put_make(struct prefix *p, const struct item *item)
+Etcdserverpb__RequestOp *prefix_put_init(Etcdserverpb__RequestOp *op, Etcdserverpb__PutRequest *put,
+                                         struct slice key, struct slice value)
 {
-    Etcdserverpb__RequestOp *op = batch_alloc(p, sizeof *op);
-    Etcdserverpb__PutRequest *put = batch_alloc(p, sizeof *put);
     etcdserverpb__request_op__init(op);
     etcdserverpb__put_request__init(put);
-    put->key = pb_of_slice(item->record.key);
-    put->value = pb_of_slice(item->record.value);
+    put->key = pb_of_slice(key);
+    put->value = pb_of_slice(value);
     op->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
     op->request_put = put;
     return op;
@@ -256,17 +253,21 @@ static Etcdserverpb__RequestOp *put_make(struct prefix *p, const struct item *it
 static bool items_put(struct prefix *p, size_t from, size_t to, bool *ret_done,
                       struct ctl_error *ret_error)
 {
-    Etcdserverpb__Compare *compares[BATCH_KEYS];
-    Etcdserverpb__RequestOp *puts[BATCH_KEYS];
+    Etcdserverpb__Compare *compares[PREFIX_BATCH_KEYS];
+    Etcdserverpb__RequestOp *puts[PREFIX_BATCH_KEYS];
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     Etcdserverpb__TxnResponse *response;
     size_t count = 0;
     *ret_done = true;
     for (size_t i = from; i < to; i++) {
-        if (!needs_put(p, &p->items[i]))
+        const struct item *item = &p->items[i];
+        if (!needs_put(p, item))
             continue;
-        compares[count] = compare_make(p, &p->items[i]);
-        puts[count++] = put_make(p, &p->items[i]);
+        Etcdserverpb__Compare *compare = batch_alloc(p, sizeof *compare);
+        Etcdserverpb__RequestOp *op = batch_alloc(p, sizeof *op);
+        Etcdserverpb__PutRequest *put = batch_alloc(p, sizeof *put);
+        compares[count] = prefix_compare_init(compare, item->record.key, item->mod_revision);
+        puts[count++] = prefix_put_init(op, put, item->record.key, item->record.value);
     }
     if (count == 0)
         return true;
@@ -298,14 +299,14 @@ static bool chunk_put(struct prefix *p, size_t from, size_t to, struct ctl_error
     return true;
 }
 
-/* Splits the batch into transactions of at most BATCH_BYTES, or else a single key. Each key counts
- * twice: in the compare and in the put. */
+/* Splits the batch into transactions of at most PREFIX_BATCH_BYTES, or else a single key. Each key
+ * counts twice: in the compare and in the put. */
 static bool batch_put(struct prefix *p, struct ctl_error *ret_error)
 {
     size_t from = 0, bytes = 0;
     for (size_t i = 0; i < p->count; i++) {
         size_t size = 2 * p->items[i].record.key.size + p->items[i].record.value.size;
-        if (bytes + size > BATCH_BYTES) {
+        if (bytes + size > PREFIX_BATCH_BYTES) {
             if (!chunk_put(p, from, i, ret_error))
                 return false;
             from = i;
@@ -380,18 +381,18 @@ static void summary_print(const struct prefix *p)
                 p->tally.conflicts);
 }
 
-static bool client_connect(struct prefix *p, struct ctl_error *ret_error)
+bool prefix_connect(struct ctl *ctl, struct client **ret_client, struct ctl_error *ret_error)
 {
     struct slice endpoints[CTL_ENDPOINT_COUNT_MAX];
     size_t count = 0;
-    const char *at = ctl_flag_text(&p->source->ctl->args, &restore_into_flag);
+    const char *at = ctl_flag_text(&ctl->args, &restore_into_flag);
     while (*at != '\0' && count < CTL_ENDPOINT_COUNT_MAX) {
         size_t size = strcspn(at, ",");
         if (size > 0)
             endpoints[count++] = slice_of(at, size);
         at += size + (at[size] == ',');
     }
-    return ctl_client_open(p->source->ctl, endpoints, count, &p->client, ret_error);
+    return ctl_client_open(ctl, endpoints, count, ret_client, ret_error);
 }
 
 static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *ret_error)
@@ -421,6 +422,17 @@ static bool fence_check(struct source *s, const struct plan *plan, const struct 
     if (replayed->fence.index != 0)
         source_fence_warn(s);
     return true;
+}
+
+bool prefix_replay(struct source *s, const struct plan *plan, struct replay **ret_replay,
+                   struct ctl_error *ret_error)
+{
+    if (!source_replay(s, plan, NULL, NULL, ret_replay, ret_error))
+        return false;
+    if (fence_check(s, plan, *ret_replay, ret_error))
+        return true;
+    replay_close(*ret_replay);
+    return false;
 }
 
 static bool archive_await(struct source *s, int64_t revision, struct ctl_error *ret_error)
@@ -453,7 +465,7 @@ bool prefix_await_archive(struct source *s, struct ctl_error *ret_error)
     if (p == NULL)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
     p->source = s;
-    bool ok = client_connect(p, ret_error) && start_revision_read(p, ret_error) &&
+    bool ok = prefix_connect(s->ctl, &p->client, ret_error) && start_revision_read(p, ret_error) &&
               (p->cluster_id != s->catalog.timeline.id.cluster_id ||
                archive_await(s, p->start_revision, ret_error));
     client_close(p->client);
@@ -475,9 +487,9 @@ bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error 
     p->includes_leased = ctl_flag_bool(args, &restore_with_leased_flag);
     arena_init(&p->arena, ARENA_BYTES_MAX);
     arena_init(&p->batch_arena, ARENA_BYTES_MAX);
-    bool ok = client_connect(p, ret_error) && start_revision_read(p, ret_error);
-    if (ok && (ok = source_replay(s, plan, NULL, NULL, &replay, ret_error))) {
-        ok = fence_check(s, plan, replay, ret_error) && restore(p, replay, ret_error);
+    bool ok = prefix_connect(s->ctl, &p->client, ret_error) && start_revision_read(p, ret_error);
+    if (ok && (ok = prefix_replay(s, plan, &replay, ret_error))) {
+        ok = restore(p, replay, ret_error);
         replay_close(replay);
     }
     client_close(p->client);

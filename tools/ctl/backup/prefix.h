@@ -22,4 +22,25 @@ bool prefix_await_archive(struct source *s, struct ctl_error *ret_error) MUST_US
 bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error *ret_error)
     MUST_USE;
 
+/* ---- shared with the Kubernetes undelete ---- */
+
+enum {
+    PREFIX_BATCH_KEYS = 100, /* a server accepts 128 operations per transaction */
+    PREFIX_BATCH_BYTES = 512 << 10,
+};
+
+/* Opens a client for --into, which the caller closes. */
+bool prefix_connect(struct ctl *ctl, struct client **ret_client, struct ctl_error *ret_error)
+    MUST_USE;
+
+/* Like source_replay, but also checks whether the cluster was fenced at the recovery target. */
+bool prefix_replay(struct source *s, const struct plan *plan, struct replay **ret_replay,
+                   struct ctl_error *ret_error) MUST_USE;
+
+/* Both return their first argument, which borrows the others. */
+Etcdserverpb__Compare *prefix_compare_init(Etcdserverpb__Compare *compare, struct slice key,
+                                           int64_t mod_revision);
+Etcdserverpb__RequestOp *prefix_put_init(Etcdserverpb__RequestOp *op, Etcdserverpb__PutRequest *put,
+                                         struct slice key, struct slice value);
+
 #endif

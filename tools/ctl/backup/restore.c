@@ -1,5 +1,6 @@
 /* restore: point-in-time recovery from the archive, either into the data directory of a new
- * cluster's member, or of one prefix into a running cluster (prefix.c). */
+ * cluster's member, or of one prefix (prefix.c) or Kubernetes namespace (undelete.c) into a running
+ * cluster. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -13,6 +14,7 @@
 #include "tools/ctl/backup/services.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/commands.h"
+#include "tools/ctl/kubernetes/undelete.h"
 
 /* ---- restoring a data directory ---- */
 
@@ -136,10 +138,12 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
 {
     bool has_dir = ctl_flag_text(&ctl->args, &new_member_data_dir_flag)[0] != '\0';
     bool has_into = ctl_flag_text(&ctl->args, &restore_into_flag)[0] != '\0';
-    if (has_dir == has_into)
+    if (has_dir == has_into && (has_dir || !undelete_is_requested(ctl)))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                         "restore needs either --data-dir, to create a new cluster, or --prefix and "
                         "--into, to restore keys into a running one");
+    if (undelete_is_requested(ctl))
+        return undelete_flags_check(ctl, ret_error);
     if (has_into != ctl_flag_is_given(&ctl->args, &restore_prefix_flag))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--prefix and --into must be used together");
     return true;
@@ -194,11 +198,14 @@ static bool restore_point_check(const struct ctl *ctl,
 static bool restore(struct source *s, struct ctl_error *ret_error)
 {
     struct plan plan;
-    if (!target_plan(s, &plan, ret_error) ||
+    bool is_undelete = undelete_is_requested(s->ctl);
+    if (!target_plan(s, is_undelete ? undelete_target : NULL, &plan, ret_error) ||
         !restore_point_check(s->ctl, &plan.recovery_target, ret_error))
         return false;
     if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    if (is_undelete)
+        return undelete_run(s, &plan, ret_error);
     return ctl_flag_text(&s->ctl->args, &restore_into_flag)[0] != '\0'
                ? prefix_restore(s, &plan, ret_error)
                : directory_restore(s, &plan, ret_error);
@@ -244,6 +251,9 @@ const struct ctl_command ctl_restore_command = {
         "To restore the missing keys under a prefix into a running cluster:\n"
         "    holdfastctl restore --repository file:///srv/backup --time \"10m ago\" \\\n        "
         "--prefix app/ --into 10.0.0.1:2379 --dry-run\n\n"
+        "To restore a Kubernetes namespace as it was before its deletion began:\n"
+        "    holdfastctl restore --repository file:///srv/backup --kubernetes-namespace shop \\\n"
+        "        --into 10.0.0.1:2379 --dry-run\n\n"
         "With --services, it then restores other services to the same restore point (--mark).",
     .run = run_restore,
     .flags = CTL_COMMAND_FLAGS(
@@ -251,5 +261,5 @@ const struct ctl_command ctl_restore_command = {
         &new_member_cluster_flag, &new_member_token_flag, &new_member_peer_urls_flag,
         &new_member_bump_flag, &new_member_encryption_key_flag, &restore_prefix_flag,
         &restore_into_flag, &restore_dry_run_flag, &restore_overwrite_flag,
-        &restore_with_leased_flag, &backup_services_flag),
+        &restore_with_leased_flag, UNDELETE_FLAGS, &backup_services_flag),
 };

@@ -67,8 +67,8 @@ static bool recovery_target_choose(struct source *s, struct recovery_target *ret
         return restore_point_find(s, restore_point, ret_target, ret_error);
     if (time[0] != '\0')
         return source_recovery_target(time, ret_target, ret_error);
-    return key.size == 0 ||
-           (prefix_await_archive(s, ret_error) && before_delete(s, key, ret_target, ret_error));
+    return key.size == 0 || (prefix_await_archive(s, ret_error) &&
+                             before_delete(s, key, NULL, ret_target, ret_error));
 }
 
 /* ---- the plan ---- */
@@ -119,10 +119,13 @@ static void plan_print(const struct source *s, const struct plan *plan)
     fflush(out);
 }
 
-bool target_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error)
+bool target_plan(struct source *s, target_default_fn *by_default, struct plan *ret_plan,
+                 struct ctl_error *ret_error)
 {
     struct recovery_target recovery_target;
-    if (!recovery_target_choose(s, &recovery_target, ret_error))
+    target_default_fn *choose =
+        by_default != NULL && !target_is_given(s->ctl) ? by_default : recovery_target_choose;
+    if (!choose(s, &recovery_target, ret_error))
         return false;
     if (!recovery_target_timeline_find(&recovery_target, &s->catalog) ||
         !plan_make(&s->catalog, &recovery_target, ret_plan, &s->error))

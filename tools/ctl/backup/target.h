@@ -11,9 +11,13 @@ extern const struct flag target_time_flag, target_revision_flag, target_mark_fla
 #define TARGET_FLAGS \
     &target_time_flag, &target_revision_flag, &target_mark_flag, &target_before_delete_of_flag
 
-/* Builds and prints the plan for --time, --revision, --mark or --before-delete-of. The default
- * target is the end of the archive. */
-bool target_plan(struct source *s, struct plan *ret_plan, struct ctl_error *ret_error) MUST_USE;
+typedef bool target_default_fn(struct source *s, struct recovery_target *ret_target,
+                               struct ctl_error *ret_error);
+
+/* Builds and prints the plan for --time, --revision, --mark or --before-delete-of. Without them,
+ * `by_default` chooses the target; if that is NULL, the target is the end of the archive. */
+bool target_plan(struct source *s, target_default_fn *by_default, struct plan *ret_plan,
+                 struct ctl_error *ret_error) MUST_USE;
 
 /* Returns true if any flag specifies a recovery target. */
 bool target_is_given(const struct ctl *ctl);

@@ -1,0 +1,178 @@
+"""Undelete, history and diff on synthesised Kubernetes objects. tests/kubernetes has the real control plane."""
+
+import base64
+import json
+import subprocess
+
+import pytest
+
+from harness.backup import wait_archived
+from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, keys_of, revision_of
+
+ENCRYPTED = b"k8s:enc:aesgcm:v1:key:\x01\x02"
+TERMINATING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+DEFINITION = "apiextensions.k8s.io/customresourcedefinitions"
+
+
+def field(number, *parts):
+    content = b"".join(part.encode() if isinstance(part, str) else part for part in parts)
+    assert len(content) < 128
+    return bytes([number << 3 | 2, len(content)]) + content
+
+
+def protobuf(kind, name, *fields):
+    return b"k8s\0" + field(1, field(1, "v1"), field(2, kind)) + field(2, field(1, field(1, name)), *fields)
+
+
+def owned_by(name):
+    return {"ownerReferences": [{"name": name, "uid": f"uid-{name}", "controller": True}]}
+
+
+class Registry:
+    def __init__(self, cluster, repository):
+        self.cluster, self.repository = cluster, repository
+
+    def put(self, path, value=None, spec=None, **metadata):
+        name = path.rsplit("/", 1)[1]
+        value = value or json.dumps({"apiVersion": "v1", "kind": "Any", "spec": spec,
+                                     "metadata": {"name": name, "uid": f"uid-{name}", **metadata}}).encode()
+        holdfastctl(self.cluster.endpoints, "put", f"/registry/{path}", stdin=value)
+
+    def delete(self, *paths):
+        for path in paths:
+            holdfastctl(self.cluster.endpoints, "del", f"/registry/{path}")
+
+    def revisions(self):
+        return {base64.b64decode(key).decode().removeprefix("/registry/"): revision
+                for key, _, _, revision, _ in keys_of(self.cluster.endpoints)}
+
+    def ctl(self, *words, check=True):
+        wait_archived(self.cluster)
+        return ctl(*words, "--repository", self.repository, check=check)
+
+    def undelete(self, *flags, check=True):
+        return self.ctl("restore", "--kubernetes-namespace=shop", "--into", self.cluster.endpoints, *flags, check=check)
+
+
+@pytest.fixture
+def registry(repository):
+    with Cluster(1, flags=["--backup-repository", repository]) as cluster:
+        created = Registry(cluster.start(), repository)
+        wait_archived(cluster)
+        created.put("namespaces/shop")
+        yield created
+
+
+def test_a_namespace_is_restored_in_order_and_nothing_else(registry):
+    ordered = {"example.com/widgets/shop/blue": {}, "deployments/shop/web": owned_by("blue"),
+               "replicasets/shop/web-1": owned_by("web"), "secrets/shop/db": {"value": ENCRYPTED}, "pods/shop/bare": {}}
+    claim = {"persistentvolumeclaims/shop/data": {"spec": {"volumeName": "disk"}},
+             "persistentvolumes/disk": {"spec": {"claimRef": {"uid": "uid-data"},
+                                                 "persistentVolumeReclaimPolicy": "Delete"}}}
+    skipped = {"pods/shop/web-1-a": owned_by("web-1"), "configmaps/shop/leaving": TERMINATING,
+               "configmaps/shop/orphan": owned_by("earlier"), "configmaps/shop/orphan-2": owned_by("orphan"),
+               "example.com/gadgets/shop/old": {}, f"{DEFINITION}/gadgets.example.com": {},
+               "configmaps/shop-2/theirs": {}, "example.com/shop/global": {}, "persistentvolumes/other": {}}
+    everything = {**ordered, **claim, **skipped, "configmaps/shop/earlier": {}}
+    for path, options in {**everything, f"{DEFINITION}/widgets.example.com": {}}.items():
+        registry.put(path, **options)
+    registry.delete("configmaps/shop/earlier")
+    registry.put("namespaces/shop", **TERMINATING)
+    began = revision_of(registry.cluster.endpoints)
+    registry.delete(*everything)
+    registry.ctl("backup", "roll")  # the deletion began before the newest base backup
+    registry.put("namespaces/shop", spec={"finalizers": []}, **TERMINATING)
+    assert "namespaces/shop is still being deleted" in registry.undelete(check=False)
+    registry.delete("namespaces/shop")
+
+    output = registry.undelete("--dry-run")
+    assert f"Deleted   at revision {began}," in output and "Would put 8 of 13 objects\n" in output
+    assert "0  configmaps (skipped: 1 already being deleted, 2 without an owner)\n" in output
+    assert "volume disk had the reclaim policy Delete" in output
+    assert len(registry.revisions()) == 1
+
+    assert "Restored  8 of 13 objects\n" in registry.undelete()
+    revisions = registry.revisions()
+    assert set(revisions) == {*ordered, *claim, "namespaces/shop", f"{DEFINITION}/widgets.example.com"}
+    for paths in ordered, claim:
+        order = [revisions[path] for path in [*paths, "namespaces/shop"]]
+        assert order == sorted(set(order))
+
+    registry.delete("pods/shop/bare")
+    assert "has already been restored" in registry.undelete(check=False)
+    assert "pods/shop/bare" not in registry.revisions()
+
+
+def test_one_object_is_restored_with_its_dependents_and_live_objects_win(registry):
+    objects = {"deployments/shop/web": {}, "replicasets/shop/web-1": owned_by("web"), "services/specs/shop/lb": {}}
+    for path, options in objects.items():
+        registry.put(path, **options)
+    intact = revision_of(registry.cluster.endpoints)
+    registry.delete(*objects)
+    assert "restore the owner first" in registry.undelete("--kubernetes-object=replicasets/web-1", check=False)
+    assert "Restored  2 of 2 objects\n" in registry.undelete("--kubernetes-object=deployments/web")
+    assert "services/specs/shop/lb" not in registry.revisions()
+
+    registry.delete("replicasets/shop/web-1")
+    registry.put("deployments/shop/web", uid="another")
+    before = registry.revisions()
+    output = registry.undelete(f"--revision={intact}")
+    assert "deployments (skipped: 1 created again since)" in output and "Restored  1 of 4 objects\n" in output
+    assert registry.revisions() == {**before, "services/specs/shop/lb": revision_of(registry.cluster.endpoints)}
+
+
+def test_a_large_namespace_takes_several_transactions(registry):
+    paths = [f"configmaps/shop/{i:03}" for i in range(110)]
+    for path in paths:
+        registry.put(path, spec="x" * (400_000 if path < paths[5] else 1))
+    registry.put("secrets/shop/db", ENCRYPTED)
+    registry.put("pods/shop/bare")
+    registry.delete("namespaces/shop", "secrets/shop/db", "pods/shop/bare")
+    holdfastctl(registry.cluster.endpoints, "del", "/registry/configmaps/", "--prefix")
+    registry.put("pods/shop/bare", uid="another")
+    assert "Restored  112 of 113 objects\n" in registry.undelete()
+    assert len(registry.revisions()) == 113
+
+
+@pytest.mark.parametrize("path", ["configmaps/shop/a", "namespaces/shop"])
+def test_a_write_between_the_plan_and_the_restore_stops_it(registry, path):
+    """The plan is larger than the pipe, so the command cannot write before the test has read all of it."""
+    paths = ["configmaps/shop/a", *(f"{letter * 4000}/shop/a" for letter in "xyz")]
+    for each in paths:
+        registry.put(each)
+    registry.delete("namespaces/shop", *paths)
+    with subprocess.Popen([HOLDFASTCTL, "restore", "--repository", registry.repository, "--kubernetes-namespace=shop",
+                           "--into", registry.cluster.endpoints],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0, pipesize=4096) as process:
+        assert any(line.startswith(b"Plan") for line in process.stdout)
+        registry.put(path, uid="another")
+        before = registry.revisions()
+        assert b"run the command again" in process.communicate()[1]
+    assert process.returncode == 1 and registry.revisions() == before
+
+
+def test_values_that_must_be_understood_but_are_encrypted_stop_the_restore(registry):
+    registry.put("secrets/shop/db", ENCRYPTED)
+    registry.put("deployments/shop/web", ENCRYPTED)
+    intact = revision_of(registry.cluster.endpoints)
+    registry.delete("secrets/shop/db", "deployments/shop/web")
+    assert "deployments/shop/web is encrypted" in registry.undelete(f"--revision={intact}", check=False)
+    assert f"pass --revision {intact}" in registry.undelete("--kubernetes-object=secrets/db", check=False)
+    assert list(registry.revisions()) == ["namespaces/shop"]
+    assert "Restored  1 of 1" in registry.undelete("--kubernetes-object=secrets/db", f"--revision={intact}")
+
+
+def test_history_and_diff_show_fields_and_hide_secrets(registry):
+    for text in "first", "second":
+        first = revision_of(registry.cluster.endpoints)
+        for kind in "ConfigMap", "Secret":
+            registry.put(f"{kind.lower()}s/shop/a", protobuf(kind, "a", field(2, field(1, "word"), field(2, text))))
+    change = "    - data.word: first\n    + data.word: second\n"
+    assert f"    ConfigMap a\n{change}" in registry.ctl("history", "/registry/configmaps/shop/a", "--values")
+    assert f"    ConfigMap a\n{change}" in registry.ctl("diff", str(first), "latest", "--values")
+    for words in ["history", "/registry/secrets/shop/a"], ["diff", str(first), "latest", "/registry/secrets/"]:
+        output = registry.ctl(*words, "--values")
+        assert "+ data.word: (hidden" in output and "first" not in output and "second" not in output
+        assert change in registry.ctl(*words, "--values", "--show-secrets")
+    changes = json.loads(registry.ctl("history", "/registry/secrets/shop/a", "--values", "-w", "json").splitlines()[0])
+    assert [(c["value_hidden"], "value" in c) for c in changes] == [(True, False)] * 2

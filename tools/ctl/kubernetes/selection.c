@@ -1,0 +1,351 @@
+#include "tools/ctl/kubernetes/selection.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/buffer.h"
+#include "tools/client/methods.h"
+
+#define DEFINITIONS "apiextensions.k8s.io/customresourcedefinitions"
+#define TEXT(slice) (int)(slice).size, (const char *)(slice).data
+
+enum {
+    OWNER_DEPTH_MAX = 16, /* real chains have 3 or 4 links; this also ends a cycle */
+    /* The owners of an encrypted object are unknown, and a token is deleted if its service account
+     * is missing, so both follow everything else. */
+    RANK_SECRET = 1000,
+    RANK_POD = 2000, /* starts at once, so its network policies and volumes must be there */
+    RANK_NAMESPACE = 1 << 30,
+    NAME_BYTES = 256, /* names have at most 253 */
+};
+
+static bool is_resource(const struct candidate *c, const char *resource)
+{
+    return slice_is_text(c->place.resource, resource);
+}
+
+static bool out_of_memory(struct ctl_error *ret_error)
+{
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "out of memory: the namespace and the cluster-scoped objects may take %d MiB; "
+                    "restore each resource with --prefix",
+                    SELECTION_BYTES_MAX >> 20);
+}
+
+/* ---- the objects at the recovery target ---- */
+
+static bool place_parse(const struct selection *s, struct slice key, struct object_key *ret_place)
+{
+    return object_key_parse(slice_of(key.data + s->root.size, key.size - s->root.size), ret_place);
+}
+
+static bool candidates_scan(struct selection *s, struct kv_cursor *cursor,
+                            struct ctl_error *ret_error)
+{
+    struct kv_record record;
+    enum kv_err err;
+    for (bool found; (err = kv_cursor_next(cursor, &record, &found)) == KV_OK;) {
+        struct candidate c = { .has_lease = found && record.lease != 0 };
+        if (!found || !slice_has_prefix(record.key, s->root))
+            return true;
+        if (!place_parse(s, record.key, &c.place) ||
+            (c.place.namespace.size > 0 && !slice_equal(c.place.namespace, s->namespace_name)))
+            continue;
+        if ((err = kv_cursor_value(cursor, &s->arena, &record)) != KV_OK)
+            break;
+        if (!arena_copy(&s->arena, record.key, &c.key) ||
+            !arena_copy(&s->arena, record.value, &c.value) ||
+            !ARRAY_RESERVE(s->candidates, s->capacity, s->count + 1))
+            return out_of_memory(ret_error);
+        IGNORE(place_parse(s, c.key, &c.place), "a copy of the key that was just parsed");
+        c.object = object_read(c.value);
+        s->candidates[s->count++] = c;
+    }
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state: %s",
+                    kv_strerror(err));
+}
+
+static int name_compare(const void *a, const void *b)
+{
+    const struct candidate *x = a, *y = b;
+    int order = slice_compare(x->place.name, y->place.name);
+    return order != 0 ? order : slice_compare(x->key, y->key);
+}
+
+static bool candidates_load(struct selection *s, struct kv_view *view, int64_t revision,
+                            struct ctl_error *ret_error)
+{
+    const struct kv_range range = { .start = s->root, .end_is_open = true, .revision = revision };
+    struct kv_cursor *cursor;
+    if (kv_cursor_open(view, &range, &s->arena, &cursor) != KV_OK)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
+    bool ok = candidates_scan(s, cursor, ret_error);
+    kv_cursor_close(cursor);
+    if (s->count > 1)
+        qsort(s->candidates, s->count, sizeof *s->candidates, name_compare);
+    for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++) {
+        s->namespace = slice_equal(c->key, s->namespace_key) ? c : s->namespace;
+        s->subject = slice_equal(c->key, s->subject_key) ? c : s->subject;
+    }
+    if (!ok || (s->namespace && s->subject && !s->subject->object.is_terminating))
+        return ok;
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "%.*s %s at revision %" PRId64
+                    "; check the name and --kubernetes-prefix, or choose another recovery target",
+                    TEXT(s->namespace ? s->subject_key : s->namespace_key),
+                    s->namespace && s->subject ? "was already being deleted" : "did not exist",
+                    revision);
+}
+
+/* Returns the next candidate of this name after `previous`, or the first if that is NULL. */
+static struct candidate *named_next(const struct selection *s, struct slice name,
+                                    const struct candidate *previous)
+{
+    size_t low = previous != NULL ? (size_t)(previous - s->candidates) + 1 : 0;
+    for (size_t high = previous != NULL ? low : s->count; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        if (slice_compare(s->candidates[middle].place.name, name) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    bool found = low < s->count && slice_equal(s->candidates[low].place.name, name);
+    return found ? &s->candidates[low] : NULL;
+}
+
+static struct candidate *candidate_find(const struct selection *s, const char *resource,
+                                        struct slice name)
+{
+    struct candidate *c = named_next(s, name, NULL);
+    while (c != NULL && !is_resource(c, resource))
+        c = named_next(s, name, c);
+    return c;
+}
+
+/* Returns the CustomResourceDefinition of "example.com/widgets", which is "widgets.example.com". */
+static struct candidate *definition_find(const struct selection *s, struct slice resource)
+{
+    const uint8_t *slash = memchr(resource.data, '/', resource.size);
+    char storage[NAME_BYTES];
+    struct buffer name = buffer_text(storage, sizeof storage);
+    if (slash == NULL)
+        return NULL;
+    struct slice group = slice_of(resource.data, (size_t)(slash - resource.data));
+    buffer_add(&name, slice_of(slash + 1, resource.size - group.size - 1));
+    buffer_add_text(&name, ".");
+    buffer_add(&name, group);
+    return candidate_find(s, DEFINITIONS, buffer_slice(&name));
+}
+
+/* ---- dependencies ---- */
+
+struct linking {
+    struct selection *selection;
+    struct candidate *dependent;
+    bool is_full;
+};
+
+static void dependency_add(struct linking *l, struct candidate *dependent, struct candidate *owner)
+{
+    struct selection *s = l->selection;
+    l->is_full |= !ARRAY_RESERVE(s->dependencies, s->dependency_capacity, s->dependency_count + 1);
+    if (!l->is_full)
+        s->dependencies[s->dependency_count++] = (struct dependency){ dependent, owner };
+}
+
+/* If no readable object has the UID, the owner may be an unreadable one of the same name. */
+static void on_owner(void *context, struct slice name, struct slice uid)
+{
+    struct linking *l = context;
+    struct candidate *owner = NULL;
+    for (struct candidate *c = NULL; (c = named_next(l->selection, name, c)) != NULL;)
+        if (c->object.format == OBJECT_READABLE ? slice_equal(c->object.uid, uid) : owner == NULL)
+            owner = c;
+    if (owner != NULL)
+        dependency_add(l, l->dependent, owner);
+}
+
+static bool dependencies_find(struct selection *s, struct ctl_error *ret_error)
+{
+    struct linking l = { .selection = s };
+    for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++) {
+        l.dependent = c;
+        if (c->object.has_owner && (c->place.namespace.size > 0 || c == s->namespace))
+            object_owners(c->value, on_owner, &l);
+        if (!is_resource(c, "persistentvolumeclaims"))
+            continue;
+        struct candidate *volume = candidate_find(s, "persistentvolumes", c->object.volume_name);
+        if (volume != NULL && (volume->object.format != OBJECT_READABLE ||
+                               slice_equal(volume->object.claim_uid, c->object.uid)))
+            dependency_add(&l, volume, c);
+    }
+    return !l.is_full || out_of_memory(ret_error);
+}
+
+/* Selects the candidates, and ranks each after its owners. */
+static void candidates_select(struct selection *s)
+{
+    for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++) {
+        c->is_selected =
+            c == s->subject || (s->subject == s->namespace && c->place.namespace.size > 0);
+        if (is_resource(c, "secrets") || c->object.format == OBJECT_ENCRYPTED)
+            c->rank = RANK_SECRET;
+        else if (is_resource(c, "pods"))
+            c->rank = RANK_POD;
+    }
+    s->namespace->rank = RANK_NAMESPACE;
+    for (unsigned pass = 0; pass < OWNER_DEPTH_MAX; pass++) {
+        for (size_t i = 0; i < s->dependency_count; i++) {
+            const struct dependency *d = &s->dependencies[i];
+            if (!d->owner->is_selected)
+                continue;
+            d->dependent->is_selected = true;
+            if (d->dependent->rank <= d->owner->rank)
+                d->dependent->rank = d->owner->rank + 1;
+        }
+    }
+}
+
+/* ---- the running cluster ---- */
+
+/* Reads the candidate's key from the cluster, once, and sets the verdict if it exists. */
+static bool live_read(struct selection *s, struct candidate *c, struct ctl_error *ret_error)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    ProtobufCMessage *message;
+    struct client_error why;
+    if (c->is_read)
+        return true;
+    request.key = pb_of_slice(c->key);
+    if (!client_call(s->client, &client_kv_range, &request.base, &message, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    const Etcdserverpb__RangeResponse *response = (Etcdserverpb__RangeResponse *)message;
+    c->is_read = true;
+    if (response->n_kvs > 0) {
+        struct object live = object_read(slice_of_pb(response->kvs[0]->value));
+        c->live_revision = response->kvs[0]->mod_revision;
+        c->is_live_terminating = live.is_terminating;
+        c->is_live_unreadable = live.format != OBJECT_READABLE;
+        c->is_live_rebound = is_resource(c, "persistentvolumes") && live.claim_uid.size > 0 &&
+                             !slice_equal(live.claim_uid, c->object.claim_uid);
+        bool is_other =
+            live.uid.size > 0 && c->object.uid.size > 0 && !slice_equal(live.uid, c->object.uid);
+        c->verdict = is_other ? VERDICT_REPLACED : VERDICT_EXISTS;
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return true;
+}
+
+static bool unreadable_fail(const struct candidate *c, struct ctl_error *ret_error)
+{
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "%.*s is encrypted by the API server or in an unknown format, so it cannot be "
+                    "restored safely; nothing was changed. Use --prefix and --revision to restore "
+                    "keys without interpreting them",
+                    TEXT(c->key));
+}
+
+/* The namespace controller would delete whatever is restored into a terminating namespace. */
+static bool subject_check(struct selection *s, struct ctl_error *ret_error)
+{
+    if (!live_read(s, s->namespace, ret_error) || !live_read(s, s->subject, ret_error))
+        return false;
+    if (s->namespace->is_live_unreadable)
+        return unreadable_fail(s->namespace, ret_error);
+    const struct candidate *c = s->namespace->is_live_terminating ? s->namespace : s->subject;
+    if (c->is_live_terminating)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "%.*s is still being deleted; wait until it is gone, or remove the "
+                        "finalizers that block it, and run the command again",
+                        TEXT(c->key));
+    if (s->subject != s->namespace && s->namespace->live_revision == 0)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "namespace %.*s does not exist; create it, or omit --kubernetes-object to "
+                        "restore all of it",
+                        TEXT(s->namespace_name));
+    return true;
+}
+
+/* ---- verdicts ---- */
+
+/* Applies the rules that do not depend on the candidate's owners. */
+static bool candidate_judge(struct selection *s, struct candidate *c, struct ctl_error *ret_error)
+{
+    if (c->has_lease) {
+        c->verdict = VERDICT_EXPIRES;
+        return true;
+    }
+    /* These two are mere data, which can be copied without being understood. */
+    bool is_data = is_resource(c, "secrets") || is_resource(c, "configmaps");
+    if (c->object.format != OBJECT_READABLE && !(c->object.format == OBJECT_ENCRYPTED && is_data))
+        return unreadable_fail(c, ret_error);
+    struct candidate *definition = definition_find(s, c->place.resource);
+    if (!live_read(s, c, ret_error) || (definition && !live_read(s, definition, ret_error)))
+        return false;
+    if (c->live_revision != 0)
+        return true;
+    if (c->object.is_terminating)
+        c->verdict = VERDICT_TERMINATING;
+    else if (is_resource(c, "pods") && c->object.has_controller)
+        c->verdict = VERDICT_CONTROLLED_POD;
+    else if (definition && (definition->live_revision == 0 || definition->is_live_terminating))
+        c->verdict = VERDICT_NO_DEFINITION;
+    return true;
+}
+
+static bool survives(const struct candidate *c)
+{
+    return (c->verdict == VERDICT_EXISTS && !c->is_live_terminating) ||
+           (c->verdict == VERDICT_RESTORE && c->is_selected);
+}
+
+/* Skips what the garbage collector would delete again, because none of its owners will exist. */
+static bool orphans_skip(struct selection *s, struct ctl_error *ret_error)
+{
+    for (size_t i = 0; i < s->dependency_count; i++)
+        if (s->dependencies[i].dependent->is_selected &&
+            !live_read(s, s->dependencies[i].owner, ret_error))
+            return false;
+    for (bool has_changed = true; has_changed;) {
+        has_changed = false;
+        for (size_t i = 0; i < s->dependency_count; i++)
+            s->dependencies[i].dependent->has_surviving_owner |= survives(s->dependencies[i].owner);
+        for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++) {
+            if (c->is_selected && c->verdict == VERDICT_RESTORE && !c->has_surviving_owner &&
+                (c->object.has_owner || is_resource(c, "persistentvolumes"))) {
+                c->verdict = VERDICT_NO_OWNER;
+                has_changed = true;
+            }
+            c->has_surviving_owner = false;
+        }
+    }
+    return s->subject->verdict != VERDICT_NO_OWNER ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the owner of %.*s no longer exists, so the garbage collector would delete it "
+                    "again; restore the owner first",
+                    TEXT(s->subject_key));
+}
+
+bool selection_make(struct selection *s, struct kv_view *view, int64_t revision,
+                    struct ctl_error *ret_error)
+{
+    arena_init(&s->arena, SELECTION_BYTES_MAX);
+    if (!candidates_load(s, view, revision, ret_error) || !dependencies_find(s, ret_error) ||
+        !subject_check(s, ret_error))
+        return false;
+    candidates_select(s);
+    for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++)
+        if (c->is_selected && !candidate_judge(s, c, ret_error))
+            return false;
+    return orphans_skip(s, ret_error);
+}
+
+void selection_done(struct selection *s)
+{
+    arena_done(&s->arena);
+    free(s->candidates);
+    free(s->dependencies);
+}

@@ -1,0 +1,81 @@
+/* selection.h: decides which Kubernetes objects an undelete writes, and in which order.
+ *
+ * The candidates are a namespace with its objects, or one object with its dependents, and the
+ * volumes that their claims were bound to. docs/kubernetes-undelete.md explains the rules.
+ *
+ * Owner:    the caller (embedded), who calls selection_done even after a failure.
+ * Thread:   one; blocking.
+ * Bounds:   the namespace's objects and the cluster-scoped ones may take SELECTION_BYTES_MAX.
+ * Errors:   struct ctl_error. Nothing is written to the cluster. */
+#ifndef TOOLS_CTL_KUBERNETES_SELECTION_H
+#define TOOLS_CTL_KUBERNETES_SELECTION_H
+
+#include "storage/kv/kv.h"
+#include "tools/ctl/cli/run.h"
+#include "tools/ctl/kubernetes/object.h"
+
+enum { SELECTION_BYTES_MAX = 1 << 30 }; /* an eighth of the largest database that etcd advises */
+
+enum verdict {
+    VERDICT_RESTORE,
+    VERDICT_EXISTS,
+    VERDICT_REPLACED, /* by an object with another UID */
+    VERDICT_TERMINATING,
+    VERDICT_EXPIRES,
+    VERDICT_CONTROLLED_POD,
+    VERDICT_NO_DEFINITION,
+    VERDICT_NO_OWNER,
+    VERDICT_COUNT,
+};
+
+/* An object at the recovery target. */
+struct candidate {
+    struct slice key;
+    struct slice value;
+    struct object_key place;
+    struct object object;
+    bool has_lease;
+    bool is_selected;
+    enum verdict verdict;
+    unsigned rank; /* lower ranks are written first */
+    /* Its state in the running cluster. */
+    bool is_read;
+    int64_t live_revision; /* 0: missing */
+    bool is_live_terminating;
+    bool is_live_unreadable;
+    bool is_live_rebound; /* a volume that now belongs to another claim */
+    bool has_surviving_owner;
+};
+
+/* An ownerReference. A volume likewise depends on its claim, without which it is reclaimed. */
+struct dependency {
+    struct candidate *dependent;
+    struct candidate *owner;
+};
+
+struct selection {
+    /* Set by the caller. */
+    struct client *client;
+    struct slice root; /* "/registry/" */
+    struct slice namespace_name;
+    struct slice namespace_key;
+    struct slice subject_key; /* the namespace's key, or that of the one object */
+
+    struct arena arena;
+    struct candidate *candidates; /* sorted by name; includes unselected ones */
+    size_t count;
+    size_t capacity;
+    struct candidate *namespace;
+    struct candidate *subject;
+    struct dependency *dependencies;
+    size_t dependency_count;
+    size_t dependency_capacity;
+};
+
+/* Reads the objects at `revision`, and compares them with the cluster. The view may be closed
+ * afterwards. */
+bool selection_make(struct selection *s, struct kv_view *view, int64_t revision,
+                    struct ctl_error *ret_error) MUST_USE;
+void selection_done(struct selection *s);
+
+#endif

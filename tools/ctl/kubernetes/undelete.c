@@ -1,0 +1,328 @@
+#include "tools/ctl/kubernetes/undelete.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/buffer.h"
+#include "base/clock.h"
+#include "tools/client/methods.h"
+#include "tools/ctl/backup/before_delete.h"
+#include "tools/ctl/backup/prefix.h"
+#include "tools/ctl/backup/target.h"
+#include "tools/ctl/cli/text.h"
+#include "tools/ctl/kubernetes/selection.h"
+
+const struct flag undelete_namespace_flag =
+    FLAG("kubernetes-namespace", FLAG_TEXT, "",
+         "restore this deleted Kubernetes namespace (requires --into)");
+const struct flag undelete_object_flag =
+    FLAG("kubernetes-object", FLAG_TEXT, "",
+         "restore only this object of the namespace, and its dependents: deployments/web");
+const struct flag undelete_prefix_flag =
+    FLAG("kubernetes-prefix", FLAG_TEXT, "/registry", "the API server's --etcd-prefix");
+
+enum {
+    KEY_BYTES = 1024, /* a group, a resource, a namespace and a name take at most 640 */
+    /* The garbage collector remembers the UIDs of deleted owners. If it sees an object before that
+     * object's owner, it checks the owner's own owner against that memory, and deletes the owner.
+     * Its watches are independent, and nothing tells us how far they have got. */
+    RANK_PAUSE_MS = 500,
+};
+
+/* ---- flags ---- */
+
+struct keys {
+    char root[KEY_BYTES];
+    char namespace[KEY_BYTES];
+    char subject[KEY_BYTES];
+};
+
+static bool keys_make(const struct ctl *ctl, struct keys *ret_keys, struct ctl_error *ret_error)
+{
+    const char *name = ctl_flag_text(&ctl->args, &undelete_namespace_flag);
+    const char *object = ctl_flag_text(&ctl->args, &undelete_object_flag);
+    const char *slash = strrchr(object, '/');
+    struct buffer root = buffer_text(ret_keys->root, KEY_BYTES);
+    struct buffer namespace = buffer_text(ret_keys->namespace, KEY_BYTES);
+    struct buffer subject = buffer_text(ret_keys->subject, KEY_BYTES);
+    buffer_add_text(&root, ctl_flag_text(&ctl->args, &undelete_prefix_flag));
+    if (root.size == 0 || root.data[root.size - 1] != '/')
+        buffer_add_text(&root, "/");
+    buffer_add_format(&namespace, "%snamespaces/%s", ret_keys->root, name);
+    if (slash != NULL)
+        buffer_add_format(&subject, "%s%.*s/%s%s", ret_keys->root, (int)(slash - object), object,
+                          name, slash);
+    else
+        buffer_add_text(&subject, ret_keys->namespace);
+    if (name[0] == '\0' || strchr(name, '/') != NULL || namespace.has_overflowed)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--kubernetes-namespace needs the name of a namespace");
+    if (ctl_flag_is_given(&ctl->args, &undelete_object_flag) &&
+        (slash == NULL || subject.has_overflowed))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "invalid --kubernetes-object: use RESOURCE/NAME, such as deployments/web, "
+                        "services/specs/web or example.com/widgets/blue");
+    return true;
+}
+
+bool undelete_is_requested(const struct ctl *ctl)
+{
+    return ctl_flag_is_given(&ctl->args, &undelete_namespace_flag) ||
+           ctl_flag_is_given(&ctl->args, &undelete_object_flag) ||
+           ctl_flag_is_given(&ctl->args, &undelete_prefix_flag);
+}
+
+bool undelete_flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    const struct ctl_args *args = &ctl->args;
+    struct keys keys;
+    if (!keys_make(ctl, &keys, ret_error))
+        return false;
+    if (ctl_flag_slice(args, &restore_into_flag).size == 0)
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--kubernetes-namespace needs --into");
+    if (ctl_flag_is_given(args, &restore_prefix_flag) ||
+        ctl_flag_bool(args, &restore_overwrite_flag) ||
+        ctl_flag_bool(args, &restore_with_leased_flag))
+        return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                        "--kubernetes-namespace cannot be combined with --prefix, --overwrite or "
+                        "--with-leased");
+    return true;
+}
+
+/* ---- the recovery target ---- */
+
+static enum deletion_state deletion_state_of(struct slice value)
+{
+    struct object object = object_read(value);
+    if (object.format != OBJECT_READABLE)
+        return DELETION_UNKNOWN;
+    return object.is_terminating ? DELETION_BEGUN : DELETION_NONE;
+}
+
+bool undelete_target(struct source *s, struct recovery_target *ret_target,
+                     struct ctl_error *ret_error)
+{
+    struct keys keys;
+    return keys_make(s->ctl, &keys, ret_error) && prefix_await_archive(s, ret_error) &&
+           before_delete(s, slice_of_text(keys.subject), deletion_state_of, ret_target, ret_error);
+}
+
+/* ---- the plan ---- */
+
+struct undelete {
+    struct ctl *ctl;
+    struct selection selection;
+    struct candidate **selected;
+    size_t count;
+    size_t written;
+};
+
+static int resource_compare(const void *a, const void *b)
+{
+    const struct candidate *x = *(struct candidate *const *)a, *y = *(struct candidate *const *)b;
+    int order = slice_compare(x->place.resource, y->place.resource);
+    return order != 0 ? order : slice_compare(x->key, y->key);
+}
+
+/* Prints one row for selected[from, to), which have the same resource. */
+static void row_print(const struct undelete *u, size_t from, size_t to)
+{
+    static const char *const reasons[VERDICT_COUNT] = {
+        [VERDICT_EXISTS] = "already present",
+        [VERDICT_REPLACED] = "created again since",
+        [VERDICT_TERMINATING] = "already being deleted",
+        [VERDICT_EXPIRES] = "temporary",
+        [VERDICT_CONTROLLED_POD] = "left to a controller",
+        [VERDICT_NO_DEFINITION] = "without a CustomResourceDefinition",
+        [VERDICT_NO_OWNER] = "without an owner",
+    };
+    FILE *out = u->ctl->out;
+    size_t counts[VERDICT_COUNT] = { 0 };
+    const char *separator = " (skipped: ";
+    for (size_t i = from; i < to; i++)
+        counts[u->selected[i]->verdict]++;
+    fprintf(out, "%-9s %4zu  ", from == 0 ? "Plan" : "", counts[VERDICT_RESTORE]);
+    text_print_safe(out, u->selected[from]->place.resource);
+    for (size_t verdict = VERDICT_RESTORE + 1; verdict < VERDICT_COUNT; verdict++) {
+        if (counts[verdict] == 0)
+            continue;
+        fprintf(out, "%s%zu %s", separator, counts[verdict], reasons[verdict]);
+        separator = ", ";
+    }
+    fputs(counts[VERDICT_RESTORE] < to - from ? ")\n" : "\n", out);
+}
+
+static void volume_warn(FILE *out, const struct candidate *volume)
+{
+    const char *problem = NULL;
+    if (volume->verdict == VERDICT_REPLACED || volume->is_live_rebound)
+        problem = "now belongs to another claim, so the restored claim will be Lost";
+    else if (volume->is_live_terminating)
+        problem = "is being deleted";
+    else if (slice_is_text(volume->object.reclaim_policy, "Delete"))
+        problem = "had the reclaim policy Delete, so its data may be gone";
+    else if (volume->verdict == VERDICT_RESTORE)
+        problem = "was deleted too: check that its storage still exists";
+    if (problem == NULL)
+        return;
+    fputs("Warning: volume ", out);
+    text_print_safe(out, volume->place.name);
+    fprintf(out, " %s\n", problem);
+}
+
+static void plan_print(struct undelete *u)
+{
+    qsort(u->selected, u->count, sizeof(struct candidate *), resource_compare);
+    for (size_t from = 0, to = 1; from < u->count; to++) {
+        if (to < u->count &&
+            slice_equal(u->selected[to]->place.resource, u->selected[from]->place.resource))
+            continue;
+        row_print(u, from, to);
+        from = to;
+    }
+    fflush(u->ctl->out);
+    for (size_t i = 0; i < u->selection.dependency_count; i++) {
+        const struct dependency *d = &u->selection.dependencies[i];
+        if (d->dependent->is_selected &&
+            slice_is_text(d->dependent->place.resource, "persistentvolumes") &&
+            (d->owner->verdict == VERDICT_RESTORE || d->dependent->verdict == VERDICT_RESTORE))
+            volume_warn(u->ctl->errors, d->dependent);
+    }
+}
+
+/* ---- writing ---- */
+
+static int rank_compare(const void *a, const void *b)
+{
+    const struct candidate *x = *(struct candidate *const *)a, *y = *(struct candidate *const *)b;
+    return x->rank != y->rank ? (x->rank < y->rank ? -1 : 1) : slice_compare(x->key, y->key);
+}
+
+/* Puts the batch if its keys are still missing, and the namespace is as it was when planned. A
+ * conflict ends the run, because skipping an owner would invalidate the plan for its dependents. */
+static bool batch_put(struct undelete *u, struct candidate *const *batch, size_t count,
+                      struct ctl_error *ret_error)
+{
+    const struct candidate *namespace = u->selection.namespace;
+    Etcdserverpb__Compare compares[PREFIX_BATCH_KEYS + 1], *compare_list[PREFIX_BATCH_KEYS + 1];
+    Etcdserverpb__PutRequest puts[PREFIX_BATCH_KEYS];
+    Etcdserverpb__RequestOp ops[PREFIX_BATCH_KEYS], *op_list[PREFIX_BATCH_KEYS];
+    Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
+    ProtobufCMessage *response;
+    struct client_error why;
+    for (size_t i = 0; i < count; i++) {
+        compare_list[i] = prefix_compare_init(&compares[i], batch[i]->key, 0);
+        op_list[i] = prefix_put_init(&ops[i], &puts[i], batch[i]->key, batch[i]->value);
+    }
+    compare_list[count] =
+        prefix_compare_init(&compares[count], namespace->key, namespace->live_revision);
+    request.compare = compare_list;
+    /* What the namespace itself owns is written after it, when it has a new revision. */
+    request.n_compare =
+        count + (namespace->live_revision != 0 || batch[0]->rank <= namespace->rank);
+    request.success = op_list;
+    request.n_success = count;
+    if (!client_call(u->selection.client, &client_kv_txn, &request.base, &response, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    bool is_put = ((Etcdserverpb__TxnResponse *)response)->succeeded;
+    protobuf_c_message_free_unpacked(response, NULL);
+    u->written += is_put ? count : 0;
+    return is_put || ctl_fail(ret_error, CTL_EXIT_ERROR,
+                              "a client changed the namespace or created one of its objects during "
+                              "the restore; run the command again to restore the rest");
+}
+
+/* A missing namespace is written last. Until then the API server refuses to create anything in it,
+ * so controllers cannot replace the objects that are yet to come, and the ranks can be written one
+ * at a time. In a namespace that exists, only a shared transaction prevents that. */
+static bool objects_put(struct undelete *u, struct ctl_error *ret_error)
+{
+    bool is_closed = u->selection.namespace->live_revision == 0;
+    qsort(u->selected, u->count, sizeof(struct candidate *), rank_compare);
+    for (size_t from = 0, to = 0; from < u->count; from = to) {
+        bool is_rank_end = false;
+        for (size_t bytes = 0; to < u->count && to - from < PREFIX_BATCH_KEYS; to++) {
+            const struct candidate *c = u->selected[to];
+            bytes += 2 * c->key.size + c->value.size;
+            if (to > from && (bytes > PREFIX_BATCH_BYTES || is_rank_end))
+                break;
+            is_rank_end = is_closed && to + 1 < u->count && u->selected[to + 1]->rank != c->rank;
+        }
+        if (!batch_put(u, u->selected + from, to - from, ret_error))
+            return false;
+        if (is_rank_end)
+            clock_sleep_ms(RANK_PAUSE_MS);
+    }
+    return true;
+}
+
+static bool plan_run(struct undelete *u, struct ctl_error *ret_error)
+{
+    struct selection *s = &u->selection;
+    u->selected = calloc(s->count, sizeof(struct candidate *));
+    if (u->selected == NULL)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
+    for (size_t i = 0; i < s->count; i++)
+        if (s->candidates[i].is_selected)
+            u->selected[u->count++] = &s->candidates[i];
+    plan_print(u);
+    size_t total = u->count;
+    u->count = 0;
+    for (size_t i = 0; i < total; i++)
+        if (u->selected[i]->verdict == VERDICT_RESTORE)
+            u->selected[u->count++] = u->selected[i];
+    bool is_dry = ctl_flag_bool(&u->ctl->args, &restore_dry_run_flag);
+    bool ok = is_dry || objects_put(u, ret_error);
+    fprintf(u->ctl->out, "%s %zu of %zu objects\n", is_dry ? "Would put" : "Restored ",
+            is_dry ? u->count : u->written, total);
+    return ok;
+}
+
+/* Once the subject is back, whatever is missing may have been deleted on purpose since then. */
+static bool repetition_check(const struct undelete *u, const struct plan *plan,
+                             struct ctl_error *ret_error)
+{
+    return target_is_given(u->ctl) || u->selection.subject->verdict != VERDICT_EXISTS ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the namespace or object has already been restored; to restore whatever is "
+                    "missing now, pass --revision %" PRId64,
+                    plan->recovery_target.revision);
+}
+
+static bool select_at_target(struct source *s, const struct plan *plan, struct selection *selection,
+                             struct ctl_error *ret_error)
+{
+    struct replay *replay;
+    if (!prefix_replay(s, plan, &replay, ret_error))
+        return false;
+    struct kv_view *view = replay_view(replay);
+    bool ok = view != NULL
+                  ? selection_make(selection, view, replay_state(replay)->revision, ret_error)
+                  : ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    kv_view_close(view);
+    replay_close(replay);
+    return ok;
+}
+
+bool undelete_run(struct source *s, const struct plan *plan, struct ctl_error *ret_error)
+{
+    struct keys keys;
+    if (!keys_make(s->ctl, &keys, ret_error))
+        return false;
+    struct undelete u = {
+        .ctl = s->ctl,
+        .selection = { .root = slice_of_text(keys.root),
+                       .namespace_name = ctl_flag_slice(&s->ctl->args, &undelete_namespace_flag),
+                       .namespace_key = slice_of_text(keys.namespace),
+                       .subject_key = slice_of_text(keys.subject) },
+    };
+    bool ok = prefix_connect(s->ctl, &u.selection.client, ret_error) &&
+              select_at_target(s, plan, &u.selection, ret_error) &&
+              repetition_check(&u, plan, ret_error) && plan_run(&u, ret_error);
+    client_close(u.selection.client);
+    selection_done(&u.selection);
+    free(u.selected);
+    return ok;
+}
