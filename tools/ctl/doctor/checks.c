@@ -130,6 +130,11 @@ static void check_failure_domains(const struct check *c)
     struct quorum_member members[QUORUM_MEMBERS_MAX];
     size_t count = t->count;
     size_t without_zone = 0;
+    if (t->is_restricted) {
+        note(c, DOCTOR_UNKNOWN, "Run doctor as a user with the root role.",
+             "this user may not read the zones");
+        return;
+    }
     if (t->leader == 0) {
         note(c, DOCTOR_UNKNOWN, FIX_QUORUM_FIRST, "the zones could not be read from a leader");
         return;

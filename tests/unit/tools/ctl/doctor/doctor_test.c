@@ -183,6 +183,8 @@ Test(doctor, failure_domains)
     cr_assert_eq(report.count, 10, "a zone is reported once");
     cluster.members[1].zone[0] = '\0';
     expect("failure-domains", DOCTOR_UNKNOWN, "1 voter has no zone");
+    cluster.is_restricted = true;
+    expect("failure-domains", DOCTOR_UNKNOWN, "may not read the zones");
 }
 
 Test(doctor, alarms_and_versions)
