@@ -1,5 +1,6 @@
 """What all of holdfastctl's own commands have in common: help, -w json, and errors that name a flag."""
 
+import base64
 import json
 import pathlib
 import re
@@ -17,7 +18,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 ETCD = json.loads((ROOT / "tests/interop/compatibility/etcd.json").read_text())
 NOWHERE = "unix:///nonexistent"
 # These act, and print their progress or instructions. Any other command of our own must support -w json.
-TEXT_ONLY = {"backup init", "backup mark", "backup rotate-keys", "certs", "diff", "member replace",
+TEXT_ONLY = {"backup init", "backup mark", "backup rotate-keys", "certs", "member replace",
              "migrate", "restore", "rolling-restart", "snapshot export", "standby promote", "standby switch",
              "unfence", "witness remove"}
 
@@ -154,6 +155,21 @@ def test_reports_of_a_backup(saved, backup):
         damaged = report("backup", command, *source, code=1)
         assert "the file is missing" in damaged["problems"][0] and damaged["latest_restore_point"] is None
         assert damaged["error"].startswith("problems found in the backup")
+
+
+def test_the_report_of_a_diff_hides_secrets(saved, backup):
+    def keys(*flags):
+        found = report("diff", "2", "latest", "--repository", backup.url, "--keys", backup.recovery, *flags)["keys"]
+        return [{name: base64.b64decode(value) if name in ("key", "before", "after") else value
+                 for name, value in key.items()} for key in found]
+    secret = b'{"apiVersion":"v1","kind":"Secret","metadata":{"name":"b"},"data":{"a":"Yg=="}}'
+    holdfastctl(saved.endpoints, "put", "/registry/secrets/a/b", secret)
+    holdfastctl(saved.endpoints, "put", "app/name", "new")
+    wait_archived(saved)
+    added, changed = {"key": b"/registry/secrets/a/b", "change": "added"}, {"key": b"app/name", "change": "changed"}
+    assert keys() == [added, changed]
+    assert keys("--values") == [{**added, "value_hidden": True}, {**changed, "before": b"a secret", "after": b"new"}]
+    assert keys("--values", "--show-secrets")[0] == {**added, "after": secret}
 
 
 def test_the_report_of_an_audit_log(tmp_path):

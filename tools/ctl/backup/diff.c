@@ -20,6 +20,7 @@ struct side {
 };
 
 struct diff {
+    struct output *output;
     FILE *out;
     struct slice prefix;
     bool shows_values;
@@ -58,11 +59,17 @@ static void side_close(struct side *side)
     arena_done(&side->arena);
 }
 
-static void key_print(struct diff *d, const char *what, struct slice key, uint64_t *count)
+/* Leaves the key's JSON object open for its values. */
+static void key_print(struct diff *d, const char *sign, const char *change, struct slice key,
+                      uint64_t *count)
 {
-    fputs(what, d->out);
-    text_print_safe(d->out, key);
-    fputc('\n', d->out);
+    output_line(d->output, "%s ", sign);
+    if (!d->output->is_json)
+        text_print_safe(d->out, key);
+    output_line(d->output, "\n");
+    output_object(d->output, NULL);
+    output_bytes(d->output, "key", key);
+    output_text(d->output, "change", change);
     (*count)++;
 }
 
@@ -71,6 +78,20 @@ static void raw_print(FILE *out, const char *sign, struct slice value)
     fprintf(out, "    %s ", sign);
     text_print_safe(out, value);
     fputc('\n', out);
+}
+
+static void values_output(struct diff *d, int order, const struct kv_record *before,
+                          const struct kv_record *after)
+{
+    if (!d->shows_secrets && ((order <= 0 && value_is_secret(before->key, before->value)) ||
+                              (order >= 0 && value_is_secret(after->key, after->value)))) {
+        output_bool(d->output, "value_hidden", true);
+        return;
+    }
+    if (order <= 0)
+        output_bytes(d->output, "before", before->value);
+    if (order >= 0)
+        output_bytes(d->output, "after", after->value);
 }
 
 /* `order` says which sides have the key, as in walk. */
@@ -82,8 +103,10 @@ static bool values_print(struct diff *d, int order)
     arena_init(&arena, ARENA_BYTES_MAX);
     bool ok = (order > 0 || kv_cursor_value(d->before.cursor, &arena, &before) == KV_OK) &&
               (order < 0 || kv_cursor_value(d->after.cursor, &arena, &after) == KV_OK);
-    if (ok && !value_print_object(d->out, order < 0 ? before.key : after.key, before.value,
-                                  after.value, d->shows_secrets)) {
+    if (ok && d->output->is_json) {
+        values_output(d, order, &before, &after);
+    } else if (ok && !value_print_object(d->out, order < 0 ? before.key : after.key, before.value,
+                                         after.value, d->shows_secrets)) {
         if (order <= 0)
             raw_print(d->out, "-", before.value);
         if (order >= 0)
@@ -102,13 +125,15 @@ static bool walk(struct diff *d)
                                       : slice_compare(d->before.record.key, d->after.record.key);
         bool differs = order != 0 || d->before.record.mod.main != d->after.record.mod.main;
         if (order < 0)
-            key_print(d, "- ", d->before.record.key, &d->removed);
+            key_print(d, "-", "removed", d->before.record.key, &d->removed);
         else if (order > 0)
-            key_print(d, "+ ", d->after.record.key, &d->added);
+            key_print(d, "+", "added", d->after.record.key, &d->added);
         else if (differs)
-            key_print(d, "~ ", d->after.record.key, &d->changed);
+            key_print(d, "~", "changed", d->after.record.key, &d->changed);
         if (differs && d->shows_values && !values_print(d, order))
             return false;
+        if (differs)
+            output_close(d->output);
         if ((order <= 0 && !side_next(d, &d->before)) || (order >= 0 && !side_next(d, &d->after)))
             return false;
     }
@@ -118,16 +143,19 @@ static bool walk(struct diff *d)
 static bool compare(struct diff *d, struct replay *replay, int64_t from, int64_t to,
                     struct ctl_error *ret_error)
 {
+    output_int(d->output, "from_revision", from);
+    output_int(d->output, "to_revision", to);
+    output_list(d->output, "keys");
     bool ok =
         side_open(d, &d->before, replay, from) && side_open(d, &d->after, replay, to) && walk(d);
     side_close(&d->before);
     side_close(&d->after);
     if (!ok)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
-    fprintf(d->out,
-            "%" PRIu64 " added, %" PRIu64 " removed, %" PRIu64 " changed, from revision %" PRId64
-            " to %" PRId64 "\n",
-            d->added, d->removed, d->changed, from, to);
+    output_line(d->output,
+                "%" PRIu64 " added, %" PRIu64 " removed, %" PRIu64
+                " changed, from revision %" PRId64 " to %" PRId64 "\n",
+                d->added, d->removed, d->changed, from, to);
     return true;
 }
 
@@ -144,7 +172,7 @@ static bool targets_read(const struct ctl *ctl, struct recovery_target *ret_from
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "specify the earlier recovery target first");
 }
 
-static bool run(struct source *s, struct ctl_error *ret_error)
+static bool run(struct source *s, struct output *o, struct ctl_error *ret_error)
 {
     const struct ctl *ctl = s->ctl;
     struct recovery_target from;
@@ -152,7 +180,8 @@ static bool run(struct source *s, struct ctl_error *ret_error)
     struct plan plan;
     struct plan last;
     struct replay *replay;
-    struct diff d = { .out = ctl->out,
+    struct diff d = { .output = o,
+                      .out = ctl->out,
                       .prefix = ctl->args.arguments[2],
                       .shows_values = ctl_flag_bool(&ctl->args, &change_values_flag),
                       .shows_secrets = ctl_flag_bool(&ctl->args, &change_secrets_flag) };
@@ -179,21 +208,23 @@ static enum ctl_exit diff_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct source s = { 0 };
+    struct output o = output_begin(ctl);
     bool ok = ctl->args.argument_count == 2 || ctl->args.argument_count == 3 ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
                        "diff takes two recovery targets (a time, a revision or \"latest\") and an "
                        "optional prefix");
-    ok = ok && source_open(&s, ctl, &error) && run(&s, &error);
+    ok = ok && source_open(&s, ctl, &error) && run(&s, &o, &error);
     source_close(&s);
-    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
+    return output_end(&o, ok ? NULL : &error);
 }
 
 const struct ctl_command ctl_diff_command = {
     .name = "diff",
     .arguments = "<from> <to> [prefix] --repository <URL>",
     .summary = "Lists the keys that differ between two points in time in the archive",
-    .details = "<from> and <to> are recovery targets: a time, a revision or \"latest\".\n"
-               "    holdfastctl diff \"1h ago\" latest app/ --repository file:///srv/backup",
+    .details = "<from> and <to> are recovery targets: a time, a revision or \"latest\".",
+    .examples = "holdfastctl diff \"1h ago\" latest app/ --repository file:///srv/backup",
+    .has_json = true,
     .run = diff_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &change_values_flag, &change_secrets_flag),
 };

@@ -116,6 +116,15 @@ void output_real(struct output *o, const char *name, double value)
         fprintf(o->ctl->out, "%.2f", value);
 }
 
+void output_bytes(struct output *o, const char *name, struct slice bytes)
+{
+    if (!value_begin(o, name))
+        return;
+    fputc('"', o->ctl->out);
+    text_print_base64(o->ctl->out, bytes);
+    fputc('"', o->ctl->out);
+}
+
 void output_text(struct output *o, const char *name, const char *text)
 {
     if (text == NULL || text[0] == '\0')

@@ -46,7 +46,8 @@ void output_null(struct output *o, const char *name);
 void output_bool(struct output *o, const char *name, bool value);
 void output_int(struct output *o, const char *name, int64_t value);
 void output_uint(struct output *o, const char *name, uint64_t value);
-void output_real(struct output *o, const char *name, double value); /* must be finite */
+void output_real(struct output *o, const char *name, double value);        /* must be finite */
+void output_bytes(struct output *o, const char *name, struct slice bytes); /* in base64 */
 
 /* These print null for "", NULL or 0. IDs are hexadecimal strings, because JSON parsers round large
  * numbers. Times are in RFC 3339 format. */
