@@ -134,21 +134,37 @@ def test_a_large_namespace_takes_several_transactions(registry):
     assert len(registry.revisions()) == 113
 
 
+def test_an_owned_owner_is_written_before_its_dependents_even_in_a_live_namespace(registry):
+    objects = {"a.b/widgets/shop/blue": {}, "deployments/shop/web": owned_by("blue"), "replicasets/shop/1": owned_by("web")}
+    for path, options in objects.items():
+        registry.put(path, **options)
+    registry.delete(*objects)
+    registry.undelete("--kubernetes-object=a.b/widgets/blue")
+    widget, deployment, replica_set = map(registry.revisions().get, objects)
+    assert widget == deployment < replica_set
+
+
 @pytest.mark.parametrize("path", ["configmaps/shop/a", "namespaces/shop"])
-def test_a_write_between_the_plan_and_the_restore_stops_it(registry, path):
+def test_a_write_between_the_plan_and_the_restore_wins(registry, path):
     """The plan is larger than the pipe, so the command cannot write before the test has read all of it."""
-    paths = ["configmaps/shop/a", *(f"{letter * 4000}/shop/a" for letter in "xyz")]
+    paths = ["configmaps/shop/a", *(f"{letter * 4000}/shop/b" for letter in "xyz")]
     for each in paths:
         registry.put(each)
-    registry.delete("namespaces/shop", *paths)
+    registry.put("configmaps/shop/dependent", **owned_by("a"))
+    registry.delete("namespaces/shop", "configmaps/shop/dependent", *paths)
     with subprocess.Popen([HOLDFASTCTL, "restore", "--repository", registry.repository, "--kubernetes-namespace=shop",
                            "--into", registry.cluster.endpoints],
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0, pipesize=4096) as process:
         assert any(line.startswith(b"Plan") for line in process.stdout)
         registry.put(path, uid="another")
         before = registry.revisions()
-        assert b"run the command again" in process.communicate()[1]
-    assert process.returncode == 1 and registry.revisions() == before
+        output, errors = process.communicate()
+    after = registry.revisions()
+    if path == "namespaces/shop":
+        assert process.returncode == 1 and b"run the command again" in errors and after == before
+    else:
+        assert process.returncode == 0 and b"Skipped   2 " in output
+        assert after[path] == before[path] and set(after) == {*paths, "namespaces/shop"}
 
 
 def test_values_that_must_be_understood_but_are_encrypted_stop_the_restore(registry):

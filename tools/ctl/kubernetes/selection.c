@@ -340,6 +340,26 @@ bool selection_make(struct selection *s, struct kv_view *view, int64_t revision,
     for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++)
         if (c->is_selected && !candidate_judge(s, c, ret_error))
             return false;
+    if (!orphans_skip(s, ret_error))
+        return false;
+    for (size_t i = 0; i < s->dependency_count; i++) {
+        const struct dependency *d = &s->dependencies[i];
+        const struct object *owner = &d->owner->object;
+        d->owner->is_intermediate |= d->dependent->is_selected &&
+                                     d->dependent->verdict == VERDICT_RESTORE &&
+                                     (owner->has_owner || owner->format != OBJECT_READABLE);
+    }
+    return true;
+}
+
+bool selection_refresh(struct selection *s, struct candidate *const *batch, size_t count,
+                       struct ctl_error *ret_error)
+{
+    for (size_t i = 0; i < count; i++) {
+        batch[i]->is_read = false;
+        if (!live_read(s, batch[i], ret_error))
+            return false;
+    }
     return orphans_skip(s, ret_error);
 }
 

@@ -37,7 +37,8 @@ struct candidate {
     bool has_lease;
     bool is_selected;
     enum verdict verdict;
-    unsigned rank; /* lower ranks are written first */
+    bool is_intermediate; /* it has an owner, and dependents that are restored with it */
+    unsigned rank;        /* lower ranks are written first */
     /* Its state in the running cluster. */
     bool is_read;
     int64_t live_revision; /* 0: missing */
@@ -76,6 +77,12 @@ struct selection {
  * afterwards. */
 bool selection_make(struct selection *s, struct kv_view *view, int64_t revision,
                     struct ctl_error *ret_error) MUST_USE;
+
+/* After a write of `batch` has been refused, reads those candidates from the cluster again and
+ * updates all verdicts. */
+bool selection_refresh(struct selection *s, struct candidate *const *batch, size_t count,
+                       struct ctl_error *ret_error) MUST_USE;
+
 void selection_done(struct selection *s);
 
 #endif

@@ -198,10 +198,9 @@ static int rank_compare(const void *a, const void *b)
     return x->rank != y->rank ? (x->rank < y->rank ? -1 : 1) : slice_compare(x->key, y->key);
 }
 
-/* Puts the batch if its keys are still missing, and the namespace is as it was when planned. A
- * conflict ends the run, because skipping an owner would invalidate the plan for its dependents. */
+/* Puts the batch if its keys are still missing, and the namespace is as it was when planned. */
 static bool batch_put(struct undelete *u, struct candidate *const *batch, size_t count,
-                      struct ctl_error *ret_error)
+                      bool *ret_is_put, struct ctl_error *ret_error)
 {
     const struct candidate *namespace = u->selection.namespace;
     Etcdserverpb__Compare compares[PREFIX_BATCH_KEYS + 1], *compare_list[PREFIX_BATCH_KEYS + 1];
@@ -226,34 +225,67 @@ static bool batch_put(struct undelete *u, struct candidate *const *batch, size_t
         ctl_error_of_call(&why, ret_error);
         return false;
     }
-    bool is_put = ((Etcdserverpb__TxnResponse *)response)->succeeded;
+    *ret_is_put = ((Etcdserverpb__TxnResponse *)response)->succeeded;
     protobuf_c_message_free_unpacked(response, NULL);
-    u->written += is_put ? count : 0;
-    return is_put || ctl_fail(ret_error, CTL_EXIT_ERROR,
-                              "a client changed the namespace or created one of its objects during "
-                              "the restore; run the command again to restore the rest");
+    return true;
+}
+
+/* Removes the candidates that are not to be restored from those that have not been written. */
+static void skipped_remove(struct undelete *u)
+{
+    size_t kept = u->written;
+    for (size_t i = u->written; i < u->count; i++)
+        if (u->selected[i]->verdict == VERDICT_RESTORE)
+            u->selected[kept++] = u->selected[i];
+    u->count = kept;
+}
+
+/* Leaves out what has been created since the plan was made, together with its dependents. */
+static bool conflict_resolve(struct undelete *u, size_t batch_count, struct ctl_error *ret_error)
+{
+    size_t planned = u->count;
+    if (!selection_refresh(&u->selection, u->selected + u->written, batch_count, ret_error))
+        return false;
+    skipped_remove(u);
+    if (u->count == planned)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "a client changed the namespace during the restore; run the command again "
+                        "to restore the rest");
+    fprintf(u->ctl->out,
+            "Skipped   %zu that a controller or client created first, or their dependents\n",
+            planned - u->count);
+    return true;
 }
 
 /* A missing namespace is written last. Until then the API server refuses to create anything in it,
- * so controllers cannot replace the objects that are yet to come, and the ranks can be written one
- * at a time. In a namespace that exists, only a shared transaction prevents that. */
+ * so controllers cannot replace the objects that are yet to come, and we can pause after every
+ * rank. In a namespace that exists, only a shared transaction prevents that, so we pause only where
+ * the garbage collector requires it. */
 static bool objects_put(struct undelete *u, struct ctl_error *ret_error)
 {
     bool is_closed = u->selection.namespace->live_revision == 0;
+    bool needs_pause = is_closed;
     qsort(u->selected, u->count, sizeof(struct candidate *), rank_compare);
-    for (size_t from = 0, to = 0; from < u->count; from = to) {
-        bool is_rank_end = false;
-        for (size_t bytes = 0; to < u->count && to - from < PREFIX_BATCH_KEYS; to++) {
-            const struct candidate *c = u->selected[to];
+    while (u->written < u->count) {
+        struct candidate **batch = u->selected + u->written;
+        size_t count = 0, left = u->count - u->written;
+        bool is_put, pauses = false;
+        for (size_t bytes = 0; count < left && count < PREFIX_BATCH_KEYS && !pauses; count++) {
+            const struct candidate *c = batch[count];
             bytes += 2 * c->key.size + c->value.size;
-            if (to > from && (bytes > PREFIX_BATCH_BYTES || is_rank_end))
+            if (count > 0 && bytes > PREFIX_BATCH_BYTES)
                 break;
-            is_rank_end = is_closed && to + 1 < u->count && u->selected[to + 1]->rank != c->rank;
+            needs_pause |= c->is_intermediate;
+            pauses = needs_pause && count + 1 < left && batch[count + 1]->rank != c->rank;
         }
-        if (!batch_put(u, u->selected + from, to - from, ret_error))
+        if (!batch_put(u, batch, count, &is_put, ret_error) ||
+            (!is_put && !conflict_resolve(u, count, ret_error)))
             return false;
-        if (is_rank_end)
+        u->written += is_put ? count : 0;
+        if (pauses) { /* even after a conflict, since earlier batches of this rank were written */
             clock_sleep_ms(RANK_PAUSE_MS);
+            needs_pause = is_closed;
+        }
     }
     return true;
 }
@@ -269,10 +301,7 @@ static bool plan_run(struct undelete *u, struct ctl_error *ret_error)
             u->selected[u->count++] = &s->candidates[i];
     plan_print(u);
     size_t total = u->count;
-    u->count = 0;
-    for (size_t i = 0; i < total; i++)
-        if (u->selected[i]->verdict == VERDICT_RESTORE)
-            u->selected[u->count++] = u->selected[i];
+    skipped_remove(u);
     bool is_dry = ctl_flag_bool(&u->ctl->args, &restore_dry_run_flag);
     bool ok = is_dry || objects_put(u, ret_error);
     fprintf(u->ctl->out, "%s %zu of %zu objects\n", is_dry ? "Would put" : "Restored ",
