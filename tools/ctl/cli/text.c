@@ -15,11 +15,10 @@ void text_print(FILE *out, struct slice bytes)
 void text_print_safe(FILE *out, struct slice bytes)
 {
     bool is_plain = true;
-    for (size_t i = 0; i < bytes.size && is_plain; i++) {
-        uint8_t c = bytes.data[i];
-        bool is_c1 = c >= 0x80 && c < 0xa0 &&
-                     (i == 0 || bytes.data[i - 1] < 0x80 || bytes.data[i - 1] == 0xc2);
-        is_plain = c >= ' ' && c != 0x7f && !is_c1;
+    for (size_t i = 0, size; i < bytes.size && is_plain; i += size) {
+        uint32_t point = 0;
+        size = utf8_decode(slice_of(bytes.data + i, bytes.size - i), &point);
+        is_plain = size > 0 && point >= ' ' && (point < 0x7f || point >= 0xa0);
     }
     (is_plain ? text_print : text_print_quoted)(out, bytes);
 }

@@ -14,7 +14,8 @@ void text_print(FILE *out, struct slice bytes);
 /* Prints "a\x01\n" with the quotes, as Go's %q does. */
 void text_print_quoted(FILE *out, struct slice bytes);
 
-/* For reports: quotes bytes that contain control characters, which could forge or erase lines. */
+/* For reports: quotes bytes that contain control characters or invalid UTF-8, which could forge or
+ * erase lines. */
 void text_print_safe(FILE *out, struct slice bytes);
 
 /* Prints a JSON string as Go's encoding/json does: <, > and & are escaped too, and invalid UTF-8 is

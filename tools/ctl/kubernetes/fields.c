@@ -143,8 +143,14 @@ static bool field_walk(struct walk *w, const struct wire_field *field,
              false);
         return type == SCHEMA_ANY || type == SCHEMA_BOOL;
     }
-    if (field->bytes.size == 0)
+    if (field->bytes.size == 0) {
+        /* An empty message can matter: in a NetworkPolicy, an empty rule allows everything. */
+        if (type == SCHEMA_MESSAGE || type == SCHEMA_ANY)
+            emit(w, slice_of_text(known != NULL ? "{}" : ""), false);
+        else if (known->is_list)
+            emit(w, field->bytes, true);
         return true;
+    }
     if (type == SCHEMA_TIME)
         return time_walk(w, field->bytes);
     if (type == SCHEMA_MAP || type == SCHEMA_QUANTITY_MAP)

@@ -2,8 +2,9 @@
  * as `spec.containers[0].image` and `nginx`.
  *
  * Built-in kinds are stored as protobuf and custom resources as JSON, and both yield the same
- * paths. A protobuf field that schema.h does not name appears under its number. Nulls, empty
- * protobuf fields and unnamed zeros are left out, and JSON strings keep their escapes.
+ * paths. A protobuf field that schema.h does not name appears under its number. Nulls, unset
+ * protobuf strings and unnamed zeros are left out, and JSON strings keep their escapes. An unnamed
+ * empty field may be an unset string or an empty message: its text is empty, and not a string.
  *
  * Owner:    the caller; nothing is allocated.
  * Thread:   any.

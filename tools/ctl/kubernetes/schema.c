@@ -212,6 +212,34 @@ static const struct schema_field secret_fields[] = {
     ONE(5, "immutable", BOOL),
     { 0 },
 };
+static const struct schema_field peer_fields[] = {
+    MESSAGE(1, "podSelector", label_selector_fields),
+    MESSAGE(2, "namespaceSelector", label_selector_fields),
+    ONE(3, "ipBlock", ANY),
+    { 0 },
+};
+static const struct schema_field ingress_rule_fields[] = {
+    LIST(1, "ports", ANY),
+    MESSAGES(2, "from", peer_fields),
+    { 0 },
+};
+static const struct schema_field egress_rule_fields[] = {
+    LIST(1, "ports", ANY),
+    MESSAGES(2, "to", peer_fields),
+    { 0 },
+};
+static const struct schema_field network_policy_spec_fields[] = {
+    MESSAGE(1, "podSelector", label_selector_fields),
+    MESSAGES(2, "ingress", ingress_rule_fields),
+    MESSAGES(3, "egress", egress_rule_fields),
+    LIST(4, "policyTypes", TEXT),
+    { 0 },
+};
+static const struct schema_field network_policy_fields[] = {
+    MESSAGE(1, "metadata", metadata_fields),
+    MESSAGE(2, "spec", network_policy_spec_fields),
+    { 0 },
+};
 static const struct schema_field other_fields[] = {
     MESSAGE(1, "metadata", metadata_fields),
     { 0 },
@@ -227,6 +255,7 @@ const struct schema_field *schema_of_kind(struct slice kind)
         { "DaemonSet", daemon_set_fields },
         { "Deployment", deployment_fields },
         { "Namespace", namespace_fields },
+        { "NetworkPolicy", network_policy_fields },
         { "PersistentVolume", volume_fields },
         { "PersistentVolumeClaim", claim_fields },
         { "Pod", pod_fields },

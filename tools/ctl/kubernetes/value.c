@@ -13,6 +13,7 @@ struct field {
     struct slice path;
     struct slice text;
     bool is_after;
+    bool is_blank; /* unnamed and empty; most are merely unset, so only a change is shown */
     struct field *next;
 };
 
@@ -31,7 +32,7 @@ bool value_is_secret(struct slice key, struct slice value)
     struct object object = object_read(value);
     if (object.format == OBJECT_READABLE)
         return slice_is_text(object.kind, "Secret");
-    return slice_has_prefix(value, FIELDS_PROTOBUF_MAGIC) && key.size > 0 &&
+    return object.format == OBJECT_UNKNOWN && value.size > 0 && key.size > 0 &&
            memmem(key.data, key.size, "/secrets/", strlen("/secrets/")) != NULL;
 }
 
@@ -56,6 +57,7 @@ static void on_field(void *owner, struct slice path, struct slice text, bool is_
         return;
     field->text = text;
     field->is_after = f->is_after;
+    field->is_blank = !is_string && text.size == 0;
     *f->end = field;
     f->end = &field->next;
     f->count++;
@@ -75,6 +77,8 @@ static void field_print(FILE *out, const char *sign, const struct field *field, 
     fputs(": ", out);
     if (hides && !is_public(field->path))
         fputs("(hidden; use --show-secrets)", out);
+    else if (field->is_blank)
+        fputs("(empty)", out);
     else
         (field->text.size > 0 ? text_print_safe : text_print_quoted)(out, field->text);
     fputc('\n', out);
@@ -112,7 +116,8 @@ static void fields_print(FILE *out, struct slice before, struct slice after, boo
         fputs("    (too many fields to show)\n", out);
     else if (!is_diff)
         for (const struct field *field = f.first; field != NULL; field = field->next)
-            field_print(out, "", field, hides);
+            if (!field->is_blank)
+                field_print(out, "", field, hides);
     arena_done(&f.arena);
 }
 

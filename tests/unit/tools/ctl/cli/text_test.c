@@ -37,10 +37,9 @@ static void expect_rows(print_fn *print, const struct row *rows, size_t count)
 Test(text, a_report_quotes_only_what_could_control_a_terminal)
 {
     static const struct row rows[] = {
-        ROW("/plain key", "/plain key"),
-        ROW("\xc3\x9f", "\xc3\x9f"),
-        ROW("a\n\x1b[A", "\"a\\n\\x1b[A\""),
-        ROW("\xc2\x9b", "\"\\u009b\""),
+        ROW("/plain key", "/plain key"),     ROW("\xc3\x9f", "\xc3\x9f"),
+        ROW("a\n\x1b[A", "\"a\\n\\x1b[A\""), ROW("\xc2\x9b", "\"\\u009b\""),
+        ROW("\xe2\x9b", "\"\\xe2\\x9b\""),   ROW("\xe2\x9b\x84", "\xe2\x9b\x84"),
     };
     expect_rows(text_print_safe, rows, sizeof rows / sizeof rows[0]);
 }

@@ -118,6 +118,34 @@ Test(kubernetes, a_secret_is_hidden_even_if_it_is_malformed)
     }
 }
 
+Test(kubernetes, an_unparsed_value_under_a_secrets_key_is_hidden)
+{
+    const struct slice values[] = { BYTES("{\"kind\":\"Secret\",\"data\":{\"pw\":\"hunter2\"}"),
+                                    BYTES("kind: Secret\ndata:\n  pw: hunter2\n") };
+    for (size_t i = 0; i < 2; i++) {
+        char *text = printed(BYTES(""), values[i], false);
+        cr_assert_str_eq(text, "    (hidden; use --show-secrets)\n");
+        cr_assert_not(value_is_secret(slice_of_text("/app/config"), values[i]));
+        free(text);
+    }
+}
+
+/* clang-format off */
+#define POLICY "k8s\0" "\x0a\x13" "\x0a\x02" "v1" "\x12\x0d" "NetworkPolicy"
+#define OTHER "k8s\0" "\x0a\x07" "\x0a\x02" "v1" "\x12\x01" "X"
+#define NO_RULE "\x12\x09" "\x0a\x03\x0a\x01" "n" "\x12\x02" "\x0a\x00"
+#define EMPTY_RULE "\x12\x0b" "\x0a\x03\x0a\x01" "n" "\x12\x04" "\x0a\x00" "\x12\x00"
+/* clang-format on */
+
+Test(kubernetes, an_empty_message_is_a_difference)
+{
+    expect_printed(BYTES(POLICY NO_RULE), BYTES(POLICY EMPTY_RULE),
+                   "    NetworkPolicy n\n    + spec.ingress[0]: {}\n");
+    expect_printed(BYTES(OTHER EMPTY_RULE), BYTES(OTHER NO_RULE), "    X n\n    - 2.2: (empty)\n");
+    expect_printed(BYTES(""), BYTES(OTHER EMPTY_RULE),
+                   "    X n\n    apiVersion: v1\n    kind: X\n    metadata.name: n\n");
+}
+
 static void on_field(void *owner, struct slice path, struct slice text, bool is_string)
 {
     (void)text;
