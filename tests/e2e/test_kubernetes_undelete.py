@@ -42,6 +42,22 @@ class Registry:
         for path in paths:
             holdfastctl(self.cluster.endpoints, "del", f"/registry/{path}")
 
+    def delete_namespace(self, *paths, **metadata):
+        """Returns the last revision before the deletion."""
+        intact = revision_of(self.cluster.endpoints)
+        self.put("namespaces/shop", **TERMINATING, **metadata)
+        self.put("namespaces/shop", spec={"finalizers": []}, **TERMINATING, **metadata)
+        self.delete(*paths, "namespaces/shop")
+        return intact
+
+    def refusal(self, *flags, into=None):
+        wait_archived(self.cluster)
+        before = self.revisions()
+        result = subprocess.run([HOLDFASTCTL, "restore", "--repository", self.repository, "--kubernetes-namespace=shop",
+                                 "--into", into or self.cluster.endpoints, *flags], capture_output=True, text=True)
+        assert result.returncode == 1 and self.revisions() == before, result
+        return result.stderr
+
     def revisions(self):
         return {base64.b64decode(key).decode().removeprefix("/registry/"): revision
                 for key, _, _, revision, _ in keys_of(self.cluster.endpoints)}
@@ -121,6 +137,106 @@ def test_one_object_is_restored_with_its_dependents_and_live_objects_win(registr
     assert registry.revisions() == {**before, "services/specs/shop/lb": revision_of(registry.cluster.endpoints)}
 
 
+def test_a_namespace_that_was_created_again_needs_an_explicit_target(registry):
+    registry.put("rolebindings/shop/old")
+    registry.put("configmaps/shop/earlier")
+    earlier = revision_of(registry.cluster.endpoints)
+    registry.delete("configmaps/shop/earlier")
+    intact = registry.delete_namespace("rolebindings/shop/old")
+    registry.put("namespaces/shop", uid="another")
+    assert f"into it, pass --revision {intact}\n" in registry.refusal()
+    assert f"into it, pass --revision {earlier}\n" in registry.refusal("--kubernetes-object=configmaps/earlier")
+    assert "Restored  1 of 2 objects\n" in registry.undelete(f"--revision={intact}")
+
+
+def test_volumes_that_have_changed_are_reported(registry):
+    names = "replaced", "reserved", "leaving", "waiting"
+    for name in names:
+        registry.put(f"persistentvolumeclaims/shop/{name}-c", spec={"volumeName": name})
+        registry.put(f"persistentvolumes/{name}", **(TERMINATING if name == "leaving" else {}),
+                     spec={"claimRef": {"uid": f"uid-{name}-c", "namespace": "shop", "name": f"{name}-c"}})
+    registry.delete_namespace(*(f"persistentvolumeclaims/shop/{name}-c" for name in names), "persistentvolumes/leaving")
+    registry.put("persistentvolumes/replaced", uid="another")
+    registry.put("persistentvolumes/reserved", spec={"claimRef": {"namespace": "other", "name": "reserved-c"}})
+    registry.put("persistentvolumes/waiting", spec={"claimRef": {"namespace": "shop", "name": "waiting-c"}})
+    output = registry.undelete()
+    assert "3  persistentvolumeclaims (skipped: 1 bound to a replaced volume)" in output
+    assert "persistentvolumeclaims/shop/replaced-c" not in registry.revisions()
+    assert "volume replaced was created again" in output and "volume reserved now belongs to another claim" in output
+    assert "volume leaving was already being deleted" in output and "volume waiting" not in output
+
+
+def test_another_cluster_needs_an_explicit_target(registry):
+    intact = registry.delete_namespace()
+    with Cluster(1, flags=["--initial-cluster-token=other"]) as other:
+        into = other.start().endpoints
+        ids = [json.loads(ctl("--endpoints", endpoints, "get", "a", "-w", "json"))["header"]["cluster_id"]
+               for endpoints in (registry.cluster.endpoints, into)]
+        problem = f"the archive belongs to cluster {ids[0]:016x}, but --into is cluster {ids[1]:016x}"
+        assert f"{problem}; if that is intended, pass --revision {intact}\n" in registry.refusal(into=into)
+        assert not keys_of(into)
+        output = registry.ctl("restore", "--kubernetes-namespace=shop", "--into", into, f"--revision={intact}")
+        assert f"Warning: {problem}\n" in output and "Restored  1 of 1" in output
+
+
+def test_an_earlier_deletion_is_pointed_out(registry):
+    registry.put("configmaps/shop/a")
+    intact = registry.delete_namespace("configmaps/shop/a")
+    assert "deleted earlier" not in registry.undelete("--dry-run")
+    registry.put("namespaces/shop", uid="another", creationTimestamp="2026-02-03T04:05:06Z")
+    registry.delete_namespace(uid="another")
+    output = registry.undelete("--dry-run")
+    assert "Created   2026-02-03T04:05:06Z\n" in output and f"deletion instead, pass --revision {intact}\n" in output
+    assert "Restored  2 of 2" in registry.undelete(f"--revision={intact}")
+
+
+def test_a_named_object_that_is_not_restored_is_an_error(registry):
+    objects = {"configmaps/shop/a": {}, "pods/shop/p": owned_by("a"), "example.com/widgets/shop/w": {},
+               f"{DEFINITION}/widgets.example.com": {}, "secrets/shop/db": {"value": ENCRYPTED}}
+    for path, options in objects.items():
+        registry.put(path, **options)
+    lease = ctl("--endpoints", registry.cluster.endpoints, "lease", "grant", "3600").split()[1]
+    holdfastctl(registry.cluster.endpoints, "put", "/registry/events/shop/e", "x", "--lease", lease)
+    intact = f"--revision={revision_of(registry.cluster.endpoints)}"
+    registry.delete(*objects, "events/shop/e")
+    registry.put("configmaps/shop/a", uid="another")
+    for name, reason in {"configmaps/a": "created again since", "pods/p": "left to a controller", "events/e": "temporary",
+                         "example.com/widgets/w": "without a CustomResourceDefinition"}.items():
+        assert f"cannot be restored ({reason})" in registry.refusal(f"--kubernetes-object={name}", intact)
+    registry.put("secrets/shop/db", ENCRYPTED + b"another")
+    assert "encryption hides" in registry.refusal("--kubernetes-object=secrets/db", intact)
+    registry.put("secrets/shop/db", ENCRYPTED)
+    assert "Restored  0 of 1" in registry.undelete("--kubernetes-object=secrets/db", intact)
+
+
+def test_an_object_is_not_restored_from_the_middle_of_a_namespace_deletion(registry):
+    registry.put("deployments/shop/web")
+    registry.put("replicasets/shop/web-1", **owned_by("web"))
+    intact = registry.delete_namespace("replicasets/shop/web-1", "deployments/shop/web")
+    registry.put("namespaces/shop", uid="another")
+    assert f"before that deletion, pass --revision {intact}\n" in registry.refusal("--kubernetes-object=deployments/web")
+    assert "Restored  2 of 2" in registry.undelete("--kubernetes-object=deployments/web", f"--revision={intact}")
+
+
+def test_cluster_scoped_dependents_follow_the_namespace(registry):
+    owners = {"clusterroles/role": "shop", "clusterrolebindings/binding": "role", "namespaces/child": "shop",
+              "clusterroles/invalid": "a"}
+    registry.put("configmaps/shop/a")
+    for path, owner in owners.items():
+        registry.put(path, **owned_by(owner))
+    registry.delete_namespace("configmaps/shop/a", *owners)
+    assert "1  namespaces (skipped: 1 to be restored separately)" in registry.undelete()
+    revisions = registry.revisions()
+    assert sorted(revisions, key=revisions.get) == [
+        "configmaps/shop/a", "namespaces/shop", "clusterroles/role", "clusterrolebindings/binding"]
+
+
+def test_a_stored_key_is_escaped_in_an_error(registry):
+    registry.put("roles/shop/\x1b[2J", ENCRYPTED)
+    registry.delete_namespace("roles/shop/\x1b[2J")
+    assert r'"/registry/roles/shop/\x1b[2J" is encrypted' in registry.refusal()
+
+
 def test_a_large_namespace_takes_several_transactions(registry):
     paths = [f"configmaps/shop/{i:03}" for i in range(110)]
     for path in paths:
@@ -161,10 +277,27 @@ def test_a_write_between_the_plan_and_the_restore_wins(registry, path):
         output, errors = process.communicate()
     after = registry.revisions()
     if path == "namespaces/shop":
-        assert process.returncode == 1 and b"run the command again" in errors and after == before
+        assert process.returncode == 1 and b"again with --revision " in errors and after == before
     else:
         assert process.returncode == 0 and b"Skipped   2 " in output
         assert after[path] == before[path] and set(after) == {*paths, "namespaces/shop"}
+
+
+@pytest.mark.parametrize("path, flags", [("namespaces/shop", []), ("configmaps/shop/a", ["--kubernetes-object=configmaps/a"])])
+def test_a_subject_that_is_created_during_the_restore_is_an_error(registry, path, flags):
+    """As above, but the long rows of the plan are skipped, so the subject is in the first transaction."""
+    paths = [f"{letter * 4000}/shop/b" for letter in "xyz"]
+    registry.put(path)
+    for each in paths:
+        registry.put(each, **TERMINATING, **owned_by("a"))
+    registry.delete(path, *paths)
+    with subprocess.Popen([HOLDFASTCTL, "restore", "--repository", registry.repository, "--kubernetes-namespace=shop",
+                           "--into", registry.cluster.endpoints, *flags],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0, pipesize=4096) as process:
+        assert any(line.startswith(b"Plan") for line in process.stdout)
+        registry.put(path, uid="another")
+        errors = process.communicate()[1]
+    assert process.returncode == 1 and (b"created again since" if flags else b"changed the namespace") in errors
 
 
 def test_values_that_must_be_understood_but_are_encrypted_stop_the_restore(registry):

@@ -11,6 +11,8 @@ struct search {
     bool is_uncertain;         /* the deletion may have begun at another revision */
     int64_t revision;          /* of the latest deletion found so far; 0: none */
     uint64_t wall_ms;
+    int64_t earlier_revision; /* of the deletion before that one, after the same base backup */
+    uint64_t earlier_wall_ms;
     uint64_t index;         /* of its entry; 0 if that entry also created earlier revisions */
     uint64_t entry_index;   /* the entry being visited */
     int64_t entry_revision; /* its first revision */
@@ -31,6 +33,8 @@ static bool on_change(void *owner, const struct kv_record *change, const struct 
                                        : DELETION_NONE;
     if (search->state == DELETION_BEGUN && before != DELETION_BEGUN) {
         search->is_uncertain = before == DELETION_UNKNOWN;
+        search->earlier_revision = search->revision;
+        search->earlier_wall_ms = search->wall_ms;
         search->revision = change->mod.main;
         search->wall_ms = entry->wall_ms;
         search->index = change->mod.main == search->entry_revision ? entry->pos.index : 0;
@@ -134,6 +138,11 @@ bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_
     char time[TIME_SPEC_TEXT_BYTES];
     fprintf(s->ctl->out, "Deleted   at revision %" PRId64 ", %s\n", search.revision,
             time_spec_format(search.wall_ms, time));
+    if (search.earlier_revision > 0 && state_of != NULL)
+        fprintf(s->ctl->errors,
+                "Warning: it was also deleted earlier, at %s; to undo that deletion instead, pass "
+                "--revision %" PRId64 "\n",
+                time_spec_format(search.earlier_wall_ms, time), search.earlier_revision - 1);
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION,
                                             .revision = search.revision - 1 };
     if (search.index > 0) { /* includes users, roles and leases since the previous revision */

@@ -33,15 +33,14 @@ struct item {
     struct kv_record record;
     int64_t mod_revision; /* 0: the cluster does not have the key */
     bool is_same;
-    bool is_conflict; /* a client has put or deleted it since prefix.start_revision */
+    bool is_conflict; /* a client has put or deleted it since prefix.start.revision */
 };
 
 struct prefix {
     struct source *source;
     struct client *client;
     struct slice prefix;
-    uint64_t cluster_id;
-    int64_t start_revision; /* of the cluster, when the command began */
+    struct prefix_cluster start; /* when the command began */
     bool is_dry;
     bool overwrites;
     bool includes_leased;
@@ -128,15 +127,20 @@ static bool txn_call(struct prefix *p, Etcdserverpb__TxnRequest *request,
 }
 
 /* Uses a transaction without operations, which needs no permission on any key. */
-static bool start_revision_read(struct prefix *p, struct ctl_error *ret_error)
+bool prefix_cluster_read(struct client *client, struct prefix_cluster *ret_cluster,
+                         struct ctl_error *ret_error)
 {
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
-    Etcdserverpb__TxnResponse *response;
-    if (!txn_call(p, &request, &response, ret_error))
+    ProtobufCMessage *response;
+    struct client_error why;
+    if (!client_call(client, &client_kv_txn, &request.base, &response, &why)) {
+        ctl_error_of_call(&why, ret_error);
         return false;
-    p->cluster_id = response->header != NULL ? response->header->cluster_id : 0;
-    p->start_revision = response->header != NULL ? response->header->revision : 0;
-    protobuf_c_message_free_unpacked(&response->base, NULL);
+    }
+    const Etcdserverpb__ResponseHeader *header = ((Etcdserverpb__TxnResponse *)response)->header;
+    ret_cluster->id = header != NULL ? header->cluster_id : 0;
+    ret_cluster->revision = header != NULL ? header->revision : 0;
+    protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
 
@@ -178,7 +182,7 @@ static bool batch_compare(struct prefix *p, struct ctl_error *ret_error)
             continue;
         item->mod_revision = got->kvs[0]->mod_revision;
         item->is_same = slice_equal(slice_of_pb(got->kvs[0]->value), item->record.value);
-        item->is_conflict = !item->is_same && item->mod_revision > p->start_revision;
+        item->is_conflict = !item->is_same && item->mod_revision > p->start.revision;
     }
     protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
@@ -197,7 +201,7 @@ static bool batch_find_deleted(struct prefix *p, struct ctl_error *ret_error)
         if (p->items[i].mod_revision != 0)
             continue;
         Etcdserverpb__RequestOp *get = get_make(p, p->items[i].record.key);
-        get->request_range->revision = p->start_revision;
+        get->request_range->revision = p->start.revision;
         get->request_range->count_only = true;
         missing[request.n_success] = &p->items[i];
         gets[request.n_success++] = get;
@@ -461,15 +465,13 @@ bool prefix_await_archive(struct source *s, struct ctl_error *ret_error)
 {
     if (ctl_flag_text(&s->ctl->args, &restore_into_flag)[0] == '\0' || s->catalog.is_chosen)
         return true;
-    struct prefix *p = calloc(1, sizeof *p);
-    if (p == NULL)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR, "out of memory");
-    p->source = s;
-    bool ok = prefix_connect(s->ctl, &p->client, ret_error) && start_revision_read(p, ret_error) &&
-              (p->cluster_id != s->catalog.timeline.id.cluster_id ||
-               archive_await(s, p->start_revision, ret_error));
-    client_close(p->client);
-    free(p);
+    struct client *client = NULL;
+    struct prefix_cluster live;
+    bool ok = prefix_connect(s->ctl, &client, ret_error) &&
+              prefix_cluster_read(client, &live, ret_error) &&
+              (live.id != s->catalog.timeline.id.cluster_id ||
+               archive_await(s, live.revision, ret_error));
+    client_close(client);
     return ok;
 }
 
@@ -487,7 +489,8 @@ bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error 
     p->includes_leased = ctl_flag_bool(args, &restore_with_leased_flag);
     arena_init(&p->arena, ARENA_BYTES_MAX);
     arena_init(&p->batch_arena, ARENA_BYTES_MAX);
-    bool ok = prefix_connect(s->ctl, &p->client, ret_error) && start_revision_read(p, ret_error);
+    bool ok = prefix_connect(s->ctl, &p->client, ret_error) &&
+              prefix_cluster_read(p->client, &p->start, ret_error);
     if (ok && (ok = prefix_replay(s, plan, &replay, ret_error))) {
         ok = restore(p, replay, ret_error);
         replay_close(replay);

@@ -33,6 +33,14 @@ enum {
 bool prefix_connect(struct ctl *ctl, struct client **ret_client, struct ctl_error *ret_error)
     MUST_USE;
 
+struct prefix_cluster {
+    uint64_t id;
+    int64_t revision;
+};
+
+bool prefix_cluster_read(struct client *client, struct prefix_cluster *ret_cluster,
+                         struct ctl_error *ret_error) MUST_USE;
+
 /* Like source_replay, but also checks whether the cluster was fenced at the recovery target. */
 bool prefix_replay(struct source *s, const struct plan *plan, struct replay **ret_replay,
                    struct ctl_error *ret_error) MUST_USE;

@@ -62,6 +62,10 @@ static void on_field(void *owner, struct slice path, struct slice text, bool is_
         o->volume_name = text;
     else if (slice_is_text(path, "spec.claimRef.uid"))
         o->claim_uid = text;
+    else if (slice_is_text(path, "spec.claimRef.namespace"))
+        o->claim_namespace = text;
+    else if (slice_is_text(path, "spec.claimRef.name"))
+        o->claim_name = text;
     else if (slice_is_text(path, "spec.persistentVolumeReclaimPolicy"))
         o->reclaim_policy = text;
 }

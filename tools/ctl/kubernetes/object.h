@@ -33,9 +33,11 @@ struct object {
     bool is_terminating; /* it has a deletionTimestamp */
     bool has_owner;
     bool has_controller;
-    struct slice volume_name;    /* of a PersistentVolumeClaim */
-    struct slice claim_uid;      /* of a PersistentVolume */
-    struct slice reclaim_policy; /* likewise */
+    struct slice volume_name; /* of a PersistentVolumeClaim */
+    struct slice claim_uid;   /* this and the rest: of a PersistentVolume */
+    struct slice claim_namespace;
+    struct slice claim_name;
+    struct slice reclaim_policy;
 };
 
 struct object object_read(struct slice value);

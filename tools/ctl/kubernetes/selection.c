@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/buffer.h"
 #include "tools/client/methods.h"
+#include "tools/ctl/cli/text.h"
 
 #define DEFINITIONS "apiextensions.k8s.io/customresourcedefinitions"
 #define TEXT(slice) (int)(slice).size, (const char *)(slice).data
@@ -17,7 +18,8 @@ enum {
     RANK_SECRET = 1000,
     RANK_POD = 2000, /* starts at once, so its network policies and volumes must be there */
     RANK_NAMESPACE = 1 << 30,
-    NAME_BYTES = 256, /* names have at most 253 */
+    NAME_BYTES = 256,     /* names have at most 253 */
+    KEY_TEXT_BYTES = 700, /* a real key fits, and leaves space for the rest of an error message */
 };
 
 static bool is_resource(const struct candidate *c, const char *resource)
@@ -73,10 +75,11 @@ static int name_compare(const void *a, const void *b)
     return order != 0 ? order : slice_compare(x->key, y->key);
 }
 
-static bool candidates_load(struct selection *s, struct kv_view *view, int64_t revision,
-                            struct ctl_error *ret_error)
+static bool candidates_load(struct selection *s, struct kv_view *view, struct ctl_error *ret_error)
 {
-    const struct kv_range range = { .start = s->root, .end_is_open = true, .revision = revision };
+    const struct kv_range range = { .start = s->root,
+                                    .end_is_open = true,
+                                    .revision = s->revision };
     struct kv_cursor *cursor;
     if (kv_cursor_open(view, &range, &s->arena, &cursor) != KV_OK)
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
@@ -95,7 +98,39 @@ static bool candidates_load(struct selection *s, struct kv_view *view, int64_t r
                     "; check the name and --kubernetes-prefix, or choose another recovery target",
                     TEXT(s->namespace ? s->subject_key : s->namespace_key),
                     s->namespace && s->subject ? "was already being deleted" : "did not exist",
-                    revision);
+                    s->revision);
+}
+
+/* Returns the last revision before the namespace's deletion began, or 0 if that is compacted. */
+static int64_t intact_revision_find(struct selection *s, struct kv_view *view)
+{
+    struct kv_record record;
+    bool found;
+    for (int64_t revision = s->revision; revision > 0; revision = record.mod.main - 1) {
+        if (kv_view_get(view, s->namespace_key, revision, true, &s->arena, &record, &found) !=
+                KV_OK ||
+            !found)
+            break;
+        if (!object_read(record.value).is_terminating)
+            return revision;
+    }
+    return 0;
+}
+
+/* Kubernetes empties a namespace in no particular order, so dependents may already be gone. */
+static bool teardown_check(struct selection *s, struct kv_view *view, struct ctl_error *ret_error)
+{
+    if (!s->namespace->object.is_terminating)
+        return true;
+    int64_t intact = intact_revision_find(s, view);
+    char advice[64] = "find its start with `holdfastctl history`";
+    if (intact > 0)
+        snprintf(advice, sizeof advice, "pass --revision %" PRId64, intact);
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "%.*s was being deleted at revision %" PRId64
+                    ", so the object's dependents may be missing; to restore from before that "
+                    "deletion, %s",
+                    TEXT(s->namespace_key), s->revision, advice);
 }
 
 /* Returns the next candidate of this name after `previous`, or the first if that is NULL. */
@@ -159,9 +194,12 @@ static void on_owner(void *context, struct slice name, struct slice uid)
 {
     struct linking *l = context;
     struct candidate *owner = NULL;
-    for (struct candidate *c = NULL; (c = named_next(l->selection, name, c)) != NULL;)
+    for (struct candidate *c = NULL; (c = named_next(l->selection, name, c)) != NULL;) {
+        if (c->place.namespace.size > 0 && l->dependent->place.namespace.size == 0)
+            continue; /* Kubernetes does not resolve such a reference */
         if (c->object.format == OBJECT_READABLE ? slice_equal(c->object.uid, uid) : owner == NULL)
             owner = c;
+    }
     if (owner != NULL)
         dependency_add(l, l->dependent, owner);
 }
@@ -171,7 +209,7 @@ static bool dependencies_find(struct selection *s, struct ctl_error *ret_error)
     struct linking l = { .selection = s };
     for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++) {
         l.dependent = c;
-        if (c->object.has_owner && (c->place.namespace.size > 0 || c == s->namespace))
+        if (c->object.has_owner && !is_resource(c, "persistentvolumes")) /* it follows its claim */
             object_owners(c->value, on_owner, &l);
         if (!is_resource(c, "persistentvolumeclaims"))
             continue;
@@ -209,6 +247,16 @@ static void candidates_select(struct selection *s)
 
 /* ---- the running cluster ---- */
 
+/* A claimRef without a UID reserves the volume for whichever claim has that name. */
+static bool is_rebound(const struct object *volume, const struct object *live)
+{
+    if (live->claim_uid.size > 0)
+        return !slice_equal(live->claim_uid, volume->claim_uid);
+    return live->claim_name.size > 0 &&
+           !(slice_equal(live->claim_name, volume->claim_name) &&
+             slice_equal(live->claim_namespace, volume->claim_namespace));
+}
+
 /* Reads the candidate's key from the cluster, once, and sets the verdict if it exists. */
 static bool live_read(struct selection *s, struct candidate *c, struct ctl_error *ret_error)
 {
@@ -229,8 +277,8 @@ static bool live_read(struct selection *s, struct candidate *c, struct ctl_error
         c->live_revision = response->kvs[0]->mod_revision;
         c->is_live_terminating = live.is_terminating;
         c->is_live_unreadable = live.format != OBJECT_READABLE;
-        c->is_live_rebound = is_resource(c, "persistentvolumes") && live.claim_uid.size > 0 &&
-                             !slice_equal(live.claim_uid, c->object.claim_uid);
+        c->is_live_rebound = is_resource(c, "persistentvolumes") && is_rebound(&c->object, &live);
+        c->is_live_identical = slice_equal(slice_of_pb(response->kvs[0]->value), c->value);
         bool is_other =
             live.uid.size > 0 && c->object.uid.size > 0 && !slice_equal(live.uid, c->object.uid);
         c->verdict = is_other ? VERDICT_REPLACED : VERDICT_EXISTS;
@@ -241,11 +289,17 @@ static bool live_read(struct selection *s, struct candidate *c, struct ctl_error
 
 static bool unreadable_fail(const struct candidate *c, struct ctl_error *ret_error)
 {
+    char key[KEY_TEXT_BYTES] = "";
+    FILE *text = fmemopen(key, sizeof key - 1, "w");
+    if (text == NULL)
+        return out_of_memory(ret_error);
+    text_print_safe(text, c->key);
+    IGNORE(fclose(text), "a key that does not fit is cut");
     return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "%.*s is encrypted by the API server or in an unknown format, so it cannot be "
+                    "%s is encrypted by the API server or in an unknown format, so it cannot be "
                     "restored safely; nothing was changed. Use --prefix and --revision to restore "
                     "keys without interpreting them",
-                    TEXT(c->key));
+                    key);
 }
 
 /* The namespace controller would delete whatever is restored into a terminating namespace. */
@@ -263,9 +317,9 @@ static bool subject_check(struct selection *s, struct ctl_error *ret_error)
                         TEXT(c->key));
     if (s->subject != s->namespace && s->namespace->live_revision == 0)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "namespace %.*s does not exist; create it, or omit --kubernetes-object to "
-                        "restore all of it",
-                        TEXT(s->namespace_name));
+                        "namespace %.*s does not exist; omit --kubernetes-object to restore all of "
+                        "it, or create it and pass --revision %" PRId64,
+                        TEXT(s->namespace_name), s->revision);
     return true;
 }
 
@@ -293,7 +347,20 @@ static bool candidate_judge(struct selection *s, struct candidate *c, struct ctl
         c->verdict = VERDICT_CONTROLLED_POD;
     else if (definition && (definition->live_revision == 0 || definition->is_live_terminating))
         c->verdict = VERDICT_NO_DEFINITION;
+    else if (is_resource(c, "namespaces") && c != s->namespace)
+        c->verdict = VERDICT_OTHER_NAMESPACE;
     return true;
+}
+
+/* A claim refers to its volume only by name. */
+static void claims_skip(struct selection *s)
+{
+    for (size_t i = 0; i < s->dependency_count; i++) {
+        const struct dependency *d = &s->dependencies[i];
+        if (is_resource(d->dependent, "persistentvolumes") &&
+            d->dependent->verdict == VERDICT_REPLACED && d->owner->verdict == VERDICT_RESTORE)
+            d->owner->verdict = VERDICT_VOLUME_REPLACED;
+    }
 }
 
 static bool survives(const struct candidate *c)
@@ -333,13 +400,15 @@ bool selection_make(struct selection *s, struct kv_view *view, int64_t revision,
                     struct ctl_error *ret_error)
 {
     arena_init(&s->arena, SELECTION_BYTES_MAX);
-    if (!candidates_load(s, view, revision, ret_error) || !dependencies_find(s, ret_error) ||
-        !subject_check(s, ret_error))
+    s->revision = revision;
+    if (!candidates_load(s, view, ret_error) || !teardown_check(s, view, ret_error) ||
+        !dependencies_find(s, ret_error) || !subject_check(s, ret_error))
         return false;
     candidates_select(s);
     for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++)
         if (c->is_selected && !candidate_judge(s, c, ret_error))
             return false;
+    claims_skip(s);
     if (!orphans_skip(s, ret_error))
         return false;
     for (size_t i = 0; i < s->dependency_count; i++) {

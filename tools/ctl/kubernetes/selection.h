@@ -1,6 +1,6 @@
 /* selection.h: decides which Kubernetes objects an undelete writes, and in which order.
  *
- * The candidates are a namespace with its objects, or one object with its dependents, and the
+ * The candidates are a namespace with its objects, or one object, with their dependents and the
  * volumes that their claims were bound to. docs/kubernetes-undelete.md explains the rules.
  *
  * Owner:    the caller (embedded), who calls selection_done even after a failure.
@@ -25,6 +25,8 @@ enum verdict {
     VERDICT_CONTROLLED_POD,
     VERDICT_NO_DEFINITION,
     VERDICT_NO_OWNER,
+    VERDICT_VOLUME_REPLACED, /* a claim that would bind to another disk */
+    VERDICT_OTHER_NAMESPACE, /* owned by this one; it would come back empty */
     VERDICT_COUNT,
 };
 
@@ -44,6 +46,7 @@ struct candidate {
     int64_t live_revision; /* 0: missing */
     bool is_live_terminating;
     bool is_live_unreadable;
+    bool is_live_identical;
     bool is_live_rebound; /* a volume that now belongs to another claim */
     bool has_surviving_owner;
 };
@@ -62,6 +65,7 @@ struct selection {
     struct slice namespace_key;
     struct slice subject_key; /* the namespace's key, or that of the one object */
 
+    int64_t revision; /* of the recovery target */
     struct arena arena;
     struct candidate *candidates; /* sorted by name; includes unselected ones */
     size_t count;

@@ -10,6 +10,7 @@
 #include "tools/ctl/backup/prefix.h"
 #include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"
+#include "tools/ctl/kubernetes/fields.h"
 #include "tools/ctl/kubernetes/selection.h"
 
 const struct flag undelete_namespace_flag =
@@ -117,6 +118,18 @@ struct undelete {
     size_t written;
 };
 
+static const char *const reasons[VERDICT_COUNT] = {
+    [VERDICT_EXISTS] = "already present",
+    [VERDICT_REPLACED] = "created again since",
+    [VERDICT_TERMINATING] = "already being deleted",
+    [VERDICT_EXPIRES] = "temporary",
+    [VERDICT_CONTROLLED_POD] = "left to a controller",
+    [VERDICT_NO_DEFINITION] = "without a CustomResourceDefinition",
+    [VERDICT_NO_OWNER] = "without an owner",
+    [VERDICT_VOLUME_REPLACED] = "bound to a replaced volume",
+    [VERDICT_OTHER_NAMESPACE] = "to be restored separately",
+};
+
 static int resource_compare(const void *a, const void *b)
 {
     const struct candidate *x = *(struct candidate *const *)a, *y = *(struct candidate *const *)b;
@@ -127,15 +140,6 @@ static int resource_compare(const void *a, const void *b)
 /* Prints one row for selected[from, to), which have the same resource. */
 static void row_print(const struct undelete *u, size_t from, size_t to)
 {
-    static const char *const reasons[VERDICT_COUNT] = {
-        [VERDICT_EXISTS] = "already present",
-        [VERDICT_REPLACED] = "created again since",
-        [VERDICT_TERMINATING] = "already being deleted",
-        [VERDICT_EXPIRES] = "temporary",
-        [VERDICT_CONTROLLED_POD] = "left to a controller",
-        [VERDICT_NO_DEFINITION] = "without a CustomResourceDefinition",
-        [VERDICT_NO_OWNER] = "without an owner",
-    };
     FILE *out = u->ctl->out;
     size_t counts[VERDICT_COUNT] = { 0 };
     const char *separator = " (skipped: ";
@@ -155,7 +159,11 @@ static void row_print(const struct undelete *u, size_t from, size_t to)
 static void volume_warn(FILE *out, const struct candidate *volume)
 {
     const char *problem = NULL;
-    if (volume->verdict == VERDICT_REPLACED || volume->is_live_rebound)
+    if (volume->verdict == VERDICT_REPLACED)
+        problem = "was created again and may be another disk, so its claim is skipped";
+    else if (volume->verdict == VERDICT_TERMINATING)
+        problem = "was already being deleted and is gone, so the restored claim will be Lost";
+    else if (volume->is_live_rebound)
         problem = "now belongs to another claim, so the restored claim will be Lost";
     else if (volume->is_live_terminating)
         problem = "is being deleted";
@@ -170,8 +178,20 @@ static void volume_warn(FILE *out, const struct candidate *volume)
     fprintf(out, " %s\n", problem);
 }
 
+static void on_subject_field(void *owner, struct slice path, struct slice text, bool is_string)
+{
+    (void)is_string;
+    if (!slice_is_text(path, "metadata.creationTimestamp"))
+        return;
+    fputs("Created   ", owner);
+    text_print_safe(owner, text);
+    fputc('\n', owner);
+}
+
 static void plan_print(struct undelete *u)
 {
+    IGNORE(fields_visit(u->selection.subject->value, on_subject_field, u->ctl->out),
+           "it may be encrypted");
     qsort(u->selected, u->count, sizeof(struct candidate *), resource_compare);
     for (size_t from = 0, to = 1; from < u->count; to++) {
         if (to < u->count &&
@@ -185,9 +205,27 @@ static void plan_print(struct undelete *u)
         const struct dependency *d = &u->selection.dependencies[i];
         if (d->dependent->is_selected &&
             slice_is_text(d->dependent->place.resource, "persistentvolumes") &&
-            (d->owner->verdict == VERDICT_RESTORE || d->dependent->verdict == VERDICT_RESTORE))
+            (d->owner->verdict == VERDICT_RESTORE || d->owner->verdict == VERDICT_VOLUME_REPLACED ||
+             d->dependent->verdict == VERDICT_RESTORE))
             volume_warn(u->ctl->errors, d->dependent);
     }
+}
+
+/* The object of --kubernetes-object must be there afterwards. */
+static bool object_check(const struct selection *s, struct ctl_error *ret_error)
+{
+    const struct candidate *c = s->subject;
+    if (c == s->namespace || c->verdict == VERDICT_RESTORE)
+        return true;
+    if (c->verdict != VERDICT_EXISTS)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the object cannot be restored (%s); nothing was changed",
+                        reasons[c->verdict]);
+    return c->is_live_identical ||
+           (!c->is_live_unreadable && c->object.format == OBJECT_READABLE) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "an object of this name exists, and encryption hides whether it is the same "
+                    "one; nothing was changed");
 }
 
 /* ---- writing ---- */
@@ -244,13 +282,16 @@ static void skipped_remove(struct undelete *u)
 static bool conflict_resolve(struct undelete *u, size_t batch_count, struct ctl_error *ret_error)
 {
     size_t planned = u->count;
-    if (!selection_refresh(&u->selection, u->selected + u->written, batch_count, ret_error))
+    int64_t namespace_revision = u->selection.namespace->live_revision;
+    if (!selection_refresh(&u->selection, u->selected + u->written, batch_count, ret_error) ||
+        !object_check(&u->selection, ret_error))
         return false;
     skipped_remove(u);
-    if (u->count == planned)
+    if (u->count == planned || u->selection.namespace->live_revision != namespace_revision)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "a client changed the namespace during the restore; run the command again "
-                        "to restore the rest");
+                        "a client changed the namespace during the restore; to restore the rest, "
+                        "run the command again with --revision %" PRId64,
+                        u->selection.revision);
     fprintf(u->ctl->out,
             "Skipped   %zu that a controller or client created first, or their dependents\n",
             planned - u->count);
@@ -309,16 +350,47 @@ static bool plan_run(struct undelete *u, struct ctl_error *ret_error)
     return ok;
 }
 
-/* Once the subject is back, whatever is missing may have been deleted on purpose since then. */
-static bool repetition_check(const struct undelete *u, const struct plan *plan,
-                             struct ctl_error *ret_error)
+/* ---- refusals ---- */
+
+/* Another cluster's last deletion says nothing about this one, so --into is probably a mistake. */
+static bool cluster_check(const struct source *s, const struct plan *plan, struct client *client,
+                          struct ctl_error *ret_error)
 {
-    return target_is_given(u->ctl) || u->selection.subject->verdict != VERDICT_EXISTS ||
-           ctl_fail(ret_error, CTL_EXIT_ERROR,
-                    "the namespace or object has already been restored; to restore whatever is "
-                    "missing now, pass --revision %" PRId64,
-                    plan->recovery_target.revision);
+    struct prefix_cluster live;
+    uint64_t archived = s->catalog.timeline.id.cluster_id;
+    char problem[128];
+    if (!prefix_cluster_read(client, &live, ret_error))
+        return false;
+    if (live.id == archived)
+        return true;
+    snprintf(problem, sizeof problem,
+             "the archive belongs to cluster %016" PRIx64 ", but --into is cluster %016" PRIx64,
+             archived, live.id);
+    if (!target_is_given(s->ctl))
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "%s; if that is intended, pass --revision %" PRId64, problem,
+                        plan->recovery_target.revision);
+    fprintf(s->ctl->errors, "Warning: %s\n", problem);
+    return true;
 }
+
+/* Once the subject is back, or the namespace has been created again, whatever is missing may have
+ * been deleted or left out on purpose. */
+static bool repetition_check(const struct undelete *u, struct ctl_error *ret_error)
+{
+    const struct selection *s = &u->selection;
+    bool is_back = s->subject->verdict == VERDICT_EXISTS;
+    if (target_is_given(u->ctl) || (!is_back && s->namespace->verdict != VERDICT_REPLACED))
+        return true;
+    return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s, pass --revision %" PRId64,
+                    is_back ? "the namespace or object has already been restored; to restore "
+                              "whatever is missing now"
+                            : "the namespace has been created again, with another UID; to restore "
+                              "the old objects into it",
+                    s->revision);
+}
+
+/* ---- the command ---- */
 
 static bool select_at_target(struct source *s, const struct plan *plan, struct selection *selection,
                              struct ctl_error *ret_error)
@@ -348,8 +420,10 @@ bool undelete_run(struct source *s, const struct plan *plan, struct ctl_error *r
                        .subject_key = slice_of_text(keys.subject) },
     };
     bool ok = prefix_connect(s->ctl, &u.selection.client, ret_error) &&
+              cluster_check(s, plan, u.selection.client, ret_error) &&
               select_at_target(s, plan, &u.selection, ret_error) &&
-              repetition_check(&u, plan, ret_error) && plan_run(&u, ret_error);
+              object_check(&u.selection, ret_error) && repetition_check(&u, ret_error) &&
+              plan_run(&u, ret_error);
     client_close(u.selection.client);
     selection_done(&u.selection);
     free(u.selected);

@@ -2,7 +2,7 @@
  *
  * Values are written back byte for byte, so objects keep their UIDs. Every transaction checks that
  * its keys are still missing, so a live object is never overwritten. A run that was interrupted
- * can be repeated.
+ * can be repeated with an explicit recovery target.
  *
  * Thread:   main; blocking.
  * Bounds:   see selection.h.
