@@ -6,21 +6,21 @@ import pathlib
 import re
 import shlex
 import stat
+import subprocess
 import sys
 
 import pytest
 
-from harness.backup import wait_archived
-from harness.cluster import HOLDFASTCTL, Cluster, free_ports, holdfastctl, run, wait_until
+from harness.backup import BUMP, RECIPIENT, wait_archived
+from harness.cluster import HOLDFASTCTL, Cluster, free_ports, holdfastctl, run, status, wait_until
 from harness.faults import FAST
+from harness.standby import has_value, standby_of
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 ETCD = json.loads((ROOT / "tests/interop/compatibility/etcd.json").read_text())
 NOWHERE = "unix:///nonexistent"
-# These act, and print their progress or instructions. Any other command of our own must support -w json.
-TEXT_ONLY = {"backup init", "backup mark", "backup rotate-keys", "certs", "member replace",
-             "migrate", "restore", "rolling-restart", "snapshot export", "standby promote", "standby switch",
-             "unfence", "witness remove"}
+# These print a list, findings or a line per endpoint, and nothing if they fail before they have any.
+SILENT_ON_FAILURE = {"blame", "doctor", "history", "standby lost", "standby status"}
 
 
 def ctl(*words, check=True):
@@ -77,15 +77,23 @@ def test_the_manual_page_has_every_command(commands):
 
 # ---- formats and arguments ----
 
-def test_every_command_supports_a_format_or_refuses_it(own):
+def test_every_command_supports_json_and_refuses_other_formats(own):
     for name in own:
-        formats = help_of(*name.split())["OUTPUT FORMATS"][0].split(", ")
-        assert ("json" in formats) == (name not in TEXT_ONLY), name
-        for wanted in ("json", "fields", "table", "protobuf"):
-            result = ctl(f"--endpoints={NOWHERE}", "--command-timeout=1ms", *name.split(), "-w", wanted, check=False)
-            is_refused = result.returncode == 4 and b"use -w simple" in result.stderr
-            assert is_refused == (wanted not in formats), result
-            assert result.stdout == b"" or json.loads(result.stdout) is not None, result
+        assert help_of(*name.split())["OUTPUT FORMATS"] == ["simple, json"], name
+        command = [HOLDFASTCTL, f"--endpoints={NOWHERE}", "--command-timeout=1ms", *name.split()]
+        result = run(command, check=False, env={"ETCDCTL_WRITE_OUT": "json"})
+        text = run(command, check=False)
+        assert result.returncode == text.returncode > 0, result
+        if result.stdout or not (name in SILENT_ON_FAILURE or result.returncode == 128):
+            assert f"Error: {json.loads(result.stdout)['error']}\n" in result.stderr.decode(), result
+        for wanted in ("fields", "table", "protobuf"):
+            result = run([*command, "-w", wanted], check=False)
+            assert (result.returncode, result.stdout) == (4, b"") and b"use -w simple" in result.stderr, result
+
+
+def test_help_and_completion_ignore_the_format():
+    for words in (["help"], ["restore", "--help"], ["options"], ["completion", "bash"], ["version"]):
+        assert run([HOLDFASTCTL, *words], env={"ETCDCTL_WRITE_OUT": "json"}).stdout == ctl(*words).stdout
 
 
 def test_a_stray_word_does_not_run_a_command():
@@ -144,9 +152,9 @@ def test_reports_of_a_backup(saved, backup):
     assert report("backup", "verify", "--replay", *source)["base_backups_replayed"] == 1
     assert report("backup", "drill", *source)["revision"] == 2
     assert report("backup", "prune", "--dry-run", *source)["base_backups_kept"] == 1
-    status = report("backup", "status", *source)
-    assert status["recoverable_from"] <= status["latest_restore_point"] and status["recovery_ms"] > 0
-    assert [point["name"] for point in status["restore_points"]] == ["kept"] and status["alarm"] is None
+    found = report("backup", "status", *source)
+    assert found["recoverable_from"] <= found["latest_restore_point"] and found["recovery_ms"] > 0
+    assert [point["name"] for point in found["restore_points"]] == ["kept"] and found["alarm"] is None
     rolled = report("backup", "roll", "--repository", backup.url, "--keys", backup.all_keys())
     assert (rolled["revision"], rolled["findings"]) == (2, [])
     for rows in backup.root.glob("*/*/base/*/rows-*"):
@@ -181,6 +189,101 @@ def test_the_report_of_an_audit_log(tmp_path):
     log.write_text(log.read_text() + '{"n":')
     verified = report("audit", "verify", log)
     assert verified["lines"] == lines and [warning["line"] for warning in verified["warnings"]] == [lines + 1]
+
+
+# ---- the results of actions ----
+
+def test_the_results_of_a_restore(saved, backup, tmp_path):
+    source = ("--repository", backup.url, "--keys", backup.recovery)
+    mark = report(f"--endpoints={saved.endpoints}", "backup", "mark", "kept", "--repository", backup.url, "--keys",
+                  backup.all_keys())
+    assert (mark["name"], mark["revision"]) == ("kept", 2)
+    holdfastctl(saved.endpoints, "del", "app/name")
+    into = ("restore", *source, "--mark=kept", "--prefix=app/", "--into", saved.endpoints)
+    dry = run([HOLDFASTCTL, *into, "--dry-run"], env={"ETCDCTL_WRITE_OUT": "json"})
+    assert dry.stderr == ctl(*into, "--dry-run").stdout and b"missing   app/name" in dry.stderr
+    done = report(*into)
+    assert json.loads(dry.stdout) == {**done, "is_dry_run": True} and not done["is_dry_run"]
+    assert (done["revision"], done["keys"], done["keys_restored"]) == (2, 1, 1)
+    assert (done["archive_cluster_id"], done["timeline"]) == (mark["cluster_id"], mark["timeline"])
+    again = report(*into)
+    assert (again["keys_restored"], again["keys_same"]) == (0, 1)
+
+    directory = ("restore", *source, "--mark=kept", "--data-dir", tmp_path / "restored")
+    planned, created = report(*directory, "--dry-run"), report(*directory)
+    assert planned["member_id"] == created["member_id"] and created["data_dir"] == str(tmp_path / "restored")
+    assert (created["revision"], created["supersede_timeline"]) == (2, 1) and created["start_revision"] > BUMP
+    assert "error" in report(*directory, code=1)
+
+
+def test_the_results_of_a_snapshot_and_a_migration(tmp_path):
+    file = tmp_path / "snapshot.db"
+    with Cluster(1, FAST) as old, Cluster(1, FAST) as new:
+        at, node = f"--endpoints={old.start().endpoints}", new.nodes[0]
+        assert report(at, "snapshot", "export", file)["size_bytes"] == file.stat().st_size
+        assert ctl(at, "snapshot", "save", file, "-w", "json").stdout.startswith(b"Snapshot saved"), "as in etcdctl"
+        restored = report("snapshot", "restore", file, "--keep-revisions", "--name", node.name, "--data-dir",
+                          node.data_dir, "--initial-cluster", f"{node.name}={node.peer_url}",
+                          "--initial-advertise-peer-urls", node.peer_url, "--initial-cluster-token", "test")
+        assert int(restored["member_id"], 16) == status(new.start().nodes[0])["header"]["member_id"]
+        ctl(at, "put", "key", "value")
+        migrated = report(f"--endpoints={new.endpoints}", "migrate", "--from", old.endpoints, "--take-over")
+        assert migrated["has_cut_over"] and migrated["revision"] == 2 and "pause_ms" in migrated
+
+
+def test_the_results_of_a_switchover_and_a_promotion(repository):
+    with Cluster(1, ["--backup-repository", repository]) as old:
+        holdfastctl(old.start().endpoints, "put", "key", "value")
+        wait_archived(old)
+        assert report(f"--endpoints={old.endpoints}", "unfence") == {"is_fenced": False}
+        first, second = standby_of(old, repository, "first"), standby_of(old, repository, "second")
+        try:
+            first.start().wait_ready()
+            switched = report(f"--endpoints={first.endpoint}", "standby", "switch", "--from", old.endpoints)
+            assert switched["start_revision"] == 2 and switched["has_timeline_record"] and "pause_ms" in switched
+            assert int(switched["cluster_id"], 16) == status(first)["header"]["cluster_id"]
+            holdfastctl(first.endpoint, "put", "key", "newer")
+            second.start().wait_ready()
+            wait_until(lambda: has_value(second, "key", "newer"), "the write was not replicated")
+            first.kill()
+            promoted = report(f"--endpoints={second.endpoint}", "standby", "promote")
+            assert (promoted["revision"], promoted["start_revision"]) == (3, 3 + BUMP)
+            assert not promoted["is_old_cluster_stopped"], "nothing has confirmed it"
+        finally:
+            first.kill()
+            second.kill()
+
+
+def test_the_results_of_actions_on_members():
+    with Cluster(3, FAST) as cluster:
+        at = f"--endpoints={cluster.start().endpoints}"
+        wait_until(lambda: ctl(at, "survive", check=False).returncode == 0)
+        failed = ctl(at, "rolling-restart", "echo from a child; false", "-w", "json", check=False)
+        assert json.loads(failed.stdout)["restarted"] == [] and b"\nfrom a child\n" in failed.stderr
+        assert report(at, "witness", "remove") == {"is_wanted": False}
+        replaced = report(at, "member", "replace", "n3", "http://127.0.0.1:1")
+        assert replaced["replaces"]["name"] == "n3" and len(replaced["member_id"]) == 16
+        assert replaced["join"] in [node.peer_url for node in cluster.nodes[:2]]
+
+
+def test_the_results_of_actions_on_keys_have_no_secrets(backup, tmp_path):
+    certs = report("certs", tmp_path / "certs", "n1=127.0.0.1", "root")
+    assert [pathlib.Path(c["key_file"]).name for c in certs["certificates"]] == ["n1.key", "root.key"]
+    assert pathlib.Path(certs["ca_cert_file"]).exists()
+    init, key = ("backup", "init", "--repository", backup.url, "--keys", backup.members), tmp_path / "new.key"
+    unconfirmed = ctl(*init, "-w", "json", check=False)
+    assert b"AGE-SECRET-KEY" in unconfirmed.stderr and b"AGE-SECRET-KEY" not in unconfirmed.stdout
+    assert b"Locked    " in unconfirmed.stderr and "error" in json.loads(unconfirmed.stdout)
+    created = report(*init, "--recovery-key", key)
+    assert created["recovery_key_file"] == str(key) and created["signer"] in key.read_text()
+    rotate = ("backup", "rotate-keys", "--keys", backup.members, "--recovery-key", key, "--recipient", RECIPIENT)
+    assert not report(*rotate)["is_finished"] and report(*rotate, "--finish", "--no-standbys")["is_finished"]
+
+
+def test_a_result_that_cannot_be_written_fails_the_action(tmp_path):
+    with open("/dev/full", "w") as full:
+        assert subprocess.run([HOLDFASTCTL, "certs", tmp_path / "certs", "root", "-w", "json"], stdout=full,
+                              stderr=subprocess.DEVNULL).returncode == 6
 
 
 # ---- errors ----

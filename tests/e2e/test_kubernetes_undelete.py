@@ -105,6 +105,7 @@ def test_a_namespace_is_restored_in_order_and_nothing_else(registry):
     assert f"Deleted   at revision {began}," in output and "Would put 8 of 13 objects\n" in output
     assert "0  configmaps (skipped: 1 already being deleted, 2 without an owner)\n" in output
     assert "volume disk had the reclaim policy Delete" in output
+    assert '"keys":13,"keys_restored":8' in registry.undelete("--dry-run", "-w", "json")
     assert len(registry.revisions()) == 1
 
     assert "Restored  8 of 13 objects\n" in registry.undelete()

@@ -1,5 +1,6 @@
 """The holdfastctl commands that etcdctl does not have, as described in docs/operations.md."""
 
+import json
 import os
 import re
 import shutil
@@ -161,11 +162,12 @@ open({str(tmp_path)!r} + "/" + name + ".pid", "w").write(str(new.pid))
     script.chmod(0o755)
     last = leader_of(trio).name
     try:
-        output = run([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart",
-                      f"{script} {{name}}"]).stdout.decode()
+        result = run([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart", "-w", "json",
+                      f"{script} {{name}}"])
         done = order.read_text().split()
         assert sorted(done) == ["n1", "n2", "n3"] and done[-1] == last
-        assert output.count("up and caught up") == 3
+        assert result.stderr.count(b"up and caught up") == 3
+        assert [member["name"] for member in json.loads(result.stdout)["restarted"]] == done
         put(trio, "after", "all")
     finally:
         for n in trio.nodes:

@@ -205,8 +205,8 @@ def test_another_standby_follows_the_promoted_cluster(archived, standby, other):
     standby.start().wait_ready()
     other.start().wait_ready()
     wait_until(lambda: has_value(standby, "key019", "text 19"), "the write was not replicated")
-    output = holdfastctl(standby.endpoint, "standby", "promote", "--force").stdout
-    assert b"The old cluster is fenced" in output
+    result = holdfastctl(standby.endpoint, "standby", "promote", "--force", "-w", "json")
+    assert b"The old cluster is fenced" in result.stderr and json.loads(result.stdout)["is_old_cluster_stopped"]
     assert not accepts_writes(archived.endpoints)
     standby.wait_for("this member is now the only member")
     wait_until(lambda: holdfastctl(standby.endpoint, "put", "key001", "new", check=False)

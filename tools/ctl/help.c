@@ -53,8 +53,8 @@ static void print_command(FILE *out, const struct ctl_command *command)
             command->arguments ? command->arguments : "");
     print_section(out, "DESCRIPTION", command->details);
     print_section(out, "EXAMPLES", command->examples);
-    if (!command->is_etcd)
-        print_section(out, "OUTPUT FORMATS", command->has_json ? "simple, json" : "simple");
+    if (command->has_json || command->is_action)
+        print_section(out, "OUTPUT FORMATS", "simple, json");
     if (command->flags != NULL) {
         fputs("\nFLAGS:\n", out);
         for (size_t i = 0; command->flags[i] != NULL; i++)

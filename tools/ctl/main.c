@@ -3,9 +3,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/ctl/cli/call.h"
+#include "base/assert.h"
 #include "tools/ctl/cli/control.h"
 #include "tools/ctl/cli/discovery.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/password.h"
 #include "tools/ctl/commands.h"
 
@@ -28,12 +29,13 @@ static bool usage_check(const struct ctl *ctl, struct ctl_error *ret_error)
     const struct ctl_command *c = ctl->args.command;
     if (c->is_etcd)
         return true;
+    ASSERT(c->has_json != c->is_action);
     if (c->arguments == NULL && ctl->args.argument_count > 0)
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "%s takes no arguments", c->name);
-    return ctl->format == CTL_SIMPLE || (ctl->format == CTL_JSON && c->has_json) ||
+    return ctl->format == CTL_SIMPLE || ctl->format == CTL_JSON ||
            ctl_fail(ret_error, CTL_EXIT_BAD_FEATURE,
-                    "%s does not support the output format %s: use -w simple%s", c->name,
-                    ctl_format_names[ctl->format], c->has_json ? " or -w json" : "");
+                    "%s does not support the output format %s: use -w simple or -w json", c->name,
+                    ctl_format_names[ctl->format]);
 }
 
 static void debug_print(const struct ctl *ctl)
@@ -80,7 +82,7 @@ static enum ctl_exit run(struct ctl *ctl, const struct slice *words, size_t coun
     ctl->hex = ctl_flag_bool(&ctl->args, &ctl_hex_flag);
     if (ctl_flag_bool(&ctl->args, &ctl_debug_flag))
         debug_print(ctl);
-    return ctl->args.command->run != NULL ? ctl->args.command->run(ctl) : ctl_call_run(ctl);
+    return output_command_run(ctl);
 }
 
 /* Returns "etcdctl" or "etcdutl" if the program was invoked under that name, as existing scripts

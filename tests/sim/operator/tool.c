@@ -7,7 +7,7 @@
 
 #include "tests/sim/fake_repository.h"
 #include "tools/client/client.h"
-#include "tools/ctl/cli/call.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
 
 enum { WORDS_MAX = 16, LINE_BYTES = 512, ENDPOINT_BYTES = 32, POLL_MS = 2, RETRY_MS = 100 };
@@ -204,7 +204,7 @@ static enum ctl_exit command_run(const char *line)
     ctl = (struct ctl){ .in = stdin, .out = tool.stream, .errors = tool.stream };
     if (!ctl_parse(&ctl.args, ctl_commands, words, count, &error))
         return ctl_report(&ctl, &error);
-    return ctl.args.command->call ? ctl_call_run(&ctl) : ctl.args.command->run(&ctl);
+    return output_command_run(&ctl);
 }
 
 struct tool_result tool_run(const struct tool_options *options, const char *line)

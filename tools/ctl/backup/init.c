@@ -145,10 +145,11 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
                "--recipient uses your own keys, so there is nothing to write to --recovery-key");
 }
 
-static bool init(struct output *o, struct backup_keys *keys, struct ctl_error *ret_error)
+static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_error *ret_error)
 {
     struct signer signer;
-    const struct ctl *ctl = o->ctl;
+    char signer_text[KEYS_TEXT_BYTES];
+    struct output *o = ctl->result;
     const char *path = ctl_flag_text(&ctl->args, &source_keys_flag);
     const char *standby_path = ctl_flag_text(&ctl->args, &key_files_standby_flag);
     const char *recovery_path = ctl_flag_text(&ctl->args, &recovery_key_flag);
@@ -173,6 +174,11 @@ static bool init(struct output *o, struct backup_keys *keys, struct ctl_error *r
             unlink(recovery_path); /* created above; it would only block the next attempt */
         return false;
     }
+    signer_format(&signer, signer_text);
+    output_text(o, "signer", signer_text);
+    output_text(o, "keys_file", path);
+    output_text(o, "standby_keys_file", standby_path);
+    output_text(o, "recovery_key_file", recovery_path);
     if (recovery_path[0] != '\0')
         fprintf(ctl->out,
                 "The recovery key is in %s. Nobody can read the backup without it, so move it\n"
@@ -194,10 +200,9 @@ static enum ctl_exit backup_init_run(struct ctl *ctl)
 {
     struct ctl_error error;
     struct backup_keys keys = { 0 };
-    struct output o = output_begin(ctl);
-    bool ok = init(&o, &keys, &error);
+    bool ok = init(ctl, &keys, &error);
     explicit_bzero(&keys, sizeof keys);
-    return output_end(&o, ok ? NULL : &error);
+    return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
 const struct ctl_command ctl_backup_init_command = {
@@ -213,6 +218,7 @@ const struct ctl_command ctl_backup_init_command = {
     .examples = "holdfastctl backup init --repository s3://bucket/prefix --keys members.keys\n"
                 "holdfastctl backup init --repository s3://bucket/prefix --keys members.keys "
                 "--recovery-key recovery.key",
+    .is_action = true,
     .run = backup_init_run,
     .flags =
         CTL_COMMAND_FLAGS(&source_repository_flag, &source_keys_flag, &key_files_recipient_flag,

@@ -40,3 +40,11 @@ struct directory_options new_member_directory(const struct ctl *ctl, struct loop
         .encryption_key = ctl_flag_text(&ctl->args, &new_member_encryption_key_flag),
     };
 }
+
+void new_member_output(struct output *o, const char *data_dir, uint64_t member_id,
+                       uint64_t cluster_id)
+{
+    output_text(o, "data_dir", data_dir);
+    output_id(o, "member_id", member_id);
+    output_id(o, "cluster_id", cluster_id);
+}

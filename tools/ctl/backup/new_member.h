@@ -4,6 +4,7 @@
 
 #include "server/backup/restore/directory.h"
 #include "storage/disk/layout.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/run.h"
 
 extern const struct flag new_member_data_dir_flag, new_member_name_flag, new_member_cluster_flag,
@@ -17,5 +18,9 @@ bool new_member_path(const char *data_dir, char ret_member_dir[PATH_MAX],
 /* The result borrows `loop`, `member_dir` and the flags' values. */
 struct directory_options new_member_directory(const struct ctl *ctl, struct loop *loop,
                                               const char *member_dir);
+
+/* Adds the fields that identify the member to a result. */
+void new_member_output(struct output *o, const char *data_dir, uint64_t member_id,
+                       uint64_t cluster_id);
 
 #endif

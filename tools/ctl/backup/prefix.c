@@ -359,13 +359,30 @@ static bool keys_restore(struct prefix *p, struct ctl_error *ret_error)
     return true;
 }
 
+/* In a dry run, returns how many keys would be restored. */
+static uint64_t restored_count(const struct prefix *p)
+{
+    return p->is_dry ? p->tally.missing + (p->overwrites ? p->tally.changed : 0) : p->tally.written;
+}
+
+static void tally_output(const struct prefix *p, int64_t revision)
+{
+    struct output *o = p->source->ctl->result;
+    output_int(o, "revision", revision);
+    output_uint(o, "keys", p->tally.keys);
+    output_uint(o, "keys_restored", restored_count(p));
+    output_uint(o, "keys_missing", p->tally.missing);
+    output_uint(o, "keys_changed", p->tally.changed);
+    output_uint(o, "keys_same", p->tally.same);
+    output_uint(o, "keys_leased", p->tally.leased);
+    output_uint(o, "keys_in_conflict", p->tally.conflicts);
+}
+
 static void summary_print(const struct prefix *p)
 {
     FILE *out = p->source->ctl->out;
     fprintf(out, "%s %" PRIu64 " of %" PRIu64 " keys\n", p->is_dry ? "Would put" : "Restored ",
-            p->is_dry ? p->tally.missing + (p->overwrites ? p->tally.changed : 0)
-                      : p->tally.written,
-            p->tally.keys);
+            restored_count(p), p->tally.keys);
     if (p->tally.same > 0)
         fprintf(out, "          %" PRIu64 " already have the same value\n", p->tally.same);
     if (p->tally.changed > 0 && !p->overwrites)
@@ -412,6 +429,7 @@ static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *r
     ok = ok && keys_restore(p, ret_error);
     kv_cursor_close(p->cursor);
     kv_view_close(p->view);
+    tally_output(p, range.revision); /* also after a failure, which may have restored some keys */
     if (ok)
         summary_print(p);
     return ok;

@@ -36,6 +36,10 @@ static void result_print(const struct source *s, const char *data_dir,
             "          in %s, as member %" PRIx64 " of cluster %016" PRIx64 "\n"
             "          The cluster starts at revision %" PRId64 "\n",
             data_dir, result->member_id, result->cluster_id, result->revision);
+    new_member_output(s->ctl->result, data_dir, result->member_id, result->cluster_id);
+    output_int(s->ctl->result, "revision", result->restored_revision);
+    output_time(s->ctl->result, "time", result->wall_ms);
+    output_int(s->ctl->result, "start_revision", result->revision);
 }
 
 /* Says what the restored cluster has to do before it may serve clients (chain_rule.h). */
@@ -54,9 +58,13 @@ static void succession_print(struct source *s, uint64_t cluster_id)
               "fence "
               "it. Make sure that its members never start again.\n",
               s->ctl->errors);
-    if (!error_is_set(&head.unreadable) &&
+    bool continues =
+        !error_is_set(&head.unreadable) &&
         fetch_timeline(s->repository, &s->catalog.timeline.id, &restored, &error) == FETCH_OK &&
-        restored.history == head.current.history && restored.epoch == head.current.epoch)
+        restored.history == head.current.history && restored.epoch == head.current.epoch;
+    output_uint(s->ctl->result, "supersede_timeline", head.number_max);
+    output_bool(s->ctl->result, "continues_timeline", continues);
+    if (continues)
         fprintf(s->ctl->out,
                 "Next      The cluster serves clients once timeline %" PRIu32
                 " has missed its heartbeats, normally for 20 s.\n"
@@ -91,9 +99,12 @@ static bool directory_dry_run(struct source *s, const struct directory_options *
 {
     struct directory d;
     bool ok = directory_open(&d, options, s->catalog.timeline.id.cluster_id, &s->error);
-    if (ok)
+    if (ok) {
         fprintf(s->ctl->out, "Would create %s, as member %" PRIx64 " of cluster %016" PRIx64 "\n",
                 options->member_dir, d.member_id, d.cluster_id);
+        new_member_output(s->ctl->result, ctl_flag_text(&s->ctl->args, &new_member_data_dir_flag),
+                          d.member_id, d.cluster_id);
+    }
     directory_done(&d);
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
 }
@@ -204,6 +215,8 @@ static bool restore(struct source *s, struct ctl_error *ret_error)
         return false;
     if (!plan_check_timeline(&s->catalog, &plan.recovery_target, &s->error))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message);
+    output_id(s->ctl->result, "archive_cluster_id", s->catalog.timeline.id.cluster_id);
+    output_text(s->ctl->result, "timeline", s->catalog.timeline.id.name);
     if (is_undelete)
         return undelete_run(s, &plan, ret_error);
     return ctl_flag_text(&s->ctl->args, &restore_into_flag)[0] != '\0'
@@ -225,6 +238,7 @@ static enum ctl_exit run_restore(struct ctl *ctl)
     static struct services services; /* large */
     struct ctl_error error;
     struct source s = { 0 };
+    output_bool(ctl->result, "is_dry_run", ctl_flag_bool(&ctl->args, &restore_dry_run_flag));
     bool ok = flags_check(ctl, &error) && name_as_restore_point(ctl, &error) &&
               services_find(ctl, &services, &error) && source_open(&s, ctl, &error) &&
               name_check(&s, &error) && restore(&s, &error);
@@ -255,6 +269,7 @@ const struct ctl_command ctl_restore_command = {
         "    holdfastctl restore --repository file:///srv/backup --kubernetes-namespace shop \\\n"
         "        --into 10.0.0.1:2379 --dry-run\n\n"
         "With --services, it then restores other services to the same restore point (--mark).",
+    .is_action = true,
     .run = run_restore,
     .flags = CTL_COMMAND_FLAGS(
         SOURCE_FLAGS, TARGET_FLAGS, &new_member_data_dir_flag, &new_member_name_flag,

@@ -186,10 +186,15 @@ static enum ctl_exit backup_restore_point_run(struct ctl *ctl)
               timeline_check(&s, &error) && services_back_up(&s, &created, &error) &&
               position_choose(&s, &created, &origin, &error) &&
               archive_await(&s, &created, &origin, &error) && record_write(&s, &created, &error);
-    source_close(&s);
-    if (ok)
+    if (ok) {
         fprintf(ctl->out, "Created a restore point at revision %" PRId64 ": %s\n", created.revision,
                 created.name);
+        output_text(ctl->result, "name", created.name);
+        output_int(ctl->result, "revision", created.revision);
+        output_id(ctl->result, "cluster_id", s.catalog.timeline.id.cluster_id);
+        output_text(ctl->result, "timeline", s.catalog.timeline.id.name);
+    }
+    source_close(&s);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
 
@@ -202,6 +207,7 @@ const struct ctl_command ctl_backup_restore_point_command = {
                "With --services, it first backs up other services with the commands in that file.",
     .examples = "holdfastctl backup mark before-upgrade --repository s3://bucket/prefix --keys "
                 "members.keys",
+    .is_action = true,
     .run = backup_restore_point_run,
     .flags = CTL_COMMAND_FLAGS(SOURCE_FLAGS, &target_revision_flag, &backup_services_flag,
                                &archive_timeout_flag),

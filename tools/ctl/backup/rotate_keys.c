@@ -321,6 +321,11 @@ static enum ctl_exit backup_rotate_keys_run(struct ctl *ctl)
     bool finishes = ctl_flag_bool(&ctl->args, &finish_flag);
     bool ok = rotation_read(&rotation, &error) &&
               (finishes ? rotation_finish : rotation_begin)(&rotation, &error);
+    if (ok) {
+        output_bool(ctl->result, "is_finished", finishes);
+        output_text(ctl->result, "keys_file", rotation.members_path);
+        output_text(ctl->result, "standby_keys_file", rotation.standby_path);
+    }
     explicit_bzero(&rotation, sizeof rotation);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
@@ -335,6 +340,7 @@ const struct ctl_command ctl_backup_rotate_keys_command = {
                "the new key, and updates --keys and --standby-keys to encrypt to the new keys.\n"
                "Both files are changed in place. The signing key is not replaced.",
     .examples = "holdfastctl backup rotate-keys --keys members.keys --recovery-key recovery.key",
+    .is_action = true,
     .run = backup_rotate_keys_run,
     .flags =
         CTL_COMMAND_FLAGS(&source_keys_flag, &key_files_standby_flag, &recovery_key_flag,

@@ -38,9 +38,10 @@ struct ctl_command {
     const char *examples;            /* command lines for the help, one per line; may be NULL */
     const struct flag *const *flags; /* CTL_COMMAND_FLAGS(...), or NULL */
 
-    /* A command with neither of these is refused any format but simple, so it cannot ignore -w. */
-    bool has_json; /* it also supports -w json; see output.h */
-    bool is_etcd;  /* it is etcdctl's or etcdutl's, and treats -w and arguments as they do */
+    /* How it supports -w json (output.h). At least one is set, which main asserts. */
+    bool has_json;  /* it is a report, which prints JSON instead of its text */
+    bool is_action; /* it prints its text in either format, and adds fields to ctl.result */
+    bool is_etcd;   /* it is etcdctl's or etcdutl's, and treats -w and arguments as they do */
 
     /* Exactly one of these is set. */
     enum ctl_exit (*run)(struct ctl *ctl);

@@ -4,7 +4,11 @@
  * the other functions for -w json. Each function does nothing in the other format, so both formats
  * come from the same code path. docs/operations.md has the conventions of the JSON.
  *
- * Owner:    the caller (on the stack). Nothing is buffered or retained.
+ * An action, such as a restore, runs for a while and prints plans, progress and prompts that an
+ * operator needs in either format. It prints them to standard output as usual, and adds its result
+ * to ctl.result, which output_command_run begins and ends.
+ *
+ * Owner:    the caller (on the stack); this module for ctl.result. No argument is retained.
  * Thread:   one at a time.
  * Bounds:   objects and lists nest OUTPUT_DEPTH_MAX deep, which is asserted.
  * Errors:   write errors are checked once, when the program exits. */
@@ -17,12 +21,21 @@ enum { OUTPUT_DEPTH_MAX = 8 };
 
 struct output {
     const struct ctl *ctl;
+    FILE *json; /* where the object goes */
     bool is_json;
+    bool has_text; /* output_line prints */
     bool needs_comma;
     size_t depth;
     char closers[OUTPUT_DEPTH_MAX];
 };
 
+/* Runs ctl.args.command, and returns its exit code. For an action with -w json, it first redirects
+ * file descriptor 1 to standard error for the rest of the process, so that neither a stray printf
+ * nor a child process can corrupt the JSON. The original standard output receives exactly one
+ * object, which has the field "error" if the action failed. */
+enum ctl_exit output_command_run(struct ctl *ctl);
+
+/* Begins a report. */
 struct output output_begin(const struct ctl *ctl);
 
 /* Closes whatever is open, so that the JSON is valid even if the command failed halfway. If `error`
@@ -33,7 +46,7 @@ enum ctl_exit output_end(struct output *o, const struct ctl_error *error);
  * goes to standard error. */
 struct ctl output_aside(const struct output *o);
 
-/* Prints text in the simple format. The caller includes the newline. */
+/* Prints text, unless this is a report with -w json. The caller includes the newline. */
 void output_line(const struct output *o, const char *format, ...) PRINTF_FORMAT(2, 3);
 
 /* In all of the following, `name` is a constant that needs no escaping, or NULL inside a list. */

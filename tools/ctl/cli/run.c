@@ -63,6 +63,8 @@ static void hint_print(const struct ctl *ctl, const char *message)
 
 enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error)
 {
+    if (ctl->reported != NULL)
+        *ctl->reported = error->cause;
     fflush(ctl->out);
     fprintf(ctl->errors, "Error: %s\n", error->cause.message);
     if (is_response_timeout(error->cause.message))

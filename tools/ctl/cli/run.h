@@ -24,6 +24,8 @@ enum { CTL_INPUT_BYTES_MAX = 64 << 20, CTL_USER_BYTES_MAX = 1024 };
 enum ctl_format { CTL_SIMPLE, CTL_JSON, CTL_FIELDS, CTL_TABLE, CTL_PROTOBUF, CTL_FORMAT_COUNT };
 extern const char *const ctl_format_names[CTL_FORMAT_COUNT];
 
+struct output;
+
 struct ctl {
     struct ctl_args args;
     enum ctl_format format;
@@ -37,6 +39,9 @@ struct ctl {
     FILE *in;
     FILE *out;
     FILE *errors;
+    /* Set by output_command_run. Copies of the invocation share them. */
+    struct output *result;  /* an action's (output.h); for other commands, it discards fields */
+    struct error *reported; /* receives the last error passed to ctl_report; may be NULL */
 };
 
 /* Prints the error, with a hint if a flag would fix it, and returns its code. */

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "rpc/wire/tls_issue.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/commands.h"
 
 enum { DAYS = 365, CA_DAYS = 3650, HOSTS_MAX = 32, PATH_BYTES = 4096 };
@@ -39,7 +40,7 @@ static bool ca_ensure(const char *dir, struct files *ret_files, struct error *er
 }
 
 /* Issues a certificate. `spec` is NAME=HOST,HOST for a member, or NAME for a client. */
-static bool cert_issue(const char *dir, const struct files *ca, const char *spec,
+static bool cert_issue(struct output *o, const char *dir, const struct files *ca, const char *spec,
                        struct error *error)
 {
     char hosts_text[PATH_BYTES] = "";
@@ -72,6 +73,11 @@ static bool cert_issue(const char *dir, const struct files *ca, const char *spec
     if (!tls_issue(&wanted, error))
         return false;
     printf("%s, %s\n", files.cert, files.key);
+    output_object(o, NULL);
+    output_text(o, "name", name);
+    output_text(o, "cert_file", files.cert);
+    output_text(o, "key_file", files.key);
+    output_close(o);
     return true;
 }
 
@@ -84,13 +90,17 @@ static enum ctl_exit certs_run(struct ctl *ctl)
     size_t count = ctl->args.argument_count;
     const char *dir = count > 0 ? ctl_argument(ctl, 0) : "";
     bool is_good = count > 1 && ca_ensure(dir, &ca, &detail);
+    output_list(ctl->result, "certificates");
     for (size_t i = 1; i < count && is_good; i++)
-        is_good = cert_issue(dir, &ca, ctl_argument(ctl, i), &detail);
+        is_good = cert_issue(ctl->result, dir, &ca, ctl_argument(ctl, i), &detail);
+    output_close(ctl->result);
     if (!is_good)
         return ctl_report_format(ctl, CTL_EXIT_BAD_ARGS, "certs: %s", detail.message);
     printf(
         "%s is the CA certificate that members and clients must trust. Store %s in a safe place.\n",
         ca.cert, ca.key);
+    output_text(ctl->result, "ca_cert_file", ca.cert);
+    output_text(ctl->result, "ca_key_file", ca.key);
     return CTL_EXIT_SUCCESS;
 }
 
@@ -104,5 +114,6 @@ const struct ctl_command ctl_certs_command = {
         "    holdfastctl certs certs n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 root\n"
         "The first run also creates the CA: ca.crt and ca.key. Member and client certificates\n"
         "are valid for one year; run the command again to renew them.",
+    .is_action = true,
     .run = certs_run,
 };

@@ -118,6 +118,7 @@ static enum ctl_exit unfence_run(struct ctl *ctl)
         CTL_UNFENCE_SERVING)
         return ctl_report(ctl, &error);
     fputs("The cluster is not fenced, and serves clients.\n", ctl->out);
+    output_bool(ctl->result, "is_fenced", false);
     return CTL_EXIT_SUCCESS;
 }
 
@@ -129,6 +130,7 @@ const struct ctl_command ctl_unfence_command = {
         "if another cluster has been promoted. The refusal names that cluster's timeline. With\n"
         "--supersede-timeline, this cluster replaces that one, whose writes are given up.",
     .examples = "holdfastctl unfence --endpoints n1:2379,n2:2379,n3:2379",
+    .is_action = true,
     .run = unfence_run,
     .flags = CTL_COMMAND_FLAGS(&supersede_flag, &timeout_flag),
 };

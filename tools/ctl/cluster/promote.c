@@ -2,6 +2,7 @@
 #include <inttypes.h>
 
 #include "server/machine/succession.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cluster/old_cluster.h"
 #include "tools/ctl/cluster/promotion.h"
 #include "tools/ctl/commands.h"
@@ -62,6 +63,8 @@ static bool outcome_report(const struct ctl *ctl, struct promotion *p)
     printf("The standby received everything up to %s",
            p->revision == min_revision ? "" : "at least ");
     standby_received_print(p->last);
+    output_int(ctl->result, "revision", p->last.revision);
+    output_time(ctl->result, "time", p->last.wall_ms);
     puts("Promotion complete. Point clients at the new endpoints.");
     fflush(stdout);
     return true;
@@ -70,6 +73,8 @@ static bool outcome_report(const struct ctl *ctl, struct promotion *p)
 /* Old members that do not respond to this machine may still serve their own region. */
 static void old_region_report(const struct ctl *ctl, const struct promotion *p, bool is_fenced)
 {
+    output_bool(ctl->result, "is_old_cluster_stopped",
+                is_fenced || (p->has_record && p->lease_ms > 0));
     if (!p->has_record && !is_fenced)
         fputs("Warning: nothing could be fenced, because the new cluster has no timeline record in "
               "the repository. The old region may still be taking writes, and will not learn of "
@@ -115,6 +120,7 @@ const struct ctl_command ctl_standby_promote_command = {
         "is bumped by 1,000,000,000, because clients may have seen revisions that were lost.\n"
         "If standbys in several regions are promoted, only the first promotion succeeds.",
     .examples = "holdfastctl standby promote --endpoints s1:2379",
+    .is_action = true,
     .run = standby_promote_run,
     .flags = CTL_COMMAND_FLAGS(&keep_revisions_flag, &force_flag, &without_archive_flag,
                                &standby_instead_of_flag),

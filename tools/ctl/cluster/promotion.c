@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cluster/fence.h"
 #include "tools/ctl/migrate/source.h"
 
@@ -72,6 +73,7 @@ static enum promotion_phase member_phase(struct promotion *p, const struct ctl *
         ctl_fail(&p->why, CTL_EXIT_ERROR, "the new cluster is fenced: %s", fence->reason);
         phase = fence->is_from_repository ? PROMOTION_FAILED : phase;
     } else if (fence && is_serving) {
+        p->cluster_id = fence->header->cluster_id;
         p->fork_index = fence->fork_index;
         p->has_record = fence->timeline != 0;
         phase = PROMOTION_SERVING;
@@ -147,5 +149,10 @@ bool promotion_wait(struct promotion *p)
         }
         clock_sleep_ms(STANDBY_POLL_MS);
     }
-    return p->phase == PROMOTION_SERVING;
+    if (p->phase != PROMOTION_SERVING)
+        return false;
+    output_id(p->group->result, "cluster_id", p->cluster_id);
+    output_int(p->group->result, "start_revision", p->revision);
+    output_bool(p->group->result, "has_timeline_record", p->has_record);
+    return true;
 }

@@ -29,6 +29,7 @@ struct promotion {
     uint64_t lease_ms;  /* how long it had to wait for the lease; 0: there was none */
     bool requires_auth; /* the standby rejects clients while authentication is disabled */
     /* Of the new cluster. */
+    uint64_t cluster_id;
     int64_t revision;
     uint64_t fork_index;
     bool has_record; /* in the repository */
@@ -44,7 +45,7 @@ Holdfastpb__StandbyResponse *promotion_begin(struct promotion *p,
 void promotion_poll(struct promotion *p);
 
 /* Polls until the phase is final or has lasted too long, and prints what a long wait is for.
- * Returns whether the new cluster serves clients. */
+ * Returns whether the new cluster serves clients, and if so describes it in ctl.result. */
 bool promotion_wait(struct promotion *p) MUST_USE;
 
 #endif

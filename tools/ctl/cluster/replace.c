@@ -45,6 +45,7 @@ static bool replace_elsewhere(const struct ctl *ctl, const Holdfastpb__MemberSta
     if (!ctl_call(ctl, &member_replace, &request.base, &response, ret_error))
         return false;
     print_start((const Holdfastpb__MemberReplaceResponse *)response, ctl_state_name(old), url);
+    output_id(ctl->result, "member_id", ((const Holdfastpb__MemberReplaceResponse *)response)->id);
     protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
@@ -59,13 +60,13 @@ static bool has_url(const Holdfastpb__MemberState *member, const char *url)
     return false;
 }
 
-/* Returns the peer URL of a healthy member for the new one to join. */
+/* Returns the peer URL of a healthy member for the new one to join, or NULL. */
 static const char *url_to_join(const Holdfastpb__ClusterStateResponse *state, uint64_t excluded)
 {
     for (size_t i = 0; i < state->n_members; i++)
         if (state->members[i]->id != excluded && ctl_state_is_healthy(state->members[i]))
             return state->members[i]->peer_urls[0];
-    return "PEER_URL_OF_ANY_MEMBER";
+    return NULL;
 }
 
 static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterStateResponse *state,
@@ -85,7 +86,10 @@ static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterSta
     request.id = old->id;
     if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, NULL, ret_error))
         return false;
+    output_null(ctl->result, "member_id"); /* assigned when it joins */
     const char *url = url_to_join(state, old->id);
+    if (url == NULL)
+        url = "PEER_URL_OF_ANY_MEMBER";
     printf("%s was removed and can rejoin at the same address. Delete what remains of its data "
            "directory,\n"
            "then start it with this additional flag:\n\n"
@@ -119,6 +123,12 @@ static enum ctl_exit member_replace_run(struct ctl *ctl)
     }
     bool ok = old && (!url || has_url(old, url) ? replace_in_place(ctl, state, old, &error)
                                                 : replace_elsewhere(ctl, old, url, &error));
+    if (ok) {
+        output_object(ctl->result, "replaces");
+        ctl_state_output_member(ctl->result, old);
+        output_close(ctl->result);
+        output_text(ctl->result, "join", url_to_join(state, old->id));
+    }
     Etcdserverpb__MemberRemoveRequest change = ETCDSERVERPB__MEMBER_REMOVE_REQUEST__INIT;
     change.id = old ? old->id : 0;
     protobuf_c_message_free_unpacked(&state->base, NULL);
@@ -137,5 +147,6 @@ const struct ctl_command ctl_member_replace_command = {
                "member is removed so that it can rejoin at the same address after losing its disk.",
     .examples = "holdfastctl member replace n3\n"
                 "holdfastctl member replace n3 http://10.0.0.4:2380",
+    .is_action = true,
     .run = member_replace_run,
 };

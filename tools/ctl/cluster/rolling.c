@@ -144,6 +144,11 @@ static bool restart(const struct ctl *ctl, const char *template,
         ctl_fail(ret_error, CTL_EXIT_ERROR,
                  "the command failed for %s; not restarting the remaining members", member->name);
     ok = ok && wait_for_restart(ctl, &restarted, ret_error);
+    if (ok) {
+        output_object(ctl->result, NULL);
+        ctl_state_output_member(ctl->result, member);
+        output_close(ctl->result);
+    }
     struct ctl_error why;
     if (!ctl_maintenance_set(ctl, member->id, false, &why)) {
         printf(
@@ -170,10 +175,12 @@ static enum ctl_exit rolling_restart_run(struct ctl *ctl)
     if (!wait_until_healthy(ctl, &error) || !ctl_state_get(ctl, &state, &error))
         return ctl_report(ctl, &error);
     bool ok = true;
+    output_list(ctl->result, "restarted");
     for (int leader_too = 0; leader_too < 2 && ok; leader_too++)
         for (size_t i = 0; i < state->n_members && ok; i++)
             if ((state->members[i]->id == state->leader) == leader_too)
                 ok = restart(ctl, template, state->members[i], &error);
+    output_close(ctl->result);
     protobuf_c_message_free_unpacked(&state->base, NULL);
     return ok ? CTL_EXIT_SUCCESS : ctl_report(ctl, &error);
 }
@@ -187,6 +194,7 @@ const struct ctl_command ctl_rolling_restart_command = {
                "    holdfastctl rolling-restart 'ssh {host} sudo systemctl restart holdfast'\n"
                "    holdfastctl rolling-restart --unit holdfast\n"
                "Waits for each member to catch up before continuing, and stops at the first error.",
+    .is_action = true,
     .run = rolling_restart_run,
     .flags = CTL_COMMAND_FLAGS(&unit_flag),
 };

@@ -8,6 +8,7 @@
 #include "raft/types.h"
 #include "server/backup/format/heartbeat.h"
 #include "server/members/epoch.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cluster/fence.h"
 #include "tools/ctl/cluster/promotion.h"
 #include "tools/ctl/commands.h"
@@ -274,6 +275,7 @@ static bool abort_is_too_late(struct switchover *s)
         fflush(stdout);
         return true;
     }
+    output_bool(s->standby.result, "is_rolled_back", result == CTL_UNFENCE_SERVING);
     if (result == CTL_UNFENCE_SERVING)
         puts("The switch was rolled back: the old cluster accepts writes again.");
     else
@@ -342,11 +344,13 @@ static bool switch_over(struct switchover *s, struct ctl_error *ret_error)
         writes_stop(s, ret_error) && fence_wait(s, ret_error) && promotion_run(s, ret_error);
     if (!(is_promoted || failure_handle(s)) || !cluster_wait(s, ret_error))
         return false;
+    uint64_t pause_ms = clock_now_ms() - start_ms;
+    output_uint(s->standby.result, "pause_ms", pause_ms);
     printf(
         "Switched at revision %" PRId64 ". Writes were paused for %" PRIu64 " ms.\n"
         "Point clients at the new endpoints. The old cluster rejects writes. Its members become\n"
         "standbys of the new cluster if they have --standby-of; otherwise restart them with it.\n",
-        s->promotion.revision, clock_now_ms() - start_ms);
+        s->promotion.revision, pause_ms);
     return true;
 }
 
@@ -376,6 +380,7 @@ const struct ctl_command ctl_standby_switch_command = {
         "and a majority of its group are ready, stops writes on the primary, waits for the\n"
         "standby to catch up, and promotes it. To abort, run `unfence` against the primary.",
     .examples = "holdfastctl standby switch --endpoints s1:2379 --from n1:2379,n2:2379,n3:2379",
+    .is_action = true,
     .run = standby_switch_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &ctl_from_user_flag, &ctl_from_password_flag,
                                &ctl_from_cacert_flag, &ctl_from_cert_flag, &ctl_from_key_flag,

@@ -150,6 +150,7 @@ static enum ctl_exit remove_run(struct ctl *ctl)
     if (!wanted_set(ctl, false, &error))
         return ctl_report(ctl, &error);
     puts("The cluster has no witness now, and needs a majority of its members.");
+    output_bool(ctl->result, "is_wanted", false);
     return CTL_EXIT_SUCCESS;
 }
 
@@ -157,5 +158,6 @@ const struct ctl_command ctl_witness_remove_command = {
     .name = "witness remove",
     .summary = "Removes the witness",
     .details = "Needs a healthy majority of the members, but not the witness's repository.",
+    .is_action = true,
     .run = remove_run,
 };

@@ -11,6 +11,7 @@
 #include "rpc/loop/plain_files.h"
 #include "storage/snapshot/trailer.h"
 #include "tools/client/stream.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/progress.h"
 #include "tools/ctl/commands.h"
 
@@ -234,6 +235,9 @@ static enum ctl_exit save_run(struct ctl *ctl)
     fprintf(ctl->out, "Snapshot saved at %s\n", ctl_argument(ctl, 0));
     if (save.version[0] != '\0')
         fprintf(ctl->out, "Server version %s\n", save.version);
+    output_text(ctl->result, "file", ctl_argument(ctl, 0));
+    output_uint(ctl->result, "size_bytes", save.bytes);
+    output_text(ctl->result, "server_version", save.version);
     return CTL_EXIT_SUCCESS;
 }
 
@@ -257,6 +261,7 @@ const struct ctl_command ctl_snapshot_export_command = {
         "Equivalent to `snapshot save`, which also writes etcd's format. To restore in etcd:\n"
         "    etcdutl snapshot restore <file> --data-dir <directory>",
     .examples = "holdfastctl snapshot export --etcd etcd.db",
+    .is_action = true,
     .run = save_run,
     .flags = CTL_COMMAND_FLAGS(&etcd_flag),
 };

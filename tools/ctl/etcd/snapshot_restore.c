@@ -122,6 +122,8 @@ static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
     fprintf(ctl->out,
             "Restored %s as member %" PRIx64 " of cluster %" PRIx64 ", at revision %" PRId64 "\n",
             data_dir, result.member_id, result.cluster_id, result.revision);
+    new_member_output(ctl->result, data_dir, result.member_id, result.cluster_id);
+    output_int(ctl->result, "start_revision", result.revision);
     return CTL_EXIT_SUCCESS;
 }
 
@@ -133,6 +135,7 @@ const struct ctl_command ctl_snapshot_restore_command = {
         "Run it once per member with the same file and the same --initial-cluster, then start\n"
         "the members with the same flags. <file> is a Holdfast or etcd snapshot, a copy of\n"
         "member/snap/db (with --skip-hash-check), or the data directory of a stopped etcd.",
+    .is_action = true, /* etcdutl prints nothing on standard output, so no script parses it */
     .is_etcd = true,
     .run = snapshot_restore_run,
     .flags = CTL_COMMAND_FLAGS(

@@ -347,6 +347,9 @@ static bool plan_run(struct undelete *u, struct ctl_error *ret_error)
     bool ok = is_dry || objects_put(u, ret_error);
     fprintf(u->ctl->out, "%s %zu of %zu objects\n", is_dry ? "Would put" : "Restored ",
             is_dry ? u->count : u->written, total);
+    output_int(u->ctl->result, "revision", s->revision);
+    output_uint(u->ctl->result, "keys", total);
+    output_uint(u->ctl->result, "keys_restored", is_dry ? u->count : u->written);
     return ok;
 }
 

@@ -54,13 +54,14 @@ static void disarm_print(const struct migration *m, FILE *out)
 static void completion_print(const struct migration *m)
 {
     FILE *out = m->ctl->out;
+    uint64_t pause_ms = clock_now_ms() - m->cutover.stopped_ms;
+    output_uint(m->ctl->result, "pause_ms", pause_ms);
     fprintf(out,
             "Cutover complete at revision %" PRId64 ", %" PRIu64 " ms after writes stopped.\n"
             "Point all clients at the new cluster now, then stop the old one. Its %s alarm rejects "
             "all writes.\n"
             "To roll back, keeping everything written to the new cluster:\n",
-            m->revision, clock_now_ms() - m->cutover.stopped_ms,
-            m->cutover.source_is_etcd ? "CORRUPT" : "READONLY");
+            m->revision, pause_ms, m->cutover.source_is_etcd ? "CORRUPT" : "READONLY");
     disarm_print(m, out);
     fputs("    holdfastctl", out);
     connection_print(out, &m->source_ctl.args, false);

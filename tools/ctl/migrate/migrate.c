@@ -317,6 +317,19 @@ static bool migration_run(struct migration *m, struct ctl_error *ret_error)
     return ok;
 }
 
+static void result_output(const struct migration *m)
+{
+    struct output *o = m->ctl->result;
+    if (m->cutover.phase == MIGRATE_COMMITTING)
+        output_null(o, "has_cut_over"); /* the target's response was lost */
+    else
+        output_bool(o, "has_cut_over", m->cutover.phase == MIGRATE_COMPLETE);
+    output_bool(o, "is_superseded", m->is_superseded);
+    output_int(o, "revision", m->revision);
+    output_uint(o, "leases", m->leases.count);
+    output_uint(o, "keys_different", m->compare.different);
+}
+
 static enum ctl_exit migrate_from_source(struct ctl *ctl)
 {
     static struct migration m; /* large */
@@ -325,6 +338,7 @@ static enum ctl_exit migrate_from_source(struct ctl *ctl)
     arena_init(&m.changes.arena, CHANGES_BYTES_MAX);
     bool ok =
         (migration_open(&m, &error) && migration_run(&m, &error)) || failure_handle(&m, &error);
+    result_output(&m);
     migrate_leases_done(&m);
     migrate_compare_restart(&m.compare);
     client_close(m.source);
@@ -353,6 +367,7 @@ const struct ctl_command ctl_migrate_command = {
                "Replicates changes and continuously compares all keys, until the cutover or until\n"
                "another migrate command starts. With --data-dir instead of --from, it is a no-op\n"
                "that stands in for etcdutl's migrate.",
+    .is_action = true,
     .run = migrate_run,
     .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &take_over_flag, &migrate_max_pause_flag,
                                &migrate_reopen_flag, &ctl_from_user_flag, &ctl_from_password_flag,

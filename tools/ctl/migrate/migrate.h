@@ -18,6 +18,7 @@
 #include "base/arena.h"
 #include "operations.pb-c.h"
 #include "tools/client/stream.h"
+#include "tools/ctl/cli/output.h"
 #include "tools/ctl/cli/run.h"
 #include "watch.pb-c.h"
 
