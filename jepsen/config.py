@@ -5,11 +5,20 @@ import random
 from nemesis import NEEDS
 
 REQUIRED = 8  # faults per trial
+SITE_REQUIRED = 5  # additional faults of a trial with a witness
+# The members' zones in the trials with a witness, by seed % SITES_PERIOD. The period is coprime to the others
+# in this file, so that a witness meets every combination of features and faults.
+SITES_PERIOD = 7
+SITES = {0: "aabb", 5: "ab"}
 
 
 def needs_of(faults):
     """Returns the features needed by a fault, or by a combination such as a+b."""
-    return {NEEDS[name] for name in faults.split("+") if name in NEEDS}
+    return set().union(*(NEEDS[name] for name in faults.split("+")))
+
+
+def site_faults_of(faults):
+    return [f for f in faults if "witness" in needs_of(f)]
 
 
 def required_of(faults, seed):
@@ -20,7 +29,19 @@ def required_of(faults, seed):
 
 class Config:
     def __init__(self, options, seed):
-        required = required_of(options.faults, seed)
+        site_faults = site_faults_of(options.faults)
+        ordinary = [f for f in options.faults if f not in site_faults]
+        if ordinary:
+            self.zones = SITES.get(seed % SITES_PERIOD) if site_faults else None
+            required = required_of(ordinary, seed)
+        else:
+            self.zones = SITES.get(seed % SITES_PERIOD, SITES[0])
+            required = []
+        if self.zones:
+            rng = random.Random(seed)
+            required += rng.sample(site_faults, min(SITE_REQUIRED, len(site_faults)))
+            rng.shuffle(required)
+        self.size = len(self.zones) if self.zones else options.nodes
         wants = set().union(*map(needs_of, required))
         if options.workloads == ["permission"]:
             wants.add("secrets")
@@ -29,7 +50,7 @@ class Config:
         self.has_archive = not options.etcd and (seed % 3 == 0 or "archive" in wants)
         self.has_go = seed // 2 % 2 == 1
         has = {"disk": self.has_disk, "secrets": self.has_secrets, "archive": self.has_archive,
-               "next": options.next}
+               "next": options.next, "witness": self.zones, "three-members": self.size >= 3}
         self.faults = [f for f in options.faults if all(has[need] for need in needs_of(f))]
         self.required = [f for f in required if f in self.faults]
         # While permissions change, etcd rejects other users' requests ("revision of auth store is old").

@@ -21,6 +21,7 @@ from harness.certs import Authority
 from harness.cluster import BUILD, HOLDFASTCTL, HOLDFASTD, Node, wait_until
 from harness.faultfs import FaultFs
 from users import NoAuth
+from witness import Witness
 
 WIRE = os.path.join(BUILD, "jepsen", "wire")
 CLOCK = os.path.join(BUILD, "jepsen", "clock.so")
@@ -237,7 +238,8 @@ class Etcd:
 
 class Testbed:
     """A cluster and its network. The hosts are, in order: the members (1 to size), the spares, the clients'
-    host, the standbys, and the operator's host, on which this process runs. `flags` apply to all members."""
+    host, the standbys, the witness's host, and the operator's host, on which this process runs. `flags` apply
+    to all members. A cluster with two zones has a witness."""
 
     def __init__(self, directory, size, seed, zones=None, has_faulty_disk=False,
                  has_tls=False, kind=None, flags=()):
@@ -250,12 +252,14 @@ class Testbed:
         self.free = [size + 1 + i for i in range(SPARES)]  # hosts without a member
         self.client_host = size + SPARES + 1
         self.standby_hosts = [self.client_host + 1 + i for i in range(STANDBYS)]
-        last_host = self.standby_hosts[-1] + 1
+        self.witness_host = self.standby_hosts[-1] + 1
+        last_host = self.witness_host + 1
         self.network = Network(last_host, seed)
         self.network.join(last_host)
         self.tls = Tls(directory, last_host) if has_tls else Plain
         self.disk = FaultFs(directory) if has_faulty_disk else None
         self.data = self.disk.mount if self.disk else directory
+        self.witness = Witness(self) if len(set(zones or "")) == 2 else None
         self.nodes = [Host(self, i + 1, zones[i] if zones else "") for i in range(size)]
         self.leaving = []  # dropped from nodes, but possibly still members
         self.changes = []  # pending membership changes: functions that return True once accepted
@@ -269,6 +273,8 @@ class Testbed:
             n.start()
         for n in self.nodes:
             n.wait_ready()
+        if self.witness:
+            self.witness.add()
 
     @property
     def endpoints(self):
@@ -406,5 +412,7 @@ class Testbed:
         if self.disk:
             self.disk.close(kept_as=os.path.join(self.directory, "data"))
             self.disk = None
+        if self.witness:
+            self.witness.close()
         self.network.process.kill()
         self.network.process.wait()

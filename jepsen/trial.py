@@ -8,6 +8,7 @@ import random
 import shutil
 import tempfile
 import time
+import traceback
 
 import timeline
 import users
@@ -16,6 +17,7 @@ from recovery import DisasterRecovery
 from harness.cluster import wait_until
 from testbed import TIMEOUT_S, Etcd, Holdfast, Testbed, hold_for
 from nemesis import FAULTS
+from nemesis.sites import OUTAGES
 from config import Config
 
 RECOVERY_MAX_S = 30  # after the last fault; an idle machine needs less than 5 s
@@ -34,7 +36,7 @@ class Trial:
         os.makedirs(options.directory, exist_ok=True)
         self.directory = tempfile.mkdtemp(prefix=f"seed-{seed}-", dir=options.directory)
         self.recovery = DisasterRecovery(self.directory) if config.has_archive else None
-        self.testbed = Testbed(self.directory, options.nodes, seed,
+        self.testbed = Testbed(self.directory, config.size, seed, zones=config.zones,
                                has_faulty_disk=config.has_disk, has_tls=config.has_secrets,
                                kind=Etcd(options.etcd) if options.etcd else Holdfast(options.next),
                                flags=[*(users.FLAGS if config.has_secrets else []),
@@ -51,6 +53,16 @@ class Trial:
     def log(self, text):
         if self.options.verbose:
             print(f"{self.now_s():7.1f} {text}", flush=True)
+
+    @contextlib.contextmanager
+    def errors_recorded(self):
+        """Turns an exception into a failure, so that the histories are still checked and later trials run."""
+        try:
+            yield
+        except AssertionError as error:
+            self.failures.append(str(error).partition("\n")[0])
+        except Exception:
+            self.failures.append(traceback.format_exc())
 
     # ---- faults ----
 
@@ -83,6 +95,8 @@ class Trial:
             if not self.testbed.ctl(n.endpoint, "get", "jepsen/healed", timeout_s=TIMEOUT_S):
                 self.failures.append(f"{n.name} did not recover from {after}")
         self.log("all members are serving")
+        if self.testbed.witness:
+            self.testbed.witness.wait_healthy()
 
     def plan(self):
         """Yields the required faults, then random ones, occasionally two at a time."""
@@ -93,6 +107,8 @@ class Trial:
 
     def faults_until(self, end_s):
         """Injects faults until end_s has passed and all required faults have run."""
+        if self.testbed.witness:  # by itself, so that the witness is certain to be needed and able to vote
+            self.faults_run([self.rng.choice(OUTAGES)])
         left = len(self.required)
         for names in self.plan():
             self.faults_run(names)
@@ -117,6 +133,13 @@ class Trial:
                           for term, names in self.testbed.duplicate_leaders().items()]
         return checked
 
+    def witness_check(self):
+        """Returns how often the cluster relied on its witness. A trial in which it never did proves nothing."""
+        counts = self.testbed.witness.counts() if self.testbed.witness else {}
+        if counts and not (counts["votes"] and counts["writes"]):
+            self.failures.append(f"no site continued with the witness's vote: {counts}")
+        return counts
+
     def members(self):
         """Returns when each member was running and when it was leader, in seconds."""
         def seconds(span):
@@ -139,23 +162,23 @@ class Trial:
     def run(self):
         """Runs the trial. Returns its results, including any failures, as a dictionary."""
         clients = self.begin()
-        try:
+        with self.errors_recorded():
             wait_until(lambda: all(c.has_started() for c in clients), "the clients did not start")
             self.faults_until(self.now_s() + self.options.seconds)
-        except AssertionError as error:
-            self.failures.append(str(error).partition("\n")[0])
         for c in clients:
             c.stop()
         counts = {c.name: c.finish() for c in clients}
         if self.options.next:
             self.testbed.upgrade()
-        self.compare()
+        with self.errors_recorded():
+            self.compare()
         self.testbed.close()
         seconds = round(self.now_s(), 1)
         self.result = {
             "seed": self.seed, "tls": self.config.has_secrets, "seconds": seconds,
             "go": [c.name for c in clients if c.is_go], "counts": counts, "events": self.events,
             "slowest_s": self.slowest_s, "hashes": self.hashes, "members": self.members(),
+            "zones": self.config.zones, "witness": self.witness_check(),
             "verdicts": self.check(clients), "failures": self.failures}
         return self.result
 

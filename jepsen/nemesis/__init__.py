@@ -9,18 +9,18 @@ import contextlib
 import signal
 
 FAULTS = {}
-NEEDS = {}  # {fault: the feature that it requires, such as "disk"}
+NEEDS = {}  # {fault: the features that it requires, such as "disk"}
 HOLDFAST_ONLY = set()  # faults that do not apply to etcd
 
 
-def fault(function=None, *, needs=None, holdfast_only=False):
-    """Registers a fault under the function's name, with hyphens for underscores."""
+def fault(function=None, *, needs="", holdfast_only=False):
+    """Registers a fault under the function's name, with hyphens for underscores. `needs` lists features of
+    the trial (config.py), separated by spaces."""
     if function is None:
         return lambda given: fault(given, needs=needs, holdfast_only=holdfast_only)
     name = function.__name__.replace("_", "-")
     FAULTS[name] = contextlib.contextmanager(function)
-    if needs:
-        NEEDS[name] = needs
+    NEEDS[name] = set(needs.split())
     if holdfast_only:
         HOLDFAST_ONLY.add(name)
     return function
@@ -56,4 +56,4 @@ def start(nodes):
             n.start()
 
 
-from nemesis import clocks, disks, links, members, processes, maintenance  # noqa: E402,F401
+from nemesis import clocks, disks, links, members, processes, maintenance, sites  # noqa: E402,F401

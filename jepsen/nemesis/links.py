@@ -43,7 +43,7 @@ def partition_slow_leader(testbed, rng):
         n.clock_set()
 
 
-@fault
+@fault(needs="three-members")
 def partition_ring(testbed, rng):
     """Each member sees a majority, and no two see the same one."""
     nodes = rng.sample(testbed.nodes, len(testbed.nodes))
@@ -55,7 +55,7 @@ def partition_ring(testbed, rng):
     testbed.network.heal()
 
 
-@fault
+@fault(needs="three-members")
 def partition_bridge(testbed, rng):
     """Splits the cluster in half, with one member connected to both sides."""
     bridge, *nodes = rng.sample(testbed.nodes, len(testbed.nodes))

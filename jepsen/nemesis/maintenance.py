@@ -84,7 +84,7 @@ def certificates(testbed, rng):
 def move_leader(testbed, rng):
     """Transfers leadership to a random member, several times."""
     moved = []
-    for node in rng.sample(testbed.nodes, 3):
+    for node in rng.sample(testbed.nodes, min(3, len(testbed.nodes))):
         leaders = testbed.leaders()
         member = testbed.members().get(node.name)
         if leaders and member and testbed.ctl(leaders[0].endpoint, "move-leader",

@@ -125,7 +125,11 @@ if os.access(f"{CGROUPS}/cgroup.procs", os.W_OK):
     @fault
     def low_memory(testbed, rng):
         """Limits a member's memory, so that allocations cause page reclaim or an OOM kill."""
-        node, = some(rng, [n for n in testbed.nodes if n.process], 1)
+        running = [n for n in testbed.nodes if n.process]
+        if not running:
+            yield "no member is running"
+            return
+        node, = some(rng, running, 1)
         group = f"{CGROUPS}/hfj-{os.path.basename(testbed.directory)}"
         try:
             used = limit_memory(group, node)
