@@ -67,7 +67,8 @@ class Registry:
         return ctl(*words, "--repository", self.repository, check=check)
 
     def undelete(self, *flags, check=True):
-        return self.ctl("restore", "--kubernetes-namespace=shop", "--into", self.cluster.endpoints, *flags, check=check)
+        return self.ctl("restore", "--kubernetes-namespace=shop", "--into", self.cluster.endpoints,
+                        "--kubernetes-wait=0s", *flags, check=check)
 
 
 @pytest.fixture
@@ -176,15 +177,22 @@ def test_another_cluster_needs_an_explicit_target(registry):
         problem = f"the archive belongs to cluster {ids[0]:016x}, but --into is cluster {ids[1]:016x}"
         assert f"{problem}; if that is intended, pass --revision {intact}\n" in registry.refusal(into=into)
         assert not keys_of(into)
-        output = registry.ctl("restore", "--kubernetes-namespace=shop", "--into", into, f"--revision={intact}")
+        output = registry.ctl("restore", "--kubernetes-namespace=shop", "--into", into, f"--revision={intact}",
+                              "--kubernetes-wait=0s")
         assert f"Warning: {problem}\n" in output and "Restored  1 of 1" in output
 
 
-def test_an_earlier_deletion_is_pointed_out(registry):
+@pytest.mark.parametrize("bases", [0, 2])
+def test_an_earlier_deletion_is_pointed_out(registry, bases):
     registry.put("configmaps/shop/a")
     intact = registry.delete_namespace("configmaps/shop/a")
     assert "deleted earlier" not in registry.undelete("--dry-run")
+    if bases:
+        registry.ctl("backup", "roll")
     registry.put("namespaces/shop", uid="another", creationTimestamp="2026-02-03T04:05:06Z")
+    for i in range(bases):
+        registry.put(f"configmaps/other/{i}")
+        registry.ctl("backup", "roll")
     registry.delete_namespace(uid="another")
     output = registry.undelete("--dry-run")
     assert "Created   2026-02-03T04:05:06Z\n" in output and f"deletion instead, pass --revision {intact}\n" in output
@@ -232,6 +240,77 @@ def test_cluster_scoped_dependents_follow_the_namespace(registry):
         "configmaps/shop/a", "namespaces/shop", "clusterroles/role", "clusterrolebindings/binding"]
 
 
+def test_volumes_that_the_namespace_owns_follow_it(registry):
+    claims = {"free": None, "bound": {"uid": "uid-data"}, "released": {"uid": "uid-gone"}}
+    registry.put("persistentvolumeclaims/shop/data", spec={"volumeName": "bound"})
+    for name, claim in claims.items():
+        registry.put(f"persistentvolumes/{name}", spec={"claimRef": claim}, **owned_by("shop"))
+    registry.put("minions/node")
+    for name, owner in {"local": "node", "invalid": "invalid-c"}.items():
+        registry.put(f"persistentvolumeclaims/shop/{name}-c", spec={"volumeName": name})
+        registry.put(f"persistentvolumes/{name}", spec={"claimRef": {"uid": f"uid-{name}-c"}}, **owned_by(owner))
+    registry.delete_namespace(*(path for path in registry.revisions() if path != "namespaces/shop"))
+    output = registry.undelete()
+    assert "3  persistentvolumes (skipped: 2 without an owner)" in output
+    assert "volume free was deleted too" in output and "volume local is gone with its owner" in output
+    revisions = registry.revisions()
+    assert revisions["persistentvolumes/invalid"] < revisions["namespaces/shop"]
+    assert revisions["namespaces/shop"] < min(revisions["persistentvolumes/free"], revisions["persistentvolumes/bound"])
+
+
+def test_a_long_chain_of_dependents_is_not_cut(registry):
+    paths = [f"configmaps/shop/{i:02}" for i in range(20)]
+    for i, path in enumerate(paths):
+        registry.put(path, **(owned_by(f"{i + 1:02}") if i < 19 else {}))
+    registry.delete(*reversed(paths))
+    assert "Would put 20 of 20" in registry.undelete("--kubernetes-object=configmaps/19", "--dry-run")
+
+
+def test_a_service_whose_address_is_in_use_is_skipped(registry):
+    taken = {"ip": {"clusterIP": "10.0.0.1"}, "dual": {"clusterIP": "10.0.0.2", "clusterIPs": ["10.0.0.2", "fd00::2"]},
+             "port": {"ports": [{"port": 80}, {"nodePort": 30001}]}, "health": {"healthCheckNodePort": 30002}}
+    services = {**taken, "free": {"clusterIP": "10.0.0.10", "ports": [{"port": 30001, "nodePort": 0}]},
+                "headless": {"clusterIP": "None"}}
+    for name, spec in services.items():
+        registry.put(f"services/specs/shop/{name}", spec=spec)
+    registry.put("endpointslices/shop/managed", **owned_by("free"))
+    registry.put("endpointslices/shop/manual")
+    intact = registry.delete_namespace(*(path for path in registry.revisions() if path != "namespaces/shop"))
+    for page in range(5):  # the holder is beyond the first response
+        puts = "".join(f"put /registry/services/specs/a/{page}-{i} x\n" for i in range(100))
+        holdfastctl(registry.cluster.endpoints, "txn", stdin=f"\n{puts}\n\n".encode())
+    registry.put("services/specs/other/headless", spec={"clusterIP": "None", "ports": [{"nodePort": 0}]})
+    registry.put("services/specs/other/new", spec={"clusterIPs": ["10.0.0.1", "fd00::2"],
+                                                   "ports": [{"nodePort": 30002}, {"nodePort": 30001}]})
+    output = registry.undelete()
+    assert "2  services/specs (skipped: 4 with an address that is in use)" in output
+    assert "service ip is skipped, because its cluster IP or node port 10.0.0.1 now belongs to other/new" in output
+    assert "some Services in the cluster are encrypted or in an unknown format" in output
+    assert {path for path in registry.revisions() if "/shop/" in path} == {
+        "services/specs/shop/free", "services/specs/shop/headless", "endpointslices/shop/manual"}
+    assert "30001 now belongs to" in registry.refusal("--kubernetes-object=services/specs/port", f"--revision={intact}")
+
+
+@pytest.mark.parametrize("fate", ["deleted", "terminating", "replaced"])
+def test_an_object_that_is_deleted_again_is_an_error(registry, fate):
+    path = "configmaps/shop/a"
+    registry.put(path)
+    intact = registry.delete_namespace(path)
+    with subprocess.Popen([HOLDFASTCTL, "restore", "--repository", registry.repository, "--kubernetes-namespace=shop",
+                           "--into", registry.cluster.endpoints, "--kubernetes-wait=3m"],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        assert any(line.startswith("Checking  for 180 s") for line in process.stdout)
+        if fate != "terminating":
+            registry.delete(path)
+        if fate != "deleted":
+            registry.put(path, **(TERMINATING if fate == "terminating" else {"uid": "another"}))
+        errors = process.communicate()[1]
+    assert process.returncode == 1 and f"/registry/{path} was deleted again" in errors
+    assert "restart kube-controller-manager" in errors and f"again with --revision {intact}\n" in errors
+    assert {"deleted": "1  configmaps\n", "terminating": "(skipped: 1 still being deleted)",
+            "replaced": "(skipped: 1 created again since)"}[fate] in registry.undelete(f"--revision={intact}", "--dry-run")
+
+
 def test_a_stored_key_is_escaped_in_an_error(registry):
     registry.put("roles/shop/\x1b[2J", ENCRYPTED)
     registry.delete_namespace("roles/shop/\x1b[2J")
@@ -270,7 +349,7 @@ def test_a_write_between_the_plan_and_the_restore_wins(registry, path):
     registry.put("configmaps/shop/dependent", **owned_by("a"))
     registry.delete("namespaces/shop", "configmaps/shop/dependent", *paths)
     with subprocess.Popen([HOLDFASTCTL, "restore", "--repository", registry.repository, "--kubernetes-namespace=shop",
-                           "--into", registry.cluster.endpoints],
+                           "--into", registry.cluster.endpoints, "--kubernetes-wait=0s"],
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0, pipesize=4096) as process:
         assert any(line.startswith(b"Plan") for line in process.stdout)
         registry.put(path, uid="another")
@@ -299,6 +378,23 @@ def test_a_subject_that_is_created_during_the_restore_is_an_error(registry, path
         registry.put(path, uid="another")
         errors = process.communicate()[1]
     assert process.returncode == 1 and (b"created again since" if flags else b"changed the namespace") in errors
+
+
+def test_a_claim_is_not_bound_to_a_volume_that_is_created_during_the_restore(registry):
+    """As above."""
+    claim, paths = "persistentvolumeclaims/shop/a", [f"{letter * 4000}/shop/b" for letter in "xyz"]
+    registry.put(claim, spec={"volumeName": "disk"})
+    registry.put("persistentvolumes/disk", spec={"claimRef": {"uid": "uid-a"}})
+    for each in paths:
+        registry.put(each, **TERMINATING, **owned_by("a"))
+    registry.delete(claim, "persistentvolumes/disk", *paths)
+    with subprocess.Popen([HOLDFASTCTL, "restore", "--repository", registry.repository, "--kubernetes-namespace=shop",
+                           "--into", registry.cluster.endpoints, "--kubernetes-object=persistentvolumeclaims/a"],
+                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0, pipesize=4096) as process:
+        assert any(line.startswith(b"Plan") for line in process.stdout)
+        registry.put("persistentvolumes/disk", uid="another")
+        errors = process.communicate()[1]
+    assert process.returncode == 1 and b"bound to a replaced volume" in errors and claim not in registry.revisions()
 
 
 def test_values_that_must_be_understood_but_are_encrypted_stop_the_restore(registry):

@@ -1,6 +1,8 @@
 """Undelete, with a real API server and controller manager. It needs neither nodes nor the image."""
 
+import contextlib
 import json
+import re
 import shutil
 
 import pytest
@@ -22,6 +24,12 @@ class ControlPlane:
     def __init__(self, server, store, repository):
         self.server, self.store, self.repository = server, store, repository
         self.api = Api(server.connect)
+        self.manager = contextlib.ExitStack()
+
+    def restart_manager(self):
+        self.manager.close()
+        self.manager.enter_context(self.server.component(
+            "kube-controller-manager", f"--root-ca-file={self.server.directory}/apiserver.crt"))
 
     def kubectl(self, *words, stdin=b""):
         return run(["kubectl", "--namespace=shop", *words], stdin=stdin,
@@ -37,13 +45,13 @@ class ControlPlane:
     def phase(self, path):
         return (self.api.get(f"/api/v1/{path}") or {}).get("status", {}).get("phase")
 
-    def ctl(self, *words):
-        output = ctl(*words, "--repository", self.repository)
+    def ctl(self, *words, check=True):
+        output = ctl(*words, "--repository", self.repository, check=check)
         print(output)
         return output
 
-    def undelete(self, *flags):
-        return self.ctl("restore", "--kubernetes-namespace=shop", "--into", self.store.endpoints, *flags)
+    def undelete(self, *flags, check=True):
+        return self.ctl("restore", "--kubernetes-namespace=shop", "--into", self.store.endpoints, *flags, check=check)
 
     def await_collector(self):
         """Waits until the garbage collector has deleted an orphan that is newer than everything restored."""
@@ -71,7 +79,8 @@ def plane(tmp_path):
                 "versions": [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {
                     "type": "object", "x-kubernetes-preserve-unknown-fields": True}}}]}))
             wait_until(lambda: created.api.get("/apis/example.com/v1/widgets"))
-            with server.component("kube-controller-manager", f"--root-ca-file={tmp_path}/apiserver.crt"):
+            with created.manager:
+                created.restart_manager()
                 yield created
         finally:
             server.kill()
@@ -127,6 +136,8 @@ def test_a_namespace_and_then_one_object_are_undeleted(plane):
     assert plane.phase("namespaces/shop") == "Active"
     assert plane.api.get("/api/v1/namespaces/shop/secrets/db")["data"] == {"password": "aHVudGVyMg=="}
     assert not plane.api.get("/api/v1/namespaces/default/configmaps/theirs")
+    revision = re.search(r"Target +revision ([0-9]+)", output)[1]
+    assert "Would put 0 of" in plane.undelete("--revision", revision, "--dry-run")
 
     # The garbage collector remembers the Widget as deleted, and would delete the Deployment if it saw a ReplicaSet first.
     before = plane.uids("deployments,replicasets")
@@ -141,3 +152,27 @@ def test_a_namespace_and_then_one_object_are_undeleted(plane):
     history = plane.ctl("history", "/registry/deployments/shop/web", "--values")
     image = "spec.template.spec.containers[0].image"
     assert f"    - {image}: nginx:1\n    + {image}: nginx:2\n" in history
+
+
+def test_a_collected_object_and_a_taken_node_port_are_reported(plane):
+    plane.apply(manifest("v1", "Namespace", "shop"), *(manifest("v1", "ConfigMap", name) for name in "ab"))
+    plane.apply(manifest("v1", "ConfigMap", "shared", {"ownerReferences": [
+        {"apiVersion": "v1", "kind": kind, "name": name, "uid": uid}
+        for (kind, name), uid in plane.uids("configmaps").items() if name in ("a", "b")]}))
+    plane.await_collector()
+    plane.kubectl("delete", "configmap", "a", "b")
+    wait_until(lambda: not plane.api.get("/api/v1/namespaces/shop/configmaps/shared"))
+
+    # The missing owner makes the garbage collector look at the dependent, and it remembers the other as deleted.
+    output = plane.undelete("--kubernetes-object=configmaps/a", "--kubernetes-wait=3m", check=False)
+    assert "/registry/configmaps/shop/shared was deleted again" in output
+    plane.restart_manager()
+    revision = "--revision=" + re.search(r"again with --revision ([0-9]+)", output)[1]
+    assert "Restored  1 of 2" in plane.undelete("--kubernetes-object=configmaps/a", "--kubernetes-wait=0s", revision)
+    wait_until(lambda: len(plane.api.get("/api/v1/namespaces/shop/configmaps/shared")["metadata"]["ownerReferences"]) == 1)
+
+    ports = {"type": "NodePort", "ports": [{"port": 80, "nodePort": 30080}]}
+    plane.apply(manifest("v1", "Service", "old", spec=ports))
+    plane.kubectl("delete", "service", "old")
+    plane.apply(manifest("v1", "Service", "new", spec=ports))
+    assert "now belongs to shop/new" in plane.undelete("--kubernetes-object=services/specs/old", check=False)

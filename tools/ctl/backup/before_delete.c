@@ -2,16 +2,24 @@
 
 #include <inttypes.h>
 
-enum { VALUE_BYTES_MAX = 256 << 20 }; /* as in prefix.c */
+enum {
+    VALUE_BYTES_MAX = 256 << 20, /* as in prefix.c */
+    /* Base backups to search for an earlier deletion. Each costs a replay while the operator waits,
+     * and most keys have no such deletion. */
+    EARLIER_BASES_MAX = 2,
+};
 
 struct search {
     struct slice key;
     deletion_state_fn *state_of;
     enum deletion_state state; /* of the key, before the change being visited */
+    int64_t create_revision;   /* likewise */
     bool is_uncertain;         /* the deletion may have begun at another revision */
     int64_t revision;          /* of the latest deletion found so far; 0: none */
     uint64_t wall_ms;
-    int64_t earlier_revision; /* of the deletion before that one, after the same base backup */
+    size_t base; /* the base backup that precedes it, as an index into the catalog */
+    int64_t deleted_create_revision; /* of the key that it deleted */
+    int64_t earlier_revision;        /* of the deletion before that one; 0: none found */
     uint64_t earlier_wall_ms;
     uint64_t index;         /* of its entry; 0 if that entry also created earlier revisions */
     uint64_t entry_index;   /* the entry being visited */
@@ -28,11 +36,14 @@ static bool on_change(void *owner, const struct kv_record *change, const struct 
     if (!slice_equal(change->key, search->key))
         return true;
     enum deletion_state before = search->state;
+    if (!change->tombstone)
+        search->create_revision = change->create_revision;
     search->state = change->tombstone  ? DELETION_BEGUN
                     : search->state_of ? search->state_of(change->value)
                                        : DELETION_NONE;
     if (search->state == DELETION_BEGUN && before != DELETION_BEGUN) {
         search->is_uncertain = before == DELETION_UNKNOWN;
+        search->deleted_create_revision = search->create_revision;
         search->earlier_revision = search->revision;
         search->earlier_wall_ms = search->wall_ms;
         search->revision = change->mod.main;
@@ -51,8 +62,10 @@ static bool state_read(struct search *search, struct replay *replay, struct ctl_
     arena_init(&arena, VALUE_BYTES_MAX);
     bool ok = view != NULL && kv_view_get(view, search->key, replay_state(replay)->revision, true,
                                           &arena, &record, &found) == KV_OK;
-    if (ok && found)
+    if (ok && found) {
         search->state = search->state_of(record.value);
+        search->create_revision = record.create_revision;
+    }
     kv_view_close(view);
     arena_done(&arena);
     return ok || ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
@@ -88,6 +101,7 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
         if (!recovery_target_follows(&until, &c->bases[i - 1]))
             continue; /* taken after the child timeline branched off */
         const struct plan plan = { .recovery_target = until, .base = &c->bases[i - 1] };
+        search->base = i - 1;
         s->replayed.is_broken = false;
         if (!base_search(s, search, &plan, ret_error)) {
             if (!s->replayed.is_broken)
@@ -102,6 +116,31 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
                                           .index = c->bases[i - 1].pos.index };
     }
     return true;
+}
+
+/* Looks for a deletion before the key was created, starting at the last base backup that lacks the
+ * key. The log after search->base has already been searched. */
+static void earlier_search(struct source *s, struct search *search)
+{
+    const struct base *bases = s->catalog.bases;
+    size_t end = search->base + 1;
+    while (end > 0 && bases[end - 1].revision >= search->deleted_create_revision)
+        end--;
+    for (size_t i = end; i > 0 && end - i < EARLIER_BASES_MAX && search->earlier_revision == 0;
+         i--) {
+        if (i - 1 == search->base)
+            continue;
+        const struct plan plan = { .recovery_target = { .kind = RECOVERY_TARGET_ENTRY,
+                                                        .index = bases[i].pos.index },
+                                   .base = &bases[i - 1] };
+        struct search earlier = { .key = search->key, .state_of = search->state_of };
+        struct ctl_error error;
+        if (!base_search(s, &earlier, &plan, &error))
+            fprintf(s->ctl->errors, "Warning: cannot check for an earlier deletion: %s\n",
+                    error.cause.message);
+        search->earlier_revision = earlier.revision;
+        search->earlier_wall_ms = earlier.wall_ms;
+    }
 }
 
 bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_of,
@@ -138,6 +177,8 @@ bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_
     char time[TIME_SPEC_TEXT_BYTES];
     fprintf(s->ctl->out, "Deleted   at revision %" PRId64 ", %s\n", search.revision,
             time_spec_format(search.wall_ms, time));
+    if (state_of != NULL)
+        earlier_search(s, &search);
     if (search.earlier_revision > 0 && state_of != NULL)
         fprintf(s->ctl->errors,
                 "Warning: it was also deleted earlier, at %s; to undo that deletion instead, pass "

@@ -26,14 +26,19 @@ bool object_key_parse(struct slice path, struct object_key *ret_key)
     return first.size > 0 && path.size == 0;
 }
 
-/* Whether the path is metadata.ownerReferences[N].`field`. */
-static bool is_owner_field(struct slice path, const char *field)
+/* Whether the path consists of `list`, which ends with "[", an index, "]" and `field`. */
+static bool is_element_field(struct slice path, const char *list, const char *field)
 {
-    if (!slice_has_prefix(path, slice_of_text("metadata.ownerReferences[")))
+    if (!slice_has_prefix(path, slice_of_text(list)))
         return false;
     const uint8_t *end = memchr(path.data, ']', path.size);
     return end != NULL &&
            slice_is_text(slice_of(end + 1, path.size - (size_t)(end + 1 - path.data)), field);
+}
+
+static bool is_owner_field(struct slice path, const char *field)
+{
+    return is_element_field(path, "metadata.ownerReferences[", field);
 }
 
 struct reading {
@@ -101,4 +106,27 @@ void object_owners(struct slice value, object_owner_fn *visit, void *context)
 {
     struct owners o = { .visit = visit, .context = context };
     IGNORE(fields_visit(value, on_owner_field, &o), "the object is readable");
+}
+
+struct addresses {
+    object_address_fn *visit;
+    void *context;
+};
+
+static void on_address_field(void *owner, struct slice path, struct slice text, bool is_string)
+{
+    struct addresses *a = owner;
+    (void)is_string;
+    if (text.size == 0 || slice_is_text(text, "None") || slice_is_text(text, "0"))
+        return;
+    if (slice_is_text(path, "spec.clusterIP") || is_element_field(path, "spec.clusterIPs[", "") ||
+        slice_is_text(path, "spec.healthCheckNodePort") ||
+        is_element_field(path, "spec.ports[", ".nodePort"))
+        a->visit(a->context, text);
+}
+
+void object_addresses(struct slice value, object_address_fn *visit, void *context)
+{
+    struct addresses a = { .visit = visit, .context = context };
+    IGNORE(fields_visit(value, on_address_field, &a), "the object is readable");
 }

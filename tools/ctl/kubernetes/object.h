@@ -47,4 +47,10 @@ typedef void object_owner_fn(void *context, struct slice name, struct slice uid)
 /* Calls `visit` for each of the ownerReferences of a readable object. */
 void object_owners(struct slice value, object_owner_fn *visit, void *context);
 
+/* `address` is valid during the call. */
+typedef void object_address_fn(void *context, struct slice address);
+
+/* Calls `visit` for each cluster IP and node port of a readable Service, possibly repeatedly. */
+void object_addresses(struct slice value, object_address_fn *visit, void *context);
+
 #endif

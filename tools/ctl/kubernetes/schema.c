@@ -154,6 +154,8 @@ static const struct schema_field service_spec_fields[] = {
     ONE(2, "selector", MAP),
     ONE(3, "clusterIP", TEXT),
     ONE(4, "type", TEXT),
+    ONE(12, "healthCheckNodePort", ANY),
+    LIST(18, "clusterIPs", TEXT),
     { 0 },
 };
 static const struct schema_field service_fields[] = {

@@ -9,6 +9,7 @@
 #include "tools/ctl/cli/text.h"
 
 #define DEFINITIONS "apiextensions.k8s.io/customresourcedefinitions"
+#define SERVICES    "services/specs"
 #define TEXT(slice) (int)(slice).size, (const char *)(slice).data
 
 enum {
@@ -18,7 +19,8 @@ enum {
     RANK_SECRET = 1000,
     RANK_POD = 2000, /* starts at once, so its network policies and volumes must be there */
     RANK_NAMESPACE = 1 << 30,
-    NAME_BYTES = 256,     /* names have at most 253 */
+    SERVICE_PAGE_KEYS = 500, /* as in kubectl's lists */
+    NAME_BYTES = 256,        /* names have at most 253 */
     KEY_TEXT_BYTES = 700, /* a real key fits, and leaves space for the rest of an error message */
 };
 
@@ -200,8 +202,10 @@ static void on_owner(void *context, struct slice name, struct slice uid)
         if (c->object.format == OBJECT_READABLE ? slice_equal(c->object.uid, uid) : owner == NULL)
             owner = c;
     }
-    if (owner != NULL)
-        dependency_add(l, l->dependent, owner);
+    if (owner == NULL)
+        return;
+    l->dependent->has_known_owner = true;
+    dependency_add(l, l->dependent, owner);
 }
 
 static bool dependencies_find(struct selection *s, struct ctl_error *ret_error)
@@ -209,14 +213,16 @@ static bool dependencies_find(struct selection *s, struct ctl_error *ret_error)
     struct linking l = { .selection = s };
     for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++) {
         l.dependent = c;
-        if (c->object.has_owner && !is_resource(c, "persistentvolumes")) /* it follows its claim */
+        if (c->object.has_owner)
             object_owners(c->value, on_owner, &l);
         if (!is_resource(c, "persistentvolumeclaims"))
             continue;
         struct candidate *volume = candidate_find(s, "persistentvolumes", c->object.volume_name);
         if (volume != NULL && (volume->object.format != OBJECT_READABLE ||
-                               slice_equal(volume->object.claim_uid, c->object.uid)))
+                               slice_equal(volume->object.claim_uid, c->object.uid))) {
+            volume->claim = c;
             dependency_add(&l, volume, c);
+        }
     }
     return !l.is_full || out_of_memory(ret_error);
 }
@@ -233,11 +239,14 @@ static void candidates_select(struct selection *s)
             c->rank = RANK_POD;
     }
     s->namespace->rank = RANK_NAMESPACE;
-    for (unsigned pass = 0; pass < OWNER_DEPTH_MAX; pass++) {
+    bool has_grown = false;
+    for (unsigned pass = 0; pass < OWNER_DEPTH_MAX || has_grown; pass++) {
+        has_grown = false;
         for (size_t i = 0; i < s->dependency_count; i++) {
             const struct dependency *d = &s->dependencies[i];
             if (!d->owner->is_selected)
                 continue;
+            has_grown |= !d->dependent->is_selected;
             d->dependent->is_selected = true;
             if (d->dependent->rank <= d->owner->rank)
                 d->dependent->rank = d->owner->rank + 1;
@@ -257,20 +266,30 @@ static bool is_rebound(const struct object *volume, const struct object *live)
              slice_equal(live->claim_namespace, volume->claim_namespace));
 }
 
+/* The caller frees the response. */
+static bool range_read(struct selection *s, const Etcdserverpb__RangeRequest *request,
+                       Etcdserverpb__RangeResponse **ret_response, struct ctl_error *ret_error)
+{
+    ProtobufCMessage *message;
+    struct client_error why;
+    if (!client_call(s->client, &client_kv_range, &request->base, &message, &why)) {
+        ctl_error_of_call(&why, ret_error);
+        return false;
+    }
+    *ret_response = (Etcdserverpb__RangeResponse *)message;
+    return true;
+}
+
 /* Reads the candidate's key from the cluster, once, and sets the verdict if it exists. */
 static bool live_read(struct selection *s, struct candidate *c, struct ctl_error *ret_error)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    ProtobufCMessage *message;
-    struct client_error why;
+    Etcdserverpb__RangeResponse *response;
     if (c->is_read)
         return true;
     request.key = pb_of_slice(c->key);
-    if (!client_call(s->client, &client_kv_range, &request.base, &message, &why)) {
-        ctl_error_of_call(&why, ret_error);
+    if (!range_read(s, &request, &response, ret_error))
         return false;
-    }
-    const Etcdserverpb__RangeResponse *response = (Etcdserverpb__RangeResponse *)message;
     c->is_read = true;
     if (response->n_kvs > 0) {
         struct object live = object_read(slice_of_pb(response->kvs[0]->value));
@@ -281,9 +300,11 @@ static bool live_read(struct selection *s, struct candidate *c, struct ctl_error
         c->is_live_identical = slice_equal(slice_of_pb(response->kvs[0]->value), c->value);
         bool is_other =
             live.uid.size > 0 && c->object.uid.size > 0 && !slice_equal(live.uid, c->object.uid);
-        c->verdict = is_other ? VERDICT_REPLACED : VERDICT_EXISTS;
+        c->verdict = is_other              ? VERDICT_REPLACED
+                     : live.is_terminating ? VERDICT_LIVE_TERMINATING
+                                           : VERDICT_EXISTS;
     }
-    protobuf_c_message_free_unpacked(message, NULL);
+    protobuf_c_message_free_unpacked(&response->base, NULL);
     return true;
 }
 
@@ -323,6 +344,104 @@ static bool subject_check(struct selection *s, struct ctl_error *ret_error)
     return true;
 }
 
+/* ---- the addresses of Services ---- */
+
+/* A cluster IP or node port of a Service that is to be restored. */
+struct address {
+    struct slice text;
+    struct candidate *service;
+};
+
+struct addresses {
+    struct selection *selection;
+    struct address *wanted;
+    size_t count;
+    size_t capacity;
+    struct candidate *service; /* being visited by on_wanted_address */
+    struct slice holder;       /* being visited by on_live_address */
+    bool is_full;
+};
+
+static void on_wanted_address(void *context, struct slice text)
+{
+    struct addresses *a = context;
+    a->is_full |= !ARRAY_RESERVE(a->wanted, a->capacity, a->count + 1) ||
+                  !arena_copy(&a->selection->arena, text, &text);
+    if (!a->is_full)
+        a->wanted[a->count++] = (struct address){ text, a->service };
+}
+
+static void on_live_address(void *context, struct slice text)
+{
+    struct addresses *a = context;
+    for (size_t i = 0; i < a->count; i++) {
+        struct candidate *c = a->wanted[i].service;
+        if (c->verdict != VERDICT_RESTORE || !slice_equal(a->wanted[i].text, text))
+            continue;
+        c->verdict = VERDICT_ADDRESS_TAKEN;
+        c->taken_address = a->wanted[i].text;
+        a->is_full |= !arena_copy(&a->selection->arena, a->holder, &c->taken_by);
+    }
+}
+
+/* Returns the concatenation, which is in the arena, or an empty slice if that is full. */
+static struct slice key_join(struct selection *s, struct slice head, struct slice tail)
+{
+    uint8_t *key = arena_alloc(&s->arena, head.size + tail.size);
+    if (key == NULL)
+        return slice_of(NULL, 0);
+    memcpy(key, head.data, head.size);
+    memcpy(key + head.size, tail.data, tail.size);
+    return slice_of(key, head.size + tail.size);
+}
+
+static bool live_services_visit(struct addresses *a, struct ctl_error *ret_error)
+{
+    struct selection *s = a->selection;
+    const struct slice prefix = key_join(s, s->root, slice_of_text(SERVICES "/"));
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = pb_of_slice(prefix);
+    request.range_end = pb_of_slice(key_join(s, s->root, slice_of_text(SERVICES "0")));
+    request.limit = SERVICE_PAGE_KEYS;
+    for (bool has_more = true; has_more;) {
+        Etcdserverpb__RangeResponse *response;
+        if (request.key.len == 0 || request.range_end.len == 0)
+            return out_of_memory(ret_error);
+        if (!range_read(s, &request, &response, ret_error))
+            return false;
+        has_more = response->more && response->n_kvs > 0;
+        for (size_t i = 0; i < response->n_kvs; i++) {
+            struct slice key = slice_of_pb(response->kvs[i]->key);
+            struct slice value = slice_of_pb(response->kvs[i]->value);
+            if (slice_has_prefix(key, prefix) && object_read(value).format == OBJECT_READABLE) {
+                a->holder = slice_of(key.data + prefix.size, key.size - prefix.size);
+                object_addresses(value, on_live_address, a);
+            } else {
+                s->has_unreadable_service = true;
+            }
+            if (i + 1 == response->n_kvs)
+                request.key = pb_of_slice(key_join(s, key, slice_of("", 1)));
+        }
+        protobuf_c_message_free_unpacked(&response->base, NULL);
+    }
+    return true;
+}
+
+/* Our writes bypass the API server's allocators, and a second Service with the same address would
+ * take traffic from the first, which may be in any namespace. */
+static bool services_skip(struct selection *s, struct ctl_error *ret_error)
+{
+    struct addresses a = { .selection = s };
+    for (a.service = s->candidates; a.service < s->candidates + s->count; a.service++)
+        if (a.service->is_selected && a.service->verdict == VERDICT_RESTORE &&
+            is_resource(a.service, SERVICES))
+            object_addresses(a.service->value, on_wanted_address, &a);
+    bool ok = (a.count == 0 || live_services_visit(&a, ret_error)) &&
+              (!a.is_full || out_of_memory(ret_error));
+    free(a.wanted);
+    return ok;
+}
+
 /* ---- verdicts ---- */
 
 /* Applies the rules that do not depend on the candidate's owners. */
@@ -343,8 +462,9 @@ static bool candidate_judge(struct selection *s, struct candidate *c, struct ctl
         return true;
     if (c->object.is_terminating)
         c->verdict = VERDICT_TERMINATING;
-    else if (is_resource(c, "pods") && c->object.has_controller)
-        c->verdict = VERDICT_CONTROLLED_POD;
+    else if ((is_resource(c, "pods") || is_resource(c, "endpointslices")) &&
+             c->object.has_controller)
+        c->verdict = VERDICT_CONTROLLED; /* both hold pod addresses, which may have been reused */
     else if (definition && (definition->live_revision == 0 || definition->is_live_terminating))
         c->verdict = VERDICT_NO_DEFINITION;
     else if (is_resource(c, "namespaces") && c != s->namespace)
@@ -355,18 +475,25 @@ static bool candidate_judge(struct selection *s, struct candidate *c, struct ctl
 /* A claim refers to its volume only by name. */
 static void claims_skip(struct selection *s)
 {
-    for (size_t i = 0; i < s->dependency_count; i++) {
-        const struct dependency *d = &s->dependencies[i];
-        if (is_resource(d->dependent, "persistentvolumes") &&
-            d->dependent->verdict == VERDICT_REPLACED && d->owner->verdict == VERDICT_RESTORE)
-            d->owner->verdict = VERDICT_VOLUME_REPLACED;
-    }
+    for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++)
+        if (c->claim != NULL && c->verdict == VERDICT_REPLACED &&
+            c->claim->verdict == VERDICT_RESTORE)
+            c->claim->verdict = VERDICT_VOLUME_REPLACED;
 }
 
 static bool survives(const struct candidate *c)
 {
-    return (c->verdict == VERDICT_EXISTS && !c->is_live_terminating) ||
-           (c->verdict == VERDICT_RESTORE && c->is_selected);
+    return c->verdict == VERDICT_EXISTS || (c->verdict == VERDICT_RESTORE && c->is_selected);
+}
+
+/* A bound volume needs its claim as well as an owner. A reference to a namespaced owner is invalid
+ * in a volume, and the garbage collector never acts on it. */
+static bool is_orphan(const struct candidate *c)
+{
+    if (!is_resource(c, "persistentvolumes"))
+        return c->object.has_owner && !c->has_surviving_owner;
+    return (c->has_known_owner && !c->has_surviving_owner) ||
+           (c->object.claim_uid.size > 0 && (c->claim == NULL || !survives(c->claim)));
 }
 
 /* Skips what the garbage collector would delete again, because none of its owners will exist. */
@@ -378,11 +505,13 @@ static bool orphans_skip(struct selection *s, struct ctl_error *ret_error)
             return false;
     for (bool has_changed = true; has_changed;) {
         has_changed = false;
-        for (size_t i = 0; i < s->dependency_count; i++)
-            s->dependencies[i].dependent->has_surviving_owner |= survives(s->dependencies[i].owner);
+        for (size_t i = 0; i < s->dependency_count; i++) {
+            const struct dependency *d = &s->dependencies[i];
+            d->dependent->has_surviving_owner |=
+                d->owner != d->dependent->claim && survives(d->owner);
+        }
         for (struct candidate *c = s->candidates; c < s->candidates + s->count; c++) {
-            if (c->is_selected && c->verdict == VERDICT_RESTORE && !c->has_surviving_owner &&
-                (c->object.has_owner || is_resource(c, "persistentvolumes"))) {
+            if (c->is_selected && c->verdict == VERDICT_RESTORE && is_orphan(c)) {
                 c->verdict = VERDICT_NO_OWNER;
                 has_changed = true;
             }
@@ -409,7 +538,7 @@ bool selection_make(struct selection *s, struct kv_view *view, int64_t revision,
         if (c->is_selected && !candidate_judge(s, c, ret_error))
             return false;
     claims_skip(s);
-    if (!orphans_skip(s, ret_error))
+    if (!services_skip(s, ret_error) || !orphans_skip(s, ret_error))
         return false;
     for (size_t i = 0; i < s->dependency_count; i++) {
         const struct dependency *d = &s->dependencies[i];
@@ -429,7 +558,24 @@ bool selection_refresh(struct selection *s, struct candidate *const *batch, size
         if (!live_read(s, batch[i], ret_error))
             return false;
     }
+    claims_skip(s);
     return orphans_skip(s, ret_error);
+}
+
+/* The creation revision also reveals that an encrypted object was deleted and created again. */
+bool selection_is_deleted(struct selection *s, const struct candidate *c, bool *ret_is_deleted,
+                          struct ctl_error *ret_error)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    Etcdserverpb__RangeResponse *response;
+    request.key = pb_of_slice(c->key);
+    if (!range_read(s, &request, &response, ret_error))
+        return false;
+    *ret_is_deleted = response->n_kvs == 0 ||
+                      response->kvs[0]->create_revision != c->put_revision ||
+                      object_read(slice_of_pb(response->kvs[0]->value)).is_terminating;
+    protobuf_c_message_free_unpacked(&response->base, NULL);
+    return true;
 }
 
 void selection_done(struct selection *s)

@@ -19,14 +19,16 @@ enum { SELECTION_BYTES_MAX = 1 << 30 }; /* an eighth of the largest database tha
 enum verdict {
     VERDICT_RESTORE,
     VERDICT_EXISTS,
-    VERDICT_REPLACED, /* by an object with another UID */
-    VERDICT_TERMINATING,
+    VERDICT_REPLACED,         /* by an object with another UID */
+    VERDICT_TERMINATING,      /* at the recovery target */
+    VERDICT_LIVE_TERMINATING, /* now */
     VERDICT_EXPIRES,
-    VERDICT_CONTROLLED_POD,
+    VERDICT_CONTROLLED,
     VERDICT_NO_DEFINITION,
     VERDICT_NO_OWNER,
     VERDICT_VOLUME_REPLACED, /* a claim that would bind to another disk */
     VERDICT_OTHER_NAMESPACE, /* owned by this one; it would come back empty */
+    VERDICT_ADDRESS_TAKEN,   /* a Service whose cluster IP or node port another one has */
     VERDICT_COUNT,
 };
 
@@ -36,6 +38,8 @@ struct candidate {
     struct slice value;
     struct object_key place;
     struct object object;
+    struct candidate *claim; /* the one that a volume was bound to, or NULL */
+    bool has_known_owner;    /* one of its ownerReferences names a candidate */
     bool has_lease;
     bool is_selected;
     enum verdict verdict;
@@ -49,6 +53,9 @@ struct candidate {
     bool is_live_identical;
     bool is_live_rebound; /* a volume that now belongs to another claim */
     bool has_surviving_owner;
+    struct slice taken_address; /* with VERDICT_ADDRESS_TAKEN */
+    struct slice taken_by;      /* "namespace/name" */
+    int64_t put_revision;       /* set by the caller when it has written the object */
 };
 
 /* An ownerReference. A volume likewise depends on its claim, without which it is reclaimed. */
@@ -75,6 +82,7 @@ struct selection {
     struct dependency *dependencies;
     size_t dependency_count;
     size_t dependency_capacity;
+    bool has_unreadable_service; /* in the cluster, so its addresses were not compared */
 };
 
 /* Reads the objects at `revision`, and compares them with the cluster. The view may be closed
@@ -86,6 +94,10 @@ bool selection_make(struct selection *s, struct kv_view *view, int64_t revision,
  * updates all verdicts. */
 bool selection_refresh(struct selection *s, struct candidate *const *batch, size_t count,
                        struct ctl_error *ret_error) MUST_USE;
+
+/* Checks whether a candidate that was written has been deleted since, or is being deleted. */
+bool selection_is_deleted(struct selection *s, const struct candidate *c, bool *ret_is_deleted,
+                          struct ctl_error *ret_error) MUST_USE;
 
 void selection_done(struct selection *s);
 

@@ -21,13 +21,18 @@ const struct flag undelete_object_flag =
          "restore only this object of the namespace, and its dependents: deployments/web");
 const struct flag undelete_prefix_flag =
     FLAG("kubernetes-prefix", FLAG_TEXT, "/registry", "the API server's --etcd-prefix");
+const struct flag undelete_wait_flag = FLAG(
+    "kubernetes-wait", FLAG_DURATION, "10s",
+    "how long to check that Kubernetes does not delete the restored objects", .max = UINT32_MAX);
 
 enum {
     KEY_BYTES = 1024, /* a group, a resource, a namespace and a name take at most 640 */
     /* The garbage collector remembers the UIDs of deleted owners. If it sees an object before that
      * object's owner, it checks the owner's own owner against that memory, and deletes the owner.
-     * Its watches are independent, and nothing tells us how far they have got. */
+     * Its watches are independent, and nothing tells us how far they have got, so the pause only
+     * makes this unlikely, and objects_confirm checks the outcome. */
     RANK_PAUSE_MS = 500,
+    CONFIRM_PAUSE_MS = 1000, /* between passes, each of which reads every restored object */
 };
 
 /* ---- flags ---- */
@@ -70,7 +75,8 @@ bool undelete_is_requested(const struct ctl *ctl)
 {
     return ctl_flag_is_given(&ctl->args, &undelete_namespace_flag) ||
            ctl_flag_is_given(&ctl->args, &undelete_object_flag) ||
-           ctl_flag_is_given(&ctl->args, &undelete_prefix_flag);
+           ctl_flag_is_given(&ctl->args, &undelete_prefix_flag) ||
+           ctl_flag_is_given(&ctl->args, &undelete_wait_flag);
 }
 
 bool undelete_flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
@@ -122,12 +128,14 @@ static const char *const reasons[VERDICT_COUNT] = {
     [VERDICT_EXISTS] = "already present",
     [VERDICT_REPLACED] = "created again since",
     [VERDICT_TERMINATING] = "already being deleted",
+    [VERDICT_LIVE_TERMINATING] = "still being deleted",
     [VERDICT_EXPIRES] = "temporary",
-    [VERDICT_CONTROLLED_POD] = "left to a controller",
+    [VERDICT_CONTROLLED] = "left to a controller",
     [VERDICT_NO_DEFINITION] = "without a CustomResourceDefinition",
     [VERDICT_NO_OWNER] = "without an owner",
     [VERDICT_VOLUME_REPLACED] = "bound to a replaced volume",
     [VERDICT_OTHER_NAMESPACE] = "to be restored separately",
+    [VERDICT_ADDRESS_TAKEN] = "with an address that is in use",
 };
 
 static int resource_compare(const void *a, const void *b)
@@ -158,11 +166,18 @@ static void row_print(const struct undelete *u, size_t from, size_t to)
 
 static void volume_warn(FILE *out, const struct candidate *volume)
 {
+    const struct candidate *claim = volume->claim;
     const char *problem = NULL;
+    if (volume->verdict != VERDICT_RESTORE &&
+        (claim == NULL ||
+         (claim->verdict != VERDICT_RESTORE && claim->verdict != VERDICT_VOLUME_REPLACED)))
+        return;
     if (volume->verdict == VERDICT_REPLACED)
         problem = "was created again and may be another disk, so its claim is skipped";
     else if (volume->verdict == VERDICT_TERMINATING)
         problem = "was already being deleted and is gone, so the restored claim will be Lost";
+    else if (volume->verdict == VERDICT_NO_OWNER)
+        problem = "is gone with its owner, so the restored claim will be Lost";
     else if (volume->is_live_rebound)
         problem = "now belongs to another claim, so the restored claim will be Lost";
     else if (volume->is_live_terminating)
@@ -176,6 +191,17 @@ static void volume_warn(FILE *out, const struct candidate *volume)
     fputs("Warning: volume ", out);
     text_print_safe(out, volume->place.name);
     fprintf(out, " %s\n", problem);
+}
+
+static void address_warn(FILE *out, const struct candidate *service)
+{
+    fputs("Warning: service ", out);
+    text_print_safe(out, service->place.name);
+    fputs(" is skipped, because its cluster IP or node port ", out);
+    text_print_safe(out, service->taken_address);
+    fputs(" now belongs to ", out);
+    text_print_safe(out, service->taken_by);
+    fputs("; create it again with another one\n", out);
 }
 
 static void on_subject_field(void *owner, struct slice path, struct slice text, bool is_string)
@@ -201,22 +227,28 @@ static void plan_print(struct undelete *u)
         from = to;
     }
     fflush(u->ctl->out);
-    for (size_t i = 0; i < u->selection.dependency_count; i++) {
-        const struct dependency *d = &u->selection.dependencies[i];
-        if (d->dependent->is_selected &&
-            slice_is_text(d->dependent->place.resource, "persistentvolumes") &&
-            (d->owner->verdict == VERDICT_RESTORE || d->owner->verdict == VERDICT_VOLUME_REPLACED ||
-             d->dependent->verdict == VERDICT_RESTORE))
-            volume_warn(u->ctl->errors, d->dependent);
+    for (size_t i = 0; i < u->count; i++) {
+        if (slice_is_text(u->selected[i]->place.resource, "persistentvolumes"))
+            volume_warn(u->ctl->errors, u->selected[i]);
+        else if (u->selected[i]->verdict == VERDICT_ADDRESS_TAKEN)
+            address_warn(u->ctl->errors, u->selected[i]);
     }
+    if (u->selection.has_unreadable_service)
+        fputs(
+            "Warning: some Services in the cluster are encrypted or in an unknown format, and may "
+            "have the cluster IP or node port of a restored one\n",
+            u->ctl->errors);
 }
 
 /* The object of --kubernetes-object must be there afterwards. */
-static bool object_check(const struct selection *s, struct ctl_error *ret_error)
+static bool object_check(const struct undelete *u, struct ctl_error *ret_error)
 {
+    const struct selection *s = &u->selection;
     const struct candidate *c = s->subject;
     if (c == s->namespace || c->verdict == VERDICT_RESTORE)
         return true;
+    if (c->verdict == VERDICT_ADDRESS_TAKEN)
+        address_warn(u->ctl->errors, c);
     if (c->verdict != VERDICT_EXISTS)
         return ctl_fail(ret_error, CTL_EXIT_ERROR,
                         "the object cannot be restored (%s); nothing was changed",
@@ -263,7 +295,10 @@ static bool batch_put(struct undelete *u, struct candidate *const *batch, size_t
         ctl_error_of_call(&why, ret_error);
         return false;
     }
-    *ret_is_put = ((Etcdserverpb__TxnResponse *)response)->succeeded;
+    const Etcdserverpb__TxnResponse *txn = (Etcdserverpb__TxnResponse *)response;
+    *ret_is_put = txn->succeeded;
+    for (size_t i = 0; i < count && txn->succeeded && txn->header != NULL; i++)
+        batch[i]->put_revision = txn->header->revision;
     protobuf_c_message_free_unpacked(response, NULL);
     return true;
 }
@@ -284,7 +319,7 @@ static bool conflict_resolve(struct undelete *u, size_t batch_count, struct ctl_
     size_t planned = u->count;
     int64_t namespace_revision = u->selection.namespace->live_revision;
     if (!selection_refresh(&u->selection, u->selected + u->written, batch_count, ret_error) ||
-        !object_check(&u->selection, ret_error))
+        !object_check(u, ret_error))
         return false;
     skipped_remove(u);
     if (u->count == planned || u->selection.namespace->live_revision != namespace_revision)
@@ -331,6 +366,49 @@ static bool objects_put(struct undelete *u, struct ctl_error *ret_error)
     return true;
 }
 
+/* Names the restored objects that have been deleted again, and fails if there are any. */
+static bool deletions_check(struct undelete *u, struct ctl_error *ret_error)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < u->written; i++) {
+        bool is_deleted;
+        if (!selection_is_deleted(&u->selection, u->selected[i], &is_deleted, ret_error))
+            return false;
+        if (!is_deleted)
+            continue;
+        fputs("Warning: ", u->ctl->errors);
+        text_print_safe(u->ctl->errors, u->selected[i]->key);
+        fputs(" was deleted again\n", u->ctl->errors);
+        count++;
+    }
+    return count == 0 ||
+           ctl_fail(
+               ret_error, CTL_EXIT_ERROR,
+               "Kubernetes deleted %zu of the restored objects again; unless that is expected, "
+               "as for an expired Job, restart kube-controller-manager, whose garbage collector "
+               "remembers deleted owners, and run the command again with --revision %" PRId64,
+               count, u->selection.revision);
+}
+
+/* The last pass begins after the period has ended, so it sees every deletion within it. */
+static bool objects_confirm(struct undelete *u, struct ctl_error *ret_error)
+{
+    uint64_t wait_ms = ctl_flag_ms(&u->ctl->args, &undelete_wait_flag);
+    uint64_t end_ms = clock_now_ms() + wait_ms;
+    if (u->written == 0)
+        return true;
+    fprintf(u->ctl->out, "Checking  for %g s that Kubernetes does not delete the objects again\n",
+            (double)wait_ms / 1000);
+    fflush(u->ctl->out);
+    for (uint64_t now_ms; (now_ms = clock_now_ms()) < end_ms;) {
+        if (!deletions_check(u, ret_error))
+            return false;
+        clock_sleep_ms(end_ms - now_ms < CONFIRM_PAUSE_MS ? (uint32_t)(end_ms - now_ms)
+                                                          : CONFIRM_PAUSE_MS);
+    }
+    return deletions_check(u, ret_error);
+}
+
 static bool plan_run(struct undelete *u, struct ctl_error *ret_error)
 {
     struct selection *s = &u->selection;
@@ -344,7 +422,7 @@ static bool plan_run(struct undelete *u, struct ctl_error *ret_error)
     size_t total = u->count;
     skipped_remove(u);
     bool is_dry = ctl_flag_bool(&u->ctl->args, &restore_dry_run_flag);
-    bool ok = is_dry || objects_put(u, ret_error);
+    bool ok = is_dry || (objects_put(u, ret_error) && objects_confirm(u, ret_error));
     fprintf(u->ctl->out, "%s %zu of %zu objects\n", is_dry ? "Would put" : "Restored ",
             is_dry ? u->count : u->written, total);
     output_int(u->ctl->result, "revision", s->revision);
@@ -424,9 +502,8 @@ bool undelete_run(struct source *s, const struct plan *plan, struct ctl_error *r
     };
     bool ok = prefix_connect(s->ctl, &u.selection.client, ret_error) &&
               cluster_check(s, plan, u.selection.client, ret_error) &&
-              select_at_target(s, plan, &u.selection, ret_error) &&
-              object_check(&u.selection, ret_error) && repetition_check(&u, ret_error) &&
-              plan_run(&u, ret_error);
+              select_at_target(s, plan, &u.selection, ret_error) && object_check(&u, ret_error) &&
+              repetition_check(&u, ret_error) && plan_run(&u, ret_error);
     client_close(u.selection.client);
     selection_done(&u.selection);
     free(u.selected);
