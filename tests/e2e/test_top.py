@@ -1,5 +1,6 @@
 """holdfastctl top: the statistics of all members, once and live, with and without a leader."""
 
+import json
 import os
 import pty
 import re
@@ -84,5 +85,10 @@ def test_without_the_root_role():
             found = re.findall(r"^n\d +- +(\w+ +\w+)", text, re.MULTILINE)
             return text.startswith(verdict) and set(rows) <= {" ".join(row.split()) for row in found}
         wait_until(lambda: shows("Healthy: tolerates 1 failure. 3 of 3", "leader healthy", "follower healthy"))
+
+        def fields(user):
+            report = holdfastctl(node.endpoint, f"--user={user}:secret", "top", "--interval=100ms", "-w", "json", check=False)
+            return set(json.loads(report.stdout)["members"][0])
+        wait_until(lambda: fields("root") - fields("ann") == {"zone", "is_started", "is_in_maintenance"})
         third.kill()
         wait_until(lambda: shows("Degraded: one more failure loses quorum. 2 of 3", "leader healthy"))

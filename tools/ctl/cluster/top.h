@@ -38,6 +38,7 @@ struct top {
     size_t count;
     uint64_t leader;    /* 0: no known leader */
     bool is_restricted; /* the user lacks the root role */
+    bool has_state;     /* the leader's view was read, and not inferred */
     bool has_witness;
     bool is_witness_healthy; /* according to the leader */
     uint64_t term;

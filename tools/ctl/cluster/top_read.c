@@ -219,13 +219,13 @@ bool top_read(struct top *t, struct ctl_error *ret_error)
     t->revision = (uint64_t)local->header->revision;
     uint64_t followed = followed_by(local);
     free_stats(local);
-    bool has_state = followed != 0 && read_state(t);
-    if (!has_state && !read_list(t, &error)) {
+    t->has_state = followed != 0 && read_state(t);
+    if (!t->has_state && !read_list(t, &error)) {
         ctl_error_of_call(&error, ret_error);
         return false;
     }
     read_stats(t);
-    if (!has_state)
+    if (!t->has_state)
         infer_state(t, t->is_restricted ? followed : 0);
     return true;
 }

@@ -540,13 +540,17 @@ static void json_members(struct output *o, const struct top *t)
         output_object(o, NULL);
         output_text(o, "name", m->name);
         output_id(o, "id", m->id);
-        output_text(o, "zone", m->zone);
         output_bool(o, "votes", m->votes);
-        output_bool(o, "is_started", m->is_started);
         output_bool(o, "is_up", m->is_up);
-        output_bool(o, "is_caught_up", m->is_caught_up);
-        output_uint(o, "entries_behind", m->entries_behind);
-        output_bool(o, "is_in_maintenance", m->is_in_maintenance);
+        if (t->leader != 0)
+            output_bool(o, "is_caught_up", m->is_caught_up);
+        if (t->has_state || (t->leader != 0 && m->is_up))
+            output_uint(o, "entries_behind", m->entries_behind);
+        if (t->has_state) {
+            output_text(o, "zone", m->zone);
+            output_bool(o, "is_started", m->is_started);
+            output_bool(o, "is_in_maintenance", m->is_in_maintenance);
+        }
         if (m->now)
             json_statistics(o, m);
         output_close(o);
