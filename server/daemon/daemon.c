@@ -380,7 +380,7 @@ static bool open_archive(struct daemon *d)
     d->archive = archives_open(&options, urls->texts, urls->count);
     add(d, COMPONENT_ARCHIVE_DRAIN, &archives_drain_component, d->archive);
     add(d, COMPONENT_ARCHIVES, &archives_component, d->archive);
-    d->monitor.archive = d->monitor.probes.archive = d->archive;
+    d->monitor.probes.archive = d->monitor.archive = d->archive;
     if (!d->archive || d->start.kind == START_STANDBY)
         return d->archive;
     d->log_sender =

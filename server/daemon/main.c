@@ -53,6 +53,7 @@ enum {
     HANDSHAKE_THREADS = 2,
     STANDBY_THREADS = 2, /* its repository job, and its requests to the other initial members */
     ARCHIVE_THREADS = 5, /* per archive: the chain, segments, base backups, probes, the drain */
+    INVENTORY_THREADS = 1,
     PASSWORD_THREADS = 2,
     RECV_BUFFERS = 512,
     RECV_BUFFER_BYTES = 2048,
@@ -348,11 +349,13 @@ static enum loop_engine_choice engine_of(const char *name)
     return strcmp(name, "epoll") == 0 ? LOOP_ENGINE_EPOLL : LOOP_ENGINE_AUTO;
 }
 
-/* An unresponsive repository must not block another repository or a promotion. */
+/* An unresponsive repository must not block another repository or a promotion, and a slow listing
+ * for the console must not block archiving. */
 static uint32_t remote_threads(const struct options *o)
 {
     uint32_t archives = (uint32_t)o->backup_repositories.count;
     return (archives > 1 ? archives : 1) * ARCHIVE_THREADS +
+           (archives > 0 ? INVENTORY_THREADS : 0) +
            (o->standby_of[0] != '\0' ? STANDBY_THREADS : 0);
 }
 

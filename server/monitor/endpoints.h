@@ -42,7 +42,7 @@ struct monitor {
     const char *hosts;                /* --host-whitelist */
     const struct tls *tls_clients;    /* this and the next may be NULL */
     const struct tls *tls_members;
-    const struct archives *archive;      /* NULL: none */
+    struct archives *archive;            /* NULL: none */
     const struct log_sender *log_sender; /* NULL: none */
     const struct standby *standby;       /* NULL: this is a member */
     const int64_t *disk_free_bytes;      /* NULL: not measured; negative: unknown */

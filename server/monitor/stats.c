@@ -3,10 +3,13 @@
 
 #include <stdlib.h>
 
+#include "base/number.h"
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "rpc/wire/tls.h"
 #include "server/backup/archiver/archives.h"
+#include "server/backup/archiver/inventory.h"
+#include "server/backup/standby/log_sender.h"
 #include "server/cluster/leader_rpc.h"
 #include "server/monitor/history.h"
 #include "server/monitor/metrics.h"
@@ -94,10 +97,92 @@ static bool fill_backup(const struct archives *archive, struct arena *a,
     return true;
 }
 
-static bool fill_certificate(const struct tls *tls, struct arena *a,
-                             Holdfastpb__CertificateStats **ret_stats)
+static bool fill_bases(const struct inventory_listing *l, struct arena *a,
+                       Holdfastpb__BackupInventory *to)
 {
-    int64_t days_left = tls ? tls_days_left(tls, TLS_EXPIRY_CERT) : TLS_NO_EXPIRY;
+    Holdfastpb__BaseBackupStats *bases = arena_alloc(a, INVENTORY_ITEMS_MAX * sizeof *bases);
+    to->bases = arena_alloc(a, INVENTORY_ITEMS_MAX * sizeof *to->bases);
+    if (!bases || !to->bases)
+        return false;
+    for (size_t i = 0; i < l->base_count; i++) {
+        holdfastpb__base_backup_stats__init(&bases[i]);
+        bases[i].unix_ms = l->bases[i].wall_ms;
+        bases[i].revision = l->bases[i].revision;
+        bases[i].bytes = l->bases[i].file_bytes;
+        to->bases[to->n_bases++] = &bases[i];
+    }
+    to->bases_omitted = l->bases_omitted;
+    return true;
+}
+
+static bool fill_restore_points(const struct inventory_listing *l, struct arena *a,
+                                Holdfastpb__BackupInventory *to)
+{
+    Holdfastpb__RestorePointStats *points = arena_alloc(a, INVENTORY_ITEMS_MAX * sizeof *points);
+    to->restore_points = arena_alloc(a, INVENTORY_ITEMS_MAX * sizeof *to->restore_points);
+    if (!points || !to->restore_points)
+        return false;
+    for (size_t i = 0; i < l->restore_point_count; i++) {
+        const struct restore_point *from = &l->restore_points[i];
+        holdfastpb__restore_point_stats__init(&points[i]);
+        points[i].name = (char *)(uintptr_t)from->name;
+        points[i].revision = from->revision;
+        points[i].created_ms = from->created_ms;
+        points[i].is_authentic = from->is_authentic;
+        to->restore_points[to->n_restore_points++] = &points[i];
+    }
+    to->restore_points_omitted = l->restore_points_omitted;
+    return true;
+}
+
+static bool fill_inventory(struct archives *archive, struct arena *a,
+                           Holdfastpb__MemberStatsResponse *to)
+{
+    if (!archive)
+        return true;
+    const struct inventory *inventory = archives_inventory(archive);
+    const struct inventory_listing *l = inventory->latest;
+    to->inventory = arena_alloc(a, sizeof *to->inventory);
+    if (!to->inventory)
+        return false;
+    holdfastpb__backup_inventory__init(to->inventory);
+    to->inventory->is_listing = inventory->job.is_running;
+    if (!l)
+        return true;
+    to->inventory->unix_ms = l->wall_ms;
+    to->inventory->timeline = (char *)(uintptr_t)l->timeline.name;
+    to->inventory->since_ms = l->since_ms;
+    to->inventory->error = (char *)(uintptr_t)l->error.message;
+    return fill_bases(l, a, to->inventory) && fill_restore_points(l, a, to->inventory);
+}
+
+static bool fill_standbys(const struct monitor *p, struct arena *a,
+                          Holdfastpb__MemberStatsResponse *to)
+{
+    if (!p->log_sender)
+        return true;
+    const struct log_sender_standby *from = log_sender_standbys(p->log_sender);
+    uint64_t applied = node_machine_state(p->api->options.node)->applied.index;
+    Holdfastpb__StandbyStats *standbys = arena_alloc(a, LOG_SENDER_STANDBYS_MAX * sizeof *standbys);
+    to->standbys = arena_alloc(a, LOG_SENDER_STANDBYS_MAX * sizeof *to->standbys);
+    if (!standbys || !to->standbys)
+        return false;
+    for (size_t i = 0; i < LOG_SENDER_STANDBYS_MAX; i++) {
+        if (from[i].peer_url[0] == '\0')
+            continue;
+        holdfastpb__standby_stats__init(&standbys[i]);
+        standbys[i].peer_url = (char *)(uintptr_t)from[i].peer_url;
+        standbys[i].entries_behind = applied - min_u64(applied, from[i].index);
+        standbys[i].silent_ms = io_now_ms(p->api->options.io) - from[i].served_ms;
+        to->standbys[to->n_standbys++] = &standbys[i];
+    }
+    return true;
+}
+
+static bool fill_expiry(const struct tls *tls, enum tls_expiry which, struct arena *a,
+                        Holdfastpb__CertificateStats **ret_stats)
+{
+    int64_t days_left = tls ? tls_days_left(tls, which) : TLS_NO_EXPIRY;
     if (days_left == TLS_NO_EXPIRY)
         return true;
     Holdfastpb__CertificateStats *stats = arena_alloc(a, sizeof *stats);
@@ -115,8 +200,12 @@ static bool fill_tls(const struct monitor *p, struct arena *a, Holdfastpb__Membe
     if (!to->tls)
         return false;
     holdfastpb__tls_stats__init(to->tls);
-    return fill_certificate(p->tls_clients, a, &to->tls->clients) &&
-           fill_certificate(p->tls_members, a, &to->tls->peers);
+    return fill_expiry(p->tls_clients, TLS_EXPIRY_CERT, a, &to->tls->clients) &&
+           fill_expiry(p->tls_members, TLS_EXPIRY_CERT, a, &to->tls->peers) &&
+           fill_expiry(p->tls_clients, TLS_EXPIRY_CA, a, &to->tls->clients_ca) &&
+           fill_expiry(p->tls_members, TLS_EXPIRY_CA, a, &to->tls->peers_ca) &&
+           fill_expiry(p->tls_clients, TLS_EXPIRY_CRL, a, &to->tls->clients_crl) &&
+           fill_expiry(p->tls_members, TLS_EXPIRY_CRL, a, &to->tls->peers_crl);
 }
 
 static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, struct arena *a,
@@ -132,6 +221,8 @@ static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, str
     to->version = (char *)(uintptr_t)HOLDFAST_VERSION;
     return metrics_fill(p, a, to) && fill_methods(p, a, to) && fill_slowest(api, a, to) &&
            fill_backup(p->archive, a, to) && fill_tls(p, a, to) &&
+           (!request->lists_standbys || fill_standbys(p, a, to)) &&
+           (!request->lists_backups || fill_inventory(p->archive, a, to)) &&
            history_fill(p->history, request->after_ms, a, to);
 }
 

@@ -88,6 +88,8 @@ static void query_other(struct api_call *call, const Holdfastpb__MemberStatsRequ
     known.id = request->id;
     known.after_ms = request->after_ms;
     known.probes_witness = request->probes_witness;
+    known.lists_standbys = request->lists_standbys;
+    known.lists_backups = request->lists_backups;
     Holdfastpb__LeaderRequest forwarded = HOLDFASTPB__LEADER_REQUEST__INIT;
     forwarded.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS;
     forwarded.member_stats = &known;
@@ -111,7 +113,11 @@ void service_operations_member_stats(struct api_call *call, const ProtobufCMessa
 {
     const Holdfastpb__MemberStatsRequest *r = (const Holdfastpb__MemberStatsRequest *)request;
     const struct api *api = call->api;
-    if (r->id != 0 && !membership_by_id(node_membership(api->options.node), r->id))
+    enum etcd_error error =
+        r->lists_standbys || r->lists_backups ? caller_check(call, ACCESS_ADMIN, NULL) : ETCD_OK;
+    if (error != ETCD_OK)
+        api_call_finish(call, error);
+    else if (r->id != 0 && !membership_by_id(node_membership(api->options.node), r->id))
         api_call_finish(call, ETCD_E_MEMBER_NOT_FOUND);
     else if (r->id != 0 && r->id != node_status(api->options.node).member_id)
         query_other(call, r);

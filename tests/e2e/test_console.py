@@ -1,11 +1,14 @@
 """The server side of /console. tests/browser tests the page itself."""
 
+import datetime
+import json
 import pathlib
 import re
 
 import pytest
 
-from harness.cluster import Cluster, wait_until
+from harness.backup import Backup, add_base_backup, wait_archived
+from harness.cluster import Cluster, holdfastctl, wait_until
 from harness.faults import FAST
 from harness.http1 import fetch, post
 
@@ -74,3 +77,60 @@ def test_any_member_reports_the_stats_of_all_members(cluster, node):
     wait_until(agree_on_the_leader, "the members disagree on the leader")
     status, response = post(node, "/v3/holdfast/member/stats", {"id": "1"})
     assert status == 404 and response["message"] == "etcdserver: member not found"
+
+
+def fresh_inventory(node):
+    """Restarts the member, which would otherwise report its last listing for a while."""
+    def read():
+        return post(node, "/v3/holdfast/member/stats", {"lists_backups": True})[1]["inventory"]
+    node.stop()
+    node.start().wait_ready()
+    wait_until(lambda: "unix_ms" in read(), "the repository was not listed")
+    inventory = read()
+    assert not inventory.get("is_listing")
+    return inventory
+
+
+def test_the_inventory_has_the_recovery_window_and_the_restore_points(tmp_path):
+    """The members' keys cannot decrypt the archive, and do not need to."""
+    backup = Backup(tmp_path)
+    assert backup.init()[0] == 0
+    keys = f"--keys={backup.all_keys()}"
+    with Cluster(1, [*FAST, f"--backup-repository={backup.url}", f"--backup-keys={backup.members}"]) as cluster:
+        node = cluster.start().nodes[0]
+        holdfastctl(node.endpoint, "put", "key", "value")
+        wait_archived(cluster)
+        holdfastctl(node.endpoint, "backup", "mark", "old", "--repository", backup.url, keys)
+        for _ in range(4):
+            add_base_backup(cluster, backup.url, keys)
+        inventory = fresh_inventory(node)
+        assert len(inventory["bases"]) == 5 and inventory["since_ms"] == inventory["bases"][-1]["unix_ms"]
+        assert [(point["name"], point["is_authentic"]) for point in inventory["restore_points"]] == [("old", True)]
+        assert "error" not in inventory
+
+        # The restore point keeps an old base backup and some of its log, which do not extend the window.
+        backup.ctl("backup", "prune", "--window=1s", "--days=0", "--weeks=0", "--months=0", "--force")
+        inventory = fresh_inventory(node)
+        times = [int(base["unix_ms"]) for base in inventory["bases"]]
+        assert int(inventory["since_ms"]) in times[:-1]
+        status = json.loads(holdfastctl(node.endpoint, "backup", "status", "--repository", backup.url, keys, "-w", "json").stdout)
+        since = datetime.datetime.fromisoformat(status["recoverable_from"])
+        assert int(inventory["since_ms"]) == round(since.timestamp() * 1000)
+
+        point, = backup.root.glob("*/*/restore-points/old")
+        point.unlink()
+        point.write_text("damaged")
+        inventory = fresh_inventory(node)
+        assert "restore-points/old" in inventory["error"] and len(inventory["bases"]) == len(times)
+
+
+def test_standbys_and_the_inventory_require_the_root_role():
+    with Cluster(1, [*FAST, "--bcrypt-cost=4"]) as cluster:
+        node = cluster.start().nodes[0]
+        for command in "user add root:secret", "user grant-role root root", "user add ann:secret", "auth enable":
+            holdfastctl(node.endpoint, *command.split())
+        for name, expected in ("root", 200), ("ann", 403):
+            token = post(node, "/v3/auth/authenticate", {"name": name, "password": "secret"})[1]["token"]
+            for field in "lists_standbys", "lists_backups":
+                assert fetch(node.client_port, "/v3/holdfast/member/stats", "POST", json.dumps({field: True}),
+                             {"Authorization": token})[0] == expected

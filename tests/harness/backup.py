@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import time
 
-from harness.cluster import HOLDFASTCTL, ctl, leader_of, run, status, wait_until
+from harness.cluster import HOLDFASTCTL, ctl, holdfastctl, leader_of, run, status, wait_until
 from harness.faults import Rpc
 from harness.metrics import metric
 
@@ -120,3 +120,10 @@ def obstruct_log(timeline, node):
             (timeline / "log" / f"{index:020}.seg").mkdir(parents=True)
         except FileExistsError:
             pass
+
+
+def add_base_backup(cluster, url, *flags):
+    """Writes a key, and builds a synthetic backup that includes it."""
+    holdfastctl(cluster.endpoints, "put", "key", "value")
+    wait_archived(cluster)
+    ctl("backup", "roll", "--repository", url, *flags)

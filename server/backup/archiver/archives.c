@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "server/backup/archiver/handover.h"
+#include "server/backup/archiver/inventory.h"
 
 const char *const archives_slots[ARCHIVES_MAX] = { ARCHIVE_SLOT, ARCHIVE_SLOT "-2",
                                                    ARCHIVE_SLOT "-3", ARCHIVE_SLOT "-4" };
@@ -12,6 +13,8 @@ struct archives {
     struct archive *items[ARCHIVES_MAX];
     size_t count;
     struct handover *handover;
+    const struct node *node;
+    struct inventory inventory; /* of the first repository */
 };
 
 static void archives_turn_end(void *self)
@@ -22,10 +25,11 @@ static void archives_turn_end(void *self)
     handover_turn_end(all->handover);
 }
 
-static void archives_stop_handover(void *self)
+static void archives_stop_jobs(void *self)
 {
     struct archives *all = self;
     handover_stop(all->handover);
+    inventory_stop(&all->inventory);
 }
 
 static void archives_drain(void *self)
@@ -67,13 +71,14 @@ static bool archives_are_idle(const void *self)
     for (size_t i = 0; i < all->count; i++)
         if (!archive_is_idle(all->items[i]))
             return false;
-    return handover_is_idle(all->handover);
+    return handover_is_idle(all->handover) && !all->inventory.job.is_running;
 }
 
 static void archives_free(void *self)
 {
     struct archives *all = self;
     handover_free(all->handover);
+    inventory_done(&all->inventory);
     for (size_t i = 0; i < all->count; i++)
         archive_free(all->items[i]);
     free(all);
@@ -81,7 +86,7 @@ static void archives_free(void *self)
 
 const struct component_ops archives_component = {
     .turn_end = archives_turn_end,
-    .stop = archives_stop_handover,
+    .stop = archives_stop_jobs,
     .is_idle = archives_are_idle,
     .free = archives_free,
 };
@@ -93,6 +98,11 @@ struct archives *archives_open(const struct archive_options *options, const char
     ASSERT(count > 0 && count <= ARCHIVES_MAX);
     if (!all)
         return NULL;
+    all->node = options->node;
+    inventory_init(&all->inventory, &(struct repository_job_options){ .io = options->io,
+                                                                      .url = urls[0],
+                                                                      .keys = options->keys,
+                                                                      .open = options->open });
     for (; all->count < count; all->count++) {
         struct archive_options own = *options;
         own.url = urls[all->count];
@@ -152,4 +162,11 @@ struct archive_status archives_status(const struct archives *all)
     worst.fence_error = fence_error;
     worst.failing_fence_checks = failing_fence_checks;
     return worst;
+}
+
+const struct inventory *archives_inventory(struct archives *all)
+{
+    inventory_refresh(&all->inventory,
+                      replication_slot_find(node_repl_slots(all->node), ARCHIVE_SLOT));
+    return &all->inventory;
 }

@@ -14,6 +14,7 @@ enum { ARCHIVES_MAX = 4 };
 extern const char *const archives_slots[ARCHIVES_MAX];
 
 struct archives;
+struct inventory;
 
 /* Sets options->url and options->slot for each archive. Returns NULL if out of memory. */
 struct archives *archives_open(const struct archive_options *options, const char *const *urls,
@@ -28,5 +29,9 @@ void archives_stop(struct archives *all);
 
 /* Returns the status of the archive that lags most, with the counters summed over all archives. */
 struct archive_status archives_status(const struct archives *all);
+
+/* Returns the first repository's inventory (inventory.h), and starts to refresh it if that is due.
+ * Its listing is valid until control returns to the loop. */
+const struct inventory *archives_inventory(struct archives *all);
 
 #endif

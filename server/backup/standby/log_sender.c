@@ -1,5 +1,6 @@
 #include "server/backup/standby/log_sender.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "server/backup/archiver/archive.h"
@@ -13,6 +14,7 @@
 struct query {
     struct log_sender *log_sender;
     uint64_t reader; /* 0: unused */
+    char peer_url[PEER_URL_BYTES_MAX + 1];
     struct raft_pos after;
     uint64_t deadline_ms;
     uint64_t read_deadline_ms;
@@ -34,6 +36,7 @@ struct log_sender {
     struct query *packing; /* one job at a time, to leave threads for clients; NULL: none */
     size_t first;          /* the next query in round-robin order */
     struct log_sender_counters counters;
+    struct log_sender_standby standbys[LOG_SENDER_STANDBYS_MAX];
     bool is_stopped;
 };
 
@@ -92,8 +95,28 @@ static void response_send(struct node *node, uint64_t reader,
     node_log_respond(node, reader, &sent);
 }
 
+/* Overwrites the standby's own item, or else the one that was served longest ago. */
+static void standby_record(const struct query *q)
+{
+    struct log_sender *r = q->log_sender;
+    struct log_sender_standby *item = r->standbys;
+    for (struct log_sender_standby *s = item; s < r->standbys + LOG_SENDER_STANDBYS_MAX; s++) {
+        if (strcmp(s->peer_url, q->peer_url) == 0) {
+            item = s;
+            break;
+        }
+        if (s->served_ms < item->served_ms)
+            item = s;
+    }
+    memcpy(item->peer_url, q->peer_url, sizeof item->peer_url);
+    item->index = q->after.index;
+    item->served_ms = io_now_ms(r->options.io);
+}
+
 static void query_end(struct query *q, const struct peer_log_response *response)
 {
+    if (response->refusal[0] == '\0')
+        standby_record(q);
     response_send(q->log_sender->options.node, q->reader, response);
     query_drop(q);
 }
@@ -253,6 +276,8 @@ static void on_query(void *owner, uint64_t reader, const struct peer_log_query *
                          .read_deadline_ms = io_now_ms(r->options.io) + LOG_SENDER_READ_INDEX_MS,
                          .read_index = { .done = on_read_index, .ignores_suspension = true },
                          .lacks_read_index = query->needs_read_index };
+    snprintf(q->peer_url, sizeof q->peer_url, "%s", query->peer_url);
+    repository_text_sanitize(q->peer_url);
     if (q->lacks_read_index && node_status(r->options.node).raft.leader != 0)
         node_read(r->options.node, &q->read_index);
 }
@@ -308,4 +333,9 @@ const struct component_ops log_sender_component = {
 struct log_sender_counters log_sender_counters(const struct log_sender *r)
 {
     return r ? r->counters : (struct log_sender_counters){ 0 };
+}
+
+const struct log_sender_standby *log_sender_standbys(const struct log_sender *r)
+{
+    return r->standbys;
 }

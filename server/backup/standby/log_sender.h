@@ -14,17 +14,20 @@
  * Lifetime: from log_sender_open until its component is freed. Stop it before the node closes.
  * Thread:   the loop's. Segments are packed in jobs.
  * Bounds:   LOG_SENDER_QUERIES_MAX concurrent queries, each for LOG_SENDER_SEGMENT_BYTES_MAX or a
- *           single entry. Further queries are refused and counted.
+ *           single entry. Further queries are refused and counted. It remembers the
+ *           LOG_SENDER_STANDBYS_MAX standbys that it has served most recently.
  * Errors:   the reason is sent to the standby. */
 #ifndef SERVER_BACKUP_STANDBY_LOG_SENDER_H
 #define SERVER_BACKUP_STANDBY_LOG_SENDER_H
 
 #include "base/component.h"
+#include "rpc/peer/peer.h"
 #include "server/backup/format/keys.h"
 #include "server/node/node.h"
 
 enum {
     LOG_SENDER_QUERIES_MAX = 8,
+    LOG_SENDER_STANDBYS_MAX = 2 * LOG_SENDER_QUERIES_MAX,
     LOG_SENDER_SEGMENT_BYTES_MAX = 2 << 20,
     LOG_SENDER_WAIT_MS = 250,        /* for a new entry, before sending an empty response */
     LOG_SENDER_READ_INDEX_MS = 1500, /* after this, the standby gets entries but no confirmation */
@@ -41,6 +44,13 @@ struct log_sender_counters {
     uint64_t refused;    /* queries beyond the cap */
 };
 
+/* A standby as of its last query that was not refused. For display only. */
+struct log_sender_standby {
+    char peer_url[PEER_URL_BYTES_MAX + 1]; /* as it reports it, in printable ASCII; "": unused */
+    uint64_t index;                        /* of its last entry */
+    uint64_t served_ms;                    /* io_now_ms */
+};
+
 struct log_sender;
 
 /* Returns NULL if out of memory. */
@@ -48,5 +58,9 @@ struct log_sender *log_sender_open(const struct log_sender_options *options);
 extern const struct component_ops log_sender_component; /* after the node's */
 
 struct log_sender_counters log_sender_counters(const struct log_sender *r);
+
+/* Returns LOG_SENDER_STANDBYS_MAX items in no particular order, valid until control returns to the
+ * loop. */
+const struct log_sender_standby *log_sender_standbys(const struct log_sender *r);
 
 #endif
