@@ -9,7 +9,7 @@ from harness.certs import Authority
 from harness.cluster import Cluster, holdfastctl, status, wait_until
 from harness.faults import FAST
 from harness.rpc import alarm, pb
-from harness.tls import TlsNode
+from harness.tls import TlsNode, server_flags
 
 EXIT_CODES = {"ok": 0, "warning": 0, "failed": 1, "unknown": 2}
 CHECKS = {"quorum", "failure-domains", "alarms", "versions", "clock-skew", "disk-latency", "disk-space", "quota",
@@ -65,6 +65,18 @@ def test_an_expiring_certificate(tmp_path):
         found = doctor(cluster.start().nodes[0].client_url, f"--cacert={authority.cert}")
         assert "certificates warning: n1: the server certificate expires within" in found
         assert "failure-domains unknown: 1 voter has no zone" in found
+
+
+def test_an_expiring_ca_and_an_expired_crl(tmp_path):
+    authority, crl = Authority(str(tmp_path)), str(tmp_path / "crl.pem")  # the CA is valid for 30 days
+    authority.run_ca("-gencrl", "-crl_lastupdate", "20200101000000Z", "-crl_nextupdate", "20200102000000Z", "-out", crl)
+    cert, key = authority.sign("client")
+    flags = server_flags(authority, "--trusted-ca-file", authority.cert, "--client-crl-file", crl)
+    with Cluster(1, [*FAST, *flags], node_class=TlsNode) as cluster:
+        wait_findings(cluster.start().nodes[0].client_url,
+                      "certificates warning: n1: a CA in --trusted-ca-file expires within 30 days",
+                      "certificates warning: n1: a CRL in --client-crl-file has expired",
+                      flags=[f"--cacert={authority.cert}", f"--cert={cert}", f"--key={key}"])
 
 
 def test_the_bundle_has_no_keys_values_or_secrets(tmp_path):

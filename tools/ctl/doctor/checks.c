@@ -18,6 +18,7 @@ enum {
     DISK_FREE_BYTES_MIN = 2000 * 1000 * 1000,
     QUOTA_WARNING_PERCENT = 80,
     CERTIFICATE_DAYS_MIN = 14,
+    CA_DAYS_MIN = 30,
     ARCHIVE_BEHIND_MS_MAX = 60 * 1000,
     DAY_MS = 24 * 3600 * 1000,
     VERIFICATION_AGE_MS_MAX = 7 * DAY_MS,
@@ -378,6 +379,29 @@ static void check_certificate(const struct check *c, const struct top_member *m,
         *days_min = certificate->days_left;
 }
 
+/* Even an expired CA is only a warning, because the file may also hold its successor. */
+static void check_ca(const struct check *c, const struct top_member *m, const char *flag,
+                     const Holdfastpb__CertificateStats *ca)
+{
+    static const char fix[] = "Add a new CA, reissue the certificates, and then remove the old CA "
+                              "(runbook: HoldfastCAExpires).";
+    if (ca && ca->days_left < 0)
+        note(c, DOCTOR_WARNING, fix, "%s: a CA in %s has expired", m->name, flag);
+    else if (ca && ca->days_left < CA_DAYS_MIN)
+        note(c, DOCTOR_WARNING, fix, "%s: a CA in %s expires within %" PRId64 " day%s", m->name,
+             flag, ca->days_left + 1, ca->days_left == 0 ? "" : "s");
+}
+
+/* No advance warning, because a CRL may be valid for only a day, and stays in force after that. */
+static void check_crl(const struct check *c, const struct top_member *m, const char *flag,
+                      const Holdfastpb__CertificateStats *crl)
+{
+    if (crl && crl->days_left < 0)
+        note(c, DOCTOR_WARNING,
+             "Replace the file with a current CRL (runbook: HoldfastCRLExpired).",
+             "%s: a CRL in %s has expired, and may lack recent revocations", m->name, flag);
+}
+
 static void check_certificates(const struct check *c)
 {
     const struct top *t = c->cluster;
@@ -393,6 +417,10 @@ static void check_certificates(const struct check *c)
         }
         check_certificate(c, m, "server", tls->clients, &days_min);
         check_certificate(c, m, "peer", tls->peers, &days_min);
+        check_ca(c, m, "--trusted-ca-file", tls->clients_ca);
+        check_ca(c, m, "--peer-trusted-ca-file", tls->peers_ca);
+        check_crl(c, m, "--client-crl-file", tls->clients_crl);
+        check_crl(c, m, "--peer-crl-file", tls->peers_crl);
         bool lacks_peer_tls = !tls->peers && t->count > 1;
         if (!tls->clients || lacks_peer_tls)
             note(c, DOCTOR_WARNING,

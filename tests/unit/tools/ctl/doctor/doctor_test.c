@@ -13,7 +13,7 @@ static struct response {
     Holdfastpb__Sample samples[SAMPLES], *sample_list[SAMPLES];
     Holdfastpb__BackupStats backup;
     Holdfastpb__TlsStats tls;
-    Holdfastpb__CertificateStats server, peer;
+    Holdfastpb__CertificateStats server, peer, ca, crl;
 } responses[QUORUM_MEMBERS_MAX];
 static struct top cluster;
 static struct doctor_clock clocks[QUORUM_MEMBERS_MAX];
@@ -61,6 +61,11 @@ static void add_healthy_member(void)
     r->peer = r->server;
     r->tls.clients = &r->server;
     r->tls.peers = &r->peer;
+    r->ca = r->crl = r->server;
+    r->ca.days_left = 30;
+    r->crl.days_left = 0;
+    r->tls.clients_ca = r->tls.peers_ca = &r->ca;
+    r->tls.clients_crl = r->tls.peers_crl = &r->crl;
     r->backup.restorable_ms = r->backup.verification_age_ms = 1;
     r->stats.version = text("1.0.0");
     r->stats.stats = r->statistic_list;
@@ -260,6 +265,18 @@ Test(doctor, certificates)
     expect("certificates", DOCTOR_FAILED, "n3: the server certificate has expired");
 }
 
+Test(doctor, cas_and_crls)
+{
+    expect("certificates", DOCTOR_OK, "at least 14 days");
+    responses[0].ca.days_left = 29;
+    expect("certificates", DOCTOR_WARNING, "n1: a CA in --trusted-ca-file expires within 30 days");
+    responses[1].ca.days_left = -1;
+    expect("certificates", DOCTOR_WARNING, "n2: a CA in --peer-trusted-ca-file has expired");
+    responses[2].crl.days_left = -1;
+    expect("certificates", DOCTOR_WARNING, "n3: a CRL in --client-crl-file has expired");
+    expect("certificates", DOCTOR_WARNING, "n3: a CRL in --peer-crl-file has expired");
+}
+
 Test(doctor, backups_are_judged_by_the_leader)
 {
     Holdfastpb__BackupStats *leader = &responses[0].backup;
@@ -299,6 +316,7 @@ Test(doctor, the_report_holds_the_worst_case)
         responses[i].stats.version = cluster.members[i].name;
         responses[i].stats.backup = i == 0 ? &responses[i].backup : NULL;
         responses[i].server.days_left = -1;
+        responses[i].ca.days_left = responses[i].crl.days_left = -1;
         responses[i].tls.peers = NULL;
     }
     expect("alarms", DOCTOR_FAILED, "n32: CORRUPT");
