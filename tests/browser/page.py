@@ -1,7 +1,7 @@
 """A page in headless Chromium."""
 
-import contextlib
 import os
+import subprocess
 
 from selenium import webdriver
 from selenium.common.exceptions import WebDriverException
@@ -9,18 +9,36 @@ from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 from selenium.webdriver.support.ui import WebDriverWait
 
+from harness.certs import openssl
 from harness.cluster import WAIT_S
 
 
+def install_certificate(home, authority, name):
+    """Issues a client certificate, and imports it and its CA into the certificate store under `home`."""
+    cert, key = authority.sign(name)
+    store, bundle = home / ".pki/nssdb", home / f"{name}.p12"
+    store.mkdir(parents=True)
+    openssl("pkcs12", "-export", "-in", cert, "-inkey", key, "-passout", "pass:secret", "-out", bundle)
+    for command in (["certutil", "-N", "--empty-password"], ["certutil", "-A", "-n", "ca", "-t", "C,,", "-i", authority.cert],
+                    ["pk12util", "-i", bundle, "-W", "secret"]):
+        subprocess.run([*command, "-d", f"sql:{store}"], check=True, stdout=subprocess.DEVNULL)
+
+
 class Page:
-    def __init__(self, width=1280, height=900):
+    def __init__(self, width=1280, height=900, home=None):
+        """With `home`, the browser presents the certificate that is installed there, without asking."""
         options = webdriver.ChromeOptions()
         for argument in "--headless=new", "--disable-gpu", "--disable-dev-shm-usage":
             options.add_argument(argument)
         if os.getuid() == 0:
             options.add_argument("--no-sandbox")  # Chromium refuses to run as root with its sandbox
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-        self.browser = webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver"))
+        env = dict(os.environ)
+        if home:
+            env["HOME"] = str(home)
+            options.add_experimental_option("prefs", {
+                "profile.content_settings.exceptions.auto_select_certificate": {"*,*": {"setting": {"filters": [{}]}}}})
+        self.browser = webdriver.Chrome(options=options, service=Service("/usr/bin/chromedriver", env=env))
         self.resize(width, height)
 
     def resize(self, width, height):
@@ -31,16 +49,6 @@ class Page:
         """Emulates the system's color scheme: "light" or "dark"."""
         self.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {
             "features": [{"name": "prefers-color-scheme", "value": name}]})
-
-    @contextlib.contextmanager
-    def header(self, name, value):
-        """Adds a header to every request."""
-        self.browser.execute_cdp_cmd("Network.enable", {})
-        self.browser.execute_cdp_cmd("Network.setExtraHTTPHeaders", {"headers": {name: value}})
-        try:
-            yield
-        finally:
-            self.browser.execute_cdp_cmd("Network.setExtraHTTPHeaders", {"headers": {}})
 
     def open(self, url):
         self.browser.get(url)

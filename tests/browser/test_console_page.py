@@ -8,12 +8,14 @@ import urllib.request
 import pytest
 from selenium.webdriver.common.keys import Keys
 
+from harness.backup import Backup, add_base_backup
+from harness.certs import Authority
 from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
 from harness.faults import FAST
-from harness.http1 import post
 from harness.standby import standbys_of, wait_replicating, wait_value
+from harness.tls import TlsNode, server_flags
 from harness.witness import two_sites
-from page import Page
+from page import Page, install_certificate
 
 ZONES = "rack-a", "rack-b", "rack-c"
 
@@ -272,20 +274,32 @@ def test_a_user_sees_the_keys_and_roles_that_they_may_read(page):
         page.errors()  # discard the errors of denied requests
 
 
-def test_a_user_with_a_certificate_is_asked_for_their_name(page):
-    """The browser's certificate is simulated by a token that the page does not know about."""
-    with Cluster(1, FAST) as cluster:
+def test_a_user_is_identified_by_a_client_certificate(tmp_path):
+    authority = Authority(str(tmp_path))
+    install_certificate(tmp_path, authority, "ann")
+    cert, key = authority.sign("root")
+    flags = server_flags(authority, "--trusted-ca-file", authority.cert, "--client-cert-auth")
+    with Cluster(1, [*FAST, *flags], node_class=TlsNode) as cluster, Page(home=tmp_path) as page:
         node = cluster.start().nodes[0]
-        put(node, b"mine", b"value")
-        enable_auth(node, "role add app", "user grant-role ann app", "role grant-permission app read mine")
-        token = post(node, "/v3/auth/authenticate", {"name": "ann", "password": "secret"})[1]["token"]
-        with page.header("Authorization", token):
-            page.open(console(node, "keys/"))
-            page.wait_for("document.querySelector('.tree input[name=name]')")
-            page.run("document.querySelector('.tree input[name=name]').focus()")
-            page.press("ann", Keys.ENTER)
-            page.shows("[role=treeitem]", "mine")
-        page.errors()  # discard the errors of denied requests
+        for command in ("put mine value", "put theirs value", "user add root --no-password", "user grant-role root root",
+                        "user add ann --no-password", "role add app", "user grant-role ann app",
+                        "role grant-permission app read mine", "auth enable"):
+            holdfastctl(node.client_url, f"--cacert={authority.cert}", f"--cert={cert}", f"--key={key}", *command.split())
+        page.open(console(node))
+        page.shows("h1", "Single member: no fault tolerance")
+        contains(page, "main", "require the root role")
+        page.click("#views a", "Keys")
+        page.wait_for("document.querySelector('.tree input[name=name]')")
+        page.run("document.querySelector('.tree input[name=name]').focus()")
+        page.press("ann", Keys.ENTER)
+        page.shows("[role=treeitem]", "mine")
+        assert texts(page, "[role=treeitem]") == ["mine"]
+        page.click("[role=treeitem]", "mine")
+        page.shows("pre", "value")
+        page.open(console(node, "keys/theirs"))
+        page.shows(".value .note", "permission denied")
+        assert not page.run("document.querySelector('dialog').open")
+        assert [error for error in page.errors() if "status of 403" not in error] == []
 
 
 def search(page, text):
@@ -328,7 +342,7 @@ def test_standbys_are_shown(tmp_path, page):
             wait_replicating(group.start())
             put(node, b"key", b"value")
             page.open(console(node))
-            contains(page, ".others", "of log from n1")
+            page.shows(".others", f"Standby {group.nodes[0].peer_url} streams from n1 and is caught up")
             page.open(console(group.nodes[0]))
             page.shows("h1", "Standby: read-only")
             assert texts(page, ".findings .bad") == []
@@ -337,6 +351,10 @@ def test_standbys_are_shown(tmp_path, page):
             page.click("#views a", "Keys")
             page.shows("[role=treeitem]", "key")
             page.errors()  # a standby rejects everything but serializable reads
+            page.open(console(node))
+            group.nodes[0].kill()
+            contains(page, ".others", "ago; it is down, disconnected or follows the archive")
+            assert page.run("document.querySelector('.others .dot').className") == "dot quiet"
 
 
 def message(*fields):
@@ -409,6 +427,26 @@ def test_backups_view_shows_the_latest_restore_point(tmp_path, tmp_path_factory,
         command = shlex.split(page.text("section pre").replace("URL", f"file://{tmp_path}"))
         command[-1] = str(tmp_path_factory.mktemp("restored") / "data")
         holdfastctl(node.endpoint, *command[1:])
+
+
+def test_backups_view_lists_base_backups_and_restore_points_for_root(tmp_path, page):
+    backup = Backup(tmp_path)
+    with Cluster(1, [*FAST, f"--backup-repository={backup.url}"]) as cluster:
+        node = cluster.start().nodes[0]
+        for _ in range(2):
+            add_base_backup(cluster, backup.url)
+        holdfastctl(node.endpoint, "backup", "mark", "before-upgrade", "--repository", backup.url)
+        enable_auth(node)
+        sign_in(page, console(node, "backups"), "ann")
+        contains(page, "main", "named restore points require the root role")
+        assert not any("member/stats" in error for error in page.errors())
+        page.click("#user")
+        sign_in(page, console(node, "backups"), "root")
+        page.shows("#points tbody th", "before-upgrade")
+        taken = texts(page, "#bases tbody th")
+        assert len(taken) == 3 and page.text(".ends span") == f"Since: {taken[-1]}"
+        assert len(texts(page, ".timeline .base")) == 3
+        page.errors()  # discard the errors of anonymous requests
 
 
 @pytest.mark.parametrize("width", [1280, 800, 390])

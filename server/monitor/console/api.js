@@ -29,7 +29,8 @@ async function send(path, request, signal) {
   const headers = { "Content-Type": "application/json" };
   if (token) headers.Authorization = token;
   const response = await fetch(path, {
-    method: "POST", headers, signal, cache: "no-store", credentials: "omit",
+    method: "POST", headers, signal, cache: "no-store",
+    credentials: "same-origin", // by the Fetch standard, "omit" also withholds the client certificate
     body: typeof request === "string" ? request : JSON.stringify(request),
   });
   if (response.ok) return response;

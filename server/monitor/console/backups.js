@@ -1,40 +1,100 @@
-// backups.js: the Backups view, which shows the state of the archive and the timeline of its restore points.
+// backups.js: the Backups view, which shows the state of the archive and what can be restored from it.
 
-import { cluster, onChange } from "./cluster.js";
-import { h, timestamp, show, span } from "./dom.js";
+import { cluster, onChange, requestStats } from "./cluster.js";
+import { bytes, h, headRow, number, timestamp, show, span } from "./dom.js";
 
-// Returns the archive status from the leader or, if there is no leader, from any member.
-function backupNow() {
+const LISTING_POLL_MS = 500; // while the member lists the repository
+
+// Returns the member whose archive status is shown: the leader or, if there is none, any member.
+function sourceMember() {
   const members = cluster.members.filter((m) => m.reachable && m.now.backup);
-  const now = (members.find((m) => m.id === cluster.leader) ?? members[0])?.now;
-  return now && { ...now.backup, at: now.at };
+  return members.find((m) => m.id === cluster.leader) ?? members[0];
+}
+
+// Returns undefined until the member has listed the repository.
+function readInventory(i) {
+  return i?.unix_ms && {
+    at: Number(i.unix_ms),
+    timeline: i.timeline,
+    since: Number(i.since_ms ?? 0),
+    bases: (i.bases ?? []).map((b) => ({ at: Number(b.unix_ms ?? 0), revision: b.revision ?? "0", size: Number(b.bytes ?? 0) })),
+    basesOmitted: Number(i.bases_omitted ?? 0),
+    points: (i.restore_points ?? []).map((p) => (
+      { at: Number(p.created_ms ?? 0), revision: p.revision ?? "0", name: p.name, isAuthentic: Boolean(p.is_authentic) })),
+    pointsOmitted: Number(i.restore_points_omitted ?? 0),
+    error: i.error ?? "",
+  };
 }
 
 const ago = (ms) => `${span(ms / 1000)} ago`;
 
-// Members track the archive only from its newest base backup on. `choice.at` is the selected recovery target,
-// in seconds; undefined: the latest.
-function timeline(b, choice, redraw) {
-  const base = b.at - b.baseAge;
-  const [first, last] = [Math.ceil(base / 1000), Math.floor(b.restorable / 1000)];
-  const target = timestamp(1000 * Math.min(Math.max(choice.at ?? last, first), last));
+// Without an inventory, the recovery window is known only from the newest base backup on. `view.target` is the
+// selected recovery target, in seconds; undefined: the latest.
+function timeline(b, view, redraw) {
+  const { since: listedSince, bases = [], points = [] } = view.inventory ?? {};
+  const since = listedSince || b.at - b.baseAge;
+  const [first, last] = [Math.ceil(since / 1000), Math.floor(b.restorable / 1000)];
+  const target = timestamp(1000 * Math.min(Math.max(view.target ?? last, first), last));
   const part = (name, ms, title) => h("div", { class: name, title, style: { "flex-grow": String(Math.max(ms, 1)) } });
-  return h("section", null, h("h2", null, "Restore points"),
+  const marker = (name, at, title) => at >= since &&
+    h("i", { class: `marker ${name}`, title, style: { left: `${Math.min(100, (100 * (at - since)) / (b.at - since))}%` } });
+  return h("section", null, h("h2", null, "Recovery window"),
     h("p", null, "You can restore to any point in time in the solid range. Changes in the hatched range are not archived yet."),
     h("div", { class: "timeline" },
-      part("restorable", b.restorable - base, `Restorable until ${timestamp(b.restorable)}`),
-      part("pending", b.at - b.restorable, "Not archived yet")),
-    h("div", { class: "ends" }, h("span", null, `Last base backup: ${timestamp(base)}`), h("span", null, `Now: ${timestamp(b.at)}`)),
+      part("restorable", b.restorable - since, `Restorable until ${timestamp(b.restorable)}`),
+      part("pending", b.at - b.restorable, "Not archived yet"),
+      bases.map((base) => marker("base", base.at, `Base backup: ${timestamp(base.at)}`)),
+      points.map((point) => marker("point", point.at, `Restore point ${point.name}: created ${timestamp(point.at)}`))),
+    h("div", { class: "ends" }, h("span", null, `${listedSince ? "Since" : "Last base backup"}: ${timestamp(since)}`),
+      h("span", null, `Now: ${timestamp(b.at)}`)),
     first <= last && [
       h("label", { class: "target" }, `Recovery target: ${target}`,
-        h("input", { type: "range", min: first, max: last, value: choice.at ?? last, "aria-valuetext": target,
-          oninput: (event) => { choice.at = Number(event.target.value); redraw(); } })),
-      h("pre", { class: "text" }, `holdfastctl restore --repository URL --time "${target}" --data-dir DIRECTORY`)],
-    h("p", { class: "quiet" }, "The archive may reach further back. For the whole recovery window and the named restore points, run ",
-      h("code", null, "holdfastctl backup status --repository URL"), "."));
+        h("input", { type: "range", min: first, max: last, value: view.target ?? last, "aria-valuetext": target,
+          oninput: (event) => { view.target = Number(event.target.value); redraw(); } })),
+      h("pre", { class: "text" }, `holdfastctl restore --repository URL --time "${target}" --data-dir DIRECTORY`)]);
 }
 
-function archived(b, choice, redraw) {
+const omitted = (count) => count > 0 && h("p", { class: "quiet" }, `Older ones that are not shown: ${number(count)}.`);
+
+function pointTable({ points, pointsOmitted, error }) {
+  if (points.length === 0 && error) return undefined;
+  return h("section", { id: "points" }, h("h2", null, h("i", { class: "marker point" }), "Named restore points"),
+    points.length === 0 ? h("p", { class: "quiet" }, "None. Create one with ", h("code", null, "holdfastctl backup mark"), ".") : [
+      h("table", null, h("thead", null, headRow(["Name", "Created"], ["Revision"])),
+        h("tbody", null, points.map((p) => h("tr", null,
+          h("th", { scope: "row", class: "key" }, p.name, !p.isAuthentic && h("span", { class: "warn" }, " (unsigned)")),
+          h("td", null, timestamp(p.at)), h("td", { class: "number" }, p.revision))))),
+      omitted(pointsOmitted),
+      h("p", { class: "quiet" }, "To restore to one, use ", h("code", null, "--mark NAME"), " instead of ", h("code", null, "--time"), ".")]);
+}
+
+function baseTable({ bases, basesOmitted, since }) {
+  return bases.length > 0 && h("section", { id: "bases" }, h("h2", null, h("i", { class: "marker base" }), "Base backups"),
+    h("table", null, h("thead", null, headRow(["Taken"], ["Revision", "Size"])),
+      h("tbody", null, bases.map((base) => h("tr", null,
+        h("th", { scope: "row" }, timestamp(base.at), base.at < since && h("span", { class: "quiet" }, " (before the window)")),
+        h("td", { class: "number" }, base.revision), h("td", { class: "number" }, bytes(base.size)))))),
+    omitted(basesOmitted));
+}
+
+function inventory(view) {
+  const status = h("code", null, "holdfastctl backup status");
+  if (cluster.isRestricted) {
+    return h("p", { class: "quiet" }, "The archive may reach further back. Older base backups and named restore points " +
+      "require the root role, or ", status, " with access to the repository.");
+  }
+  const error = view.error || view.inventory?.error;
+  return [
+    error && h("p", { class: "note", role: "alert" }, `The repository could not be listed completely: ${error}.`),
+    view.inventory && [
+      h("div", { class: "columns" }, pointTable(view.inventory), baseTable(view.inventory)),
+      h("p", { class: "quiet" }, `Timeline ${view.inventory.timeline}, as of ${timestamp(view.inventory.at)}. ` +
+        "To check for lost files, run ", status, ".")],
+    !view.inventory && !error && h("p", { class: "quiet" }, "The repository has not been listed yet."),
+  ];
+}
+
+function archived(b, view, redraw) {
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", null, value));
   return [
     h("h1", { class: b.error ? "bad" : b.restorable ? "good" : "warn" },
@@ -45,7 +105,8 @@ function archived(b, choice, redraw) {
       fact("Archive lag", span(b.behind / 1000)),
       fact("Last base backup", b.baseAge ? ago(b.baseAge) : "none"),
       fact("Last verified", b.verificationAge ? ago(b.verificationAge) : "unknown")),
-    b.baseAge > 0 && b.restorable > 0 && timeline(b, choice, redraw),
+    b.baseAge > 0 && b.restorable > 0 && timeline(b, view, redraw),
+    inventory(view),
     h("p", null, "To test a restore into a temporary directory and measure the recovery time, run:"),
     h("pre", { class: "text" }, "holdfastctl backup drill --repository URL"),
     h("p", { class: "quiet" }, "See docs/recovery.md for point-in-time recovery of a key prefix or the whole cluster."),
@@ -63,14 +124,36 @@ function notArchived() {
 }
 
 export function open(root) {
-  const choice = {};
+  const view = {};
+  let isOpen = true;
+  let isLoading = false;
   const draw = () => {
-    const backup = backupNow();
+    const now = sourceMember()?.now;
     const isKnown = cluster.members.some((m) => m.reachable);
-    show(root, backup ? archived(backup, choice, draw) : isKnown ? notArchived() : h("h1", null, "Backups"));
+    show(root, now ? archived({ ...now.backup, at: now.at }, view, draw) : isKnown ? notArchived() : h("h1", null, "Backups"));
   };
-  draw();
-  return onChange(draw);
+  const load = async () => {
+    const member = sourceMember();
+    if (!isOpen || isLoading || !member || cluster.isRestricted) return;
+    isLoading = true;
+    let isListing = false;
+    try {
+      const response = await requestStats(member, { lists_backups: true });
+      view.inventory = readInventory(response.inventory) ?? view.inventory;
+      view.error = "";
+      isListing = response.inventory?.is_listing;
+    } catch (error) {
+      view.error = error.message;
+    }
+    if (isOpen) draw();
+    if (isListing) await new Promise((resolve) => setTimeout(resolve, LISTING_POLL_MS));
+    isLoading = false;
+    if (isListing && !document.hidden) load();
+  };
+  const refresh = () => { draw(); load(); };
+  const unsubscribe = onChange(refresh);
+  refresh();
+  return () => { isOpen = false; unsubscribe(); };
 }
 
 export const title = () => "Backups";

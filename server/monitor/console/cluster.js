@@ -9,7 +9,8 @@ import { call, isDenied, userName } from "./api.js";
 const PERIOD_MS = 5000;
 const HISTORY_MS = 3600 * 1000;
 const STATE_TIMEOUT_MS = 3000;
-const CAUGHT_UP_ENTRIES = 4096; // as for the leader: NODE_BATCH_ENTRIES_MAX
+const NO_HISTORY = String(Number.MAX_SAFE_INTEGER); // as after_ms
+export const CAUGHT_UP_ENTRIES = 4096; // as for the leader: NODE_BATCH_ENTRIES_MAX
 
 // The bucket bounds of the server's histograms start at 62.5 µs and double (base/histogram.h).
 const FIRST_BOUND_US = 62.5;
@@ -17,6 +18,7 @@ const FIRST_BOUND_US = 62.5;
 export const cluster = {
   members: [],  // see updateMember
   spares: [],   // { name, zone, url }; empty if isRestricted
+  standbys: [], // { url, source, behind, silent }; empty without the leader's view
   witness: null, // { healthy, isInUse, problem }
   isRestricted: false, // the user lacks the root role
   isStandby: false,    // the page is served by a standby, which is then the only entry in `members`
@@ -67,6 +69,8 @@ function readStats(response) {
     at: Number(response.unix_ms),
     version: response.version,
     backup: response.backup && readBackup(response.backup),
+    standbys: (response.standbys ?? []).map((s) => (
+      { url: s.peer_url, behind: Number(s.entries_behind ?? 0), silent: Number(s.silent_ms ?? 0) })),
     values: new Map((response.stats ?? []).map((f) => [f.name, Number(f.value ?? 0)])),
     histograms: new Map((response.times ?? []).map((t) => [t.name, readBuckets(t)])),
     methods: new Map((response.methods ?? []).map((m) => [m.path, {
@@ -127,12 +131,18 @@ function ratesBetween(now, before) {
   };
 }
 
-async function refreshStats(member) {
+// By default, the response has no history.
+export async function requestStats(member, request) {
+  const id = member.id === cluster.self ? "0" : member.id; // a standby is not in its own member list
+  const response = await call("/v3/holdfast/member/stats", { id, after_ms: NO_HISTORY, ...request }, PERIOD_MS);
+  if (response.is_unreachable) throw new Error(`${member.name} is unreachable`);
+  return response;
+}
+
+async function refreshStats(member, isRoot) {
   const last = member.samples.at(-1)?.at ?? 0;
   try {
-    const id = member.id === cluster.self ? "0" : member.id; // a standby is not in its own member list
-    const response = await call("/v3/holdfast/member/stats", { id, after_ms: String(last) }, PERIOD_MS);
-    if (response.is_unreachable) throw new Error("unreachable");
+    const response = await requestStats(member, { after_ms: String(last), lists_standbys: isRoot });
     const now = readStats(response);
     member.rates = member.now && now.at > member.now.at ? ratesBetween(now, member.now) ?? member.rates : member.rates;
     member.now = now;
@@ -200,7 +210,7 @@ async function refreshState() {
 // Reads the member's local member list. A member has no name until it has started. A standby has the list of
 // the cluster that it follows, but cannot query those members.
 async function refreshList() {
-  const own = await call("/v3/holdfast/member/stats", { after_ms: String(Number.MAX_SAFE_INTEGER) }, STATE_TIMEOUT_MS);
+  const own = await call("/v3/holdfast/member/stats", { after_ms: NO_HISTORY }, STATE_TIMEOUT_MS);
   cluster.isStandby = readStats(own).values.get("holdfast_standby") > 0;
   cluster.spares = [];
   if (cluster.isStandby) {
@@ -245,13 +255,21 @@ function longestLeaderHistory() {
   return all.sort((a, b) => a[0].at - b[0].at)[0] ?? [];
 }
 
+// A standby that has moved to another member is still known to the previous one, so the latest report counts.
+function recentStandbys() {
+  const reports = cluster.members.flatMap((m) => (m.reachable ? m.now.standbys.map((s) => ({ ...s, source: m })) : []))
+    .filter((s) => s.silent < HISTORY_MS).sort((a, b) => b.silent - a.silent);
+  return [...new Map(reports.map((s) => [s.url, s])).values()].sort((a, b) => a.url.localeCompare(b.url));
+}
+
 async function refresh() {
   const committed = statOf(memberOf(cluster.leader), "etcd_server_proposals_committed_total");
   const hasState = await refreshState();
   if (!hasState) await refreshList();
-  await Promise.all(cluster.members.map(refreshStats));
+  await Promise.all(cluster.members.map((m) => refreshStats(m, hasState)));
   if (!hasState) inferState(committed);
   cluster.isStale = false;
+  cluster.standbys = recentStandbys();
   cluster.leaderChanges = longestLeaderHistory();
   cluster.seenAt = Date.now();
 }

@@ -1,6 +1,6 @@
 // overview.js: the Cluster view: fault tolerance, members, requests and limits.
 
-import { cluster, faultTolerance, memberOf, onChange, quantile, statOf } from "./cluster.js";
+import { CAUGHT_UP_ENTRIES, cluster, faultTolerance, memberOf, onChange, quantile, statOf } from "./cluster.js";
 import { findings } from "./checks.js";
 import { bytes, clock, duration, h, headRow, number, plural, show, span } from "./dom.js";
 import { strips } from "./strips.js";
@@ -111,14 +111,27 @@ function spareLines() {
   return cluster.spares.map((s) => ["good", `Spare ${s.name}`, `is available at ${s.url}${s.zone && ` in zone ${s.zone}`}`]);
 }
 
-// Standbys do not register with the cluster. A member knows only how much of the log it sends to them.
+const STANDBY_SILENT_MS = 5000; // a standby that streams the log sends several requests per second
+
 function standbyLines() {
-  const name = "holdfast_standby_sent_bytes_total";
-  return cluster.members.filter((m) => statOf(m, name) > 0).map((m) => ["quiet", "Standbys",
-    `have received ${bytes(statOf(m, name))} of log from ${m.name}${m.rates ? `, now ${bytes(m.rates.of(name))}/s` : ""}`]);
+  return cluster.standbys.map((s) => {
+    const name = `Standby ${s.url}`;
+    if (s.silent > STANDBY_SILENT_MS)
+      return ["quiet", name, `was last seen ${span(s.silent / 1000)} ago; it is down, disconnected or follows the archive`];
+    const behind = s.behind + s.source.behind;
+    return [behind > CAUGHT_UP_ENTRIES ? "warn" : "good", name,
+      `streams from ${s.source.name} and is ${behind > 0 ? `${plural(behind, "entry", "entries")} behind` : "caught up"}`];
+  });
+}
+
+function memberNote() {
+  if (cluster.isRestricted) return "Zones, maintenance mode, standbys and the names of spares require the root role.";
+  const mayHaveStandbys = !cluster.isStandby && cluster.members.some((m) => m.now?.backup);
+  return mayHaveStandbys && "Standbys that follow only the archive do not contact the cluster, and are not listed.";
 }
 
 function memberTable() {
+  const note = memberNote();
   return h("section", { "aria-labelledby": "members-title" },
     h("h2", { id: "members-title" }, "Members"),
     h("table", { class: "stacks" },
@@ -127,7 +140,7 @@ function memberTable() {
       h("tbody", null, cluster.members.map(memberRow))),
     !cluster.isStale && h("ul", { class: "others" }, [...witnessLines(), ...spareLines(), ...standbyLines()].map(([level, name, text]) =>
       h("li", null, h("span", { class: `dot ${level}` }, name), h("span", { class: "quiet" }, ` ${text}`)))),
-    cluster.isRestricted && h("p", { class: "quiet" }, "Zones, maintenance mode and the names of spares require the root role."));
+    note && h("p", { class: "quiet" }, note));
 }
 
 // ---- requests ----
