@@ -67,17 +67,17 @@ nav:
       - Performance: docs/performance.md
   - Internals:
       - Contributing: CONTRIBUTING.md
-      - Releasing: docs/releasing.md
+      - Releasing: docs/internals/releasing.md
       - Architecture: ARCHITECTURE.md
-      - Decisions: docs/decisions.md
+      - Decisions: docs/internals/decisions.md
       - Invariants: docs/invariants.md
-      - Consensus: docs/consensus.md
-      - Storage: docs/storage.md
-      - Formats: docs/formats.md
-      - The node: docs/node.md
-      - API internals: docs/api-internals.md
-      - Testing: docs/testing.md
+      - Consensus: docs/internals/consensus.md
+      - Storage: docs/internals/storage.md
+      - Formats: docs/internals/formats.md
+      - The node: docs/internals/node.md
+      - API internals: docs/internals/api-internals.md
+      - Testing: docs/internals/testing.md
       - Jepsen-style testing: docs/jepsen.md
-      - Known etcd bugs: docs/etcd-bugs.md
-      - Mutants: docs/mutants.md
-      - Coverage of raft/: docs/coverage-raft.md
+      - Known etcd bugs: docs/internals/etcd-bugs.md
+      - Mutants: docs/internals/mutants.md
+      - Coverage of raft/: docs/internals/coverage-raft.md

@@ -72,7 +72,7 @@ static struct journal_options journal_options_of(const struct node *node)
          *   1. it votes in term 5, and then loses the whole journal;
          *   2. it restarts at term 0, and votes in term 5 again (I2). */
         .must_exist = node->identity.formed,
-        .direct = true, /* half the CPU of buffered writes, and steadier (docs/decisions.md) */
+        .direct = true, /* half the CPU of buffered writes (docs/internals/decisions.md) */
     };
 }
 

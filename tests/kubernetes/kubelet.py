@@ -1,5 +1,5 @@
 """A kubelet for tests. It registers a Node, and runs the pods that are bound to it and the static pods in the
-node's /etc/kubernetes/manifests. docs/testing.md says how it differs from the real one."""
+node's /etc/kubernetes/manifests. docs/internals/testing.md says how it differs from the real one."""
 
 import contextlib
 import hashlib

@@ -1,4 +1,4 @@
-/* A model of Raft with a witness (docs/consensus.md), with membership changes and repair.
+/* A model of Raft with a witness (docs/internals/consensus.md), with membership changes and repair.
  * tests/model/run sets the bounds, and checks every reachable state with Spin.
  *
  * Properties:

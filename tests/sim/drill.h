@@ -1,4 +1,4 @@
-/* drill.h: injects one specific fault into the archive, then restores from it (docs/testing.md).
+/* drill.h: injects one fault into the archive, then restores from it (docs/internals/testing.md).
  *
  * A drill fails if its fault was never triggered. The restore must either reproduce the members'
  * state, or fail with a message that names the file and reports what can still be restored. */

@@ -1,4 +1,4 @@
-/* scenario.h: scripted simulator runs (docs/etcd-bugs.md), with assertions at each step.
+/* scenario.h: scripted simulator runs (docs/internals/etcd-bugs.md), with assertions at each step.
  *
  * Each scenario runs with SCENARIO_SEEDS seeds, which vary its timing. Every run has its own
  * process. */

@@ -229,8 +229,8 @@ static void test_damage_during_repair(struct scenario_run *s)
                         "%s rejoined without a repair", h->name);
 }
 
-/* Removes the repair marker as an operator would (docs/node.md) if there was no real damage and no
- * member is left to repair from. */
+/* Removes the repair marker as an operator would (docs/internals/node.md) if there was no real
+ * damage and no member is left to repair from. */
 static void mark_remove(struct scenario_run *s, uint32_t node)
 {
     struct sim_host *h = scenario_host(s, node);

@@ -72,7 +72,7 @@ jepsen-operator: e2e-tools ## a random operator on three sites; a minute per run
 jepsen-mutants: deps ## check that these tests catch deliberate defects; half an hour
 	@tests/mutants/run --jepsen
 
-##@ Conformance (docs/testing.md); most of it needs Go 1.26
+##@ Conformance (docs/internals/testing.md); most of it needs Go 1.26
 
 SUITES := common cli clients gateway metrics operation compatibility fuzz patroni vitess kubernetes \
 	programs deployers age s3 tls h2spec

@@ -31,7 +31,7 @@ docs: build-deps ## build the documentation site, build/site/html/index.html
 	+@$(BUILD) binaries
 	@$(DATED) tools/make/site $(B)
 
-# ---- releases (docs/releasing.md) ----
+# ---- releases (docs/internals/releasing.md) ----
 
 # Every artifact for an architecture holds the same static programs, built in build/ARCH.
 HOST_ARCH := $(if $(filter aarch64,$(shell uname -m)),arm64,amd64)

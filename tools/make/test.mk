@@ -1,4 +1,4 @@
-##@ Tests (docs/testing.md); SAN=1 builds with ASan and UBSan
+##@ Tests (docs/internals/testing.md); SAN=1 builds with ASan and UBSan
 
 PYTEST = HOLDFAST_BUILD=$(B) $(PYTHON) -m pytest -q -p no:cacheprovider -c tests/e2e/pytest.ini
 

@@ -1,4 +1,4 @@
-/* records.h: a witness's state, as numbered records in a repository (docs/formats.md).
+/* records.h: a witness's state, as numbered records in a repository (docs/internals/formats.md).
  *
  * Record 0 creates the witness, each later one is a vote or repeats its predecessor, and a closing
  * record ends it. A record is stored only if its number is free, which makes reading the newest and

@@ -1,4 +1,4 @@
-/* witness.h: a member's client of the witness's repository (docs/consensus.md).
+/* witness.h: a member's client of the witness's repository (docs/internals/consensus.md).
  *
  * It registers the cluster (registration.h), carries out the node's requests for a vote, and probes
  * the repository so that a problem shows before the witness is needed. On the leader, it also
