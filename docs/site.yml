@@ -28,27 +28,44 @@ nav:
       - Example application: examples/forum/README.md
       - 论坛示例: examples/forum/README.zh.md
   - How-to guides:
+      - Practise a procedure: docs/practice.md
       - Installing: docs/install.md
       - Running on Kubernetes: docs/kubernetes.md
       - kubeadm: docs/kubeadm.md
       - Migrating from etcd: docs/moving-from-etcd.md
+      - Migrate a live etcd cluster: docs/how-to/migrate-a-live-cluster.md
       - Moving from Bitnami's chart: docs/moving-from-bitnami.md
       - Production checklist: docs/production-checklist.md
       - Sizing: docs/sizing.md
       - Monitoring: docs/monitoring.md
       - Securing a cluster: docs/security.md
+      - Enable authentication: docs/how-to/enable-authentication.md
+      - Renew a certificate: docs/how-to/renew-certificates.md
       - Revoke a certificate: docs/how-to/revoke-a-certificate.md
       - Issue JWTs: docs/how-to/issue-jwts.md
       - Open the console over mTLS: docs/how-to/open-the-console-over-mtls.md
       - Operations: docs/operations.md
+      - Add a member: docs/how-to/add-a-member.md
+      - Remove a member: docs/how-to/remove-a-member.md
       - Replace a member: docs/how-to/replace-a-member.md
+      - Upgrade or restart: docs/how-to/upgrade.md
       - Runbook: docs/runbook.md
+      - Diagnose a cluster: docs/how-to/diagnose-a-cluster.md
+      - Recover from a full quota: docs/how-to/free-space.md
+      - Recover from quorum loss: docs/how-to/recover-from-quorum-loss.md
       - Backups: docs/backup.md
+      - Set up a backup: docs/how-to/set-up-a-backup.md
       - Automatic restore: docs/automatic-restore.md
       - Restore deleted keys: docs/how-to/restore-deleted-keys.md
       - Undelete a Kubernetes namespace: docs/kubernetes-undelete.md
       - Restore a lost cluster: docs/how-to/restore-a-lost-cluster.md
+      - Restore a snapshot: docs/how-to/restore-a-snapshot.md
+      - Roll a cluster back: docs/how-to/roll-back-a-cluster.md
+      - Set up a witness: docs/how-to/set-up-a-witness.md
       - Disaster recovery: docs/recovery.md
+      - Set up standbys: docs/how-to/set-up-standbys.md
+      - Fail over: docs/how-to/fail-over.md
+      - Switch over: docs/how-to/switch-over.md
       - Reporting a vulnerability: SECURITY.md
   - Reference:
       - Configuration: docs/configuration.md

@@ -11,11 +11,12 @@ import urllib.request
 
 import pytest
 
-from harness.cluster import BUILD, WAIT_S, free_ports, run, wait_until
+from harness.cluster import BUILD, WAIT_S, Etcd, free_ports, run, wait_until
 
 DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
 BLOCK = re.compile(r"^```(sh|text)\n(.*?)^```$", re.M | re.S)
 LONG_TIMEOUTS = {"ETCDCTL_COMMAND_TIMEOUT": "60s"}  # an election on a busy machine takes longer
+PATH = f"{BUILD}:{os.path.dirname(Etcd.program)}:{os.environ['PATH']}"
 KILL = re.compile(r"^kill -9 (\d+)$", re.M)
 MEMBER = re.compile(r"(n\d)  http://(\S+)  process (\d+)")
 
@@ -29,9 +30,10 @@ class Step:
         self.keeps_running = command.startswith("# third terminal")
 
     def check(self, output):
-        """`…` in the page matches anything within a line."""
-        pattern = ".*".join(map(re.escape, (self.expected or "").strip().split("…")))
-        assert self.expected is None or re.fullmatch(pattern, output.strip()), \
+        """`…` in the page matches anything within a line or, on a line of its own, any number of lines."""
+        pattern = "".join(r"(.*\n)*" if line == "…" else ".*".join(map(re.escape, line.split("…"))) + r"\n"
+                          for line in (self.expected or "").strip().split("\n"))
+        assert self.expected is None or re.fullmatch(pattern, output.strip() + "\n"), \
             f"{self.command}\nprinted\n{output}\ninstead of\n{self.expected}"
 
 
@@ -90,7 +92,7 @@ def shell(command, directory):
     with open(out, "w") as stream:
         process = subprocess.Popen(["bash", "-c", command], stdout=stream, stderr=stream, cwd=directory,
                                    stdin=subprocess.DEVNULL, start_new_session=True,
-                                   env={**os.environ, **LONG_TIMEOUTS, "PATH": f"{BUILD}:{os.environ['PATH']}"})
+                                   env={**os.environ, **LONG_TIMEOUTS, "PATH": PATH})
     return process, out
 
 
@@ -131,10 +133,16 @@ def follow(steps, directory, demo=None):
 
 @pytest.mark.parametrize("page", sorted(page.name for page in DOCS.glob("how-to/*.md")))
 def test_how_to_guide(page, tmp_path):
-    first, *numbered, last = re.findall(r"^## (\S+)", (DOCS / "how-to" / page).read_text(), re.M)
+    guide = (DOCS / "how-to" / page).read_text()
+    first, *numbered, last = re.findall(r"^## (\S+)", guide, re.M)
     assert (first, numbered, last) == ("Prerequisites", [f"{i + 1}." for i in range(len(numbered))], "Check")
     ports = collections.defaultdict(lambda: str(free_ports(1)[0]))
-    steps = steps_of(f"how-to/{page}", lambda text: re.sub(r"\b\d?23(79|80)\b", lambda port: ports[port[0]], text))
+
+    def fill_in(text):
+        return re.sub(r"\b\d?23(79|80)\b", lambda port: ports[port[0]], text)
+
+    steps = steps_of("practice.md", fill_in) if "(../practice.md)" in guide else []
+    steps += steps_of(f"how-to/{page}", fill_in)
     assert steps[-1].expected, "the final check shows no output"
     follow(steps, tmp_path / "work")
 
