@@ -61,7 +61,7 @@ struct wire_filter *tls_filter(struct tls *t); /* returns NULL if `t` is NULL */
 const struct tls_counters *tls_counters(const struct tls *t);
 
 enum tls_expiry {
-    TLS_EXPIRY_CERT, /* of cert_file */
+    TLS_EXPIRY_CERT, /* the earliest among the certificates in cert_file and dial_cert_file */
     TLS_EXPIRY_CA,   /* the earliest among the certificates in ca_file */
     TLS_EXPIRY_CRL,  /* the earliest nextUpdate among the CRLs in crl_file */
     TLS_EXPIRY_COUNT,

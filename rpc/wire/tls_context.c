@@ -438,13 +438,28 @@ static void expiry_lower(int64_t *expires_s, const ASN1_TIME *date)
         *expires_s = date_s;
 }
 
+/* `ctx` may be NULL, or have no certificate. */
+static int64_t chain_expiry_s(SSL_CTX *ctx)
+{
+    int64_t expires_s = TLS_NO_EXPIRY;
+    STACK_OF(X509) *chain = NULL;
+    const X509 *leaf = ctx ? SSL_CTX_get0_certificate(ctx) : NULL;
+    if (!leaf)
+        return expires_s;
+    expiry_lower(&expires_s, X509_get0_notAfter(leaf));
+    SSL_CTX_get0_chain_certs(ctx, &chain);
+    for (int i = 0; i < sk_X509_num(chain); i++)
+        expiry_lower(&expires_s, X509_get0_notAfter(sk_X509_value(chain, i)));
+    return expires_s;
+}
+
 static void expiries_read(struct tls_contexts *c, const struct tls_settings *s)
 {
     for (size_t i = 0; i < TLS_EXPIRY_COUNT; i++)
         c->expires_s[i] = TLS_NO_EXPIRY;
-    if (c->accepted)
-        expiry_lower(&c->expires_s[TLS_EXPIRY_CERT],
-                     X509_get0_notAfter(SSL_CTX_get0_certificate(c->accepted)));
+    int64_t accepted_s = chain_expiry_s(c->accepted), dialled_s = chain_expiry_s(c->dialled);
+    c->dial_cert_expires_first = is_configured(s->dial_cert_file) && dialled_s < accepted_s;
+    c->expires_s[TLS_EXPIRY_CERT] = dialled_s < accepted_s ? dialled_s : accepted_s;
     STACK_OF(X509_OBJECT) *trusted = X509_STORE_get0_objects(SSL_CTX_get_cert_store(c->dialled));
     for (int i = 0; is_configured(s->ca_file) && i < sk_X509_OBJECT_num(trusted); i++) {
         const X509 *ca = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(trusted, i));

@@ -37,13 +37,15 @@ static void warn_of_expiry(struct tls *t)
 {
     static const int64_t thresholds[] = { 0, 1, 7, 30 };
     int64_t days = tls_days_left(t, TLS_EXPIRY_CERT);
+    const char *file =
+        t->contexts.dial_cert_expires_first ? t->settings.dial_cert_file : t->settings.cert_file;
     for (size_t i = 0; i < sizeof thresholds / sizeof thresholds[0]; i++) {
         if (days >= thresholds[i])
             continue;
         if (thresholds[i] < t->warned_days)
             LOG_WARNF(days < 0 ? "the certificate has expired but is still in use"
                                : "the certificate expires soon",
-                      log_text("for", t->settings.name), log_text("file", t->settings.cert_file),
+                      log_text("for", t->settings.name), log_text("file", file),
                       log_number("days-left", days < 0 ? 0 : (uint64_t)days));
         t->warned_days = thresholds[i];
         return;

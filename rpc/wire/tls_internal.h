@@ -23,6 +23,7 @@ struct tls_contexts {
     SSL_CTX *accepted;
     SSL_CTX *dialled;
     int64_t expires_s[TLS_EXPIRY_COUNT]; /* Unix time, or TLS_NO_EXPIRY */
+    bool dial_cert_expires_first;
 };
 
 /* Returns false on failure, naming the file in *error. May be called from any thread. */

@@ -455,8 +455,8 @@ static void write_tls(FILE *out, const struct monitor *p)
         const char *help;
     } expiries[TLS_EXPIRY_COUNT] = {
         [TLS_EXPIRY_CERT] = { "holdfast_tls_certificate_days_left",
-                              "Days until the certificate in use expires; negative if it has "
-                              "expired." },
+                              "Days until the first certificate in use expires, including "
+                              "intermediates; negative if one has expired." },
         [TLS_EXPIRY_CA] = { "holdfast_tls_ca_days_left", "Days until the first trusted CA expires; "
                                                          "negative if one has expired." },
         [TLS_EXPIRY_CRL] = { "holdfast_tls_crl_days_left", "Days until the first CRL is due for an "

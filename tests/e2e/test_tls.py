@@ -256,6 +256,22 @@ def test_an_expired_certificate_does_not_prevent_startup(authority):
         assert b'holdfast_tls_certificate_days_left{of="clients"} -1\n' in metrics
 
 
+@pytest.mark.parametrize("expiring", ["intermediate", "dial", "dial-intermediate"])
+def test_the_earliest_expiry_of_the_presented_certificates_is_exported(authority, expiring):
+    files = {name: authority.sign(name, days=5 if name == expiring else 30) for name in ("peer", "dial")}
+    culprit = files["peer" if expiring == "intermediate" else "dial"][0]
+    if expiring != "dial":
+        with open(culprit, "ab") as chain:
+            chain.write(run(["cat", authority.sign("intermediate", days=5)[0]]).stdout)
+    flags = server_flags(authority, "--peer-cert-file", files["peer"][0], "--peer-key-file", files["peer"][1],
+                         "--peer-client-cert-file", files["dial"][0], "--peer-client-key-file", files["dial"][1])
+    with Cluster(1, flags, node_class=TlsMember) as cluster:
+        node = cluster.start().nodes[0]
+        metrics = run(["curl", "-sfk", f"{node.client_url}/metrics"]).stdout.decode()
+        assert re.search(r'^holdfast_tls_certificate_days_left{of="members"} [45]$', metrics, re.MULTILINE)
+        node.wait_for(f'"for":"members","file":"{culprit}"')
+
+
 def test_the_earliest_expiry_of_the_cas_and_of_the_crls_is_exported(authority, tmp_path):
     cas, crls, old_crl = (tmp_path / name for name in ("cas", "crls", "old-crl"))
     short_lived, _ = authority.sign("short-lived", days=10)
