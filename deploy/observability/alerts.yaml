@@ -10,7 +10,7 @@ groups:
   - name: holdfast
     rules:
       - alert: HoldfastNoLeader
-        expr: etcd_server_has_leader{job!=""} == 0 and holdfast_standby{job!=""} == 0
+        expr: etcd_server_has_leader{job!=""} == 0 and holdfast_standby{job!=""} == 0 unless holdfast_spare{job!=""} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -18,12 +18,21 @@ groups:
           runbook: docs/runbook.md#holdfastnoleader
 
       # A target that is down exports nothing, so this rule and HoldfastMemberDown look back a week to identify it.
+      # Standbys, spares and learners do not vote.
       - alert: HoldfastQuorumLost
         expr: |
           sum by (cluster, job, namespace) (
-            up{job!=""} unless on (cluster, job, namespace, instance) last_over_time(holdfast_standby{job!=""}[1w]) == 1
+            up{job!=""} unless on (cluster, job, namespace, instance) (
+              last_over_time(holdfast_standby{job!=""}[1w]) == 1
+                or last_over_time(holdfast_spare{job!=""}[1w]) == 1
+                or last_over_time(etcd_server_is_learner{job!=""}[1w]) == 1
+            )
           ) <= count by (cluster, job, namespace) (
-            up{job!=""} unless on (cluster, job, namespace, instance) last_over_time(holdfast_standby{job!=""}[1w]) == 1
+            up{job!=""} unless on (cluster, job, namespace, instance) (
+              last_over_time(holdfast_standby{job!=""}[1w]) == 1
+                or last_over_time(holdfast_spare{job!=""}[1w]) == 1
+                or last_over_time(etcd_server_is_learner{job!=""}[1w]) == 1
+            )
           ) / 2
             and on (cluster, job, namespace) last_over_time(holdfast_version{job!=""}[1w])
             unless on (cluster, job, namespace) holdfast_witness_in_use{job!=""} == 1
@@ -32,6 +41,17 @@ groups:
         annotations:
           summary: "quorum is lost and writes are failing (members up: {{ $value }})"
           runbook: docs/runbook.md#holdfastquorumlost
+
+      # A target that service discovery has dropped has no `up` series either, so no other rule would fire.
+      - alert: HoldfastTargetsMissing
+        expr: |
+          count by (cluster, job, namespace) (last_over_time(holdfast_version{job!=""}[1d]))
+            unless count by (cluster, job, namespace) (up{job!=""})
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no targets for this cluster: it may be down, and no other alert can fire"
+          runbook: docs/runbook.md#holdfasttargetsmissing
 
       - alert: HoldfastMoved
         expr: |

@@ -569,19 +569,19 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
     if (is_open && grpc_server_open(&d->grpc, &options) == GRPC_SERVER_OK) {
         api_set_limits(&d->services.api, grpc_server_budget(d->grpc));
         monitor_serve(&d->monitor, d->grpc, options.message_bytes_max);
-        const struct options *flags = d->options.flags;
-        disk_space_open(&d->disk_space, &d->services, flags->member_dir, d->options.disk_space,
-                        d->options.old_data);
+        disk_space_open(&d->disk_space, &d->services, d->options.flags->member_dir,
+                        d->options.disk_space, d->options.old_data);
         add(d, COMPONENT_DISK_SPACE, &disk_space_component, &d->disk_space);
         d->monitor.disk_free_bytes = &d->disk_space.free_bytes;
         d->monitor.old_data_bytes = &d->disk_space.old_bytes;
         join_open(&d->join, &d->options, d->node, &d->cluster, tls_filter(d->tls_setup.members));
+        d->monitor.joins_as_spare = d->join.query.kind == PEER_JOIN_SPARE;
         add(d, COMPONENT_JOIN, &join_component, &d->join);
-        alarms_open(&d->alarms, d->options.io, d->node, flags->quota_bytes);
+        alarms_open(&d->alarms, d->options.io, d->node, d->options.flags->quota_bytes);
         add(d, COMPONENT_ALARMS, &alarms_component, &d->alarms);
         if (open_archive(d) && open_witness(d) && open_auto_restore(d) && open_role_manager(d) &&
             open_roll_forward(d) && open_auto_compaction(d))
-            return listeners_open(&d->listeners, flags, d->grpc, d->tls_setup.clients,
+            return listeners_open(&d->listeners, d->options.flags, d->grpc, d->tls_setup.clients,
                                   d->options.control_socket, error);
     }
     error_set(error, "cannot start the gRPC server: out of memory");

@@ -34,6 +34,7 @@ struct monitor {
     struct probes probes;
     enum console_mode console;
     bool has_gateway;
+    bool joins_as_spare; /* if it is not a member yet */
     struct services *services;
     struct api *api;                  /* of these services */
     const struct loop_counters *loop; /* may be NULL */

@@ -125,6 +125,7 @@ static const struct metric metrics[] = {
       "Events rejected by Raft: proposals over capacity, and invalid messages." },
     { "holdfast_configs_applied_total", COUNTER, AT(node.configs_applied),
       "Membership changes applied; a joint consensus change counts twice." },
+    { "holdfast_spare", GAUGE, AT(is_spare), "Whether this node is waiting as a spare (1 or 0)." },
     { "holdfast_spares", GAUGE, AT(spares), "Spares that are available to this leader." },
     { "holdfast_scrub_completed_timestamp_seconds", GAUGE, AT(node.scrub_completed_s),
       "Unix time at which this process last finished verifying its store; 0 if it has not." },

@@ -1,6 +1,8 @@
 #include "server/monitor/metrics_values.h"
 
 #include "server/backup/standby/standby.h"
+#include "server/cluster/blank.h"
+#include "server/cluster/forming.h"
 #include "server/cluster/spare.h"
 
 static void read_alarms(struct values *v, const struct machine_alarms *alarms)
@@ -100,6 +102,7 @@ void metrics_values_read(const struct monitor *p, struct values *v)
     v->has_leader = v->status.raft.leader != 0;
     v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
     v->is_learner = self && (self->roles & RAFT_LEARNER);
+    v->is_spare = p->joins_as_spare && node_is_blank(node) && node_blank_only_joins(node);
     v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;
     if (p->disk_free_bytes && *p->disk_free_bytes > 0)
         v->disk_free_bytes = (uint64_t)*p->disk_free_bytes;

@@ -22,6 +22,7 @@ struct values {
     uint64_t has_leader;
     uint64_t is_leader;
     uint64_t is_learner;
+    uint64_t is_spare;
     uint64_t alarm_nospace;
     uint64_t alarm_moved;
     uint64_t state_differs;

@@ -207,6 +207,7 @@ def test_a_spare_is_visible_and_answers_probes():
         assert sum(metric(node, "holdfast_spares") for node in cluster.nodes) == 1
         wait_until(lambda: "waiting as a spare" in probe(spare, "/readyz")[1])
         assert probe(spare, "/livez")[0] == 200
+        assert [node for node in cluster.nodes if metric(node, "holdfast_spare")] == [spare]
         spare.stop()
 
 
