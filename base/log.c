@@ -54,19 +54,16 @@ static size_t line_add_character(struct line *l, struct slice text)
         line_add(l, (char[]){ '\\', (char)c }, 2);
         return 1;
     }
-    if (c >= 0x20 && c < 0x7f) {
-        line_add(l, (const char *)text.data, 1);
-        return 1;
-    }
-    size_t size = c < 0x80 ? 0 : utf8_size(text);
-    if (size > 0) {
+    /* Like zap, print the replacement character for a byte that is not valid UTF-8. */
+    uint32_t point = 0xfffd;
+    size_t size = utf8_decode(text, &point);
+    if (size > 0 && !utf8_is_control(point)) {
         line_add(l, (const char *)text.data, size);
         return size;
     }
-    /* Like zap, print the replacement character for a byte that is not valid UTF-8. */
-    int n = snprintf(escape, sizeof escape, "\\u%04x", c < 0x80 ? c : 0xfffdu);
+    int n = snprintf(escape, sizeof escape, "\\u%04x", (uint16_t)point);
     line_add(l, escape, (size_t)n);
-    return 1;
+    return size > 0 ? size : 1;
 }
 
 /* Always adds a complete JSON string. Text that does not fit ends with "...". */

@@ -37,6 +37,12 @@ static inline size_t utf8_decode(struct slice text, uint32_t *ret_point)
     return size;
 }
 
+/* Whether this is a C0 or C1 control character, or DEL. A terminal may act on any of them. */
+static inline bool utf8_is_control(uint32_t point)
+{
+    return point < 0x20 || (point >= 0x7f && point < 0xa0);
+}
+
 /* Writes up to four bytes and returns the count, or 0 for a surrogate or a value above U+10FFFF. */
 static inline size_t utf8_encode(uint32_t point, uint8_t *ret_bytes)
 {

@@ -18,7 +18,7 @@ void text_print_safe(FILE *out, struct slice bytes)
     for (size_t i = 0, size; i < bytes.size && is_plain; i += size) {
         uint32_t point = 0;
         size = utf8_decode(slice_of(bytes.data + i, bytes.size - i), &point);
-        is_plain = size > 0 && point >= ' ' && (point < 0x7f || point >= 0xa0);
+        is_plain = size > 0 && !utf8_is_control(point);
     }
     (is_plain ? text_print : text_print_quoted)(out, bytes);
 }
@@ -103,8 +103,8 @@ void text_print_json(FILE *out, struct slice bytes)
             fprintf(out, "\\%c", (char)point);
         } else if (point == '\n' || point == '\r' || point == '\t') {
             fprintf(out, "\\%c", escape_letter(point));
-        } else if (point < ' ' || point == '<' || point == '>' || point == '&' || point == 0x2028 ||
-                   point == 0x2029) {
+        } else if (utf8_is_control(point) || point == '<' || point == '>' || point == '&' ||
+                   point == 0x2028 || point == 0x2029) {
             fprintf(out, "\\u%04x", (unsigned)point);
         } else {
             text_print(out, slice_of(bytes.data, size));

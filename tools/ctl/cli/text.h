@@ -19,7 +19,7 @@ void text_print_quoted(FILE *out, struct slice bytes);
 void text_print_safe(FILE *out, struct slice bytes);
 
 /* Prints a JSON string as Go's encoding/json does: <, > and & are escaped too, and invalid UTF-8 is
- * replaced. */
+ * replaced. Unlike Go, it also escapes DEL and the C1 controls. */
 void text_print_json(FILE *out, struct slice bytes);
 
 void text_print_base64(FILE *out, struct slice bytes);

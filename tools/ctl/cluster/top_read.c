@@ -1,6 +1,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/utf8.h"
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/cluster/top.h"
 
@@ -58,9 +59,13 @@ static void members_truncate(struct top *t, size_t count)
 static void copy_name(char to[TOP_NAME_BYTES], const char *from)
 {
     snprintf(to, TOP_NAME_BYTES, "%s", from);
-    for (char *c = to; *c != '\0'; c++) {
-        if ((unsigned char)*c < ' ' || *c == 0x7f)
-            *c = '?'; /* prevent terminal escape injection */
+    for (char *c = to; *c != '\0';) {
+        uint32_t point = 0;
+        size_t size = utf8_decode(slice_of_text(c), &point);
+        if (size > 0 && !utf8_is_control(point))
+            c += size;
+        else
+            *c++ = '?'; /* prevent terminal escape injection */
     }
 }
 

@@ -67,6 +67,7 @@ Test(text, escapes_json_strings_as_go_does)
         ROW("a\"b\\", "\"a\\\"b\\\\\""),
         ROW("<&>\n\r\t\x01", "\"\\u003c\\u0026\\u003e\\n\\r\\t\\u0001\""),
         ROW("\xff", "\"\\ufffd\""),
+        ROW("\xc2\x80\xc2\x9f\xc2\xa0", "\"\\u0080\\u009f\xc2\xa0\""),
         ROW("\xe2\x80\xa8\xc3\xa9", "\"\\u2028\xc3\xa9\""),
     };
     expect_rows(text_print_json, rows, sizeof rows / sizeof rows[0]);
