@@ -20,9 +20,9 @@ static void skip(struct slice *bytes, size_t size)
     *bytes = slice_of(bytes->data + size, bytes->size - size);
 }
 
-static void emit(struct walk *w, struct slice text, bool is_string)
+static void emit(struct walk *w, struct slice text, enum field_type type)
 {
-    w->visit(w->owner, buffer_slice(&w->path), text, is_string);
+    w->visit(w->owner, buffer_slice(&w->path), text, type);
 }
 
 /* Brackets a name with punctuation, so that the key "metadata.uid" cannot pose as that path. */
@@ -109,7 +109,8 @@ static bool time_walk(struct walk *w, struct slice message)
     time_t since_epoch = (time_t)seconds.varint;
     if (gmtime_r(&since_epoch, &parts) == NULL)
         return false;
-    emit(w, slice_of(text, strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts)), false);
+    emit(w, slice_of(text, strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts)),
+         FIELD_LITERAL);
     return true;
 }
 
@@ -120,7 +121,7 @@ static bool map_entry_walk(struct walk *w, struct slice entry, enum schema_type 
         (type == SCHEMA_QUANTITY_MAP && !wire_find(value.bytes, 1, &value)))
         return false;
     path_add_name(w, key.bytes);
-    emit(w, value.bytes, true);
+    emit(w, value.bytes, FIELD_STRING);
     return true;
 }
 
@@ -131,8 +132,6 @@ static bool field_walk(struct walk *w, const struct wire_field *field,
                        const struct schema_field *known, unsigned depth)
 {
     enum schema_type type = known != NULL ? known->type : SCHEMA_ANY;
-    if (field->is_varint && known == NULL && field->varint == 0)
-        return true; /* Kubernetes also writes the fields that are not set */
     if (field->is_varint) {
         char text[24];
         snprintf(text, sizeof text, "%" PRId64, (int64_t)field->varint);
@@ -140,15 +139,17 @@ static bool field_walk(struct walk *w, const struct wire_field *field,
              slice_of_text(type != SCHEMA_BOOL ? text
                            : field->varint     ? "true"
                                                : "false"),
-             false);
+             known == NULL && field->varint == 0 ? FIELD_BLANK : FIELD_LITERAL);
         return type == SCHEMA_ANY || type == SCHEMA_BOOL;
     }
     if (field->bytes.size == 0) {
         /* An empty message can matter: in a NetworkPolicy, an empty rule allows everything. */
-        if (type == SCHEMA_MESSAGE || type == SCHEMA_ANY)
-            emit(w, slice_of_text(known != NULL ? "{}" : ""), false);
+        if (known == NULL)
+            emit(w, slice_of_text("(empty)"), FIELD_BLANK);
+        else if (type == SCHEMA_MESSAGE || type == SCHEMA_ANY)
+            emit(w, slice_of_text("{}"), FIELD_LITERAL);
         else if (known->is_list)
-            emit(w, field->bytes, true);
+            emit(w, field->bytes, FIELD_STRING);
         return true;
     }
     if (type == SCHEMA_TIME)
@@ -159,7 +160,7 @@ static bool field_walk(struct walk *w, const struct wire_field *field,
         return message_walk(w, field->bytes, known->message, depth + 1);
     if (type == SCHEMA_ANY && depth < FIELDS_PROTOBUF_DEPTH_MAX && looks_like_message(field->bytes))
         return message_walk(w, field->bytes, NULL, depth + 1);
-    emit(w, field->bytes, true);
+    emit(w, field->bytes, FIELD_STRING);
     return true;
 }
 
@@ -194,8 +195,8 @@ static bool protobuf_walk(struct walk *w, struct slice envelope)
     if (!wire_find(envelope, 1, &type) || !wire_find(envelope, 2, &object) ||
         !wire_find(type.bytes, 1, &version) || !wire_find(type.bytes, 2, &kind))
         return false;
-    w->visit(w->owner, slice_of_text("apiVersion"), version.bytes, true);
-    w->visit(w->owner, slice_of_text("kind"), kind.bytes, true);
+    w->visit(w->owner, slice_of_text("apiVersion"), version.bytes, FIELD_STRING);
+    w->visit(w->owner, slice_of_text("kind"), kind.bytes, FIELD_STRING);
     return message_walk(w, object.bytes, schema_of_kind(kind.bytes), 0);
 }
 
@@ -231,15 +232,14 @@ static bool json_scalar_walk(struct walk *w, struct slice *text)
     if (json_take(text, '"')) {
         if (!json_take_string(text, &scalar))
             return false;
-        emit(w, scalar, true);
+        emit(w, scalar, FIELD_STRING);
         return true;
     }
     for (scalar.data = text->data;
          text->size > 0 && (isalnum(text->data[0]) || memchr("+-.", text->data[0], 3));
          skip(text, 1))
         scalar.size++;
-    if (!slice_is_text(scalar, "null"))
-        emit(w, scalar, false);
+    emit(w, scalar, slice_is_text(scalar, "null") ? FIELD_BLANK : FIELD_LITERAL);
     return scalar.size > 0;
 }
 
@@ -250,7 +250,7 @@ static bool json_walk(struct walk *w, struct slice *text, unsigned depth)
         return json_scalar_walk(w, text);
     char end = is_object ? '}' : ']';
     if (json_take(text, end)) {
-        emit(w, slice_of_text(is_object ? "{}" : "[]"), false);
+        emit(w, slice_of_text(is_object ? "{}" : "[]"), FIELD_LITERAL);
         return true;
     }
     size_t path_size = w->path.size, index = 0;

@@ -2,9 +2,8 @@
  * as `spec.containers[0].image` and `nginx`.
  *
  * Built-in kinds are stored as protobuf and custom resources as JSON, and both yield the same
- * paths. A protobuf field that schema.h does not name appears under its number. Nulls, unset
- * protobuf strings and unnamed zeros are left out, and JSON strings keep their escapes. An unnamed
- * empty field may be an unset string or an empty message: its text is empty, and not a string.
+ * paths. A protobuf field that schema.h does not name appears under its number. Unset protobuf
+ * strings are left out, and JSON strings keep their escapes.
  *
  * Owner:    the caller; nothing is allocated.
  * Thread:   any.
@@ -25,8 +24,16 @@ enum {
 
 #define FIELDS_PROTOBUF_MAGIC slice_of("k8s", 4)
 
+enum field_type {
+    FIELD_STRING,
+    FIELD_LITERAL, /* a number, Boolean or time, or an empty object or array */
+    /* A null, or an unnamed protobuf field that is 0 or empty. Kubernetes writes most unset fields
+     * this way, but also `runAsUser: 0`. */
+    FIELD_BLANK,
+};
+
 /* `path` is valid during the call. So is `text`, except that a string points into the value. */
-typedef void field_fn(void *owner, struct slice path, struct slice text, bool is_string);
+typedef void field_fn(void *owner, struct slice path, struct slice text, enum field_type type);
 
 /* Returns false if the value is malformed or in neither format, possibly after some calls. */
 bool fields_visit(struct slice value, field_fn *visit, void *owner) MUST_USE;

@@ -46,14 +46,16 @@ struct reading {
     bool has_version;
 };
 
-static void on_field(void *owner, struct slice path, struct slice text, bool is_string)
+static void on_field(void *owner, struct slice path, struct slice text, enum field_type type)
 {
     struct reading *r = owner;
     struct object *o = &r->object;
+    if (type == FIELD_BLANK)
+        return;
     o->is_terminating |= slice_is_text(path, "metadata.deletionTimestamp");
     o->has_owner |= is_owner_field(path, ".uid");
     o->has_controller |= is_owner_field(path, ".controller") && slice_is_text(text, "true");
-    if (!is_string)
+    if (type != FIELD_STRING)
         return;
     if (slice_is_text(path, "apiVersion"))
         r->has_version = true;
@@ -93,12 +95,12 @@ struct owners {
 };
 
 /* The name precedes the UID both in protobuf and in the API server's JSON. */
-static void on_owner_field(void *owner, struct slice path, struct slice text, bool is_string)
+static void on_owner_field(void *owner, struct slice path, struct slice text, enum field_type type)
 {
     struct owners *o = owner;
-    if (is_string && is_owner_field(path, ".name"))
+    if (type == FIELD_STRING && is_owner_field(path, ".name"))
         o->name = text;
-    else if (is_string && is_owner_field(path, ".uid"))
+    else if (type == FIELD_STRING && is_owner_field(path, ".uid"))
         o->visit(o->context, o->name, text);
 }
 
@@ -113,11 +115,12 @@ struct addresses {
     void *context;
 };
 
-static void on_address_field(void *owner, struct slice path, struct slice text, bool is_string)
+static void on_address_field(void *owner, struct slice path, struct slice text,
+                             enum field_type type)
 {
     struct addresses *a = owner;
-    (void)is_string;
-    if (text.size == 0 || slice_is_text(text, "None") || slice_is_text(text, "0"))
+    if (type == FIELD_BLANK || text.size == 0 || slice_is_text(text, "None") ||
+        slice_is_text(text, "0"))
         return;
     if (slice_is_text(path, "spec.clusterIP") || is_element_field(path, "spec.clusterIPs[", "") ||
         slice_is_text(path, "spec.healthCheckNodePort") ||

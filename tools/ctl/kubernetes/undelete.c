@@ -204,10 +204,10 @@ static void address_warn(FILE *out, const struct candidate *service)
     fputs("; create it again with another one\n", out);
 }
 
-static void on_subject_field(void *owner, struct slice path, struct slice text, bool is_string)
+static void on_subject_field(void *owner, struct slice path, struct slice text,
+                             enum field_type type)
 {
-    (void)is_string;
-    if (!slice_is_text(path, "metadata.creationTimestamp"))
+    if (type == FIELD_BLANK || !slice_is_text(path, "metadata.creationTimestamp"))
         return;
     fputs("Created   ", owner);
     text_print_safe(owner, text);

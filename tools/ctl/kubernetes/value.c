@@ -12,8 +12,9 @@ enum { ARENA_BYTES_MAX = 64 << 20 }; /* 40 times the largest object that Kuberne
 struct field {
     struct slice path;
     struct slice text;
+    enum field_type type;
     bool is_after;
-    bool is_blank; /* unnamed and empty; most are merely unset, so only a change is shown */
+    bool is_quoted; /* to tell it from the same text of another type */
     struct field *next;
 };
 
@@ -45,19 +46,19 @@ static bool is_public(struct slice path)
            slice_is_text(path, "type") || slice_is_text(path, "immutable");
 }
 
-static void on_field(void *owner, struct slice path, struct slice text, bool is_string)
+static void on_field(void *owner, struct slice path, struct slice text, enum field_type type)
 {
     struct fields *f = owner;
     if (f->is_full || slice_has_prefix(path, slice_of_text("metadata.managedFields")))
         return;
     struct field *field = arena_zalloc(&f->arena, sizeof *field);
     f->is_full = field == NULL || !arena_copy(&f->arena, path, &field->path) ||
-                 (!is_string && !arena_copy(&f->arena, text, &text));
+                 (type != FIELD_STRING && !arena_copy(&f->arena, text, &text));
     if (f->is_full)
         return;
     field->text = text;
     field->is_after = f->is_after;
-    field->is_blank = !is_string && text.size == 0;
+    field->type = type;
     *f->end = field;
     f->end = &field->next;
     f->count++;
@@ -77,14 +78,21 @@ static void field_print(FILE *out, const char *sign, const struct field *field, 
     fputs(": ", out);
     if (hides && !is_public(field->path))
         fputs("(hidden; use --show-secrets)", out);
-    else if (field->is_blank)
-        fputs("(empty)", out);
+    else if (field->is_quoted || field->text.size == 0)
+        text_print_quoted(out, field->text);
     else
-        (field->text.size > 0 ? text_print_safe : text_print_quoted)(out, field->text);
+        text_print_safe(out, field->text);
     fputc('\n', out);
 }
 
-static bool differences_print(FILE *out, struct fields *f, bool hides)
+static bool has_same_text(const struct field *before, const struct field *after)
+{
+    return !before->is_after && after->is_after && slice_equal(before->path, after->path) &&
+           slice_equal(before->text, after->text);
+}
+
+/* Returns false if the arena is full. */
+static bool differences_print(FILE *out, struct fields *f, bool hides, bool do_bytes_differ)
 {
     struct field **sorted = arena_alloc(&f->arena, f->count * sizeof(struct field *));
     size_t count = 0;
@@ -93,14 +101,21 @@ static bool differences_print(FILE *out, struct fields *f, bool hides)
     for (struct field *field = f->first; field != NULL; field = field->next)
         sorted[count++] = field;
     qsort(sorted, count, sizeof(struct field *), field_compare);
+    bool has_printed = false;
     for (size_t i = 0; i < count; i++) {
-        if (i + 1 < count && !sorted[i]->is_after && sorted[i + 1]->is_after &&
-            slice_equal(sorted[i]->path, sorted[i + 1]->path) &&
-            slice_equal(sorted[i]->text, sorted[i + 1]->text))
-            i++;
-        else
-            field_print(out, sorted[i]->is_after ? "+ " : "- ", sorted[i], hides);
+        if (i + 1 < count && has_same_text(sorted[i], sorted[i + 1])) {
+            if (sorted[i]->type == sorted[i + 1]->type) {
+                i++;
+                continue;
+            }
+            sorted[i]->is_quoted = sorted[i]->type == FIELD_STRING;
+            sorted[i + 1]->is_quoted = sorted[i + 1]->type == FIELD_STRING;
+        }
+        field_print(out, sorted[i]->is_after ? "+ " : "- ", sorted[i], hides);
+        has_printed = true;
     }
+    if (!has_printed && do_bytes_differ)
+        fputs("    (the values differ, but not in the fields that are shown)\n", out);
     return true;
 }
 
@@ -112,11 +127,11 @@ static void fields_print(FILE *out, struct slice before, struct slice after, boo
     bool has_before = fields_visit(before, on_field, &f);
     f.is_after = true;
     bool is_diff = fields_visit(after, on_field, &f) && has_before;
-    if (f.is_full || (is_diff && !differences_print(out, &f, hides)))
+    if (f.is_full || (is_diff && !differences_print(out, &f, hides, !slice_equal(before, after))))
         fputs("    (too many fields to show)\n", out);
     else if (!is_diff)
         for (const struct field *field = f.first; field != NULL; field = field->next)
-            if (!field->is_blank)
+            if (field->type != FIELD_BLANK) /* most are merely unset */
                 field_print(out, "", field, hides);
     arena_done(&f.arena);
 }

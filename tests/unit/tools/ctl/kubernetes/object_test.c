@@ -146,10 +146,36 @@ Test(kubernetes, an_empty_message_is_a_difference)
                    "    X n\n    apiVersion: v1\n    kind: X\n    metadata.name: n\n");
 }
 
-static void on_field(void *owner, struct slice path, struct slice text, bool is_string)
+#define CUSTOM(metadata, spec)                                                         \
+    BYTES("{\"apiVersion\":\"v\",\"kind\":\"W\",\"metadata\":{\"name\":\"w\"" metadata \
+          "},\"spec\":" spec "}")
+
+Test(kubernetes, a_zero_a_null_and_a_change_of_type_are_differences)
+{
+    /* clang-format off */
+    const struct slice unset = BYTES(OTHER "\x12\x07" "\x0a\x03\x0a\x01" "n" "\x18\x00");
+    const struct slice zero = BYTES(OTHER "\x12\x09" "\x0a\x03\x0a\x01" "n" "\x18\x00" "\x20\x00");
+    /* clang-format on */
+    expect_printed(unset, zero, "    X n\n    + 4: 0\n");
+    expect_printed(CUSTOM("", "{\"a\":\"false\",\"b\":1,\"d\":null}"),
+                   CUSTOM("", "{\"a\":false,\"b\":\"1\",\"c\":null,\"d\":null}"),
+                   "    W w\n    - spec.a: \"false\"\n    + spec.a: false\n"
+                   "    - spec.b: 1\n    + spec.b: \"1\"\n    + spec.c: null\n");
+    struct object object = object_read(CUSTOM(",\"deletionTimestamp\":null", "1"));
+    cr_assert(object.format == OBJECT_READABLE && !object.is_terminating);
+}
+
+Test(kubernetes, a_difference_that_is_not_shown_is_mentioned)
+{
+    expect_printed(CUSTOM("", "1"), CUSTOM(",\"managedFields\":[1]", "1"),
+                   "    W w\n    (the values differ, but not in the fields that are shown)\n");
+    expect_printed(CUSTOM("", "1"), CUSTOM("", "1"), "    W w\n");
+}
+
+static void on_field(void *owner, struct slice path, struct slice text, enum field_type type)
 {
     (void)text;
-    (void)is_string;
+    (void)type;
     *(size_t *)owner = path.size;
 }
 
