@@ -387,6 +387,22 @@ def test_kubernetes_objects_are_decoded_and_compared_by_field(node, page):
     assert texts(page, ".removed, .added") == ["- spec.replicas: 2", "+ spec.replicas: 3"]
 
 
+def test_a_diff_shows_empty_fields_and_mentions_what_it_omits(node, page):
+    def compare(name, version, kind, *values):
+        for metadata, spec in values:
+            put(node, b"/registry/" + name.encode(), kubernetes(version, kind, metadata, (2, message((1, b""), *spec))))
+        page.open(console(node, f"keys//registry/{name}"))
+        page.shows("main h2", f"/registry/{name}")
+        page.click("tbody tr:nth-child(2) input[name=from]")
+        return texts(page, ".removed, .added")
+    policy = b"networking.k8s.io/v1", b"NetworkPolicy"
+    assert compare("policy", *policy, ([], []), ([], [(2, b"")])) == ["+ spec.ingress[0]: {}"]
+    assert compare("other", b"v1", b"X", ([], []), ([], [(2, b""), (4, 0)])) == ["+ 2.2: (empty)", "+ 2.4: 0"]
+    assert page.text("pre").count("(empty)") == 1
+    assert compare("managed", b"v1", b"X", *(([(17, message((7, fields)))], []) for fields in (b"a", b"b"))) == []
+    page.shows(".value [role=status]", "The values differ, but not in what is shown here.")
+
+
 def secret(password):
     applied = pair(b"kubectl.kubernetes.io/last-applied-configuration", b'{"stringData":\n"%s"}' % password)
     return kubernetes(b"v1", b"Secret", [(12, applied)], (2, pair(b"password", password)), (2, pair(b"user", b"hunter0")))
@@ -395,6 +411,7 @@ def secret(password):
 @pytest.mark.parametrize("name, encode, changed", [
     ("protobuf", secret, "+ data[password]: (hidden)"),
     ("damaged", lambda password: secret(password)[:-8], "+ contents: (hidden)"),
+    ("yaml", lambda password: b"kind: Secret\ndata:\n  password: %s\n" % password, "+ contents: (hidden)"),
     ("json", lambda password: b'{"kind":"Secret","data":{"password":"%s"}}' % password, "+ contents: (hidden)")])
 def test_a_secret_is_hidden_until_asked_for(node, page, name, encode, changed):
     key = f"/registry/secrets/shop/{name}"

@@ -13,6 +13,9 @@ const LINES_MAX = 20000; // a hostile value could otherwise expand to hundreds o
 // Precedes a confidential value, which extends to the end of its line. Elsewhere, NUL is escaped.
 const CONFIDENTIAL = "\0";
 
+// Ends the line of an empty field of unknown type: usually an unset string, but perhaps an empty message.
+const BLANK = ": (empty)";
+
 // ---- field names: number -> name, or [name, type]. A name that ends in [] is a repeated field. ----
 
 const TEXT = "text";
@@ -40,6 +43,7 @@ const POD_SPEC = {
 const SELECTOR = ["selector", { 1: ["matchLabels", MAP] }];
 const TEMPLATE = ["template", { 1: ["metadata", META], 2: ["spec", POD_SPEC] }];
 const WORKLOAD = { 2: ["spec", { 1: "replicas", 2: SELECTOR, 3: TEMPLATE }], 3: "status" };
+const PEER = { 1: ["podSelector", SELECTOR[1]], 2: ["namespaceSelector", SELECTOR[1]], 3: "ipBlock" };
 const SPEC_AND_STATUS = { 2: "spec", 3: "status" };
 
 // By "apiVersion kind". Field 1 of every kind is its metadata.
@@ -58,6 +62,8 @@ const KINDS = {
   "apps/v1 ReplicaSet": WORKLOAD,
   "apps/v1 StatefulSet": WORKLOAD,
   "apps/v1 DaemonSet": { 2: ["spec", { 1: SELECTOR, 2: TEMPLATE }], 3: "status" },
+  "networking.k8s.io/v1 NetworkPolicy": { 2: ["spec", { 1: PEER[1], 2: ["ingress[]", { 1: "ports[]", 2: ["from[]", PEER] }],
+    3: ["egress[]", { 1: "ports[]", 2: ["to[]", PEER] }], 4: "policyTypes[]" }] },
   "coordination.k8s.io/v1 Lease": { 2: ["spec", { 1: "holderIdentity", 2: "leaseDurationSeconds", 3: ["acquireTime", TIME],
     4: ["renewTime", TIME], 5: "leaseTransitions" }] },
 };
@@ -113,7 +119,17 @@ function addText(lines, path, bytes) {
   else lines.push(`${path}: |`, ...parts.map((part) => `  ${readable(part)}`));
 }
 
+// An empty message can matter: in a NetworkPolicy, an empty rule allows everything.
+function addEmpty(lines, path, type) {
+  if (typeof type === "object") lines.push(`${path}: {}`);
+  else if (lines.hasBlanks || path.endsWith("]")) lines.push(path + BLANK);
+}
+
 function addField(lines, path, value, type, depth) {
+  if (value === "") {
+    addEmpty(lines, path, type);
+    return;
+  }
   if (typeof value === "bigint") {
     lines.push(`${path}: ${BigInt.asIntN(64, value)}`);
     return;
@@ -137,7 +153,7 @@ function addFields(lines, prefix, fields, names, depth) {
     const [name, type] = [names[number] ?? String(number)].flat();
     const index = counts.get(number) ?? 0;
     counts.set(number, index + 1);
-    if (value === "" || type === OMITTED) continue; // Kubernetes encodes unset strings and messages too
+    if (type === OMITTED) continue;
     const isIndexed = name.endsWith("[]") || (index > 0 && type !== MAP && type !== SECRET_MAP);
     addField(lines, prefix + name.replace("[]", "") + (isIndexed ? `[${index}]` : ""), value, type, depth);
   }
@@ -146,20 +162,36 @@ function addFields(lines, prefix, fields, names, depth) {
 export const isObject = (value) => unwrap(value) !== undefined;
 
 // Returns an object's fields, one per line. Pass the lines through `conceal` or `disclose` to display them.
-export function objectLines(value) {
+// `hasBlanks` adds the empty fields, which are of interest only in a diff, and only if they have changed.
+export function objectLines(value, hasBlanks = false) {
   const { apiVersion, kind, fields } = unwrap(value);
-  const lines = [`apiVersion: ${readable(apiVersion)}`, `kind: ${readable(kind)}`];
+  const lines = Object.assign([`apiVersion: ${readable(apiVersion)}`, `kind: ${readable(kind)}`], { hasBlanks });
   addFields(lines, "", fields, { 1: ["metadata", META], ...KINDS[`${apiVersion} ${kind}`] }, 0);
   if (lines.length > LINES_MAX) lines.splice(LINES_MAX, Infinity, `(only the first ${LINES_MAX} lines are shown)`);
   return lines.join("\n");
 }
 
+export const isBlank = (line) => line.endsWith(BLANK);
+
 // ---- Secrets ----
 
-// Also recognizes a Secret that is stored as JSON, or is too damaged to decode.
-export function isSecret(value) {
-  return value.startsWith(MAGIC) ? value.slice(0, 32).includes("\x12\x06Secret")
-    : /^\s*\{/.test(value) && /"kind"\s*:\s*"Secret"/.test(value) && isJsonSecret(value);
+// Returns undefined unless `value` is a Kubernetes object in JSON.
+function jsonKind(value) {
+  try {
+    const { apiVersion, kind, metadata } = JSON.parse(value);
+    return [apiVersion, kind, metadata.name].every((text) => typeof text === "string") ? kind : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+// A value that cannot be decoded counts as a Secret if it looks like one, or if its key does, as in holdfastctl.
+export function isSecret(key, value) {
+  const kind = unwrap(value)?.kind ?? jsonKind(value);
+  if (kind) return kind === "Secret";
+  if (value === "" || value.startsWith("k8s:enc:")) return false;
+  return key.includes("/secrets/") || (value.startsWith(MAGIC) ? value.slice(0, 32).includes("\x12\x06Secret")
+    : /^\s*\{/.test(value) && /"kind"\s*:\s*"Secret"/.test(value) && isJsonSecret(value));
 }
 
 // Other objects mention the kind Secret in their references.
@@ -172,16 +204,16 @@ function isJsonSecret(value) {
 }
 
 // Returns the lines of a Secret in any encoding, with its contents marked as confidential.
-export const secretLines = (value) => (isObject(value) && unwrap(value).apiVersion === "v1" ? objectLines(value)
+export const secretLines = (value, hasBlanks) => (unwrap(value)?.apiVersion === "v1" ? objectLines(value, hasBlanks)
   : `kind: Secret\ncontents: ${CONFIDENTIAL}${readable(value)}`);
 
 export const conceal = (lines) => lines.replace(/\0[^\n]*/g, "(hidden)");
 export const disclose = (lines) => lines.replaceAll(CONFIDENTIAL, "");
 
 // Describes any value in one line of about `length` characters, without the contents of a Secret.
-export function summary(value, length) {
+export function summary(key, value, length) {
   const object = unwrap(value);
-  if (!object) return isSecret(value) ? "Secret (hidden)" : readable(value.slice(0, length));
+  if (!object) return isSecret(key, value) ? "Secret (hidden)" : readable(value.slice(0, length));
   const meta = parse(bytesOf(object.fields, 1));
   return readable(`${object.kind} ${[bytesOf(meta, 3), bytesOf(meta, 1)].filter(Boolean).join("/")}`.slice(0, length));
 }

@@ -44,7 +44,7 @@ function lockTable(locks) {
       h("thead", null, headRow(["Name", "Held by lease", "Value"], ["Waiting"])),
       h("tbody", null, locks.map((l) => h("tr", { "data-key": l.prefix },
         h("th", { scope: "row", class: "key" }, h("a", { href: `#/keys/${toPath(l.holder)}` }, readable(l.prefix.slice(0, -1)))),
-        h("td", { class: "key" }, hex(l.lease ?? 0)), h("td", { class: "preview" }, summary(l.value, 100)),
+        h("td", { class: "key" }, hex(l.lease ?? 0)), h("td", { class: "preview" }, summary(l.holder, l.value, 100)),
         h("td", { class: "number" }, number(l.waiting)))))));
 }
 

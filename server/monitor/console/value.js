@@ -7,7 +7,7 @@ import { call, decode, encode, readable } from "./api.js";
 import { diffLines, withContext } from "./diff.js";
 import { bytes, h, headRow, number, plural, show } from "./dom.js";
 import { FORMATS, formatsOf } from "./forms.js";
-import { conceal, disclose, isSecret, secretLines } from "./kubernetes.js";
+import { conceal, disclose, isBlank, isSecret, secretLines } from "./kubernetes.js";
 
 const VERSIONS = 10; // versions per page
 const SHOWN_BYTES = 64 * 1024;
@@ -35,7 +35,7 @@ class Pane {
   }
 
   isHidden(kv) {
-    return !this.showsSecret && isSecret(kv.value);
+    return !this.showsSecret && isSecret(this.key, kv.value);
   }
 
   async read() {
@@ -161,7 +161,7 @@ class Pane {
     const canEdit = this.to === this.from && FORMATS[this.format].edit && !this.isHidden(this.kv);
     const toggleSecret = () => { this.showsSecret = !this.showsSecret; this.draw(); };
     return h("div", { class: "actions" },
-      this.versions.some((kv) => isSecret(kv.value)) &&
+      this.versions.some((kv) => isSecret(this.key, kv.value)) &&
         h("button", { type: "button", onclick: toggleSecret }, this.showsSecret ? "Hide secret" : "Show secret"),
       !this.isHidden(this.kv) && h("div", { class: "choice", role: "group", "aria-label": "Format" }, formatsOf(this.kv.value).map((format) => h("button", {
         type: "button", "aria-pressed": String(format === this.format), onclick: () => { this.format = format; this.draw(); },
@@ -181,10 +181,10 @@ class Pane {
     return kv.value.length > SHOWN_BYTES && !this.isHidden(kv) && this.formatOf(kv) !== "Kubernetes";
   }
 
-  linesOf(kv) {
-    if (this.isHidden(kv)) return secretLines(kv.value);
+  linesOf(kv, hasBlanks = false) {
+    if (this.isHidden(kv)) return secretLines(kv.value, hasBlanks);
     const format = this.formatOf(kv);
-    if (!this.isTruncated(kv)) return FORMATS[format].lines(kv.value);
+    if (!this.isTruncated(kv)) return FORMATS[format].lines(kv.value, hasBlanks);
     const start = kv.value.slice(0, SHOWN_BYTES);
     return format === "Hex" ? FORMATS.Hex.lines(start) : start;
   }
@@ -198,7 +198,12 @@ class Pane {
         h("pre", { class: `text ${this.format.toLowerCase()}`, tabindex: "0", "aria-label": "Value" }, display(this.linesOf(to))),
         this.isTruncated(to) && h("p", { class: "quiet" }, `Showing the first ${bytes(SHOWN_BYTES)} of ${bytes(to.value.length)}.`));
     }
-    const lines = withContext(diffLines(this.linesOf(from), this.linesOf(to)));
+    const diff = diffLines(this.linesOf(from, true), this.linesOf(to, true));
+    if (diff.every((line) => line.sign === " ")) {
+      return h("p", { class: "quiet", role: "status" },
+        from.value === to.value ? "The values are identical." : "The values differ, but not in what is shown here.");
+    }
+    const lines = withContext(diff.filter((line) => line.sign !== " " || !isBlank(line.text)));
     const names = { "-": "removed", "+": "added", " ": "" };
     return h("pre", { class: "text", tabindex: "0", "aria-label": `From revision ${from.revision} to ${to.revision}` },
       lines.map((line) => (line === null ? h("span", { class: "gap" }, "⋯\n")

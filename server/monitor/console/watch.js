@@ -39,9 +39,10 @@ class Watch {
     this.next = Number(message.header.revision) + 1; // resume here after reconnecting
     for (const event of message.events ?? []) {
       this.seen++;
+      const key = decode(event.kv.key);
       const value = decode(event.kv.value);
-      this.events.unshift({ at: Date.now(), id: this.seen, isDelete: event.type === "DELETE", key: decode(event.kv.key),
-        preview: summary(value, 200), size: value.length, revision: Number(event.kv.mod_revision) });
+      this.events.unshift({ at: Date.now(), id: this.seen, isDelete: event.type === "DELETE", key,
+        preview: summary(key, value, 200), size: value.length, revision: Number(event.kv.mod_revision) });
     }
     this.events.length = Math.min(this.events.length, KEPT);
     this.scheduleRedraw();
