@@ -276,9 +276,13 @@ bool node_blank_describe(const struct node *node, struct error *ret_text)
                   b->dissenter->name, b->dissenter->peer.urls[0]);
     else
         return false;
-    if (is_restoring(node))
-        error_append(ret_text, ". --restore-if-empty: %s", b->restore_status.message);
     return true;
+}
+
+void node_blank_append_restore_status(const struct node *node, struct error *text)
+{
+    if (node_is_blank(node) && is_restoring(node))
+        error_append(text, ". --restore-if-empty: %s", node->blank->restore_status.message);
 }
 
 /* ---- module hooks ---- */

@@ -66,8 +66,11 @@ bool node_blank_may_restore(const struct node *node);
 uint64_t node_blank_removed_id(const struct node *node);
 void node_blank_set_removed_id(struct node *node, uint64_t id);
 
-/* Records what --restore-if-empty is doing, for node_blank_describe. Copied. */
+/* Records what --restore-if-empty is doing. Copied. */
 void node_blank_on_restore_status(struct node *node, const char *status);
+
+/* Appends that status, if any. It may quote the repository's errors, so it is only for the log. */
+void node_blank_append_restore_status(const struct node *node, struct error *text);
 
 /* Says what a blank member is waiting for, and what would help. Returns false if that is only the
  * other initial members. */

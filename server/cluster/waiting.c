@@ -99,7 +99,10 @@ static void on_timer(void *owner)
     struct node_waiting *w = node->waiting;
     struct error text;
     uint64_t now_ms = io_now_ms(node->io);
-    if (node_waiting_describe(node, &text) &&
+    bool is_waiting = node_waiting_describe(node, &text);
+    if (is_waiting)
+        node_blank_append_restore_status(node, &text);
+    if (is_waiting &&
         (strcmp(text.message, w->logged.message) != 0 || now_ms - w->logged_ms >= REPEAT_MS)) {
         log_waiting(node, text.message);
         w->logged = text;

@@ -129,6 +129,8 @@ static void respond_health(struct probe *p, const char *reason, const char *deta
         http_respond_text(p->http, 200, text_type, NULL, buffer_slice(&text));
 }
 
+/* Probes need no credentials, so they must not tell an attacker which protection is missing, nor
+ * quote a repository's errors, which may contain a URL with a password. */
 static void write_warnings(const struct api *api, struct buffer *out)
 {
     const struct fence *fence = &node_succession(api->options.node)->fence;
@@ -137,8 +139,8 @@ static void write_warnings(const struct api *api, struct buffer *out)
         buffer_add_format(out, "[!]waiting: %s\n", waiting.message);
     if (fence->index != 0)
         buffer_add_format(out, "[!]fenced: %s\n", fence->reason);
-    for (const char *const *warning = api->options.warnings; warning && *warning; warning++)
-        buffer_add_format(out, "[!]%s\n", *warning);
+    if (api->options.warnings && api->options.warnings[0])
+        buffer_add_text(out, "[!]unsafe settings: this member listed them in its log at startup\n");
 }
 
 /* Reports what could be restored if all members were lost now. */
@@ -158,7 +160,7 @@ static void write_backup(const struct archives *archive, struct buffer *out)
         buffer_add_text(
             out, "[!]backup alarm: an anomaly was detected; run `holdfastctl backup status`\n");
     if (status.fence_error[0] != '\0')
-        buffer_add_format(out, "[!]fence check is failing: %s\n", status.fence_error);
+        buffer_add_text(out, "[!]fence check is failing: this member's log says why\n");
 }
 
 /* Responds to /livez or /readyz, with a line per check if one failed or ?verbose is set. */

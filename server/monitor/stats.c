@@ -9,6 +9,7 @@
 #include "rpc/wire/tls.h"
 #include "server/backup/archiver/archives.h"
 #include "server/backup/archiver/inventory.h"
+#include "server/backup/format/keys.h"
 #include "server/backup/standby/log_sender.h"
 #include "server/cluster/leader_rpc.h"
 #include "server/monitor/history.h"
@@ -75,6 +76,19 @@ static bool fill_slowest(const struct api *api, struct arena *a,
         to->slowest[to->n_slowest++] = &calls[i];
     }
     qsort(to->slowest, to->n_slowest, sizeof *to->slowest, compare_slowest);
+    return true;
+}
+
+static bool fill_security(const struct api *api, struct arena *a,
+                          Holdfastpb__MemberStatsResponse *to)
+{
+    const struct backup_keys *keys = api->options.backup_keys;
+    to->security = arena_alloc(a, sizeof *to->security);
+    if (!to->security)
+        return false;
+    holdfastpb__security_stats__init(to->security);
+    to->security->has_auth = api_auth(api)->is_enabled;
+    to->security->has_backup_keys = keys && keys->recipient_count > 0;
     return true;
 }
 
@@ -215,6 +229,8 @@ static bool fill(void *owner, const Holdfastpb__MemberStatsRequest *request, str
     const struct api *api = p->api;
     if (request->probes_witness)
         node_witness_refresh(api->options.node);
+    if (!fill_security(api, a, to))
+        return false;
     to->id = node_status(api->options.node).member_id;
     to->history = node_history(api->options.node).id;
     to->unix_ms = api->options.io->ops->wall_ms(api->options.io);

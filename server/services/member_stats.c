@@ -18,10 +18,32 @@ struct stats_query {
     struct budget_detached charge; /* of BUDGET_MEMBER_RPCS */
 };
 
+static bool is_root(struct api_call *call)
+{
+    struct caller_perms perms;
+    bool has_all = caller_perms_ref(call, &perms) == ETCD_OK && perms.has_all;
+    caller_perms_unref(&perms);
+    return has_all;
+}
+
+/* Removes what would help an attacker. A repository's errors may quote a URL with a password. */
+static void redact(Holdfastpb__MemberStatsResponse *response)
+{
+    static char redacted[] = "the details require the root role";
+    Holdfastpb__BackupStats *backup = response->backup;
+    response->security = NULL;
+    if (backup && backup->error[0] != '\0')
+        backup->error = redacted;
+    if (backup && backup->fence_error[0] != '\0')
+        backup->fence_error = redacted;
+}
+
 static void reply(struct api_call *call, Holdfastpb__MemberStatsResponse *response)
 {
     Etcdserverpb__ResponseHeader header = api_header(call->api);
     response->header = &header;
+    if (!is_root(call))
+        redact(response);
     api_call_reply(call, &response->base);
 }
 

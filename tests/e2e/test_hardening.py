@@ -82,7 +82,7 @@ def test_unsafe_settings_are_reported():
         warning = "clients on other machines connect without TLS"
         assert warning in node.log
         page = run(["curl", "-sf", f"{node.client_url}/readyz?verbose"]).stdout.decode()
-        assert f"[!]{warning}" in page and page.endswith("ok\n")
+        assert "[!]unsafe settings" in page and warning not in page and page.endswith("ok\n")
         assert run(["curl", "-sf", f"{node.client_url}/readyz"]).stdout == b"ok\n"
         node.stop()
 
