@@ -6,14 +6,15 @@ import base64
 import json
 
 from harness.certs import Authority
-from harness.cluster import Cluster, holdfastctl, status, wait_until
+from harness.cluster import Cluster, holdfastctl, leader_of, status, wait_until
+from harness.faultfs import FaultFs
 from harness.faults import FAST
-from harness.rpc import alarm, pb
+from harness.rpc import Client, Put, alarm, pb, send_all
 from harness.tls import TlsNode, server_flags
 
 EXIT_CODES = {"ok": 0, "warning": 0, "failed": 1, "unknown": 2}
 CHECKS = {"quorum", "failure-domains", "alarms", "versions", "clock-skew", "disk-latency", "disk-space", "quota",
-          "certificates", "backups"}
+          "certificates", "backups", "security"}
 
 
 def doctor(endpoint, *flags):
@@ -41,7 +42,8 @@ def test_from_healthy_to_a_lost_quorum():
         node, second, third = cluster.start().nodes
         wait_findings(node.endpoint, "quorum ok: 3 of 3", "failure-domains ok", "alarms ok", "versions ok",
                       "clock-skew ok", "quota ok: the fullest member", "backups warning: no archive is configured",
-                      "certificates warning: n2 has no certificate for clients or peers")
+                      "certificates warning: n2 has no certificate for clients or peers",
+                      "security warning: authentication is disabled")
         wait_until(lambda: " unknown: " not in doctor(node.endpoint), "a check could not be made")
 
         alarm(node, pb.AlarmRequest.ACTIVATE, pb.NOSPACE, status(node)["header"]["member_id"])
@@ -98,7 +100,8 @@ def test_the_bundle_has_no_keys_values_or_secrets(tmp_path):
                    "the credential should be in the response that the bundle is made from")
 
         found = doctor(endpoint, root, f"--bundle={bundle}")
-        assert "backups ok" not in found
+        assert "backups ok" not in found and "security warning: n1 neither encrypts nor signs" in found
+        assert "authentication is disabled" not in found
         written = bundle.read_text()
         for secret in *secrets, str(tmp_path):
             for form in secret, secret.encode().hex(), base64.b64encode(secret.encode()).decode()[:-4]:
@@ -109,3 +112,17 @@ def test_the_bundle_has_no_keys_values_or_secrets(tmp_path):
 
         again = holdfastctl(endpoint, root, "doctor", f"--bundle={bundle}", check=False)
         assert again.returncode == 6 and b"File exists" in again.stderr and bundle.read_text() == written
+
+
+def test_lag_is_found_without_the_root_role():
+    with FaultFs() as disk, Cluster(3, ["--bcrypt-cost=4"], directory=disk.mount) as cluster:
+        leader = leader_of(cluster.start())
+        slow = next(node for node in cluster.nodes if node is not leader)
+        disk.send(f"hold write {slow.name}/member/journal/*.seg")
+        with Client(leader.endpoint) as client:
+            for _ in range(21):  # a member counts as caught up to within 4096 entries
+                assert send_all(client.kv.Put, [Put(key=b"key")] * 200) == 200
+        for command in ("user add root:secret", "user grant-role root root", "user add ann:secret", "auth enable"):
+            holdfastctl(leader.endpoint, *command.split())
+        wait_findings(leader.endpoint, f"quorum warning: {slow.name} is 42", "security unknown", flags=["--user=ann:secret"])
+        disk.send("release")

@@ -491,6 +491,34 @@ static void check_backups(const struct check *c)
         check_archive(c, leader->backup);
 }
 
+/* ---- security ---- */
+
+static void check_security(const struct check *c)
+{
+    const struct top *t = c->cluster;
+    bool is_withheld = false;
+    bool lacks_auth = false;
+    const char *without_keys = NULL;
+    for (const struct top_member *m = t->members; m < t->members + t->count; m++) {
+        const Holdfastpb__SecurityStats *security = m->now ? m->now->security : NULL;
+        is_withheld |= m->now && !security;
+        lacks_auth |= security && !security->has_auth;
+        if (security && m->now->backup && !security->has_backup_keys && !without_keys)
+            without_keys = m->name;
+    }
+    if (is_withheld)
+        note(c, DOCTOR_UNKNOWN, "Run doctor as a user with the root role.",
+             "the security settings could not be read");
+    if (lacks_auth)
+        note(c, DOCTOR_WARNING,
+             "Enable it, unless --client-cert-auth admits only trusted clients (docs/security.md).",
+             "authentication is disabled: every client that can connect has full access");
+    if (without_keys)
+        note(c, DOCTOR_WARNING, "Set --backup-keys on all members (docs/backup.md).",
+             "%s neither encrypts nor signs the archive", without_keys);
+    note(c, DOCTOR_OK, "", "authentication is enabled, and no member archives without keys");
+}
+
 /* ---- all checks ---- */
 
 static void note_missing_responses(const struct check *c)
@@ -524,6 +552,7 @@ void doctor_check(const struct top *cluster, const struct doctor_clock *clocks,
         { "quota", check_quota, true },
         { "certificates", check_certificates, true },
         { "backups", check_backups, true },
+        { "security", check_security, true },
     };
     ret_report->status = DOCTOR_OK;
     ret_report->count = 0;

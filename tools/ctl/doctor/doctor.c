@@ -67,9 +67,15 @@ static bool endpoint_check(struct client *client, struct ctl_error *ret_error)
                                    "`holdfastctl standby status`");
 }
 
+/* Without the root role, lag is measured against the leader's previous response. */
+static bool members_read(struct top *t, struct ctl_error *ret_error)
+{
+    return top_read(t, ret_error) && (!t->is_restricted || top_read(t, ret_error));
+}
+
 static bool cluster_read(const struct ctl *ctl, struct top *t, struct ctl_error *ret_error)
 {
-    if (!top_read(t, ret_error))
+    if (!members_read(t, ret_error))
         return false;
     if (!t->has_witness)
         return true;
@@ -78,7 +84,7 @@ static bool cluster_read(const struct ctl *ctl, struct top *t, struct ctl_error 
         if (t->members[i].now)
             (void)ctl_state_reaches_witness(ctl, t->members[i].id);
     top_done(t);
-    return top_read(t, ret_error);
+    return members_read(t, ret_error);
 }
 
 static bool bundle_write(const struct ctl *ctl, const struct doctor_report *report,

@@ -11,6 +11,7 @@ static struct response {
     Holdfastpb__MemberStatsResponse stats;
     Holdfastpb__Statistic statistics[STATISTICS_MAX], *statistic_list[STATISTICS_MAX];
     Holdfastpb__Sample samples[SAMPLES], *sample_list[SAMPLES];
+    Holdfastpb__SecurityStats security;
     Holdfastpb__BackupStats backup;
     Holdfastpb__TlsStats tls;
     Holdfastpb__CertificateStats server, peer, ca, crl;
@@ -73,6 +74,9 @@ static void add_healthy_member(void)
     r->stats.n_samples = SAMPLES;
     r->stats.backup = &r->backup;
     r->stats.tls = &r->tls;
+    holdfastpb__security_stats__init(&r->security);
+    r->security.has_auth = r->security.has_backup_keys = true;
+    r->stats.security = &r->security;
     set_fsync(i, 0, 10000);
     set(i, "etcd_server_has_leader", 1);
     set(i, "etcd_server_is_leader", i == 0);
@@ -125,7 +129,7 @@ Test(doctor, a_healthy_cluster_passes_every_check)
 {
     expect("quorum", DOCTOR_OK, "3 of 3 voters are healthy");
     cr_assert_eq(report.status, DOCTOR_OK);
-    cr_assert_eq(report.count, 10);
+    cr_assert_eq(report.count, 11);
 }
 
 Test(doctor, a_check_that_lacks_a_member_is_unknown)
@@ -185,7 +189,7 @@ Test(doctor, failure_domains)
 {
     cluster.members[1].zone[1] = '1';
     expect("failure-domains", DOCTOR_WARNING, "losing zone z1 loses quorum");
-    cr_assert_eq(report.count, 10, "a zone is reported once");
+    cr_assert_eq(report.count, 11, "a zone is reported once");
     cluster.members[1].zone[0] = '\0';
     expect("failure-domains", DOCTOR_UNKNOWN, "1 voter has no zone");
     cluster.is_restricted = true;
@@ -197,7 +201,7 @@ Test(doctor, alarms_and_versions)
     for (size_t i = 0; i < MEMBERS; i++)
         set(i, "holdfast_alarm_nospace", 1);
     expect("alarms", DOCTOR_FAILED, "NOSPACE");
-    cr_assert_eq(report.count, 10, "an alarm of the cluster is reported once");
+    cr_assert_eq(report.count, 11, "an alarm of the cluster is reported once");
     set(1, "holdfast_alarm_corrupt", 1);
     expect("alarms", DOCTOR_FAILED, "n2: CORRUPT");
     responses[2].stats.version = text("1.1.0");
@@ -295,6 +299,18 @@ Test(doctor, backups_are_judged_by_the_leader)
     expect("backups", DOCTOR_FAILED, "n1 has no repository");
     responses[1].stats.backup = responses[2].stats.backup = NULL;
     expect("backups", DOCTOR_WARNING, "no archive is configured");
+}
+
+Test(doctor, security)
+{
+    responses[1].security.has_backup_keys = false;
+    expect("security", DOCTOR_WARNING, "n2 neither encrypts nor signs");
+    responses[1].stats.backup = NULL;
+    expect("security", DOCTOR_OK, "authentication is enabled");
+    responses[0].security.has_auth = false;
+    expect("security", DOCTOR_WARNING, "authentication is disabled");
+    responses[2].stats.security = NULL;
+    expect("security", DOCTOR_UNKNOWN, "could not be read");
 }
 
 Test(doctor, the_report_holds_the_worst_case)
