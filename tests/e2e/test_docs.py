@@ -55,7 +55,7 @@ class Demo:
     def __init__(self, log):
         self.log = log
         with open(log, "w") as out:
-            self.process = subprocess.Popen([f"{BUILD}/holdfast-demo", "--cluster"], stdout=out)
+            self.process = subprocess.Popen([f"{BUILD}/holdfast-demo", "--cluster"], stdout=out, stderr=out)
         wait_until(lambda: "Ctrl-C" in log.read_text(), "the cluster did not start")
 
     def members(self):
@@ -151,6 +151,21 @@ def test_getting_started(demo, tmp_path):
     first, *steps = steps_of("getting-started.md", demo.fill_in)
     assert first.command == "make cluster\n"
     follow(steps, tmp_path / "work", demo)
+
+
+def test_the_cluster_shows_its_console_and_no_log_of_a_killed_member(demo):
+    with urllib.request.urlopen(re.search(r"web console: (\S+)", demo.log.read_text())[1]) as page:
+        assert page.headers.get_content_type() == "text/html"
+    os.kill(int(demo.members()[0][2]), signal.SIGKILL)
+    wait_until(lambda: "n1 is down" in demo.log.read_text(), "the demo did not notice")
+    assert "tail of" not in demo.log.read_text()
+
+
+def test_the_figures_of_the_demo_add_up():
+    output = run([f"{BUILD}/holdfast-demo"]).stdout.decode()
+    acknowledged, unknown = re.search(r"(\d+) writes acknowledged, (\d+) with unknown", output).groups()
+    extra = re.findall(rf"has {acknowledged} of {acknowledged} acknowledged writes, and (\d+) of those", output)
+    assert len(extra) == 3 and int(extra[0]) <= int(unknown) and not re.search(r"\bnodes?\b", output)
 
 
 def test_api_with_curl(demo, tmp_path):

@@ -41,7 +41,7 @@ def test_the_tarball_runs_a_cluster_from_any_path_in_an_empty_system(container, 
     assert container.call("/any path/libexec/holdfast/etcdctl", "put", "greeting", "hello") == "OK\n"
     assert container.stop("INT") == 0
     container.start("/any path/bin/holdfast-demo")
-    container.wait_for("every acknowledged write is on every node")
+    container.wait_for("every acknowledged write is on every member")
 
 
 def test_the_image_is_small(arch):

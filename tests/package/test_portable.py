@@ -52,6 +52,6 @@ def test_build_install_and_run(tmp_path, suite, compiler, flags):
     installed = system.sh("make install V=1 PREFIX=/usr DESTDIR='/tmp/staged files'")
     assert b" -c " not in installed.stdout
     demo = system.sh("'/tmp/staged files/usr/bin/holdfast-demo'")
-    assert b"every acknowledged write is on every node" in demo.stdout
+    assert b"every acknowledged write is on every member" in demo.stdout
     assert (system.root / "tmp/staged files/etc/holdfast/holdfast.yaml").exists()
     shutil.rmtree(system.root)

@@ -19,6 +19,7 @@ static void print_overview(const struct demo_nodes *nodes, const struct demo_nod
         if (node->client_port != default_ports[i])
             demo_print(DEMO_BOLD, "    port %u was in use", default_ports[i]);
     }
+    demo_print(DEMO_PLAIN, "web console: http://%s/console", nodes->items[0].endpoint);
     demo_print(DEMO_GOOD, "%s is the leader. Try:", leader->name);
     printf("\n    export ETCDCTL_ENDPOINTS=%s,%s,%s\n", nodes->items[0].endpoint,
            nodes->items[1].endpoint, nodes->items[2].endpoint);
@@ -33,7 +34,7 @@ static void print_overview(const struct demo_nodes *nodes, const struct demo_nod
     const char *ctl = is_ours ? "holdfastctl" : "etcdctl";
     printf("    %s put greeting hello && %s get greeting\n"
            "    %s endpoint status -w table\n\n"
-           "Kill a node with kill -9, and the others keep serving. Ctrl-C stops all three.\n",
+           "Kill a member with kill -9, and the others keep serving. Ctrl-C stops all three.\n",
            ctl, ctl, ctl);
     fflush(stdout);
 }

@@ -135,9 +135,9 @@ struct demo_options {
 static const char usage[] =
     "usage: holdfast-demo [--cluster] [--server PROGRAM] [--data-dir DIR]\n"
     "\n"
-    "Without --cluster: starts three nodes on loopback, writes to them, kills the leader and\n"
+    "Without --cluster: starts three members on loopback, writes to them, kills the leader and\n"
     "then a follower, restarts both, and checks that no acknowledged write is lost.\n"
-    "With --cluster: runs the three nodes in the foreground until Ctrl-C.\n"
+    "With --cluster: runs the three members in the foreground until Ctrl-C.\n"
     "\n"
     "  --server PROGRAM  default: holdfastd in this program's directory\n"
     "  --data-dir DIR    default: a temporary directory, removed on exit\n";

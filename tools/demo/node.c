@@ -229,7 +229,8 @@ bool demo_node_is_alive(struct demo_node *node)
         fprintf(stderr, "demo: %s was killed by signal %d\n", node->name, WTERMSIG(status));
     else
         fprintf(stderr, "demo: %s exited with code %d\n", node->name, WEXITSTATUS(status));
-    log_tail_print(node);
+    if (!WIFSIGNALED(status) || WTERMSIG(status) != SIGKILL)
+        log_tail_print(node);
     return false;
 }
 

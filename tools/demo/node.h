@@ -48,7 +48,8 @@ void demo_node_kill(struct demo_node *node);
  * running after ten seconds. */
 void demo_nodes_stop(struct demo_nodes *nodes);
 
-/* Returns false if the process has exited, and then prints the tail of its log on stderr. */
+/* Returns false if the process has exited, and then prints the tail of its log on stderr, except
+ * after SIGKILL, which the log cannot explain. */
 bool demo_node_is_alive(struct demo_node *node) MUST_USE;
 
 struct demo_status {

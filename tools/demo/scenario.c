@@ -63,7 +63,7 @@ static bool await_caught_up(struct demo_node *node, int64_t revision)
         if (demo_node_status(node, STATUS_TIMEOUT_MS, &status) && status.leader_id != 0 &&
             status.revision >= revision)
             return true;
-        if (!step_may_wait(deadline_ms, "a node did not catch up"))
+        if (!step_may_wait(deadline_ms, "a member did not catch up"))
             return false;
         demo_poll_pause();
     }
@@ -123,7 +123,7 @@ static bool step_start(struct demo_nodes *nodes)
     struct demo_node *leader = demo_wait_ready(nodes, &term);
     if (leader == NULL)
         return false;
-    demo_print(DEMO_PLAIN, "three nodes are up after %" PRIu64 " ms: %s, %s, %s",
+    demo_print(DEMO_PLAIN, "three members are up after %" PRIu64 " ms: %s, %s, %s",
                clock_now_ms() - start_ms, nodes->items[0].endpoint, nodes->items[1].endpoint,
                nodes->items[2].endpoint);
     demo_print(DEMO_BOLD, "%s is the leader (term %" PRIu64 ")", leader->name, term);
@@ -229,10 +229,11 @@ static bool step_verify(struct demo_nodes *nodes, const struct demo_load *load)
         if (!passed)
             break;
         passed = missing == 0;
+        uint64_t found = load->acknowledged_count - missing;
         demo_print(passed ? DEMO_PLAIN : DEMO_BAD,
-                   "%s has %" PRIu64 " keys, %" PRIu64
-                   " acknowledged writes missing, hash %08" PRIx32,
-                   node->name, present, missing, hashes[i]);
+                   "%s has %" PRIu64 " of %" PRIu64 " acknowledged writes, and %" PRIu64
+                   " of those with unknown outcome; hash %08" PRIx32,
+                   node->name, found, load->acknowledged_count, present - found, hashes[i]);
     }
     if (passed && (hashes[0] != hashes[1] || hashes[0] != hashes[2])) {
         demo_print(DEMO_BAD, "the hashes differ");
@@ -257,7 +258,7 @@ int demo_scenario_run(struct demo_nodes *nodes)
     }
     if (passed)
         demo_print(DEMO_GOOD,
-                   "every acknowledged write is on every node, and their hashes are equal");
+                   "every acknowledged write is on every member, and their hashes are equal");
     else
         demo_print(DEMO_BAD, "the demo failed");
     demo_load_done(&load);
