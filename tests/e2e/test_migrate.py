@@ -213,6 +213,27 @@ def test_a_command_that_is_left_behind_cannot_change_the_new_cluster(pair, is_pa
     assert lease.encode() in etcdctl(target, "lease", "list").stdout
 
 
+def test_swapped_clusters_are_refused(old):
+    with Cluster(1) as cluster:
+        new = cluster.start().nodes[0].endpoint
+        with following(new, old.endpoint):
+            result = holdfastctl(old.endpoint, "migrate", "--from", new, "--take-over", check=False)
+            assert result.returncode == 1 and not result.stdout
+            assert f"the source, Holdfast at {new}, is itself the target" in result.stderr.decode()
+            output = migrate(new, old.endpoint)
+        assert f"Point all clients at Holdfast at {new} now.\nThen stop etcd at {old.endpoint}," in output
+
+
+def test_a_cluster_whose_clients_moved_without_a_cutover_can_be_a_source(pair):
+    first, second = pair
+    with following(second, first):
+        pass
+    etcdctl(second, "put", "key", "value")
+    assert b"pass --force" in holdfastctl(first, "migrate", "--from", second, check=False).stderr
+    holdfastctl(first, "migrate", "--from", second, "--take-over", "--force")
+    assert keys(first) == keys(second)
+
+
 def test_a_rollback_reopens_a_former_target(pair):
     first, second = pair
     output = migrate(second, first)
@@ -417,7 +438,7 @@ def test_an_aborted_cutover_leaves_the_source_writable(old):
     with Cluster(1) as cluster:
         target = cluster.start().nodes[0].endpoint
         result = holdfastctl(target, "migrate", "--from", old.endpoint, "--take-over", "--max-pause=0s", check=False)
-        assert result.returncode == 1 and b"the old cluster accepts writes again" in result.stderr
+        assert result.returncode == 1 and f"etcd at {old.endpoint} accepts writes again" in result.stderr.decode()
         assert b"Stopping writes" in result.stdout and b"Cutover complete" not in result.stdout
         etcdctl(old.endpoint, "put", "still", "writable")
         migrate(target, old.endpoint)

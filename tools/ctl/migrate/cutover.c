@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "maintenance.pb-c.h"
 #include "proto/etcd_error.h"
 #include "tools/ctl/migrate/migrate.h"
@@ -19,8 +20,38 @@
 const struct flag migrate_max_pause_flag =
     FLAG("max-pause", FLAG_DURATION, "30s", "abort a cutover that has stopped writes for this long",
          .max = UINT32_MAX);
+const struct flag migrate_force_flag =
+    FLAG("force", FLAG_BOOL, "false",
+         "accept a source whose own migration never cut over; ignored with --data-dir");
 
-/* ---- the commands for the operator ---- */
+/* ---- messages and commands for the operator ---- */
+
+/* Messages name a cluster by product and endpoints, because "old" and "new" would read the same to
+ * an operator who has swapped them. A very long list is truncated. */
+struct label {
+    char text[256];
+};
+
+static struct label label_of(const struct ctl_args *args, bool is_etcd)
+{
+    struct label label;
+    struct buffer text = buffer_text(label.text, sizeof label.text);
+    buffer_add_text(&text, is_etcd ? "etcd at" : "Holdfast at");
+    for (size_t i = 0; i < args->endpoint_count; i++)
+        buffer_add_format(&text, "%c%.*s", i == 0 ? ' ' : ',', (int)args->endpoints[i].size,
+                          (const char *)args->endpoints[i].data);
+    return label;
+}
+
+static struct label source_label(const struct migration *m)
+{
+    return label_of(&m->source_ctl.args, m->cutover.source_is_etcd);
+}
+
+static struct label target_label(const struct migration *m)
+{
+    return label_of(&m->ctl->args, m->target_is_etcd);
+}
 
 /* Prints the flags that reach a cluster, except for the password. */
 static void connection_print(FILE *out, const struct ctl_args *args, bool as_source)
@@ -58,10 +89,11 @@ static void completion_print(const struct migration *m)
     output_uint(m->ctl->result, "pause_ms", pause_ms);
     fprintf(out,
             "Cutover complete at revision %" PRId64 ", %" PRIu64 " ms after writes stopped.\n"
-            "Point all clients at the new cluster now, then stop the old one. Its %s alarm rejects "
-            "all writes.\n"
-            "To roll back, keeping everything written to the new cluster:\n",
-            m->revision, pause_ms, m->cutover.source_is_etcd ? "CORRUPT" : "READONLY");
+            "Point all clients at %s now.\n"
+            "Then stop %s, whose %s alarm rejects all writes.\n"
+            "To roll back, keeping everything written since the cutover:\n",
+            m->revision, pause_ms, target_label(m).text, source_label(m).text,
+            m->cutover.source_is_etcd ? "CORRUPT" : "READONLY");
     disarm_print(m, out);
     fputs("    holdfastctl", out);
     connection_print(out, &m->source_ctl.args, false);
@@ -168,21 +200,33 @@ static bool fence_confirm(struct migration *m, int64_t *ret_revision, struct ctl
 
 /* ---- the phases ---- */
 
-static bool prepare(struct migration *m, struct ctl_error *ret_error)
+bool migrate_source_check(struct migration *m, struct ctl_error *ret_error)
 {
     struct migrate_cutover *c = &m->cutover;
     Holdfastpb__ReplayResponse *source = NULL;
     if (!migrate_state_get(m, m->source, &source, ret_error))
         return false;
     c->source_is_etcd = source == NULL;
-    if (source != NULL) {
-        c->source_reopen_id = source->cutover_revision != 0 ? source->migration_id : 0;
-        protobuf_c_message_free_unpacked(&source->base, NULL);
-    }
-    c->phase = MIGRATE_CHECKED;
-    return migrate_auth_check(m, ret_error) && migrate_leases_tick(m, true, ret_error) &&
-           migrate_leases_verify(m, ret_error) && migrate_compaction_copy(m, ret_error) &&
-           migrate_target_check(m, true, ret_error) && migrate_cutover_check(m, ret_error) &&
+    if (source == NULL)
+        return true;
+    bool is_unfinished = source->migration_id != 0 && source->cutover_revision == 0;
+    c->source_reopen_id = source->cutover_revision != 0 ? source->migration_id : 0;
+    protobuf_c_message_free_unpacked(&source->base, NULL);
+    return !is_unfinished || ctl_flag_bool(&m->ctl->args, &migrate_force_flag) ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the source, %s, is itself the target of a migration that has not cut over, so "
+                    "--endpoints and --from may be swapped: --from must be the cluster that "
+                    "clients use now. If it is, because they moved without a cutover, pass --force",
+                    source_label(m).text);
+}
+
+static bool prepare(struct migration *m, struct ctl_error *ret_error)
+{
+    m->cutover.phase = MIGRATE_CHECKED;
+    return migrate_source_check(m, ret_error) && migrate_auth_check(m, ret_error) &&
+           migrate_leases_tick(m, true, ret_error) && migrate_leases_verify(m, ret_error) &&
+           migrate_compaction_copy(m, ret_error) && migrate_target_check(m, true, ret_error) &&
+           migrate_cutover_check(m, ret_error) &&
            migrate_revision_get(m, m->source, &m->source_revision, ret_error);
 }
 
@@ -190,9 +234,10 @@ static bool writes_stop(struct migration *m, struct ctl_error *ret_error)
 {
     struct migrate_cutover *c = &m->cutover;
     struct client_error why;
-    fputs("Stopping writes on the old cluster. If this command is interrupted, run it again, or "
-          "re-enable them with:\n",
-          m->ctl->out);
+    fprintf(m->ctl->out,
+            "Stopping writes on %s. If this command is interrupted, run it again, or "
+            "re-enable them with:\n",
+            source_label(m).text);
     disarm_print(m, m->ctl->out);
     c->phase = MIGRATE_STOPPED;
     c->stopped_ms = clock_now_ms();
@@ -268,10 +313,10 @@ void migrate_cutover_abort(struct migration *m)
     struct source_alarms alarms;
     FILE *out = m->ctl->errors;
     if (c->phase == MIGRATE_COMMITTING) {
-        fputs("It is unknown whether the new cluster recorded the cutover, so the old one still "
-              "rejects writes.\nRun this command again to find out. To stay on the old cluster "
-              "instead, run:\n",
-              out);
+        fprintf(out,
+                "It is unknown whether %s recorded the cutover, so %s still rejects writes.\n"
+                "Run this command again to find out. To cancel the cutover instead, run:\n",
+                target_label(m).text, source_label(m).text);
         disarm_print(m, out);
         return;
     }
@@ -279,11 +324,13 @@ void migrate_cutover_abort(struct migration *m)
         return;
     c->deadline_ms = clock_now_ms(); /* each call gets --command-timeout, and no more */
     if (fence_lift(m, &why) && source_alarms_get(m, &alarms, &why) && alarms.count == 0) {
-        fputs("The cutover was aborted, and the old cluster accepts writes again.\n", out);
+        fprintf(out, "The cutover was aborted, and %s accepts writes again.\n",
+                source_label(m).text);
         return;
     }
-    fputs("The cutover was aborted, but the old cluster may still reject writes. Unless another "
-          "migrate command is cutting over\nor has done so, re-enable them with:\n",
-          out);
+    fprintf(out,
+            "The cutover was aborted, but %s may still reject writes.\n"
+            "Unless another migrate command is cutting over or has done so, re-enable them with:\n",
+            source_label(m).text);
     disarm_print(m, out);
 }

@@ -19,8 +19,6 @@ static const struct flag take_over_flag =
          "cut over: once all keys match, stop writes on the source and exit");
 static const struct flag target_version_flag =
     FLAG("target-version", FLAG_TEXT, "", "ignored (for etcdutl compatibility)");
-static const struct flag force_flag =
-    FLAG("force", FLAG_BOOL, "false", "ignored (for etcdutl compatibility)");
 
 enum {
     TICK_S = 1,
@@ -280,7 +278,8 @@ static bool migration_open(struct migration *m, struct ctl_error *ret_error)
                            &m->source, ret_error) &&
            ctl_client_open(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &m->target,
                            ret_error) &&
-           target_open(m, ret_error) && migrate_leases_load(m, ret_error);
+           migrate_source_check(m, ret_error) && target_open(m, ret_error) &&
+           migrate_leases_load(m, ret_error);
 }
 
 /* Returns true if the failure is the normal end of a run without --take-over. Any error may be a
@@ -369,8 +368,8 @@ const struct ctl_command ctl_migrate_command = {
                "that stands in for etcdutl's migrate.",
     .is_action = true,
     .run = migrate_run,
-    .flags = CTL_COMMAND_FLAGS(&ctl_from_flag, &take_over_flag, &migrate_max_pause_flag,
-                               &migrate_reopen_flag, &ctl_from_user_flag, &ctl_from_password_flag,
-                               &ctl_from_cacert_flag, &ctl_from_cert_flag, &ctl_from_key_flag,
-                               &ctl_offline_data_dir_flag, &target_version_flag, &force_flag),
+    .flags = CTL_COMMAND_FLAGS(
+        &ctl_from_flag, &take_over_flag, &migrate_max_pause_flag, &migrate_reopen_flag,
+        &ctl_from_user_flag, &ctl_from_password_flag, &ctl_from_cacert_flag, &ctl_from_cert_flag,
+        &ctl_from_key_flag, &ctl_offline_data_dir_flag, &target_version_flag, &migrate_force_flag),
 };

@@ -146,7 +146,11 @@ bool migrate_target_check(struct migration *m, bool all_endpoints, struct ctl_er
 /* Compacts the target as far as the source has been compacted. */
 bool migrate_compaction_copy(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 
-extern const struct flag migrate_max_pause_flag, migrate_reopen_flag;
+extern const struct flag migrate_max_pause_flag, migrate_reopen_flag, migrate_force_flag;
+
+/* Finds out which product the source is. Fails if it is itself the target of an unfinished
+ * migration, which suggests that the clusters were swapped, unless --force is given. */
+bool migrate_source_check(struct migration *m, struct ctl_error *ret_error) MUST_USE;
 
 /* Fails if the source may have been cut over to another cluster. */
 bool migrate_cutover_check(struct migration *m, struct ctl_error *ret_error) MUST_USE;
