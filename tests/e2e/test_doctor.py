@@ -58,6 +58,7 @@ def test_from_healthy_to_a_lost_quorum():
         wait_until(lambda: not status(node).get("leader"), "the survivor still knows a leader")
         found = doctor(node.endpoint)
         assert "quorum failed: no leader: 1 of 3" in found and " ok: " not in found
+        assert "quorum failed: n2 is down" in found and "no response from n2, n3\n" in found
 
 
 def test_an_expiring_certificate(tmp_path):

@@ -91,6 +91,16 @@ static void check_member(const struct check *c, const struct top_member *m)
              "only the site of %s has the latest writes", m->name);
 }
 
+static const char *tolerance_fix(const struct top *t, size_t healthy, size_t voters)
+{
+    if (healthy < voters)
+        return "Do not restart a member until all voters are healthy.";
+    if (voters == 2 && !t->has_witness)
+        return "Add a third member, or set --witness on both and run `holdfastctl witness add` "
+               "(docs/topologies.md).";
+    return "Run three or five members (docs/topologies.md).";
+}
+
 static void check_quorum(const struct check *c)
 {
     const struct top *t = c->cluster;
@@ -115,9 +125,7 @@ static void check_quorum(const struct check *c)
              "%s: %zu of %zu voters are healthy; quorum is %zu",
              t->leader == 0 ? "no leader" : "no quorum", healthy, voters, quorum);
     else if (healthy == quorum)
-        note(c, DOCTOR_WARNING,
-             healthy == voters ? "Run three or five members (docs/topologies.md)."
-                               : "Do not restart a member until all voters are healthy.",
+        note(c, DOCTOR_WARNING, tolerance_fix(t, healthy, voters),
              "one failure loses quorum: %zu of %zu voters are healthy", healthy, voters);
     else
         note(c, DOCTOR_OK, "", "%zu of %zu voters are healthy; quorum is %zu", healthy, voters,
@@ -154,7 +162,10 @@ static void check_failure_domains(const struct check *c)
         bool is_first = (zone & ((1u << i) - 1)) == 0;
         if (members[i].zone[0] != '\0' && is_first && !quorum_remains(members, count, zone))
             note(c, DOCTOR_WARNING,
-                 "Spread the voters over three zones, or two and a witness (docs/topologies.md).",
+                 t->has_witness
+                     ? "Spread the voters evenly over two zones (docs/topologies.md)."
+                     : "Spread the voters over three zones, or evenly over two with --witness and "
+                       "`holdfastctl witness add` (docs/topologies.md).",
                  "losing zone %s loses quorum", members[i].zone);
     }
     note(c, DOCTOR_OK, "", "the layout tolerates the loss of any zone");
@@ -348,8 +359,10 @@ static void check_quota(const struct check *c)
         number_format_size(size, quota_bytes);
         has_quota = true;
         worst_percent = max_u64(worst_percent, percent);
+        /* The alarm is raised by a write that would not fit, so usage may stay below 100%. */
+        bool is_full = percent >= 100 || is_set(m, "holdfast_alarm_nospace");
         if (percent >= QUOTA_WARNING_PERCENT)
-            note(c, percent >= 100 ? DOCTOR_FAILED : DOCTOR_WARNING,
+            note(c, is_full ? DOCTOR_FAILED : DOCTOR_WARNING,
                  "Delete keys and compact, or raise --quota-backend-bytes (runbook: "
                  "HoldfastStoreFillsUp).",
                  "%s uses %" PRIu64 "%% of its quota of %s", m->name, percent, size);

@@ -242,6 +242,26 @@ Test(doctor, disk_latency_is_recent_and_ignores_a_spike)
     expect("disk-latency", DOCTOR_OK, "at most 10.0 ms");
 }
 
+Test(doctor, two_voters_are_told_how_to_add_a_witness)
+{
+    cluster.count = 2;
+    expect("quorum", DOCTOR_WARNING, "2 of 2");
+    for (size_t i = 0; i < report.count; i++) {
+        const struct doctor_finding *f = &report.findings[i];
+        cr_assert(f->status == DOCTOR_OK || strstr(f->fix, "holdfastctl witness add"), "%s",
+                  f->fix);
+    }
+}
+
+Test(doctor, a_quota_that_has_raised_the_alarm_is_a_failure)
+{
+    set(0, "holdfast_alarm_nospace", 1);
+    expect("alarms", DOCTOR_FAILED, "NOSPACE");
+    expect("quota", DOCTOR_OK, "79%");
+    set(0, "etcd_mvcc_db_total_size_in_use_in_bytes", 900);
+    expect("quota", DOCTOR_FAILED, "n1 uses 90%");
+}
+
 Test(doctor, capacity)
 {
     set(0, "etcd_mvcc_db_total_size_in_use_in_bytes", 800);
