@@ -289,7 +289,8 @@ def test_restore_honors_dry_run_and_rejects_an_ambiguous_name(saved, backup, tmp
     assert "add --mark default" in backup.ctl(*target, "--name", "default", check=False)
     assert "Restored  revision 2" in backup.ctl(*target, "--name", "default", "--time", "latest")
     into = ["restore", "--prefix", "app/", "--into", saved.endpoints, "--name"]
-    assert "Target    revision 1\n" in backup.ctl(*into, "default")
+    output = backup.ctl(*into, "default", check=False)
+    assert "Target    revision 1\n" in output and 'no key has the prefix "app/" at revision 1;' in output
     assert "there is no restore point other" in backup.ctl(*into, "other", check=False)
 
 

@@ -70,7 +70,8 @@ def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(sa
     for command in "history", "blame":
         output = backup.ctl(command, "k", check=False)
         assert gap in output and " put " in output and "Error: the list is incomplete" in output
-    plan = backup.ctl("restore", *into, "--time", "latest", "--dry-run")
+    plan = backup.ctl("restore", *into, "--time", "latest", "--dry-run", check=False)
+    assert f'no key has the prefix "k" at revision {revision};' in plan
     base_time = datetime.strptime(re.search(r"base backup of (\S+),", plan)[1], "%Y-%m-%dT%H:%M:%S.%fZ")
     time = (base_time - timedelta(milliseconds=1)).isoformat(timespec="milliseconds") + "Z"
     output = backup.ctl("restore", "--time", time, *into, check=False)

@@ -121,6 +121,11 @@ def test_a_namespace_is_restored_in_order_and_nothing_else(registry):
     assert "pods/shop/bare" not in registry.revisions()
 
 
+def test_a_namespace_that_was_never_deleted_is_named(registry):
+    refusal = registry.refusal()
+    assert "no deletion of /registry/namespaces/shop since" in refusal and "blame '/registry/namespaces/'" in refusal
+
+
 def test_one_object_is_restored_with_its_dependents_and_live_objects_win(registry):
     objects = {"deployments/shop/web": {}, "replicasets/shop/web-1": owned_by("web"), "services/specs/shop/lb": {}}
     for path, options in objects.items():

@@ -89,7 +89,21 @@ def test_a_prefix_that_was_deleted_by_mistake_is_restored(archived, repository):
     values = holdfastctl(endpoints, "get", "", "--prefix", "--print-value-only").stdout.decode()
     assert values.splitlines() == [f"text {i}" if i != 5 else "written since"
                                    for i in range(250)] + ["after"]
-    assert "Restored  0 of 251 keys\n" in ctl(*back)
+    assert "Restored  0 of 251 keys\n          249 already have the same value\n" in ctl(*back)
+
+
+def test_a_prefix_restore_that_finds_nothing_fails(archived, repository):
+    holdfastctl(archived.endpoints, "put", "board/1", "first")
+    holdfastctl(archived.endpoints, "del", "board/1")
+    wait_archived(archived)
+    for flags, why in [(["--prefix=board/"], 'prefix "board/" at revision 3; check --prefix, and add --before-delete-of'),
+                       (["--prefix=bord/", "--revision=2", "--dry-run"], 'no key has the prefix "bord/" at revision 2'),
+                       (["--prefix=/board/", "--before-delete-of=board/1"], 'does not have the prefix "/board/"')]:
+        result = run([HOLDFASTCTL, "restore", "--repository", repository, "--into", archived.endpoints, *flags],
+                     check=False)
+        assert result.returncode != 0 and why in result.stderr.decode() and b" of 0 keys" not in result.stdout
+    assert 'no changes under the prefix "bord/"' in ctl("blame", "bord/", "--repository", repository)
+    assert "no changes" not in ctl("blame", "board/", "--repository", repository)
 
 
 def test_writes_during_a_prefix_restore_win(archived, repository, tmp_path):

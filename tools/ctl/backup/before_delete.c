@@ -143,6 +143,18 @@ static void earlier_search(struct source *s, struct search *search)
     }
 }
 
+static bool not_found_fail(const struct source *s, struct slice key, struct ctl_error *ret_error)
+{
+    size_t parent_size = key.size;
+    while (parent_size > 0 && key.data[parent_size - 1] != '/')
+        parent_size--;
+    return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "the archive contains no deletion of %.*s since revision %" PRId64
+                    "; to see what was deleted, run `holdfastctl blame '%.*s' --repository URL`",
+                    (int)key.size, (const char *)key.data, s->catalog.bases[0].revision,
+                    (int)parent_size, (const char *)key.data);
+}
+
 bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_of,
                    struct recovery_target *ret_target, struct ctl_error *ret_error)
 {
@@ -164,10 +176,7 @@ bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_
         until.kind = RECOVERY_TARGET_ENTRY;
     }
     if (search.revision == 0)
-        return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                        "the archive contains no deletion of this key since revision %" PRId64
-                        "; run `holdfastctl blame PREFIX` to list deleted keys",
-                        s->catalog.bases[0].revision);
+        return not_found_fail(s, key, ret_error);
     if (search.is_uncertain)
         return ctl_fail(
             ret_error, CTL_EXIT_ERROR,

@@ -190,6 +190,11 @@ static void changes_print(const struct history *h)
         change_print(&printer, &change);
     }
     change_print_end(&printer);
+    if (h->count == 0 && !h->is_incomplete)
+        fprintf(h->ctl->errors, "The archive has no changes %s \"%.*s\"%s.\n",
+                h->is_prefix ? "under the prefix" : "to the key", (int)h->key.size,
+                (const char *)h->key.data,
+                ctl_flag_is_given(&h->ctl->args, &since_flag) ? " after --since" : "");
 }
 
 static bool arguments_check(struct history *h, enum query query, struct ctl_error *ret_error)

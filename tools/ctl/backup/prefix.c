@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "server/backup/restore/recovery.h"
 #include "tools/client/methods.h"
+#include "tools/ctl/backup/target.h"
 #include "tools/ctl/cli/text.h"
 
 const struct flag restore_prefix_flag =
@@ -416,6 +417,19 @@ bool prefix_connect(struct ctl *ctl, struct client **ret_client, struct ctl_erro
     return ctl_client_open(ctl, endpoints, count, ret_client, ret_error);
 }
 
+/* An empty prefix means a mistyped one, or a recovery target after the deletion. */
+static bool keys_check(const struct prefix *p, int64_t revision, struct ctl_error *ret_error)
+{
+    return p->tally.keys > 0 ||
+           ctl_fail(ret_error, CTL_EXIT_ERROR,
+                    "no key has the prefix \"%.*s\" at revision %" PRId64
+                    "; check --prefix, and %s",
+                    (int)p->prefix.size, (const char *)p->prefix.data, revision,
+                    target_is_given(p->source->ctl)
+                        ? "that the recovery target is a point at which the keys existed"
+                        : "add --before-delete-of KEY to restore from before a deletion");
+}
+
 static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *ret_error)
 {
     const struct kv_range range = { .start = p->prefix,
@@ -426,7 +440,7 @@ static bool restore(struct prefix *p, struct replay *replay, struct ctl_error *r
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", p->source->error.message);
     bool ok = kv_cursor_open(p->view, &range, &p->arena, &p->cursor) == KV_OK ||
               ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot read the replayed state");
-    ok = ok && keys_restore(p, ret_error);
+    ok = ok && keys_restore(p, ret_error) && keys_check(p, range.revision, ret_error);
     kv_cursor_close(p->cursor);
     kv_view_close(p->view);
     tally_output(p, range.revision); /* also after a failure, which may have restored some keys */

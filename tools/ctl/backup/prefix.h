@@ -19,6 +19,7 @@ extern const struct flag restore_prefix_flag, restore_into_flag, restore_dry_run
  * catalog again. Does nothing for another cluster's archive, or with --timeline. */
 bool prefix_await_archive(struct source *s, struct ctl_error *ret_error) MUST_USE;
 
+/* Fails if no key has the prefix at the recovery target. */
 bool prefix_restore(struct source *s, const struct plan *plan, struct ctl_error *ret_error)
     MUST_USE;
 

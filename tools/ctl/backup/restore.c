@@ -157,6 +157,14 @@ static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
         return undelete_flags_check(ctl, ret_error);
     if (has_into != ctl_flag_is_given(&ctl->args, &restore_prefix_flag))
         return ctl_fail(ret_error, CTL_EXIT_BAD_ARGS, "--prefix and --into must be used together");
+    struct slice key = ctl_flag_slice(&ctl->args, &target_before_delete_of_flag);
+    if (key.size > 0 && !slice_has_prefix(key, ctl_flag_slice(&ctl->args, &restore_prefix_flag)))
+        return ctl_fail(
+            ret_error, CTL_EXIT_BAD_ARGS,
+            "the key \"%s\" does not have the prefix \"%s\", so it would not be "
+            "restored; correct --prefix, or use --revision instead of --before-delete-of",
+            ctl_flag_text(&ctl->args, &target_before_delete_of_flag),
+            ctl_flag_text(&ctl->args, &restore_prefix_flag));
     return true;
 }
 
