@@ -146,3 +146,21 @@ bool tls_issue(const struct tls_issue *request, struct error *error)
     ERR_clear_error();
     return is_ok;
 }
+
+bool tls_serial_read(const char *cert_file, char ret_serial[TLS_SERIAL_TEXT_BYTES],
+                     struct error *error)
+{
+    FILE *in = fopen(cert_file, "re");
+    if (!in)
+        return error_set(error, "cannot read %.300s: %s", cert_file, strerror(errno));
+    X509 *cert = PEM_read_X509(in, NULL, NULL, NULL);
+    IGNORE(fclose(in) != 0, "opened read-only");
+    const ASN1_INTEGER *serial = cert ? X509_get0_serialNumber(cert) : NULL;
+    struct buffer text = buffer_text(ret_serial, TLS_SERIAL_TEXT_BYTES);
+    for (int i = 0; serial && i < ASN1_STRING_length(serial); i++)
+        buffer_add_format(&text, "%02X", ASN1_STRING_get0_data(serial)[i]);
+    X509_free(cert);
+    ERR_clear_error();
+    return (text.size > 0 && !text.has_overflowed) ||
+           error_set(error, "%.300s is not a valid certificate", cert_file);
+}

@@ -1,4 +1,4 @@
-/* tls_issue.h: generates a private key and a certificate for it.
+/* tls_issue.h: generates a private key and a certificate for it, and identifies an earlier one.
  *
  * Thread: any; blocks.
  * Errors: a one-line message for the operator. */
@@ -22,5 +22,11 @@ struct tls_issue {
 };
 
 bool tls_issue(const struct tls_issue *request, struct error *error) MUST_USE;
+
+enum { TLS_SERIAL_TEXT_BYTES = 2 * 20 + 1 }; /* RFC 5280 allows 20 bytes */
+
+/* Reads the serial number of the first certificate in a PEM file, as `openssl x509` prints it. */
+bool tls_serial_read(const char *cert_file, char ret_serial[TLS_SERIAL_TEXT_BYTES],
+                     struct error *error) MUST_USE;
 
 #endif

@@ -258,7 +258,7 @@ def test_the_results_of_actions_on_members():
     with Cluster(3, FAST) as cluster:
         at = f"--endpoints={cluster.start().endpoints}"
         wait_until(lambda: ctl(at, "survive", check=False).returncode == 0)
-        failed = ctl(at, "rolling-restart", "echo from a child; false", "-w", "json", check=False)
+        failed = ctl(at, "rolling-restart", "echo from a child; false {name}", "-w", "json", check=False)
         assert json.loads(failed.stdout)["restarted"] == [] and b"\nfrom a child\n" in failed.stderr
         assert report(at, "witness", "remove") == {"is_wanted": False}
         replaced = report(at, "member", "replace", "n3", "http://127.0.0.1:1")
@@ -278,6 +278,25 @@ def test_the_results_of_actions_on_keys_have_no_secrets(backup, tmp_path):
     assert created["recovery_key_file"] == str(key) and created["signer"] in key.read_text()
     rotate = ("backup", "rotate-keys", "--keys", backup.members, "--recovery-key", key, "--recipient", RECIPIENT)
     assert not report(*rotate)["is_finished"] and report(*rotate, "--finish", "--no-standbys")["is_finished"]
+
+
+def test_certs_keeps_what_it_replaces_and_announces_a_new_ca(tmp_path):
+    cert = tmp_path / "ben.crt"
+    assert ctl("certs", tmp_path, "ben").stdout.startswith(b"Created a new CA")
+    first, ca_key = cert.read_text(), (tmp_path / "ca.key").read_text()
+    serial = run(["openssl", "x509", "-in", cert, "-noout", "-serial"]).stdout.decode().strip().split("=")[1]
+    renewed = ctl("certs", tmp_path, "ben").stdout.decode()
+    assert f"kept as {cert}.{serial}." in renewed and "new CA" not in renewed
+    assert pathlib.Path(f"{cert}.{serial}").read_text() == first != cert.read_text()
+    result = report("certs", tmp_path, "ben")
+    assert not result["is_ca_created"] and pathlib.Path(result["certificates"][0]["previous_cert_file"]).exists()
+
+    assert b"reserved for the CA" in ctl("certs", tmp_path, "ca", check=False).stderr
+    assert (tmp_path / "ca.key").read_text() == ca_key
+    current = cert.read_text()
+    (tmp_path / "ca.key").unlink()
+    assert b"cannot read the CA" in ctl("certs", tmp_path, "ben", check=False).stderr
+    assert cert.read_text() == current and len(list(tmp_path.glob("ben.crt*"))) == 3
 
 
 def test_a_result_that_cannot_be_written_fails_the_action(tmp_path):
@@ -311,6 +330,7 @@ def test_an_error_about_tls_or_authentication_names_the_flag(tmp_path):
 
         def names(flag, endpoint, *flags):
             return flag in holdfastctl(endpoint, "--command-timeout=500ms", *flags, "get", "a", check=False).stderr
+        wait_until(lambda: names(b"pass https:// endpoints and --cacert", secure.removeprefix("https://")))
         wait_until(lambda: names(b"as --cacert", secure))
         wait_until(lambda: names(b"pass --cert and --key", secure, f"--cacert={certs}/ca.crt"))
         for words in (["user", "add", "root:secret"], ["user", "grant-role", "root", "root"], ["auth", "enable"]):

@@ -178,11 +178,18 @@ open({str(tmp_path)!r} + "/" + name + ".pid", "w").write(str(new.pid))
 
 def test_rolling_restart_stops_at_the_first_problem(trio):
     output = ctl(trio, "rolling-restart", "false", check=False)
+    assert "the command must contain {name}, {host} or {id}" in output and "false" not in output
+    output = ctl(trio, "rolling-restart", "false {name}", check=False)
     assert "the command failed for" in output and output.count("false") == 1
     trio.nodes[0].kill()
     wait_until(lambda: "n1 is down" in ctl(trio, "survive", check=False), "n1 is not reported as down")
-    output = ctl(trio, "rolling-restart", "true", check=False)
+    output = ctl(trio, "rolling-restart", "true {name}", check=False)
     assert "n1 is down; waiting for it" in output and "Error: n1 is down; repair it first" in output
+
+
+def test_rolling_restart_of_a_single_member_needs_no_placeholder():
+    with Cluster(1) as cluster:
+        assert "the command failed for n1" in ctl(cluster.start(), "rolling-restart", "false", check=False)
 
 
 def test_rolling_restart_of_a_systemd_unit(trio, tmp_path):
@@ -202,7 +209,7 @@ def test_rolling_restart_waits_for_the_restart(trio):
     def is_shown(text):
         return text in ctl(trio, "survive", check=False)
     wait_until(lambda: is_shown("3 of 3 voters are healthy"), "not all voters are healthy")
-    with subprocess.Popen([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart", "true"],
+    with subprocess.Popen([HOLDFASTCTL, f"--endpoints={trio.endpoints}", "rolling-restart", "true {name}"],
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE) as restart:
         wait_until(lambda: is_shown("is in maintenance"), "no member entered maintenance")
 

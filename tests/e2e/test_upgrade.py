@@ -6,6 +6,7 @@ The new version is this one with a higher feature level (tests/support/next_rele
 
 import json
 import os
+import re
 
 import pytest
 
@@ -39,6 +40,7 @@ def restart_all(cluster, program, writers):
 def expect_upgrade(cluster, *, is_finished):
     """Checks what the operator sees once all members run the new version."""
     output = holdfastctl(cluster.endpoints, "upgrade").stdout
+    assert len(re.findall(rb"^n\d +\d+\.\d+\.\d+\S*$", output, re.M)) == 3, "a member's version is missing"
     assert (b"No upgrade is in progress" if is_finished else b"and you can still roll back") in output
     wait_until(lambda: holdfastctl(cluster.endpoints, "endpoint", "status").stdout
                .count(b", 3.7.0, " if is_finished else b", 3.6.0, ") == 3, "wrong storage version")

@@ -91,6 +91,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 {
     (void)session;
     struct client_h2 *h2 = user_data;
+    h2->has_frame = true;
     if (frame->hd.type == NGHTTP2_GOAWAY) {
         h2->broken = true;
         h2->goaway_last_stream = frame->goaway.last_stream_id;

@@ -2,6 +2,7 @@
 #include "base/number.h"
 #include "tools/client/h2_internal.h"
 
+#include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -240,9 +241,12 @@ static void call_finish_lost(struct client_h2 *h2, struct client_h2_result *resu
     const char *why = client_socket_error(&h2->socket);
     if (why[0] == '\0')
         why = h2->socket_errno == 0 ? "closed by the server" : strerror(h2->socket_errno);
+    /* A TLS port closes a plaintext connection, with or without an alert. */
+    bool may_need_tls = !h2->is_secure && !h2->has_frame && h2->socket_errno != ETIMEDOUT;
     result->error.code = GRPC_UNAVAILABLE;
     IGNORE(snprintf(result->error.message, sizeof result->error.message,
-                    "the connection was lost before the response arrived (%s)", why) < 0,
+                    "the connection was lost before the response arrived (%s)%s", why,
+                    may_need_tls ? "; the server may require TLS" : "") < 0,
            "a truncated message is acceptable");
 }
 

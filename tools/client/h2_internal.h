@@ -33,7 +33,8 @@ struct client_h2 {
     struct client_socket socket;
     bool is_secure;
     nghttp2_session *session;
-    bool broken; /* the connection accepts no more calls */
+    bool has_frame; /* the server has sent one, so it speaks HTTP/2 */
+    bool broken;    /* the connection accepts no more calls */
     bool cannot_send;
     bool has_ended; /* the peer closed, or the socket failed */
     int socket_errno;

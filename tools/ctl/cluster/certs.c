@@ -8,6 +8,7 @@
 #include "tools/ctl/commands.h"
 
 enum { DAYS = 365, CA_DAYS = 3650, HOSTS_MAX = 32, PATH_BYTES = 4096 };
+enum { KEPT_PATH_BYTES = PATH_BYTES + TLS_SERIAL_TEXT_BYTES };
 
 struct files {
     char cert[PATH_BYTES];
@@ -22,13 +23,16 @@ static bool name_files(const char *dir, const char *name, size_t name_size, stru
 }
 
 /* Creates the CA, unless the directory already has one. */
-static bool ca_ensure(const char *dir, struct files *ret_files, struct error *error)
+static bool ca_ensure(struct output *o, const char *dir, struct files *ret_files,
+                      struct error *error)
 {
     name_files(dir, "ca", 2, ret_files);
     if (mkdir(dir, 0700) != 0 && errno != EEXIST)
         return error_set(error, "cannot create %.300s: %s", dir, strerror(errno));
-    if (access(ret_files->cert, F_OK) == 0)
+    if (access(ret_files->cert, F_OK) == 0) {
+        output_bool(o, "is_ca_created", false);
         return true;
+    }
     const struct tls_issue wanted = {
         .cert_file = ret_files->cert,
         .key_file = ret_files->key,
@@ -36,7 +40,26 @@ static bool ca_ensure(const char *dir, struct files *ret_files, struct error *er
         .days = CA_DAYS,
         .is_ca = true,
     };
-    return tls_issue(&wanted, error);
+    if (!tls_issue(&wanted, error))
+        return false;
+    printf("Created a new CA, because %s had none. No existing cluster trusts it.\n", dir);
+    output_bool(o, "is_ca_created", true);
+    return true;
+}
+
+/* A replaced certificate stays valid until it expires, and revoking it requires the file, so this
+ * renames it to NAME.crt.SERIAL. Sets ret_kept to that path, or to "" if there is no such file. */
+static bool cert_keep(const char *path, char ret_kept[KEPT_PATH_BYTES], struct error *error)
+{
+    char serial[TLS_SERIAL_TEXT_BYTES];
+    ret_kept[0] = '\0';
+    if (access(path, F_OK) != 0)
+        return true;
+    if (!tls_serial_read(path, serial, error))
+        return error_append(error, "; move it away to issue a new one");
+    snprintf(ret_kept, KEPT_PATH_BYTES, "%s.%s", path, serial);
+    return rename(path, ret_kept) == 0 ||
+           error_set(error, "cannot rename %.300s: %s", path, strerror(errno));
 }
 
 /* Issues a certificate. `spec` is NAME=HOST,HOST for a member, or NAME for a client. */
@@ -46,6 +69,7 @@ static bool cert_issue(struct output *o, const char *dir, const struct files *ca
     char hosts_text[PATH_BYTES] = "";
     const char *hosts[HOSTS_MAX];
     char name[128];
+    char kept[KEPT_PATH_BYTES];
     struct files files;
     size_t name_size = strcspn(spec, "=");
     struct tls_issue wanted = {
@@ -61,6 +85,8 @@ static bool cert_issue(struct output *o, const char *dir, const struct files *ca
         return error_set(error, "invalid argument \"%.100s\": expected NAME=HOST,HOST or NAME",
                          spec);
     snprintf(name, sizeof name, "%.*s", (int)name_size, spec);
+    if (strcmp(files.cert, ca->cert) == 0)
+        return error_set(error, "the name \"%s\" is reserved for the CA", name);
     if (spec[name_size] == '=')
         snprintf(hosts_text, sizeof hosts_text, "%s", spec + name_size + 1);
     char *rest = hosts_text;
@@ -70,13 +96,23 @@ static bool cert_issue(struct output *o, const char *dir, const struct files *ca
         if (host[0] != '\0')
             hosts[wanted.host_count++] = host;
     }
-    if (!tls_issue(&wanted, error))
+    if (!cert_keep(files.cert, kept, error))
         return false;
+    if (!tls_issue(&wanted, error)) {
+        if (kept[0] != '\0' && rename(kept, files.cert) != 0)
+            error_append(error, "; the previous certificate is now %.300s", kept);
+        return false;
+    }
     printf("%s, %s\n", files.cert, files.key);
+    if (kept[0] != '\0')
+        printf("    The previous certificate is kept as %s. It is valid until it expires or is "
+               "revoked.\n",
+               kept);
     output_object(o, NULL);
     output_text(o, "name", name);
     output_text(o, "cert_file", files.cert);
     output_text(o, "key_file", files.key);
+    output_text(o, "previous_cert_file", kept);
     output_close(o);
     return true;
 }
@@ -89,7 +125,7 @@ static enum ctl_exit certs_run(struct ctl *ctl)
     };
     size_t count = ctl->args.argument_count;
     const char *dir = count > 0 ? ctl_argument(ctl, 0) : "";
-    bool is_good = count > 1 && ca_ensure(dir, &ca, &detail);
+    bool is_good = count > 1 && ca_ensure(ctl->result, dir, &ca, &detail);
     output_list(ctl->result, "certificates");
     for (size_t i = 1; i < count && is_good; i++)
         is_good = cert_issue(ctl->result, dir, &ca, ctl_argument(ctl, i), &detail);
@@ -113,7 +149,8 @@ const struct ctl_command ctl_certs_command = {
         "for the user of that name:\n"
         "    holdfastctl certs certs n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 root\n"
         "The first run also creates the CA: ca.crt and ca.key. Member and client certificates\n"
-        "are valid for one year; run the command again to renew them.",
+        "are valid for one year; run the command again to renew them. A certificate that is\n"
+        "replaced is kept as NAME.crt.SERIAL, so that it can still be revoked.",
     .is_action = true,
     .run = certs_run,
 };

@@ -9,6 +9,8 @@
 
 enum { ID_BYTES = 17 };
 
+static const char NAME[] = "{name}", ID[] = "{id}", HOST[] = "{host}";
+
 struct placeholder {
     const char *name;
     const char *value;
@@ -42,7 +44,7 @@ const char *member_command_make(const char *template, const Holdfastpb__MemberSt
         !addr_parse_url(slice_of_text(member->peer_urls[0]), &url, &why))
         url.host[0] = '\0';
     const struct placeholder all[] = {
-        { "{name}", member->name }, { "{id}", id }, { "{host}", url.host }, { NULL, NULL }
+        { NAME, member->name }, { ID, id }, { HOST, url.host }, { NULL, NULL }
     };
     struct buffer command = buffer_text(to, MEMBER_COMMAND_BYTES_MAX);
     for (const char *at = template; *at != '\0';) {
@@ -58,4 +60,9 @@ const char *member_command_make(const char *template, const Holdfastpb__MemberSt
         at += found ? strlen(found->name) : 1;
     }
     return NULL;
+}
+
+bool member_command_has_placeholder(const char *template)
+{
+    return strstr(template, NAME) || strstr(template, ID) || strstr(template, HOST);
 }

@@ -16,4 +16,7 @@ enum { MEMBER_COMMAND_BYTES_MAX = 8192 };
 const char *member_command_make(const char *template, const Holdfastpb__MemberState *member,
                                 char to[MEMBER_COMMAND_BYTES_MAX]) MUST_USE;
 
+/* Returns false if the template expands to the same command whatever the member. */
+bool member_command_has_placeholder(const char *template);
+
 #endif

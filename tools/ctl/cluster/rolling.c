@@ -174,7 +174,10 @@ static enum ctl_exit rolling_restart_run(struct ctl *ctl)
     sigaction(SIGHUP, &action, NULL);
     if (!wait_until_healthy(ctl, &error) || !ctl_state_get(ctl, &state, &error))
         return ctl_report(ctl, &error);
-    bool ok = true;
+    bool ok = state->n_members == 1 || member_command_has_placeholder(template) ||
+              ctl_fail(&error, CTL_EXIT_BAD_ARGS,
+                       "the command must contain {name}, {host} or {id}, or it would restart the "
+                       "same member every time");
     output_list(ctl->result, "restarted");
     for (int leader_too = 0; leader_too < 2 && ok; leader_too++)
         for (size_t i = 0; i < state->n_members && ok; i++)

@@ -153,6 +153,14 @@ uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id)
     return time_s;
 }
 
+void ctl_state_version(const struct ctl *ctl, uint64_t id, char ret_version[CTL_VERSION_BYTES])
+{
+    Holdfastpb__MemberStatsResponse *r = statistics_fetch(ctl, id, false);
+    snprintf(ret_version, CTL_VERSION_BYTES, "%s", r ? r->version : "");
+    if (r)
+        protobuf_c_message_free_unpacked(&r->base, NULL);
+}
+
 /* A member's own probes are half a minute apart, and the operator may just have changed something.
  */
 bool ctl_state_reaches_witness(const struct ctl *ctl, uint64_t id)

@@ -40,6 +40,9 @@ extern const struct client_method ctl_member_stats;
 uint64_t ctl_state_statistic(const Holdfastpb__MemberStatsResponse *r, const char *name);
 /* Returns the start time of the member's process in Unix seconds, or 0 if it is unknown. */
 uint64_t ctl_state_start_time_s(const struct ctl *ctl, uint64_t id);
+enum { CTL_VERSION_BYTES = 64 };
+/* Gets the version of Holdfast that the member runs, or "" if it does not respond. */
+void ctl_state_version(const struct ctl *ctl, uint64_t id, char ret_version[CTL_VERSION_BYTES]);
 /* Returns true if the member responds, and its last request to the witness succeeded. */
 bool ctl_state_reaches_witness(const struct ctl *ctl, uint64_t id);
 

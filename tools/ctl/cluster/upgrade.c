@@ -33,12 +33,16 @@ static size_t print_members(struct output *o, const Holdfastpb__ClusterStateResp
         const Holdfastpb__MemberState *m = state->members[i];
         bool is_new = m->level_max == newest;
         behind += !is_new;
-        output_line(o, "%-32s %s\n", ctl_state_name(m),
-                    is_new              ? "new"
-                    : m->level_max == 0 ? "unknown: it has not contacted the leader"
-                                        : "OLD: upgrade and restart it");
+        char version[CTL_VERSION_BYTES] = "";
+        if (m->is_up)
+            ctl_state_version(o->ctl, m->id, version);
+        output_line(o, "%-32s %s%s\n", ctl_state_name(m), version[0] != '\0' ? version : "unknown",
+                    is_new              ? ""
+                    : m->level_max == 0 ? " (it has not contacted the leader)"
+                                        : " (OLD: upgrade and restart it)");
         output_object(o, NULL);
         ctl_state_output_member(o, m);
+        output_text(o, "version", version);
         output_uint(o, "level_max", m->level_max);
         output_close(o);
     }

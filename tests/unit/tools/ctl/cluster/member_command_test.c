@@ -25,6 +25,14 @@ Test(member_command, substitutes_the_host_name_and_id)
     cr_assert_str_eq(expanded, "ssh fd00::1");
 }
 
+Test(member_command, finds_placeholders)
+{
+    cr_assert(member_command_has_placeholder("restart {name}"));
+    cr_assert(member_command_has_placeholder("restart {id}"));
+    cr_assert(member_command_has_placeholder("ssh {host} reboot"));
+    cr_assert_not(member_command_has_placeholder("restart n1 {else}"));
+}
+
 Test(member_command, rejects_names_that_could_inject_commands)
 {
     static const char *const names[] = { "n1; reboot", "$(reboot)", "-oProxyCommand=x", "a b", "" };
