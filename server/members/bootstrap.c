@@ -455,7 +455,7 @@ const char *bootstrap_on_hello(struct bootstrap *f, uint64_t member, const uint8
             f, member,
             "initial cluster differs from the peer's; compare --initial-cluster and "
             "--initial-cluster-token, and if restoring a snapshot, restore the same one on "
-            "each member with the same flags");
+            "each member with the same flags; for a backup, use the same --revision");
     if (!is_same) {
         disk->is_known = true;
         memcpy(disk->incarnation, incarnation, MEMBERSHIP_INCARNATION_BYTES);

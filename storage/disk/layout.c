@@ -168,18 +168,29 @@ static bool matches_any(const char *name, const char *const *patterns)
     return false;
 }
 
+bool layout_unusable(const char *path, int err, struct error *error)
+{
+    bool is_full = err == ENOTEMPTY || err == EEXIST;
+    return error_set(error,
+                     "data-dir \"%.200s\" not empty or could not be read: %s; %s, or choose "
+                     "another --data-dir",
+                     path, is_full ? "it is not empty" : strerror(err),
+                     is_full ? "move it aside" : "check its type and permissions");
+}
+
 bool layout_check_dedicated(const char *data_dir, struct error *error)
 {
     static const char *const harmless[] = { ".",          "..",       "member",
                                             "member.*",   "fixtures", "control.sock",
                                             "lost+found", "lock",     NULL };
     DIR *dir = opendir(data_dir);
-    bool ok = dir || errno == ENOENT;
-    for (const struct dirent *entry; ok && dir && (entry = readdir(dir));)
+    if (!dir)
+        return errno == ENOENT || layout_unusable(data_dir, errno, error);
+    bool ok = true;
+    for (const struct dirent *entry; ok && (entry = readdir(dir));)
         ok = matches_any(entry->d_name, harmless);
-    if (dir)
-        closedir(dir);
-    return ok || error_set(error, "data-dir \"%.200s\" not empty or could not be read", data_dir);
+    closedir(dir);
+    return ok || layout_unusable(data_dir, ENOTEMPTY, error);
 }
 
 /* Moves only a member's own files, since any others are the operator's. Returns 0 or -errno. */

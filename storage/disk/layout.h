@@ -47,6 +47,10 @@ bool layout_has_own_data(const char *member_dir);
 /* Whether it has a store, but neither an identity nor a journal. */
 bool layout_has_only_store(const char *member_dir);
 
+/* Reports that a restore cannot use the directory because of the errno `err`, and returns false.
+ * The message begins with etcdutl's. */
+bool layout_unusable(const char *path, int err, struct error *error);
+
 /* Fails if the directory has anything that neither a member nor a file system leaves there. It need
  * not exist. */
 bool layout_check_dedicated(const char *data_dir, struct error *error) MUST_USE;

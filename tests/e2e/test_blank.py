@@ -36,7 +36,8 @@ def test_a_refused_bootstrap_can_be_followed_by_a_restore(tmp_path):
         node.flags = [*node.flags, "--force-new-cluster"]  # as if left in the service file
         refuse(node)
         restore_member(node, backup.url)
-        assert "not empty" in restore_member(node, backup.url, check=False)  # now it has data
+        again = restore_member(node, backup.url, check=False)  # now it has data
+        assert "it is not empty; move it aside" in again and "Estimate" not in again
 
 
 def test_a_history_under_an_inherited_cluster_id_is_found(tmp_path):

@@ -239,7 +239,7 @@ def test_members_that_start_with_different_states_form_no_cluster(etcd_snapshot)
         for node in cluster.nodes:
             node.start()
         for node in cluster.nodes:
-            node.wait_for("restore the same one on each member with the same flags")
+            node.wait_for("restore the same one on each member with the same flags; for a backup, use the same --revision")
         for node in cluster.nodes:
             node.kill()
         for node in cluster.nodes[1:]:

@@ -264,13 +264,17 @@ static bool keys_make(struct directory *d)
            error_set(d->error, "cannot write %.200s: %s", d->path, keyring_strerror(err));
 }
 
+bool directory_vacate(struct io *io, const char *member_dir, struct error *error)
+{
+    directory_clear_if_unused(io, member_dir);
+    return rmdir(member_dir) == 0 || errno == ENOENT || layout_unusable(member_dir, errno, error);
+}
+
 bool directory_begin(struct directory *d)
 {
     const char *member_dir = d->options->member_dir;
-    directory_clear_if_unused(d->io, member_dir);
-    if (rmdir(member_dir) != 0 && errno != ENOENT)
-        return error_set(d->error, "data-dir \"%.200s\" not empty or could not be read",
-                         member_dir);
+    if (!directory_vacate(d->io, member_dir, d->error))
+        return false;
     size_t name_bytes = strlen(member_dir);
     while (name_bytes > 1 && member_dir[name_bytes - 1] == '/')
         name_bytes--; /* the temporary directory must be a sibling, not a child */

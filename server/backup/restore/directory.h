@@ -86,6 +86,10 @@ void directory_open_automatic(struct directory *d, const struct directory_option
 bool directory_set_members(struct directory *d, const struct membership *members,
                            uint64_t member_id) MUST_USE;
 
+/* Removes the directory if it is empty or unused, and fails if it has data. directory_begin does
+ * this too; call it earlier to fail before any other work. */
+bool directory_vacate(struct io *io, const char *member_dir, struct error *error) MUST_USE;
+
 bool directory_begin(struct directory *d) MUST_USE;
 
 /* Writes everything except the store. `applied` is the store's position. */

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "rpc/loop/loop.h"
 #include "server/backup/format/heartbeat.h"
 #include "server/backup/format/restore_point.h"
 #include "server/backup/format/timelines.h"
@@ -197,6 +198,19 @@ static bool name_check(const struct source *s, struct ctl_error *ret_error)
                     name, name);
 }
 
+/* Runs before the plan is printed, which would bury the error. A dry run may come before the old
+ * data is moved aside. */
+static bool data_dir_check(struct source *s, struct ctl_error *ret_error)
+{
+    const char *data_dir = ctl_flag_text(&s->ctl->args, &new_member_data_dir_flag);
+    char member_dir[PATH_MAX];
+    if (data_dir[0] == '\0' || ctl_flag_bool(&s->ctl->args, &restore_dry_run_flag))
+        return true;
+    return new_member_path(data_dir, member_dir, ret_error) &&
+           (directory_vacate(loop_io(s->loop), member_dir, &s->error) ||
+            ctl_fail(ret_error, CTL_EXIT_ERROR, "%s", s->error.message));
+}
+
 /* A new data directory can be inspected before it is used, but a live system cannot, so write
  * access to the repository must not be enough to choose what is restored into one. */
 static bool restore_point_check(const struct ctl *ctl,
@@ -249,7 +263,7 @@ static enum ctl_exit run_restore(struct ctl *ctl)
     output_bool(ctl->result, "is_dry_run", ctl_flag_bool(&ctl->args, &restore_dry_run_flag));
     bool ok = flags_check(ctl, &error) && name_as_restore_point(ctl, &error) &&
               services_find(ctl, &services, &error) && source_open(&s, ctl, &error) &&
-              name_check(&s, &error) && restore(&s, &error);
+              name_check(&s, &error) && data_dir_check(&s, &error) && restore(&s, &error);
     source_close(&s);
     if (ok && !ctl_flag_bool(&ctl->args, &restore_dry_run_flag))
         ok = services_run(&services, ctl->out, "restore",

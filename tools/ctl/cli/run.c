@@ -71,7 +71,8 @@ enum ctl_exit ctl_report(const struct ctl *ctl, const struct ctl_error *error)
     if (is_response_timeout(error->cause.message))
         fputs("\n"
               "the cluster may have lost quorum: run `holdfastctl top --once` to see which members "
-              "are up\n",
+              "are up\n"
+              "a member that is waiting says why in its log, and at /readyz?verbose\n",
               ctl->errors);
     else
         hint_print(ctl, error->cause.message);
