@@ -338,6 +338,7 @@ struct peer_out *peer_encode_join_query(const struct peer_join_query *query)
     pb.kind = (Holdfastpb__JoinQuery__Kind)query->kind;
     pb.first_term = query->first_term;
     pb.group_hash = query->group_hash;
+    pb.is_manual = query->is_manual;
     pb.recipient_url = pb_string(query->recipient_url ? query->recipient_url : "");
     Holdfastpb__History history;
     pb.history = history_encode(query->history, &history);
@@ -369,6 +370,7 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
         .kind = (enum peer_join_kind)pb->kind,
         .first_term = pb->first_term,
         .group_hash = pb->group_hash,
+        .is_manual = pb->is_manual,
         .recipient_url = pb->recipient_url[0] != '\0' ? pb->recipient_url : NULL,
         .history = history_decode(pb->history),
         .point = { .hash_count = (uint32_t)(pb->state_hashes.len / sizeof(uint64_t)) },
@@ -392,6 +394,7 @@ struct peer_out *peer_encode_join_response(const struct peer_join_response *resp
     pb.cluster_id = response->cluster_id;
     pb.member_id = response->member_id;
     pb.is_misdirected = response->is_misdirected;
+    pb.is_held = response->is_held;
     pb.is_unformed = response->is_unformed;
     pb.removed_id = response->removed_id;
     pb.is_unstarted = response->is_unstarted;
@@ -412,6 +415,7 @@ bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
                                                  .member_id = pb->member_id,
                                                  .history = history_decode(pb->history),
                                                  .is_misdirected = pb->is_misdirected,
+                                                 .is_held = pb->is_held,
                                                  .is_unformed = pb->is_unformed,
                                                  .is_unstarted = pb->is_unstarted,
                                                  .removed_id = pb->removed_id };

@@ -174,7 +174,8 @@ static bool receive_response(struct channel *ch, struct peer_join_response *ret_
     uint8_t header[PEER_FRAME_HEADER_BYTES];
     struct peer_frame frame;
     if (!channel_receive(ch, header, sizeof header))
-        return error_set(error, "no response; --join takes a peer URL, not a client URL");
+        return error_set(error, "no response; %s--join takes a peer URL, not a client URL",
+                         ch->state ? "" : "use https:// if the peer port has TLS, and note that ");
     enum peer_frame_err err = peer_frame_decode(header, RESPONSE_BYTES_MAX, &frame);
     if (err != PEER_FRAME_OK)
         return error_set(error, "not a peer URL: %s", peer_frame_strerror(err));

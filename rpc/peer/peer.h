@@ -225,6 +225,7 @@ struct peer_join_query {
     /* The peer URL of the node that the request is meant for, since a stale DNS record may lead to
      * another, even of another cluster. NULL: any node, as behind a load balancer. */
     const char *recipient_url;
+    bool is_manual; /* PEER_JOIN_ADD comes from --join, without --auto-join */
 };
 
 struct peer_join_response {
@@ -232,6 +233,7 @@ struct peer_join_response {
     uint64_t member_id;                       /* 0: none yet */
     char refusal[PEER_REFUSAL_BYTES_MAX + 1]; /* if not empty, retrying is pointless */
     bool is_misdirected; /* except after this one: the responder does not have recipient_url */
+    bool is_held;        /* and this one: the sender must wait for the operator */
     struct peer_history history;
     /* The responder's disk is empty, or restored to the end of the archive and not yet in use. */
     bool is_unformed;

@@ -1,5 +1,6 @@
 #include "server/cluster/admit.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -160,11 +161,13 @@ static void offer(struct node *node, const struct peer_join_query *query, uint64
 
 /* ---- join responses ---- */
 
-PRINTF_FORMAT(2, 0)
-static void refuse(struct peer_join_response *response, const char *format, const char *a,
-                   const char *b)
+PRINTF_FORMAT(2, 3)
+static void refuse(struct peer_join_response *response, const char *format, ...)
 {
-    snprintf(response->refusal, sizeof response->refusal, format, a, b);
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(response->refusal, sizeof response->refusal, format, arguments);
+    va_end(arguments);
 }
 
 /* A standby, or an initial member of a cluster that has not formed yet, only knows the membership
@@ -178,10 +181,13 @@ static bool may_confirm_member(const struct node *node)
 static void refuse_unknown(const struct node *node, const struct peer_join_query *query,
                            struct peer_join_response *response)
 {
+    const struct membership_member *leader =
+        membership_by_id(&node->membership, node->status.leader);
     refuse(response,
-           "no member of the cluster has the peer URL %.150s; start this node with --auto-join, or "
-           "add it first: holdfastctl member add %.60s --peer-urls=URL",
-           query->peer_urls[0], query->name);
+           "no member of the cluster has the peer URL %.150s; start this node with --join %.150s, "
+           "or add it first: holdfastctl member add %.60s --peer-urls=URL",
+           query->peer_urls[0],
+           leader && leader->peer.count > 0 ? leader->peer.urls[0] : "PEER_URL", query->name);
     for (uint32_t i = 0; i < node->membership.member_count; i++) {
         const struct membership_urls *peer = &node->membership.members[i].peer;
         if (peer->count > 0)
@@ -190,15 +196,51 @@ static void refuse_unknown(const struct node *node, const struct peer_join_query
     }
 }
 
+/* Returns the unstarted replacement that the sender may be meant to be, or NULL. If one of their
+ * URLs is mistyped, adding the sender would raise the quorum, and leave the old member in place.
+ * Nodes that join unattended are exempt, and so is one that replaces another member by name. */
+static const struct membership_member *awaited_replacement(const struct node *node,
+                                                           const struct peer_join_query *query)
+{
+    const struct membership *m = &node->membership;
+    const struct membership_member *namesake = namesake_of(node, query);
+    for (uint32_t i = 0; i < m->member_count && query->is_manual; i++) {
+        const struct membership_member *member = &m->members[i];
+        const struct membership_member *old = membership_by_id(m, member->replaces);
+        if (old && !member->has_incarnation && !member->is_self_joined &&
+            (!namesake || namesake == old))
+            return member;
+    }
+    return NULL;
+}
+
+/* The update comes first because, after a removal, the sender is added at once. */
+static void hold(const struct node *node, const struct membership_member *awaited,
+                 const struct peer_join_query *query, struct peer_join_response *response)
+{
+    response->is_held = true;
+    refuse(
+        response,
+        "the replacement of %.40s is expected at %.100s, but this node is at %.100s. If that URL "
+        "is wrong, run `holdfastctl member update %" PRIx64 " --peer-urls=URL`. To cancel the "
+        "replacement and let this node join as an additional member, run `holdfastctl member "
+        "remove %" PRIx64 "`",
+        membership_by_id(&node->membership, awaited->replaces)->name, awaited->peer.urls[0],
+        query->peer_urls[0], awaited->id, awaited->id);
+}
+
 static void handle_unknown_peer(struct node *node, const struct peer_join_query *query,
                                 struct peer_join_response *response)
 {
     uint64_t id = id_for(node, query);
+    const struct membership_member *awaited = awaited_replacement(node, query);
     if (query->kind == PEER_JOIN_EXISTING)
         refuse_unknown(node, query, response);
+    else if (awaited)
+        hold(node, awaited, query, response);
     else if (node->admit->refused_id == id)
-        refuse(response, "%s%s",
-               "the cluster rejected the new member: ", etcd_error_text(node->admit->error));
+        refuse(response, "the cluster rejected the new member: %s",
+               etcd_error_text(node->admit->error));
     else if (node->admit->id == 0 && query->kind == PEER_JOIN_SPARE)
         offer(node, query, id);
     else if (node->admit->id == 0)
@@ -308,7 +350,7 @@ void node_on_join(void *owner, const struct peer_join_query *query,
     ret_response->removed_id = node_blank_removed_id(node);
     const char *conflict = node_conflict_refusal(node, query->history);
     if (conflict) {
-        refuse(ret_response, "%s%s", conflict, "");
+        refuse(ret_response, "%s", conflict);
         return;
     }
     const struct membership_member *member = member_of(&node->membership, query);

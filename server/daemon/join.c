@@ -87,6 +87,20 @@ enum exit_code join_prepare_directory(struct io *io, const char *member_dir, str
     return layout_upgrade_store(io, member_dir, error) ? EXIT_CODE_OK : EXIT_CODE_IO;
 }
 
+/* Only a warning, since the flag may be left from before a restore or a forced restart, and the
+ * data may be the only copy. Its URLs are not asked: they may be down, or reused by now. */
+void join_warn_if_alone(const struct options *flags, const struct node *node)
+{
+    struct node_status status = node_status(node);
+    if (flags->join.count > 0 && status.raft.leader == status.member_id &&
+        node_membership(node)->member_count == 1)
+        LOG_WARNF("--join is ignored, and this member serves as a cluster of its own, because its "
+                  "data directory is not empty. To join another cluster, stop it and move the "
+                  "directory aside; otherwise remove the flag",
+                  log_text("data-dir", flags->data_dir), log_id("cluster", status.cluster_id),
+                  log_text("join", flags->join.texts[0]));
+}
+
 /* ---- whom to ask, and for what ---- */
 
 bool join_has_endpoints(const struct options *flags)
@@ -190,7 +204,8 @@ static void request_run(struct io_job *job)
 static const char *pending_text(const struct join *j)
 {
     if (!j->has_response)
-        return "no member responds; check the peer URLs in the flags";
+        return "no member responds; check the peer URLs in the flags, and whether they need "
+               "https://";
     if (j->response.refusal[0] != '\0')
         return j->response.refusal;
     if (j->response.member_id != 0)
@@ -241,7 +256,7 @@ static void request_done(struct io_job *job)
                   log_text("why", r->refusal));
     }
     node_blank_on_join_attempt(j->node, pending_text(j));
-    if (j->has_response && r->refusal[0] != '\0' && !r->is_misdirected)
+    if (j->has_response && r->refusal[0] != '\0' && !r->is_misdirected && !r->is_held)
         refusal_handle(j);
 }
 
@@ -277,9 +292,13 @@ void join_open(struct join *j, const struct daemon_options *options, struct node
                                          .zone = options->flags->zone,
                                          .peer_url_count = self->peer.count,
                                          .kind = kind_of(options->flags) };
+    j->query.is_manual = j->query.kind == PEER_JOIN_ADD && !options->flags->auto_join;
     for (uint32_t i = 0; i < self->peer.count; i++)
         j->query.peer_urls[i] = self->peer.urls[i];
     node_blank_set_removed_id(node, cluster->former.removed_id);
+    if (options->flags->join.count > 0 && !options->join && !cluster->only_joins)
+        LOG_INFOF("ignoring --join, because the data directory already belongs to a cluster",
+                  log_id("cluster", node_status(node).cluster_id));
 }
 
 static void join_stop(void *self)

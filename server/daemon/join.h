@@ -16,7 +16,7 @@
  * Owner:    the daemon (embedded), which registers it as a component.
  * Thread:   the event loop; each request runs in a job. The functions on the data directory block.
  * Errors:   if a cluster that the flags name refuses the node, it fails with EXIT_CODE_USAGE.
- *           Everything else is retried. */
+ *           Everything else is retried, including a request that is misdirected or held. */
 #ifndef SERVER_DAEMON_JOIN_H
 #define SERVER_DAEMON_JOIN_H
 
@@ -66,5 +66,9 @@ uint64_t join_stored_member_id(struct io *io, const char *member_dir);
  * a directory in which etcd's files are mixed with ours. */
 enum exit_code join_prepare_directory(struct io *io, const char *member_dir, struct error *error)
     MUST_USE;
+
+/* Call when the node begins to serve. Warns if it is its cluster's only member despite --join, as
+ * happens after one start without the flag. */
+void join_warn_if_alone(const struct options *flags, const struct node *node);
 
 #endif

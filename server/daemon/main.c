@@ -302,6 +302,7 @@ static void on_serving(void *owner)
     LOG_INFOF("grpc service status changed", log_text("service", ""),
               log_text("status", "SERVING"));
     listeners_log_serving(daemon_listeners(m->daemon), &m->options);
+    join_warn_if_alone(&m->options, daemon_node(m->daemon));
     LOG_INFOF("ready to serve client requests");
 }
 

@@ -1,6 +1,7 @@
 """Adding and removing members, with Debian's etcdctl."""
 
 import json
+import shutil
 import signal
 import urllib.request
 
@@ -123,10 +124,50 @@ def test_a_failed_join_reports_the_reason():
         unlisted.flags += ["--initial-cluster",
                            f"n1={c.nodes[0].peer_url},n2={unlisted.peer_url}"]
         assert unlisted.start().wait_exit() == EXIT_USAGE
-        assert "add it first: holdfastctl member add n2" in unlisted.log
+        assert f"--join {c.nodes[0].peer_url}, or add it first: holdfastctl member add n2" in unlisted.log
         lost = new_node(c, "n3", "--join", c.nodes[0].client_url)
         lost.start().wait_for("takes a peer URL, not a client URL")
         lost.stop()
+
+
+def test_a_node_that_once_started_without_join_is_reported():
+    with Cluster(1) as c:
+        first = c.start().nodes[0]
+        node = new_node(c, "n2")
+        c.nodes.append(node)
+        node.flags = ["--initial-cluster", f"n2={node.peer_url}"]
+        node.start().wait_ready().stop()
+        node.flags = ["--join", first.peer_url]
+        node.start().wait_for("--join is ignored, and this member serves as a cluster of its own")
+        split = holdfastctl(c.endpoints, "doctor", check=False)
+        assert split.returncode == 1 and b"endpoints 1 and 2 belong to different clusters" in split.stdout
+
+        node.stop()
+        shutil.move(node.data_dir, node.data_dir + ".aside")
+        node.start().wait_ready().stop()
+        node.start().wait_ready().wait_for("ignoring --join")
+        assert "--join is ignored" not in node.log.rpartition("joining the cluster")[2]
+        assert b"different clusters" not in holdfastctl(c.endpoints, "doctor", check=False).stdout
+
+
+def test_a_replacement_with_a_mistyped_url_waits_until_it_is_corrected():
+    with Cluster(3) as c:
+        first, _, old = c.start().nodes
+        typo = "http://127.0.0.2:1"
+        holdfastctl(first.endpoint, "member", "replace", "n3", typo)
+        wait_until(lambda: typo in holdfastctl(first.endpoint, "member", "list").stdout.decode())
+        learner = f"{int(state_of(first)[typo]['id']):x}"
+        node = new_node(c, "n4", "--join", first.peer_url)
+        again = holdfastctl(first.endpoint, "member", "replace", "n3", node.peer_url, check=False)
+        assert f"`holdfastctl member remove {learner}`" in again.stderr.decode()
+        c.nodes.append(node.start())
+        node.wait_for(f"the replacement of n3 is expected at {typo}, but this node is at {node.peer_url}")
+        assert f"member update {learner} " in node.log and len(state_of(first)) == 4
+        holdfastctl(first.endpoint, "member", "update", learner, "--peer-urls", node.peer_url)
+        assert old.wait_exit() == EXIT_REMOVED
+        c.nodes.remove(old)
+        node.wait_ready()
+        wait_until(lambda: sorted(members(c)) == ["n1", "n2", "n4"], "n4 has not replaced n3")
 
 
 def test_learners_and_their_promotion():

@@ -8,7 +8,7 @@ import ssl
 import pytest
 
 from harness.certs import Authority
-from harness.cluster import BUILD, WAIT_S, Cluster, free_ports, holdfastctl, run
+from harness.cluster import BUILD, WAIT_S, Cluster, Node, free_ports, holdfastctl, run
 from harness.tls import MixedNode, TlsMember, TlsNode, server_flags
 
 
@@ -342,6 +342,9 @@ def test_a_member_joins_over_tls(authority):
         assert got.stdout == b"b\n"
         bare = TlsMember("n3", cluster.directory, *free_ports(2), ["--join", first.peer_url])
         assert bare.start().wait_exit() != 0
+        plain = Node("n4", cluster.directory, *free_ports(2), ["--join", first.peer_url.replace("https:", "http:")])
+        cluster.nodes.append(plain.start())
+        plain.wait_for("use https:// if the peer port has TLS")
 
 
 def test_old_ciphers_are_refused_unless_configured(authority):

@@ -300,6 +300,47 @@ static void test_joiner_dies(struct scenario_run *s)
                     "a join was not rolled back");
 }
 
+/* The operator announces a replacement at a mistyped URL, and starts it with --join. */
+static void test_mistyped_replacement(struct scenario_run *s)
+{
+    enum { OLD = 2, MANUAL = HEALING_INITIAL_MEMBERS, AUTOMATIC };
+    static const char typo[] = "http://10.9.9.9:2380";
+    struct sim_host *h = scenario_host(s, MANUAL);
+    struct member_change change = { .type = MEMBER_ADD_LEARNER,
+                                    .id = ID_BASE,
+                                    .peer = { 1, { typo } },
+                                    .auto_promote = AUTO_PROMOTE_YES };
+    start(s);
+    change.replaces = scenario_host(s, OLD)->member_id;
+    sim_host_kill(scenario_host(s, OLD));
+    scenario_advance(s, 3 * SETTLE_MS);
+    scenario_expect(s, scenario_change(s, scenario_leader(s), change) == ETCD_OK,
+                    "cannot announce the replacement");
+    scenario_advance(s, SETTLE_MS);
+    h->is_used = true;
+    h->flags.join = (struct options_urls){ { scenario_host(s, 0)->peer_urls[0] }, 1, true };
+    scenario_start_node(s, MANUAL);
+    scenario_advance(s, 3 * SETTLE_MS);
+    scenario_expect(s, sim_check_config(s->sim)->member_count == HEALING_INITIAL_MEMBERS + 1,
+                    "the node was added beside the replacement");
+    scenario_expect(
+        s, strstr(sim_host_waits_for(h), typo) && strstr(sim_host_waits_for(h), h->peer_urls[0]),
+        "the node does not name both URLs");
+
+    scenario_host(s, AUTOMATIC)->is_used = scenario_host(s, AUTOMATIC)->flags.auto_join = true;
+    scenario_start_node(s, AUTOMATIC);
+    wait_healed(s, AUTOMATIC);
+
+    change.type = MEMBER_SET_PEER_URLS;
+    change.peer.urls[0] = h->peer_urls[0];
+    scenario_expect(s, scenario_change(s, scenario_leader(s), change) == ETCD_OK,
+                    "cannot correct the URL");
+    wait_healed(s, MANUAL);
+    scenario_advance(s, SETTLE_MS);
+    scenario_expect(s, h->member_id == ID_BASE && !sim_check_is_member(s->sim, change.replaces),
+                    "the node has not replaced the old member");
+}
+
 /* All initial members lose their disks, while a majority of later ones runs. */
 static void test_initial_members_wiped(struct scenario_run *s)
 {
@@ -489,6 +530,8 @@ const struct scenario scenarios_of_healing[] = {
     { "learner-wiped", "a blank learner does not prevent replacements", test_learner_wiped, 4 },
     { "joiner-dies", "a node that dies while it joins holds up no other, and is removed again",
       test_joiner_dies, 7 },
+    { "mistyped-replacement", "--join waits for an unstarted replacement, but --auto-join does not",
+      test_mistyped_replacement, 5 },
     { "initial-members-wiped", "blank initial members hear from the members that joined them",
       test_initial_members_wiped, 7 },
     { "random-healing", "random kills, wipes and additions heal without an operator",

@@ -78,11 +78,6 @@ static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterSta
         return ctl_fail(
             ret_error, CTL_EXIT_ERROR,
             "%s is still running: stop it first, or specify the peer URL of another machine", name);
-    for (size_t i = 0; i < state->n_members; i++)
-        if (state->members[i]->replaces == old->id || old->replaces != 0)
-            return ctl_fail(ret_error, CTL_EXIT_ERROR,
-                            "%s is part of a pending replacement; wait, or remove the learner",
-                            name);
     request.id = old->id;
     if (!ctl_call(ctl, &client_cluster_member_remove, &request.base, NULL, ret_error))
         return false;
@@ -97,6 +92,23 @@ static bool replace_in_place(const struct ctl *ctl, const Holdfastpb__ClusterSta
            "If it uses a configuration file, add this line instead:\n\n"
            "    join: %s\n",
            name, url, url);
+    return true;
+}
+
+/* The leader checks this too, but its error cannot name the learner. */
+static bool pending_check(const Holdfastpb__ClusterStateResponse *state,
+                          const Holdfastpb__MemberState *old, struct ctl_error *ret_error)
+{
+    for (size_t i = 0; i < state->n_members; i++) {
+        const Holdfastpb__MemberState *m = state->members[i];
+        if (m->replaces == old->id || (m == old && m->replaces != 0))
+            return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                            "%s is part of a pending replacement, whose new member is the learner "
+                            "%" PRIx64 " at %s. Wait for it, correct its URL with `holdfastctl "
+                            "member update %" PRIx64 " --peer-urls=URL`, or cancel the replacement "
+                            "with `holdfastctl member remove %" PRIx64 "`",
+                            ctl_state_name(old), m->id, m->peer_urls[0], m->id, m->id);
+    }
     return true;
 }
 
@@ -121,8 +133,9 @@ static enum ctl_exit member_replace_run(struct ctl *ctl)
                  ctl_state_name(old));
         old = NULL;
     }
-    bool ok = old && (!url || has_url(old, url) ? replace_in_place(ctl, state, old, &error)
-                                                : replace_elsewhere(ctl, old, url, &error));
+    bool ok = old && pending_check(state, old, &error) &&
+              (!url || has_url(old, url) ? replace_in_place(ctl, state, old, &error)
+                                         : replace_elsewhere(ctl, old, url, &error));
     if (ok) {
         output_object(ctl->result, "replaces");
         ctl_state_output_member(ctl->result, old);

@@ -32,6 +32,7 @@ static const char FIX_QUORUM_FIRST[] =
 struct check {
     const struct top *cluster;
     const struct doctor_clock *clocks;
+    const struct doctor_endpoints *endpoints;
     struct doctor_report *report;
     const char *name;
     size_t first; /* the position of this check's first finding in the report */
@@ -101,12 +102,35 @@ static const char *tolerance_fix(const struct top *t, size_t healthy, size_t vot
     return "Run three or five members (docs/topologies.md).";
 }
 
+/* Endpoints are named by their position, since findings must not contain URLs. */
+static void check_endpoints(const struct check *c)
+{
+    const struct doctor_endpoint *items = c->endpoints->items;
+    const struct doctor_endpoint *first = NULL;
+    for (const struct doctor_endpoint *e = items; e < items + c->endpoints->count; e++) {
+        if (e->history == 0)
+            continue;
+        first = first ? first : e;
+        if (e->cluster_id == first->cluster_id && e->history == first->history)
+            continue;
+        note(c, DOCTOR_FAILED,
+             "Correct --endpoints, here and in your clients. If a node was meant to join, stop it, "
+             "move its data directory aside, and start it with --join.",
+             "endpoints %td and %td belong to different clusters (%" PRIx64 " and %" PRIx64
+             "%s); the other findings cover only one",
+             first - items + 1, e - items + 1, first->cluster_id, e->cluster_id,
+             e->cluster_id == first->cluster_id ? ", with different histories" : "");
+        return;
+    }
+}
+
 static void check_quorum(const struct check *c)
 {
     const struct top *t = c->cluster;
     size_t voters = t->has_witness;
     size_t healthy = t->is_witness_healthy;
     bool has_leader = false;
+    check_endpoints(c);
     for (const struct top_member *m = t->members; m < t->members + t->count; m++) {
         check_member(c, m);
         voters += m->votes;
@@ -548,7 +572,7 @@ static void note_missing_responses(const struct check *c)
 }
 
 void doctor_check(const struct top *cluster, const struct doctor_clock *clocks,
-                  struct doctor_report *ret_report)
+                  const struct doctor_endpoints *endpoints, struct doctor_report *ret_report)
 {
     static const struct {
         const char *name;
@@ -570,7 +594,8 @@ void doctor_check(const struct top *cluster, const struct doctor_clock *clocks,
     ret_report->status = DOCTOR_OK;
     ret_report->count = 0;
     for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {
-        const struct check c = { cluster, clocks, ret_report, checks[i].name, ret_report->count };
+        const struct check c = { cluster,    clocks,         endpoints,
+                                 ret_report, checks[i].name, ret_report->count };
         if (checks[i].needs_every_member)
             note_missing_responses(&c);
         checks[i].run(&c);

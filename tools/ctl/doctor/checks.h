@@ -25,6 +25,18 @@ struct doctor_clock {
     int64_t offset_ms_max;
 };
 
+/* The cluster that an endpoint belongs to. Two that were bootstrapped with the same flags differ
+ * only in their history, which is 0 if the endpoint is down, blank or a standby. */
+struct doctor_endpoint {
+    uint64_t cluster_id;
+    uint64_t history;
+};
+
+struct doctor_endpoints {
+    struct doctor_endpoint items[CTL_ENDPOINT_COUNT_MAX]; /* in the order of --endpoints */
+    size_t count;
+};
+
 struct doctor_finding {
     const char *check;
     enum doctor_status status;
@@ -41,6 +53,6 @@ struct doctor_report {
 /* Runs all checks. Each yields either one DOCTOR_OK finding, or one or more others. `clocks` has an
  * item for each member of `cluster`. */
 void doctor_check(const struct top *cluster, const struct doctor_clock *clocks,
-                  struct doctor_report *ret_report);
+                  const struct doctor_endpoints *endpoints, struct doctor_report *ret_report);
 
 #endif

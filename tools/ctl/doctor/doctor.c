@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "tools/ctl/cli/probe.h"
 #include "tools/ctl/cli/show.h"
 #include "tools/ctl/cluster/state.h"
 #include "tools/ctl/commands.h"
@@ -65,6 +66,28 @@ static bool endpoint_check(struct client *client, struct ctl_error *ret_error)
     return !is_standby || ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
                                    "the endpoint is a standby: set --endpoints to a member, or run "
                                    "`holdfastctl standby status`");
+}
+
+/* All other requests go to whichever endpoint responds first. */
+static struct doctor_endpoints endpoints_read(const struct ctl *ctl)
+{
+    struct doctor_endpoints found = { .count = 0 };
+    if (ctl->args.endpoint_count < 2)
+        return found;
+    Holdfastpb__MemberStatsRequest request = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
+    request.after_ms = UINT64_MAX;
+    const struct ctl_probe spec = { .method = &ctl_member_stats, .request = &request.base };
+    struct ctl_probes probes =
+        ctl_probes_run(ctl, ctl->args.endpoints, ctl->args.endpoint_count, &spec);
+    found.count = probes.count;
+    for (size_t i = 0; i < probes.count; i++) {
+        const Holdfastpb__MemberStatsResponse *r =
+            (const Holdfastpb__MemberStatsResponse *)probes.items[i].response;
+        if (r && r->header && ctl_state_statistic(r, "holdfast_standby") == 0)
+            found.items[i] = (struct doctor_endpoint){ r->header->cluster_id, r->history };
+    }
+    ctl_probes_done(&probes);
+    return found;
 }
 
 /* Without the root role, lag is measured against the leader's previous response. */
@@ -130,7 +153,8 @@ static enum ctl_exit examine(const struct ctl *ctl, struct top *t)
     for (size_t i = 0; i < t->count; i++)
         if (t->members[i].now)
             clocks[i] = clock_measure(t->client, t->members[i].id);
-    doctor_check(t, clocks, &report);
+    const struct doctor_endpoints endpoints = endpoints_read(ctl);
+    doctor_check(t, clocks, &endpoints, &report);
     ctl_show(ctl, &printer, &report);
     if (!bundle_write(ctl, &report, t, &error))
         return ctl_report(ctl, &error);

@@ -18,6 +18,7 @@ static struct response {
 } responses[QUORUM_MEMBERS_MAX];
 static struct top cluster;
 static struct doctor_clock clocks[QUORUM_MEMBERS_MAX];
+static struct doctor_endpoints endpoints;
 static struct doctor_report report;
 
 static char *text(const char *constant)
@@ -111,7 +112,7 @@ static void stop(size_t member)
 static void expect(const char *check, enum doctor_status status, const char *part)
 {
     bool is_found = false;
-    doctor_check(&cluster, clocks, &report);
+    doctor_check(&cluster, clocks, &endpoints, &report);
     for (size_t i = 0; i < report.count; i++) {
         const struct doctor_finding *f = &report.findings[i];
         if (strcmp(f->check, check) != 0)
@@ -144,10 +145,20 @@ Test(doctor, a_check_that_lacks_a_member_is_unknown)
     expect("quorum", DOCTOR_UNKNOWN, "n3 is up, but");
 }
 
+Test(doctor, endpoints_must_belong_to_one_cluster)
+{
+    endpoints = (struct doctor_endpoints){ { { 0xb, 0 }, { 0xa, 7 }, { 0xa, 7 } }, 3 };
+    expect("quorum", DOCTOR_OK, "3 of 3");
+    endpoints.items[2].cluster_id = 0xc;
+    expect("quorum", DOCTOR_FAILED, "endpoints 2 and 3 belong to different clusters (a and c)");
+    endpoints.items[2] = (struct doctor_endpoint){ 0xa, 8 };
+    expect("quorum", DOCTOR_FAILED, "(a and a, with different histories)");
+}
+
 Test(doctor, nothing_passes_without_members)
 {
     cluster = (struct top){ 0 };
-    doctor_check(&cluster, clocks, &report);
+    doctor_check(&cluster, clocks, &endpoints, &report);
     for (size_t i = 0; i < report.count; i++)
         cr_assert_geq(report.findings[i].status, DOCTOR_UNKNOWN);
 }
@@ -366,7 +377,7 @@ Test(doctor, the_bundle_has_no_error_messages)
     responses[0].stats.history = 1; /* harmless, but not on the allowlist */
     stop(2);
     cluster.members[2].name[0] = '"';
-    doctor_check(&cluster, clocks, &report);
+    doctor_check(&cluster, clocks, &endpoints, &report);
     FILE *out = open_memstream(&bundle, &size);
     doctor_print_bundle(out, &report, &cluster);
     cr_assert_eq(fclose(out), 0);
