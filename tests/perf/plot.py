@@ -34,12 +34,12 @@ def latency_script(results, path):
             blocks.append(f"{name} << EOD\n{lines}\nEOD")
             dash = 1 + CURVES.index(workload)
             curves.append(f"{name} with linespoints dt {dash} lc rgb '{COLORS[system]}' lw 2 "
-                          f"title '{NAMES[system]}: {rows.row_of(workload).title}'")
+                          f'title "{NAMES[system]}: {rows.row_of(workload).title}"')
     if not curves:
         return None
     return "\n".join([
         *blocks, f"{CANVAS}; set output '{path}'",
-        "set logscale xy; set grid; set key below vertical maxrows 2",
+        "set logscale xy; set grid; set key below vertical maxcols 1 Left reverse height 1",
         "set ylabel 'latency in ms (lower is better)'; set xlabel 'percentile'",
         "set xtics ('50' 2, '90' 10, '99' 100, '99.9' 1000)",
         "plot " + ", \\\n  ".join(curves)]) + "\n"
@@ -65,6 +65,7 @@ def throughput_script(results, path):
         "set style fill solid noborder; set grid x; set key right top; set ytics scale 0",
         f"set xlabel 'throughput as a multiple of etcd’s'; set xrange [0:*]; set yrange [{len(lines) - 0.4}:-0.6]",
         "set offsets 0, 1, 0, 0; set arrow from 1, graph 0 to 1, graph 1 nohead front",
+        "set tmargin 2; set label 'etcd' at 1, graph 1 center offset 0,0.7",
         "plot " + ", ".join(bars)]) + "\n"
 
 

@@ -119,9 +119,9 @@ def cpu(workload, title="– server CPU per request"):
 
 TABLES = {
     "Kubernetes": (
-        rate("API server mix, 5 in flight", "kubernetes"), p99("kubernetes"), cpu("kubernetes"),
-        rate("API server mix, 64 in flight", "kubernetes-64"), p99("kubernetes-64"), cpu("kubernetes-64"),
-        median("API server mix, 100 writes/s: median latency", "kubernetes-quiet"), cpu("kubernetes-quiet"),
+        rate("Kubernetes' request mix, 5 in flight", "kubernetes"), p99("kubernetes"), cpu("kubernetes"),
+        rate("Kubernetes' request mix, 64 in flight", "kubernetes-64"), p99("kubernetes-64"), cpu("kubernetes-64"),
+        median("Kubernetes' request mix, 100 writes/s: median latency", "kubernetes-quiet"), cpu("kubernetes-quiet"),
         rate("large objects, 64 in flight", "kubernetes-large"), p99("kubernetes-large"), cpu("kubernetes-large"),
         rate("large objects, without compaction", "kubernetes-large-history"),
     ),
@@ -176,10 +176,10 @@ def row_of(workload):
 
 # The README's table. Kubernetes always uses TLS.
 HEADLINES = (
-    (rate("Kubernetes' request mix with TLS, 64 concurrent", "kubernetes-64"), True),
+    (rate("Kubernetes' request mix with TLS, 64 in flight", "kubernetes-64"), True),
     (rate("the same with objects of 10 to 70 KB", "kubernetes-large"), True),
-    (rate("random writes, 64 concurrent", "put-64"), False),
-    (rate("linearizable reads, 1,000 concurrent", "get-1000"), False),
+    (rate("random writes, 64 in flight", "put-64"), False),
+    (rate("linearizable reads, 1,000 in flight", "get-1000"), False),
     (row_of(FAILOVER), False), (row_of(RESTART_TERM), False), (row_of(MEMORY), False),
 )
 
