@@ -466,6 +466,18 @@ def test_backups_view_lists_base_backups_and_restore_points_for_root(tmp_path, p
         page.errors()  # discard the errors of anonymous requests
 
 
+def test_a_phone_shows_whole_words(node, page):
+    page.resize(390, 800)
+    page.open(console(node))
+    page.wait_for("[...document.querySelectorAll('.leader-span')].some((e) => /^n\\d$/.test(e.innerText))")
+    page.open(console(node, "backups"))
+    contains(page, "pre", "snapshot save")
+    assert page.run("[...document.querySelectorAll('pre span')].map((e) => e.getClientRects().length)") == [1] * 5
+    with urllib.request.urlopen(page.run("document.querySelector('main a').href")) as manual:
+        assert b"--backup-repository" in manual.read()
+    page.resize(1280, 900)
+
+
 @pytest.mark.parametrize("width", [1280, 800, 390])
 def test_nothing_is_wider_than_the_window(node, page, width):
     """Even on a phone, only the text of a value may scroll horizontally."""

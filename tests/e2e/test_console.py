@@ -33,6 +33,11 @@ def referenced(text):
         f"/console/{name}" for name in re.findall(r'from "\./([^"]+)"', text)]
 
 
+@pytest.mark.parametrize("page", ["backup.md", "recovery.md"])
+def test_the_linked_pages_of_the_manual_are_served(node, page):
+    assert fetch(node.client_port, f"/console/{page}")[2] == (SOURCES.parents[2] / "docs" / page).read_text()
+
+
 def test_the_page_is_self_contained_and_small(node):
     """Everything that the page loads exists, comes from this member, and matches the source directory."""
     pending, seen = ["/console", "/console/runbook.md"], {}

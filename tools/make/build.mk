@@ -151,7 +151,8 @@ $(B)/obj/%.o: %.c $(SETTINGS) | $(GEN_H)
 # optimisation would not find them.
 $(B)/obj/server/services/reflection.o $(B)/obj/server/monitor/console/console.o: private ALL_CFLAGS += -fno-lto
 $(B)/obj/server/services/reflection.o: $(B)/gen/api.binpb
-$(B)/obj/server/monitor/console/console.o: docs/runbook.md $(filter-out %.c %.h,$(wildcard server/monitor/console/*))
+$(B)/obj/server/monitor/console/console.o: docs/backup.md docs/recovery.md docs/runbook.md \
+    $(filter-out %.c %.h,$(wildcard server/monitor/console/*))
 
 $(B)/obj/rpc/http/http1.o: private ALL_CPPFLAGS += $(LLHTTP_CPPFLAGS)
 

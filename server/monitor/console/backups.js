@@ -28,6 +28,11 @@ function readInventory(i) {
 
 const ago = (ms) => `${span(ms / 1000)} ago`;
 
+// Each word is an element, because browsers would otherwise also wrap a command after a hyphen.
+const command = (text) => h("pre", { class: "text command" }, text.split(" ").map((word, i) => [i > 0 && " ", h("span", null, word)]));
+
+const manual = (page) => h("a", { href: `/console/${page}`, target: "_blank" }, `docs/${page}`);
+
 // Without an inventory, the recovery window is known only from the newest base backup on. `view.target` is the
 // selected recovery target, in seconds; undefined: the latest.
 function timeline(b, view, redraw) {
@@ -51,7 +56,7 @@ function timeline(b, view, redraw) {
       h("label", { class: "target" }, `Recovery target: ${target}`,
         h("input", { type: "range", min: first, max: last, value: view.target ?? last, "aria-valuetext": target,
           oninput: (event) => { view.target = Number(event.target.value); redraw(); } })),
-      h("pre", { class: "text" }, `holdfastctl restore --repository URL --time "${target}" --data-dir DIRECTORY`)]);
+      command(`holdfastctl restore --repository URL --time "${target}" --data-dir DIRECTORY`)]);
 }
 
 const omitted = (count) => count > 0 && h("p", { class: "quiet" }, `Older ones that are not shown: ${number(count)}.`);
@@ -108,8 +113,8 @@ function archived(b, view, redraw) {
     b.baseAge > 0 && b.restorable > 0 && timeline(b, view, redraw),
     inventory(view),
     h("p", null, "To test a restore into a temporary directory and measure the recovery time, run:"),
-    h("pre", { class: "text" }, "holdfastctl backup drill --repository URL"),
-    h("p", { class: "quiet" }, "See docs/recovery.md for point-in-time recovery of a key prefix or the whole cluster."),
+    command("holdfastctl backup drill --repository URL"),
+    h("p", { class: "quiet" }, "See ", manual("recovery.md"), " for point-in-time recovery of a key prefix or the whole cluster."),
   ];
 }
 
@@ -118,8 +123,8 @@ function notArchived() {
     h("h1", { class: "warn" }, "No archive is configured"),
     h("p", null, "Set --backup-repository to archive every change outside the cluster and enable point-in-time recovery."),
     h("p", null, "To save a one-off snapshot of all keys and their history, run:"),
-    h("pre", { class: "text" }, `holdfastctl --endpoints=${cluster.members[0]?.url ?? "http://127.0.0.1:2379"} snapshot save backup.db`),
-    h("p", { class: "quiet" }, "See docs/backup.md for both methods."),
+    command(`holdfastctl --endpoints=${cluster.members[0]?.url ?? "http://127.0.0.1:2379"} snapshot save backup.db`),
+    h("p", { class: "quiet" }, "See ", manual("backup.md"), " for both methods."),
   ];
 }
 

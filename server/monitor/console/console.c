@@ -33,6 +33,8 @@ FILE_BYTES(strips_js, "strips.js");
 FILE_BYTES(users_js, "users.js");
 FILE_BYTES(value_js, "value.js");
 FILE_BYTES(watch_js, "watch.js");
+FILE_BYTES(backup_md, "../../../docs/backup.md");
+FILE_BYTES(recovery_md, "../../../docs/recovery.md");
 FILE_BYTES(runbook_md, "../../../docs/runbook.md");
 
 static const char html_type[] = "text/html; charset=utf-8";
@@ -69,6 +71,8 @@ static const struct console_file {
     { "/console/users.js", js_type, users_js, users_js_end },
     { "/console/value.js", js_type, value_js, value_js_end },
     { "/console/watch.js", js_type, watch_js, watch_js_end },
+    { "/console/backup.md", text_type, backup_md, backup_md_end },
+    { "/console/recovery.md", text_type, recovery_md, recovery_md_end },
     { "/console/runbook.md", text_type, runbook_md, runbook_md_end },
 };
 enum { FILE_COUNT = sizeof files / sizeof files[0] };

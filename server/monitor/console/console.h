@@ -1,9 +1,9 @@
 /* console.h: /console, the web console for operators. It uses the JSON gateway of the member that
  * serves it.
  *
- * Its files (*.html, *.css and *.js in this directory, and docs/runbook.md) are embedded in the
- * binary. The page loads nothing from other origins, and its Content-Security-Policy forbids all
- * other scripts.
+ * Its files (*.html, *.css and *.js in this directory, and three pages of docs/) are embedded in
+ * the binary. The page loads nothing from other origins, and its Content-Security-Policy forbids
+ * all other scripts.
  *
  * Thread:   the event loop.
  * Bounds:   a response allocates no memory; its body is read from the binary's read-only data. */

@@ -94,7 +94,7 @@ function leaderStrip(begin, end) {
       class: `leader-span ${r.leader === "0" ? "none" : colorOf(r.leader)}`,
       style: { left: percent(r.from - begin), width: percent(r.to - r.from) },
       title: `${clock(r.at)}: ${r.leader === "0" ? "no leader" : nameOf(r.leader)}, term ${r.term}`,
-    }, r.to - r.from > view.shownMs / 8 && r.leader !== "0" ? `${nameOf(r.leader)}, term ${r.term}` : ""))));
+    }, r.to - r.from > view.shownMs / 8 && r.leader !== "0" && [nameOf(r.leader), h("span", null, `, term ${r.term}`)]))));
 }
 
 function timeAxis(begin, end) {
