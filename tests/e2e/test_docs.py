@@ -131,20 +131,31 @@ def follow(steps, directory, demo=None):
             wait_until(lambda: out.read_text() == step.expected, f"{step.command} did not print the expected output")
 
 
+def on_free_ports():
+    """Returns a function that replaces each of the guides' ports with a free one, the same in every call."""
+    ports = collections.defaultdict(lambda: str(free_ports(1)[0]))
+    return lambda text: re.sub(r"\b\d?23(79|80)\b", lambda port: ports[port[0]], text)
+
+
 @pytest.mark.parametrize("page", sorted(page.name for page in DOCS.glob("how-to/*.md")))
 def test_how_to_guide(page, tmp_path):
     guide = (DOCS / "how-to" / page).read_text()
     first, *numbered, last = re.findall(r"^## (\S+)", guide, re.M)
     assert (first, numbered, last) == ("Prerequisites", [f"{i + 1}." for i in range(len(numbered))], "Check")
-    ports = collections.defaultdict(lambda: str(free_ports(1)[0]))
-
-    def fill_in(text):
-        return re.sub(r"\b\d?23(79|80)\b", lambda port: ports[port[0]], text)
-
-    steps = steps_of("practice.md", fill_in) if "(../practice.md)" in guide else []
-    steps += steps_of(f"how-to/{page}", fill_in)
+    assert "(../practice.md)" in guide
+    assert not re.search(r"^ *holdfastd ", guide, re.M), "use ./start, or the reader's cleanup misses the member"
+    fill_in = on_free_ports()
+    steps = steps_of("practice.md", fill_in) + steps_of(f"how-to/{page}", fill_in)
     assert steps[-1].expected, "the final check shows no output"
     follow(steps, tmp_path / "work")
+
+
+def test_practice_scripts_report_mistakes(tmp_path):
+    step = Step("""./start n5; ./start n1 --no-such-flag
+        ./start n4; ./start n4; ./start s1
+        ls *.pid; ./stop n4; ./start s1 && ./stop s1 && echo stopped""")
+    step.expected = "usage: …\nn1 has exited: …\n…\nn4 is already running\nport … is in use…\nn4.pid\nstopped"
+    follow([*steps_of("practice.md", on_free_ports()), step], tmp_path / "work")
 
 
 def test_getting_started(demo, tmp_path):
