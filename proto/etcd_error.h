@@ -62,6 +62,9 @@
     X(ETCD_E_UNKNOWN_ACTION, GRPC_UNKNOWN, "etcdserver: unknown method")                          \
     X(ETCD_E_STANDBY, GRPC_UNAVAILABLE,                                                           \
       "holdfast: this is a standby: it serves only serializable reads and watches")               \
+    X(ETCD_E_STANDBY_LOGIN, GRPC_UNAVAILABLE,                                                     \
+      "holdfast: this is a standby: it cannot check passwords; use a client certificate, or the " \
+      "control socket on its machine (`sudo holdfastctl` without --endpoints and --user)")        \
     X(ETCD_E_AUTH_UNKNOWN, GRPC_UNAVAILABLE,                                                      \
       "holdfast: this member has not loaded the cluster's authentication state yet")              \
     X(ETCD_E_NO_AUTH, GRPC_FAILED_PRECONDITION,                                                   \

@@ -25,6 +25,7 @@
 #include "server/node/node.h"
 
 struct backup_keys;
+struct role_manager;
 struct standby;
 
 struct api_options {
@@ -51,8 +52,9 @@ struct api_options {
     const char *const *warnings;  /* unsafe settings, for /readyz?verbose; NULL-terminated */
     struct audit *audit;          /* NULL: no audit log */
     enum audit_level audit_level;
-    struct standby *standby;               /* NULL: this is a member */
-    const struct backup_keys *backup_keys; /* --backup-keys; may be empty or NULL */
+    struct standby *standby;                 /* NULL: this is a member */
+    const struct role_manager *role_manager; /* may be NULL */
+    const struct backup_keys *backup_keys;   /* --backup-keys; may be empty or NULL */
 };
 
 struct api {

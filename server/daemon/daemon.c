@@ -445,8 +445,8 @@ static bool open_role_manager(struct daemon *d)
     struct role_manager *manager = role_manager_open(&config, d->start.kind, &d->role);
     if (!add(d, COMPONENT_ROLE_MANAGER, &role_manager_component, manager))
         return false;
-    d->services.api.options.standby = role_manager_standby(manager);
-    d->monitor.standby = d->services.api.options.standby;
+    d->monitor.standby = d->services.api.options.standby = role_manager_standby(manager);
+    d->services.api.options.role_manager = manager;
     return true;
 }
 

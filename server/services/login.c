@@ -328,7 +328,7 @@ static void on_confirmed(struct read *read, enum etcd_error error)
     uint64_t began_us = io->ops->now_us(io);
     api_wait_end(l->call);
     if (error != ETCD_OK)
-        api_call_finish(l->call, error);
+        api_call_finish(l->call, error == ETCD_E_STANDBY ? ETCD_E_STANDBY_LOGIN : error);
     else
         login_begin(l);
     conn_usage_charge_time(usage, io->ops->now_us(io) - began_us);

@@ -5,6 +5,7 @@
 #include "operations.pb-c.h"
 #include "server/api/caller.h"
 #include "server/backup/format/keys.h"
+#include "server/backup/standby/role_manager.h"
 #include "server/node/min_point.h"
 #include "server/services/handlers.h"
 
@@ -72,6 +73,8 @@ void service_operations_standby(struct api_call *call, const ProtobufCMessage *r
         response.lacks_auth = response.requires_auth && !response.has_auth;
         response.is_below_min_point = !node_min_point_is_reached(api->options.node);
         response.has_fence = standby_has_fence(api->options.standby, fence);
+    } else if (api->options.role_manager) {
+        response.why_member = (char *)(uintptr_t)role_manager_why_member(api->options.role_manager);
     }
     api_call_reply(call, &response.base);
 }

@@ -41,6 +41,8 @@ static void wake_at(struct archive *a, uint64_t at_ms)
 static const char *why_unrecorded(const struct archive *a)
 {
     const struct chain_term *t = &a->chain.now;
+    if (t->lacks_keys)
+        return "the archive is encrypted, but the leader has no --backup-keys";
     if (t->awaited != 0)
         return "waiting for the lease of the superseded cluster to expire";
     if (t->observed.record != 0)
@@ -49,13 +51,14 @@ static const char *why_unrecorded(const struct archive *a)
 }
 
 /* A bootstrap or restore has no writes before its record, unless it ran without a repository. An
- * epoch that has been serving pauses while it observes its parent, which may be serving too. */
+ * epoch that has been serving pauses while it observes its parent, which may be serving too. A
+ * leader that lacks the keys will never store a record, and so never supersede that parent. */
 static bool waits_for_record(const struct archive *a)
 {
     const struct node *node = a->options.node;
     const struct succession *own = node_succession(node);
     return own->lineage.unrecorded > 0 &&
-           (a->chain.now.observed.record != 0 ||
+           (a->chain.now.observed.record != 0 || a->chain.now.lacks_keys ||
             (!a->chain.now.is_waived &&
              !succession_has_writes(own, node_machine_state(node)->revision)));
 }
@@ -108,7 +111,7 @@ static void waiver_update(struct archive *a, uint64_t now_ms)
     struct chain_term *t = &a->chain.now;
     const struct succession *own = node_succession(a->options.node);
     if (!decides(a) || own->lineage.unrecorded == 0 || own->fence.index != 0 || t->is_waived ||
-        t->awaited != 0 || t->observed.record != 0 ||
+        t->awaited != 0 || t->observed.record != 0 || t->lacks_keys ||
         (own->reason != EPOCH_PROMOTION && own->reason != EPOCH_FORCE))
         return;
     t->is_waived = now_ms >= t->reached_ms + PATIENCE_MS;
@@ -209,6 +212,9 @@ static void fence_submit(struct archive *a, struct fence_order order, struct err
 /* A fence that the leader has raised needs no further entry, unless it refuses a request. */
 static void fence_raise(struct archive *a, enum chain_verdict verdict)
 {
+    static const char hint[] =
+        "to keep the other cluster, stop this one, or restart its members with --standby-of; "
+        "`holdfastctl standby status` says why a member is not a standby yet";
     const struct chain_check *c = &a->chain.check;
     const struct fence *fence = &c->view.own.fence;
     struct error why;
@@ -224,7 +230,7 @@ static void fence_raise(struct archive *a, enum chain_verdict verdict)
     } else {
         chain_rule_explain(&c->view, &c->head, verdict, c->end.revision, &why);
     }
-    LOG_WARNF("this cluster is fenced", log_text("why", why.message));
+    LOG_WARNF("this cluster is fenced", log_text("why", why.message), log_text("hint", hint));
     fence_submit(a, order, why);
 }
 
@@ -397,6 +403,8 @@ static void health_update(struct archive *a, bool ok, uint64_t now_ms)
 {
     struct chain *c = &a->chain;
     struct error why = ok ? c->check.heartbeat_error : c->job.error;
+    if (ok && c->now.lacks_keys)
+        why = c->check.keys_error;
     if (ok && (c->check.verdict == CHAIN_UNKNOWN ||
                (c->check.verdict == CHAIN_START_IF_DEAD && !decides(a))))
         chain_rule_explain(&c->check.view, &c->check.head, c->check.verdict, 0, &why);
@@ -418,6 +426,8 @@ static void on_checked(struct repository_job *job, bool ok)
     uint64_t now_ms = io_now_ms(a->options.io);
     if (archive_leader_term(a) != c->term)
         return;
+    if (ok)
+        t->lacks_keys = error_is_set(&c->keys_error);
     health_update(a, ok, now_ms);
     /* A longer backoff would make a cluster look lost after the repository has recovered. */
     job->not_before_ms = min_u64(job->not_before_ms, now_ms + heartbeat_interval_ms(a));
@@ -483,7 +493,7 @@ static void check_begin(struct archive *a, uint64_t now_ms)
     *c = (struct chain_check){ .view = view_of(a), .term = t->term, .began_ms = now_ms };
     const struct succession *own = &c->view.own;
     successor_describe(a, &c->next, &c->view);
-    c->beats = t->was_current && (own->lineage.unrecorded == 0 || !decides(a)) &&
+    c->beats = t->was_current && !t->lacks_keys && (own->lineage.unrecorded == 0 || !decides(a)) &&
                c->view.has_timeline && own->fence.index == 0 && now_ms >= t->heartbeat_ms;
     c->saves_writes = own->fence.index != 0 && !own->fence.is_lift_requested &&
                       (c->view.has_timeline ? c->view.needs_timeline : has_unsaved_writes(a, own));

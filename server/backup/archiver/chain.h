@@ -14,6 +14,9 @@
  * A fenced cluster appends nothing. If it needs a timeline in order to save its writes, it starts
  * one with the number 0, which is outside the chain.
  *
+ * A leader without keys writes neither records nor heartbeats to an encrypted archive. It still
+ * reads the chain, so that it is fenced like any other.
+ *
  * Owner:    the archive (embedded).
  * Thread:   the loop's; the repository is used in jobs.
  * Errors:   failed checks are retried, and reported through `health`. */
@@ -44,6 +47,7 @@ struct chain_check {
     uint64_t began_ms;
     /* Results. */
     struct error heartbeat_error;
+    struct error keys_error; /* from timeline_keys_check; if set, nothing was appended */
     struct timeline_head head;
     uint32_t lost_number; /* see struct chain_evidence */
     enum chain_verdict verdict;
@@ -62,6 +66,7 @@ struct chain_term {
     bool is_current;       /* according to the last check */
     bool was_current;      /* according to any check; until then, this may be another cluster's
                               repository */
+    bool lacks_keys;       /* the last successful check had a keys_error */
     uint64_t check_ms;     /* time of the next check */
     uint64_t heartbeat_ms; /* time of the next heartbeat */
     uint64_t seek_ms;      /* time of the next check that sets seeks_lost */

@@ -89,6 +89,8 @@ bool chain_check_run(struct chain_check *c, struct heartbeat *heartbeat, struct 
         c->beats = heartbeat_put(r, &own, heartbeat, &c->heartbeat_error);
     if (!verdict_find(c, r, error))
         return false;
+    if (!timeline_keys_check(&c->head.current, &c->keys_error))
+        return true; /* the verdict may still fence the cluster */
     if (c->saves_writes && (c->verdict == CHAIN_FENCED || c->verdict == CHAIN_SUPERSEDED)) {
         timeline_name(&c->next.record, 0, c->next.random);
         c->has_appended = timelines_append(r, &c->next.record, error);

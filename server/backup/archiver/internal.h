@@ -103,7 +103,8 @@ void observed_update(struct observed_state *observed, const struct scan_target *
  * up to put_index. */
 bool observed_is_incomplete(const struct observed_state *observed, uint64_t put_index);
 
-/* Runs in a job. */
+/* Runs in a job. Every upload follows a scan, so this fails if the timeline needs keys that this
+ * member lacks. */
 bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
                    const struct scan_target *expected, struct scan_result *ret_found) MUST_USE;
 

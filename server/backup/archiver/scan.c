@@ -145,6 +145,8 @@ bool scan_timeline(struct repository_job *job, const struct timeline_id *id,
     *ret_found = (struct scan_result){ .has_timeline = false };
     enum fetch_err err = fetch_timeline(job->repository, id, &timeline, &ret_found->why);
     if (err == FETCH_OK) {
+        if (!timeline_keys_check(&timeline, &job->error))
+            return false;
         ret_found->verified_ms = verification_time_find(job->repository, &timeline);
         if (!segment_find(job, id, expected, &last) ||
             !ahead_find(job, id, &last, &ret_found->ahead) ||

@@ -453,6 +453,7 @@ static bool leads(struct archive *a)
     s->slot_only = (struct segment){ 0 };
     s->step = leads ? SHIP_SCAN : SHIP_IDLE;
     a->wanted.timeline[0] = '\0';
+    a->upload.has_next = false; /* it would go to a timeline that has not been scanned */
     return leads;
 }
 

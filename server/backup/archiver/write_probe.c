@@ -16,12 +16,28 @@ void write_probe_init(struct write_probe *p, const struct archive *archive)
     job_init(p);
 }
 
+static bool keys_check(struct repository_job *job)
+{
+    const struct write_probe *p = job->options.owner;
+    struct timeline_record record;
+    if (p->archive->options.keys || p->timeline.name[0] == '\0')
+        return true;
+    enum fetch_err err = fetch_timeline(job->repository, &p->timeline, &record, &job->error);
+    if (err == FETCH_OK)
+        return timeline_keys_check(&record, &job->error);
+    if (err != FETCH_FAILED) /* a leader would start a new timeline */
+        error_clear(&job->error);
+    return err != FETCH_FAILED;
+}
+
 static bool run(struct repository_job *job)
 {
     static const char text[] = "Members write this file to test their access to the repository.\n";
     const struct write_probe *p = job->options.owner;
     uint8_t byte;
     struct repository_got got;
+    if (!keys_check(job))
+        return false;
     if (p->manifest.text[0] != '\0' &&
         repository_get(job->repository, p->manifest.text, 0, &byte, 1, &got) != REPOSITORY_OK)
         return repository_job_fail(job);
@@ -60,11 +76,11 @@ void write_probe_turn(struct write_probe *p)
         job_init(p);
     }
     const struct replication_slot *slot = archive_slot(p->archive);
-    struct timeline_id timeline;
     p->manifest = (struct object_path){ "" };
-    if (slot && !slot->has_ended && slot->base_index > 0 &&
-        timeline_id_parse(slot->timeline, &timeline))
-        p->manifest = path_base_manifest(&timeline, slot->base_index);
+    if (!slot || !timeline_id_parse(slot->timeline, &p->timeline))
+        p->timeline.name[0] = '\0';
+    else if (!slot->has_ended && slot->base_index > 0)
+        p->manifest = path_base_manifest(&p->timeline, slot->base_index);
     p->is_due = false;
     repository_job_begin(&p->job, run, on_done);
 }

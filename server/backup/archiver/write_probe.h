@@ -2,7 +2,8 @@
  *
  * A probe reads the manifest of the newest base backup, because an unmounted directory accepts
  * writes too. It then creates an object whose name and content never change, because members may
- * not remove objects. Each round of probes is identified by a number that the leader chooses.
+ * not remove objects. A member without keys first checks that the timeline is not encrypted.
+ * Each round of probes is identified by a number that the leader chooses.
  *
  * Owner:    the handover (embedded).
  * Lifetime: write_probe_init; write_probe_stop before the node closes; write_probe_close once
@@ -27,6 +28,7 @@ struct write_probe {
     uint64_t round;
     bool is_due;
     bool needs_new_handle;
+    struct timeline_id timeline; /* the slot's; name "": none */
     struct object_path manifest; /* "": the archive has no base backup yet */
 };
 

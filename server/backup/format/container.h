@@ -26,15 +26,17 @@ enum {
 
 #define CONTAINER_CONTENT_BYTES_MAX ((uint64_t)64 << 30)
 
-#define CONTAINER_ERRORS(X)                                                                \
-    X(CONTAINER_OK, "ok")                                                                  \
-    X(CONTAINER_E_MISMATCH, "not a backup file")                                           \
-    X(CONTAINER_E_VERSION, "the file was written by a newer version of this program")      \
-    X(CONTAINER_E_DAMAGED, "the file is damaged")                                          \
-    X(CONTAINER_E_NO_KEY, "the file is encrypted, and none of the given keys decrypts it") \
-    X(CONTAINER_E_SIGNER, "the file is not signed by this cluster")                        \
-    X(CONTAINER_E_ACCESS, "the file cannot be read or written")                            \
-    X(CONTAINER_E_TOO_LARGE, "the content is too large for one file")                      \
+#define CONTAINER_ERRORS(X)                                                                 \
+    X(CONTAINER_OK, "ok")                                                                   \
+    X(CONTAINER_E_MISMATCH, "not a backup file")                                            \
+    X(CONTAINER_E_VERSION, "the file was written by a newer version of this program")       \
+    X(CONTAINER_E_DAMAGED, "the file is damaged")                                           \
+    X(CONTAINER_E_NO_KEY, "the file is encrypted, and none of the given keys decrypts it")  \
+    X(CONTAINER_E_SIGNER, "the file is not signed by this cluster")                         \
+    X(CONTAINER_E_UNSIGNED, "the file is not signed by this cluster: it has no signature, " \
+                            "as when a member writes it without --backup-keys")             \
+    X(CONTAINER_E_ACCESS, "the file cannot be read or written")                             \
+    X(CONTAINER_E_TOO_LARGE, "the content is too large for one file")                       \
     X(CONTAINER_E_NOMEM, "out of memory")
 
 enum container_err { CONTAINER_ERRORS(ERROR_CONSTANT) };

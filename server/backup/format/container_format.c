@@ -71,7 +71,9 @@ enum container_err container_signer_check(const struct signer *signer, const str
         if (memcmp(signer->key, signers[i].key, sizeof signer->key) == 0)
             return CONTAINER_OK;
     }
-    return signer_count == 0 ? CONTAINER_OK : CONTAINER_E_SIGNER;
+    if (signer_count == 0)
+        return CONTAINER_OK;
+    return is_zero(signer->key, sizeof signer->key) ? CONTAINER_E_UNSIGNED : CONTAINER_E_SIGNER;
 }
 
 /* ---- preamble ---- */

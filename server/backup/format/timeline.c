@@ -28,6 +28,13 @@ struct timeline_summary timeline_summarize(const struct timeline_record *timelin
     return summary;
 }
 
+bool timeline_keys_check(const struct timeline_record *timeline, struct error *error)
+{
+    return !timeline->needs_keys ||
+           error_set(error, "the archive is encrypted, but this node has no --backup-keys, so it "
+                            "writes nothing to it: restart the node with its key file");
+}
+
 bool timeline_pack(const struct backup_keys *keys, const struct timeline_record *timeline,
                    uint8_t **ret_bytes, size_t *ret_size)
 {
@@ -97,6 +104,7 @@ enum container_err timeline_unpack(const struct backup_keys *keys, struct slice 
                                    .applied_index = m->applied_index,
                                    .writer_id = m->writer_id,
                                    .chain = epoch_set_decode(m->chain.data, m->chain.len) };
+    t->needs_keys = !keys_can_verify(keys) && container_is_signed(bytes);
     err = private_hash_unpack(keys, m->private_parent_hash, &t->parent_hash);
     bool ok = m->reason < EPOCH_REASON_COUNT && m->first_revision >= 0 &&
               m->first_revision <= TIMELINE_REVISION_MAX && m->epoch <= TIMELINE_EPOCH_MAX &&

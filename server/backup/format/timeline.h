@@ -45,6 +45,7 @@ struct timeline_record {
     struct epoch_set chain;
     char writer[TIMELINE_WRITER_BYTES];
     char writer_url[TIMELINE_WRITER_URL_BYTES];
+    bool needs_keys; /* not stored: it is signed, and was read without keys */
 };
 
 static inline struct lineage timeline_lineage(const struct timeline_record *timeline)
@@ -62,6 +63,10 @@ struct timeline_summary {
     char text[TIMELINE_WRITER_BYTES + TIMELINE_WRITER_URL_BYTES + 96];
 };
 struct timeline_summary timeline_summarize(const struct timeline_record *timeline);
+
+/* Fails if the record needs_keys. A node calls this before it writes to a timeline or appends a
+ * record after it, so that plaintext never follows encrypted files. */
+bool timeline_keys_check(const struct timeline_record *timeline, struct error *error) MUST_USE;
 
 /* The caller frees *ret_bytes. Returns false if out of memory. */
 bool timeline_pack(const struct backup_keys *keys, const struct timeline_record *timeline,

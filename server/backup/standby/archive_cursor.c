@@ -99,6 +99,14 @@ static bool lineage_check(const struct timeline_record *current, const struct li
     const struct lineage lineage = timeline_lineage(current);
     if (lineage_compare(&lineage, own) != LINEAGE_NOT_LATER)
         return true;
+    /* A member reports a new epoch at once, but may store its record only after a long wait. */
+    if (current->history == own->history && own->unrecorded > 0 && current->number == own->timeline)
+        return error_set(error,
+                         "timeline %s does not continue this standby's data: the cluster was "
+                         "restored, promoted or restarted by force, and this repository has no "
+                         "record of that yet. The standby continues once it has. If that takes "
+                         "more than a minute, see the log of the cluster's leader",
+                         current->id.name);
     return error_set(error,
                      "timeline %s does not continue this standby's data: %s. To accept that "
                      "timeline, and give up this data, stop the standby and move its data "

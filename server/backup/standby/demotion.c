@@ -81,7 +81,8 @@ static bool check_run(struct repository_job *job)
     struct timeline_head head;
     struct heartbeat heartbeat;
     d->is_superseded = false;
-    if (!timelines_head(r, d->cluster_id, &head, error))
+    if (!timelines_head(r, d->cluster_id, &head, error) ||
+        !timeline_keys_check(&head.current, error))
         return false;
     d->successor = (struct lineage_pos){ timeline_lineage(&head.current),
                                          { .term = epoch_first_term(head.current.epoch) } };
@@ -102,6 +103,8 @@ static void check_done(struct repository_job *job, bool ok)
 {
     struct demotion *d = job->options.owner;
     d->scanned_ms = io_now_ms(d->config->io);
+    if (ok)
+        error_clear(&job->last_error);
     if (!ok) {
         if (repository_job_defer(job, RETRY_MS, job->error.message))
             LOG_WARNF("cannot check the archive for a promotion; retrying",
@@ -190,6 +193,20 @@ void demotion_turn_end(struct demotion *d, uint64_t now_ms)
         role_change_begin(&d->change, &standby);
         break;
     }
+}
+
+const char *demotion_why_pending(const struct demotion *d)
+{
+    if (d->state != DEMOTION_WATCHING)
+        return error_is_set(&d->upload.job.last_error) ? d->upload.job.last_error.message
+                                                       : "it is archiving its last writes";
+    if (error_is_set(&d->job.last_error))
+        return d->job.last_error.message;
+    if (node_succession(d->config->node)->fence.index == 0)
+        return "";
+    return may_be_demoted(d->config->node)
+               ? "it is waiting for a successor's first heartbeat in its repository"
+               : "its data was restored, or `unfence` is in progress, so it keeps that data";
 }
 
 void demotion_stop(struct demotion *d)

@@ -43,6 +43,8 @@ struct demotion {
 
 void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state);
 void demotion_turn_end(struct demotion *d, uint64_t now_ms);
+/* See role_manager_why_member. */
+const char *demotion_why_pending(const struct demotion *d);
 void demotion_stop(struct demotion *d);
 bool demotion_is_idle(const struct demotion *d);
 void demotion_done(struct demotion *d);

@@ -107,6 +107,15 @@ struct standby *role_manager_standby(struct role_manager *d)
     return d->role == MANAGER_STANDBY ? &d->standby : NULL;
 }
 
+const char *role_manager_why_member(const struct role_manager *d)
+{
+    if (d->role == MANAGER_MEMBER)
+        return demotion_why_pending(&d->member);
+    return d->role == MANAGER_NONE && node_succession(d->config.node)->fence.index != 0
+               ? "its cluster is fenced, but it was started without --standby-of"
+               : "";
+}
+
 static void role_manager_turn_end(void *self)
 {
     struct role_manager *d = self;

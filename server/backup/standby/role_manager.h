@@ -28,6 +28,10 @@ struct role_manager *role_manager_open(const struct role_config *config, enum st
 /* Returns NULL unless the node is a standby. The result lives as long as the manager. */
 struct standby *role_manager_standby(struct role_manager *d);
 
+/* Returns why a member that is fenced, or cannot look for a successor, has not become a standby,
+ * and otherwise "". The result is valid until the end of the turn. */
+const char *role_manager_why_member(const struct role_manager *d);
+
 extern const struct component_ops role_manager_component; /* after the node's */
 
 #endif

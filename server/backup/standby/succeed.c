@@ -46,7 +46,8 @@ enum cursor_err succeed_cursor_find(struct standby *s, struct raft_pos at,
     struct error *error = &s->job.error;
     struct timeline_record target;
     struct timeline_end end;
-    if (!timelines_current(r, s->cluster_id, &target, error))
+    if (!timelines_current(r, s->cluster_id, &target, error) ||
+        !timeline_keys_check(&target, error))
         return ARCHIVE_CURSOR_FAILED;
     if (target.epoch != s->own.epoch && is_overridden(&s->view, &target) &&
         (!timelines_end_find(r, &target, &end, error) ||
@@ -81,7 +82,8 @@ bool succeed_check(const struct promotion_view *v, const struct timeline_record 
 
 static bool head_read(struct standby *s, struct timeline_head *ret_head)
 {
-    if (!timelines_head(s->job.repository, s->cluster_id, ret_head, &s->job.error))
+    if (!timelines_head(s->job.repository, s->cluster_id, ret_head, &s->job.error) ||
+        !timeline_keys_check(&ret_head->current, &s->job.error))
         return false;
     if (error_is_set(&ret_head->unreadable))
         return error_set(&s->job.error, "%s", ret_head->unreadable.message);

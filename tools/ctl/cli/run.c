@@ -39,6 +39,8 @@ static void hint_print(const struct ctl *ctl, const char *message)
     } hints[] = {
         { "none of the given keys decrypts it", "keys",
           "the backup may be intact: pass the file with its recovery key as --keys" },
+        { "it has no signature", "keys",
+          "check that every member has --backup-keys; if so, find out who wrote that file" },
         { "not signed by this cluster", "keys", "check that --keys is a key file of this cluster" },
         { "the repository contains no archive", "repository",
           "check that --repository is the URL that the members have as --backup-repository" },

@@ -102,6 +102,10 @@ static enum ctl_exit standby_promote_run(struct ctl *ctl)
     struct promotion p = { .group = ctl, .chosen = &chosen };
     bool is_forced = ctl_flag_bool(&ctl->args, &force_flag);
     standby_choose(ctl, &chosen);
+    Holdfastpb__StandbyResponse *standby = standby_require(&chosen, NULL, &p.why);
+    if (!standby) /* a member's own cluster would pass for the old one */
+        return ctl_report(ctl, &p.why);
+    holdfastpb__standby_response__free_unpacked(standby, NULL);
     Etcdserverpb__MemberListResponse *old = old_cluster_members(&chosen, &p.why);
     bool ok = (is_forced || (old && old_cluster_is_down(ctl, old, &p.why))) &&
               request_send(ctl, &p) && promotion_wait(&p) && outcome_report(ctl, &p);

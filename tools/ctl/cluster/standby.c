@@ -155,7 +155,8 @@ static enum ctl_exit probe_print(struct ctl *ctl, const struct ctl_probe *probe,
     else if (r->is_standby)
         print_state(r);
     else
-        puts(member_message(r));
+        printf("%s%s%s\n", member_message(r), r->why_member[0] ? "; demotion is pending: " : "",
+               r->why_member);
     return r->is_standby && r->archive_error[0] == '\0' ? CTL_EXIT_SUCCESS : CTL_EXIT_ERROR;
 }
 

@@ -477,7 +477,10 @@ static void check_archive(const struct check *c, const Holdfastpb__BackupStats *
 {
     static const char fix[] = "Restore access to the repository; `holdfastctl top` shows the error "
                               "(runbook: HoldfastArchiveBehind).";
-    if (b->behind_ms > ARCHIVE_BEHIND_MS_MAX)
+    if (strstr(b->error, "has no --backup-keys"))
+        note(c, DOCTOR_FAILED, "Set --backup-keys on all members (docs/backup.md).",
+             "nothing is archived: the archive is encrypted, but the leader has no --backup-keys");
+    else if (b->behind_ms > ARCHIVE_BEHIND_MS_MAX)
         note(c, DOCTOR_FAILED, fix, "the archive is %" PRIu64 " s behind", b->behind_ms / 1000);
     else if (b->error[0] != '\0')
         note(c, DOCTOR_WARNING, fix, "the last operation on the repository failed");
@@ -535,11 +538,13 @@ static void check_security(const struct check *c)
     const struct top *t = c->cluster;
     bool is_withheld = false;
     bool lacks_auth = false;
+    bool has_keys = false;
     const char *without_keys = NULL;
     for (const struct top_member *m = t->members; m < t->members + t->count; m++) {
         const Holdfastpb__SecurityStats *security = m->now ? m->now->security : NULL;
         is_withheld |= m->now && !security;
         lacks_auth |= security && !security->has_auth;
+        has_keys |= security && m->now->backup && security->has_backup_keys;
         if (security && m->now->backup && !security->has_backup_keys && !without_keys)
             without_keys = m->name;
     }
@@ -550,7 +555,10 @@ static void check_security(const struct check *c)
         note(c, DOCTOR_WARNING,
              "Enable it, unless --client-cert-auth admits only trusted clients (docs/security.md).",
              "authentication is disabled: every client that can connect has full access");
-    if (without_keys)
+    if (without_keys && has_keys)
+        note(c, DOCTOR_FAILED, "Set --backup-keys on all members (docs/backup.md).",
+             "%s has no --backup-keys, but other members do", without_keys);
+    else if (without_keys)
         note(c, DOCTOR_WARNING, "Set --backup-keys on all members (docs/backup.md).",
              "%s neither encrypts nor signs the archive", without_keys);
     note(c, DOCTOR_OK, "", "authentication is enabled, and no member archives without keys");

@@ -161,7 +161,7 @@ Test(container, the_header_needs_no_key)
         cr_assert(slice_equal(slice_of(header, size), slice_of_text("first index 7")));
         free(header);
         cr_assert_eq(container_header_read(first, &signer, 1, &header, &size),
-                     is_signed ? CONTAINER_OK : CONTAINER_E_SIGNER);
+                     is_signed ? CONTAINER_OK : CONTAINER_E_UNSIGNED);
         if (is_signed)
             free(header);
         free(file.bytes);

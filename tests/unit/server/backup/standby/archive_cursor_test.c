@@ -197,3 +197,18 @@ Test(archive_cursor, an_error_does_not_prove_that_a_later_timeline_has_no_base_b
     cr_assert_eq(symlink("nowhere", link), 0);
     cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), ARCHIVE_CURSOR_FAILED);
 }
+
+Test(archive_cursor, an_epoch_that_awaits_its_record_is_no_rollback)
+{
+    struct lineage own = { ARCHIVE_RIG_HISTORY, .epoch = 2, .timeline = 2, .unrecorded = 1 };
+    const struct raft_pos at = { NEW_TERM, FORK + 1 };
+    struct archive_cursor cursor;
+    struct error error;
+    cr_assert_eq(archive_cursor_find(rig.repository, old.cluster_id, own, at, &cursor, &error),
+                 ARCHIVE_CURSOR_FAILED);
+    cr_assert(strstr(error.message, "no record of that yet"), "%s", error.message);
+    own.timeline = 3; /* a record that the standby knows of is missing too */
+    cr_assert_eq(archive_cursor_find(rig.repository, old.cluster_id, own, at, &cursor, &error),
+                 ARCHIVE_CURSOR_FAILED);
+    cr_assert(strstr(error.message, "rolled back"), "%s", error.message);
+}

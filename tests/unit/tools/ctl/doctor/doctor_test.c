@@ -335,7 +335,10 @@ Test(doctor, backups_are_judged_by_the_leader)
 Test(doctor, security)
 {
     responses[1].security.has_backup_keys = false;
-    expect("security", DOCTOR_WARNING, "n2 neither encrypts nor signs");
+    expect("security", DOCTOR_FAILED, "n2 has no --backup-keys, but other members do");
+    responses[0].security.has_backup_keys = responses[2].security.has_backup_keys = false;
+    expect("security", DOCTOR_WARNING, "n1 neither encrypts nor signs");
+    responses[0].security.has_backup_keys = responses[2].security.has_backup_keys = true;
     responses[1].stats.backup = NULL;
     expect("security", DOCTOR_OK, "authentication is enabled");
     responses[0].security.has_auth = false;

@@ -1,0 +1,67 @@
+/* Tests that a member without keys adds nothing to an encrypted archive. */
+#include <criterion/criterion.h>
+
+#include "server/backup/archiver/internal.h"
+#include "tests/support/archive_rig.h"
+
+static struct archive_rig rig;
+static struct timeline_id unsigned_timeline;
+
+/* Keys were turned on after timeline 1. The handle ends up without them. */
+static void setup(void)
+{
+    struct backup_keys keys = { .can_sign = true };
+    archive_rig_begin(&rig);
+    unsigned_timeline = rig.timeline;
+    repository_keys_set(rig.repository, &keys);
+    archive_rig_fork(&rig, (struct timeline_record){ .epoch = 1 });
+    repository_keys_set(rig.repository, NULL);
+}
+
+static void teardown(void)
+{
+    archive_rig_end(&rig);
+}
+
+TestSuite(chain_check, .init = setup, .fini = teardown);
+
+static void expect_no_record(struct chain_check *c, enum chain_verdict verdict)
+{
+    struct heartbeat heartbeat = { 0 };
+    struct timeline_head head;
+    struct error error;
+    c->view.decides = true;
+    c->next.record.id.cluster_id = ARCHIVE_RIG_CLUSTER;
+    cr_assert(chain_check_run(c, &heartbeat, rig.repository, &error), "%s", error.message);
+    cr_assert_eq(c->verdict, verdict);
+    cr_assert_not(c->has_appended);
+    cr_assert(strstr(c->keys_error.message, "--backup-keys"));
+    cr_assert(timelines_head(rig.repository, ARCHIVE_RIG_CLUSTER, &head, &error));
+    cr_assert_eq(head.number_max, 2);
+}
+
+Test(chain_check, a_restore_without_keys_appends_no_record)
+{
+    struct chain_check c = { .view = { .own = { .lineage = { ARCHIVE_RIG_HISTORY, 2, 2, 1 },
+                                                .reason = EPOCH_RESTORE },
+                                       .supersedes = 2 } };
+    expect_no_record(&c, CHAIN_START);
+}
+
+Test(chain_check, a_leader_without_keys_is_fenced_but_saves_no_writes)
+{
+    struct chain_check c = { .view = { .own.lineage = { ARCHIVE_RIG_HISTORY, 0, 1, 0 },
+                                       .has_timeline = true },
+                             .saves_writes = true };
+    expect_no_record(&c, CHAIN_SUPERSEDED);
+}
+
+Test(chain_check, only_an_unsigned_timeline_is_continued_without_keys)
+{
+    struct repository_job job = { .repository = rig.repository };
+    const struct scan_target target = { .last_index = 0 };
+    struct scan_result found;
+    cr_assert(scan_timeline(&job, &unsigned_timeline, &target, &found) && found.has_timeline);
+    cr_assert_not(scan_timeline(&job, &rig.timeline, &target, &found));
+    cr_assert(strstr(job.error.message, "--backup-keys"), "%s", job.error.message);
+}
