@@ -83,13 +83,15 @@ void raft_on_heartbeat(struct raft *r, const struct raft_msg *msg)
 
 /* The member is alive, but if an append has gone unacknowledged for a heartbeat interval, it may
  * have been lost. While pipelining, an empty append after the last one reveals any gap. A slow disk
- * causes no gap, so nothing is retransmitted in that case. */
+ * causes no gap, so nothing is retransmitted in that case. A member that is caught up is probed
+ * too, because it cannot become the target of a leadership transfer until it has accepted an
+ * append. */
 static void detect_lost_append(struct raft *r, struct raft_progress *p)
 {
     uint64_t quiet_ms = r->now_ms - p->append_ms;
     switch (p->state) {
     case RAFT_PROGRESS_PROBE:
-        if (quiet_ms < r->options.heartbeat_ms || !p->probe_sent)
+        if (p->probe_sent && quiet_ms < r->options.heartbeat_ms)
             break;
         p->probe_sent = false;
         p->gap_check_due = true; /* elicits a response even if the member is caught up */

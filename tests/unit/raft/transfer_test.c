@@ -55,6 +55,20 @@ Test(raft_transfer, to_a_caught_up_member)
     rig_close(&rig);
 }
 
+/* With no new entries, only an empty probe can show that the member is caught up. */
+Test(raft_transfer, to_a_member_that_has_reconnected_to_an_idle_leader)
+{
+    struct rig rig = leader();
+    rig_step(&rig, (struct raft_event){ .type = RAFT_EV_LINK, .link = { 3, false } });
+    rig_step(&rig, (struct raft_event){ .type = RAFT_EV_LINK, .link = { 3, true } });
+    cr_assert_eq(transfer(&rig, 3), RAFT_OK);
+    rig_heartbeat_ack(&rig, 3, 0);
+    cr_assert_not_null(rig_append_to(&rig, 3));
+    rig_accept(&rig, 3, 1);
+    cr_assert_not_null(timeout_now(&rig, 3));
+    rig_close(&rig);
+}
+
 Test(raft_transfer, blocks_proposals_while_the_target_catches_up)
 {
     struct rig rig = leader();
