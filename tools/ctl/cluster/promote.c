@@ -91,8 +91,8 @@ static void old_region_report(const struct ctl *ctl, const struct promotion *p, 
             "are restarted without --backup-lease or with another repository.");
     else if (!is_fenced)
         fputs("Warning: the old region may still be taking writes. It is fenced only once it reads "
-              "this repository, and only if that is its first: stop its members, and list what was "
-              "lost with `standby lost`.\n",
+              "this repository, which must be its first --backup-repository. Stop its members, and "
+              "list what was lost with `standby lost`.\n",
               ctl->errors);
 }
 

@@ -183,7 +183,7 @@ static void print_steps(struct output *o, const struct data_dir_info *best, bool
         o,
         "\nRecover from %s:\n"
         "1. Make sure that no other member is running or can restart automatically.\n"
-        "2. Keep a copy: cp -a %s %s.before\n"
+        "2. Keep a copy: cp -aT %s %s.before-$(date +%%Y%%m%%d-%%H%%M%%S)\n"
         "3. Start this member with its usual flags plus --force-new-cluster, "
         "which takes effect once.\n"
         "   If it uses a configuration file, as the package does, add this line instead:\n"
