@@ -156,6 +156,7 @@ def test_a_grown_cluster_waits_for_all_archived_voters(backup):
         third.start()
         assert [get(node.wait_ready(), "key") for node in cluster.nodes] == 3 * ["late"]
         assert first.log.count("restoring the latest state from the archive") == 2
+        assert first.log.count("starting from the restored state") == 1
         wait_voters(cluster, 3)
 
 
