@@ -119,7 +119,7 @@ def test_lag_is_found_without_the_root_role():
     with FaultFs() as disk, Cluster(3, ["--bcrypt-cost=4"], directory=disk.mount) as cluster:
         leader = leader_of(cluster.start())
         slow = next(node for node in cluster.nodes if node is not leader)
-        disk.send(f"hold write {slow.name}/member/journal/*.seg")
+        disk.send(f"hold write {slow.name}/member/journal/*.seg 1000")  # the first may be a new segment's zeros
         with Client(leader.endpoint) as client:
             for _ in range(21):  # a member counts as caught up to within 4096 entries
                 assert send_all(client.kv.Put, [Put(key=b"key")] * 200) == 200

@@ -55,6 +55,6 @@ def test_a_superseded_cluster_is_unfenced_only_by_naming_the_timeline(repository
             flag = re.search(r"--supersede-timeline \d+", refusal.stderr.decode())[0]
             control(node, "unfence", *flag.split())
             holdfastctl(node.endpoint, "--user=root:secret", "put", "key", "again")
-            standby.wait_for("this cluster is fenced")
+            standby.wait_for("restarting as a standby of its successor")  # which may precede its fence
         finally:
             standby.kill()
