@@ -224,6 +224,35 @@ static void test_gap_and_leader_change(struct scenario_run *s)
     scenario_expect(s, fake_repository_bases(repository) > 1, "no base backup closed the gap");
 }
 
+/* The repository loses its newest segment, and the leader dies after one more write, before its
+ * next scan. A segment after the gap would make the archive look complete to the next leader. */
+static void test_loss_and_leader_change(struct scenario_run *s)
+{
+    enum { SHIP_MS = 5000 }; /* several segments, but much less than the time between scans */
+    struct fake_repository *repository = s->sim->fake_repository;
+    fake_repository_heal(repository);
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    scenario_put(s, leader, "key", "before");
+    wait_archived(s);
+    scenario_put(s, leader, "key", "lost");
+    wait_archived(s);
+    if (scenario_has_failed(s))
+        return;
+    fake_repository_remove(repository, fake_repository_name(repository, "/log/", 0).text);
+    scenario_put(s, leader, "key", "after the loss");
+    scenario_advance(s, SHIP_MS);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(scenario_host(s, leader));
+    int64_t revision = scenario_put(s, scenario_leader_except(s, leader), "key", "last");
+    wait_archived(s);
+    if (scenario_has_failed(s))
+        return;
+    struct fake_repository_restored r = fake_repository_restore(s->sim);
+    scenario_expect(s, r.is_ok && r.revision == revision, "the archive has a gap: %s", r.messages);
+}
+
 /* A segment whose upload got no response counts like any other. Otherwise the next scan would find
  * the expected number of segments although one has been lost. */
 static void test_loss_after_lost_response(struct scenario_run *s)
@@ -373,6 +402,8 @@ const struct scenario scenarios_of_standbys[] = {
     { "gap-while-idle", "one base backup closes a gap in the archive", test_gap_while_idle, 0 },
     { "gap-and-leader-change", "the next leader takes the base backup that closes a gap",
       test_gap_and_leader_change, 0 },
+    { "loss-and-leader-change", "no upload hides a lost segment from the next leader",
+      test_loss_and_leader_change, 0 },
     { "loss-after-a-lost-response", "an upload without a response does not hide a lost segment",
       test_loss_after_lost_response, 0 },
     { "slot-before-segments", "a restarted log is shipped only once the slot records its start",
