@@ -362,12 +362,19 @@ static void expect_no_promotion(struct scenario_run *s, uint32_t node)
 }
 
 /* The first region's state at the fork point differs from the new cluster's, which only a bug could
- * cause. Its members must not continue from that state. */
+ * cause. Its members must not continue from that state. With odd seeds the standbys have flushed
+ * the entry at the fork point, so they do not apply it again after their promotion. */
 static void test_another_state(struct scenario_run *s)
 {
     struct context t = { .scenario_run = s };
     regions_begin(&t);
     archive_cut(s, true);
+    if (s->sim->options.seed % 2 == 1) {
+        scenario_advance(s, LAG_MS);
+        for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++)
+            scenario_restart_flushed(s, i);
+        scenario_reconnect(s);
+    }
     fail_over(&t);
     wait_until(&t, is_archived, "the new cluster was not archived");
     fake_repository_forge_forks(s->sim->fake_repository);

@@ -289,6 +289,21 @@ void scenario_wait_exit(struct scenario_run *s, uint32_t node, enum exit_code co
     }
 }
 
+void scenario_restart_flushed(struct scenario_run *s, uint32_t node)
+{
+    if (scenario_has_failed(s))
+        return;
+    struct sim_host *h = scenario_host(s, node);
+    uint64_t applied = sim_host_inspect(h)->state->applied.index;
+    sim_host_terminate(h);
+    scenario_wait_exit(s, node, EXIT_CODE_OK);
+    scenario_start_node(s, node);
+    scenario_wait_serving(s, node);
+    if (!scenario_has_failed(s))
+        scenario_expect(s, store_published(sim_host_inspect(h)->store)->applied.index >= applied,
+                        "%s did not flush before it exited", h->name);
+}
+
 void scenario_wait_caught_up(struct scenario_run *s, uint32_t i)
 {
     for (uint64_t ms = 0; !scenario_has_failed(s); ms++) {

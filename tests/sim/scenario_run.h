@@ -90,6 +90,9 @@ uint64_t scenario_term(struct scenario_run *s);
 void scenario_wait_serving(struct scenario_run *s, uint32_t node);
 /* Waits until the process has exited with this code, which counts as expected from now on. */
 void scenario_wait_exit(struct scenario_run *s, uint32_t node, enum exit_code code);
+/* Shuts the node down, starts it and waits until it serves. It must have flushed all that it had
+ * applied. */
+void scenario_restart_flushed(struct scenario_run *s, uint32_t node);
 /* Waits until the node has applied everything that any node has. */
 void scenario_wait_caught_up(struct scenario_run *s, uint32_t node);
 uint64_t scenario_snapshots_received(struct scenario_run *s,

@@ -379,19 +379,7 @@ static void test_stop(struct scenario_run *s)
     scenario_put(s, leader, "key", "value");
     wait_archived(s);
     scenario_advance(s, 1000); /* let the followers learn of it */
-    if (scenario_has_failed(s))
-        return;
-    uint64_t applied = sim_host_inspect(scenario_host(s, node))->state->applied.index;
-    sim_host_terminate(scenario_host(s, node));
-    scenario_wait_exit(s, node, EXIT_CODE_OK);
-    scenario_start_node(s, node);
-    scenario_wait_serving(s, node);
-    if (!scenario_has_failed(s))
-        scenario_expect(
-            s,
-            store_published(sim_host_inspect(scenario_host(s, node))->store)->applied.index >=
-                applied,
-            "%s did not flush before it exited", scenario_host(s, node)->name);
+    scenario_restart_flushed(s, node);
 }
 
 const struct scenario scenarios_of_standbys[] = {
