@@ -675,10 +675,11 @@ Test(peer_codec, decoders_survive_corrupt_input)
                                     { { 3, 9 }, 2, { 11, 12 } },
                                     { 9, 2 },
                                     5,
-                                    "http://h1:2380" };
+                                    "http://h1:2380",
+                                    true };
     decode_corrupted(peer_encode_join_query(&join), &prng);
     decode_corrupted(peer_encode_join_response(&(struct peer_join_response){
-                         7, 8, "no", true, { 9, 2 }, true, true, 5, 1, { "http://a:1" } }),
+                         7, 8, "no", true, true, { 9, 2 }, true, true, 5, 1, { "http://a:1" } }),
                      &prng);
     decode_corrupted(
         peer_encode_rpc_request(&(struct peer_rpc_request){ 7, slice_of_text("question") }, 4096),

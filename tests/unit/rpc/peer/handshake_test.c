@@ -121,9 +121,11 @@ static struct peer_out *hello_of(uint64_t member, const char *url, const char *s
 
 static struct peer_out *join_of(const char *url, const char *second_url)
 {
-    struct peer_join_query query = {
-        "n", "", 2, { url, second_url }, PEER_JOIN_ADD, 0, { .hash_count = 0 }, { 0 }, 0, NULL
-    };
+    struct peer_join_query query = { .name = "n",
+                                     .zone = "",
+                                     .peer_url_count = 2,
+                                     .peer_urls = { url, second_url },
+                                     .kind = PEER_JOIN_ADD };
     return peer_encode_join_query(&query);
 }
 
