@@ -289,7 +289,11 @@ Test(grpc_conn, slow_reading_resumes_when_a_paused_client_drains_its_socket)
     int32_t id = h2_client_call(c, &q, slice_of(message, sizeof message), true);
     cr_assert(h2_client_flush(c));
     await_full_socket(server);
-    cr_assert(h2_client_ping(c)); /* this pauses reading */
+    /* The ping pauses reading, provided that the server sees it before this client reads. */
+    cr_assert(h2_client_ping(c) && h2_client_flush(c));
+    struct h2_client *other = client_of(server);
+    cr_assert_eq(unary_status(other), GRPC_OK);
+    h2_client_close(other);
     const struct h2_reply *r = h2_client_wait(c, id);
     cr_assert(r);
     cr_assert_eq(r->grpc_status, GRPC_OK);
