@@ -303,7 +303,7 @@ def test_the_leader_is_removed_by_its_successor():
 
 def test_a_removed_member_rejoins_although_the_others_have_new_ids():
     with Cluster(3, flags=["--auto-join"]) as cluster:
-        *others, removed = cluster.start().nodes
+        removed = cluster.start().nodes[-1]
         put(cluster, "key", "kept")
         add_node(cluster, [*removed.flags]).start().wait_ready()
         wait_healthy(cluster)
@@ -311,7 +311,7 @@ def test_a_removed_member_rejoins_although_the_others_have_new_ids():
         cluster.nodes.remove(removed)
         wait_until(lambda: holdfastctl(cluster.endpoints, "member", "remove", removed.name, check=False) and
                    removed.name not in members(cluster))
-        for node in others:
+        for node in cluster.nodes:  # one member with its old ID would be enough to report the removal
             wipe(node).start().wait_ready()
             wait_healthy(cluster)
         cluster.nodes.append(removed.start())
