@@ -138,11 +138,11 @@ static void restart_if_yielded(struct main *m, const char *why)
 }
 
 /* Restarts a standby with its finished new copy. Returns only on failure. */
-static void restart_with_copy(const struct standby_copy *copy, const char *why)
+static void restart_with_copy(struct main *m, const char *why)
 {
     struct error error;
     LOG_WARNF(why);
-    if (standby_copy_commit(copy, &error))
+    if (standby_copy_commit(&m->copy, loop_io(m->loop), &error))
         reexec();
     fail(error.message);
 }
@@ -177,7 +177,7 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
         reexec();
     }
     if (code == EXIT_CODE_DIVERGED)
-        restart_with_copy(&m->copy, text);
+        restart_with_copy(m, text);
     LOG_AT(LOG_FATAL, text);
     fail(text);
     _exit(is_removed ? EXIT_CODE_OK : (int)code);
@@ -442,7 +442,7 @@ static enum exit_code damaged_data_replace(struct main *m, const char *why)
         bool ok = standby_copy_build(&m->options, cluster_id, &own, &copy_pos, &error);
         startup_signals_allow(false);
         if (ok) {
-            restart_with_copy(&m->copy, why);
+            restart_with_copy(m, why);
             return EXIT_CODE_DIVERGED;
         }
         LOG_WARNF("cannot replace the damaged data of this standby; retrying",

@@ -90,6 +90,15 @@ bool old_data_keep(const char *member_dir, const char *kind)
     return true;
 }
 
+/* Only the directory's own data counts, not that of the one that it replaced. */
+static bool has_caught_up(const char *dir)
+{
+    char path[PATH_BYTES_MAX];
+    struct stat status;
+    return (size_t)snprintf(path, sizeof path, "%s/" CAUGHT_UP_FILE, dir) < sizeof path &&
+           stat(path, &status) == 0 && status.st_size != CAUGHT_UP_INHERITED_BYTES;
+}
+
 void old_data_prune(const char *member_dir)
 {
     glob_t found;
@@ -101,7 +110,7 @@ void old_data_prune(const char *member_dir)
     for (int pass = 0; pass < 2; pass++) {
         for (size_t i = 0; i < found.gl_pathc && left > OLD_DATA_DIVERGED_MAX; i++) {
             if (!has_file(found.gl_pathv[i], OLD_DATA_ARCHIVED_FILE) ||
-                has_file(found.gl_pathv[i], CAUGHT_UP_FILE) != (pass == 1))
+                has_caught_up(found.gl_pathv[i]) != (pass == 1))
                 continue;
             LOG_WARNF("deleting an old copy of this standby's data, whose writes are archived",
                       log_text("old-data", found.gl_pathv[i]));

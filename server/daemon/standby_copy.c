@@ -19,6 +19,7 @@
 #include "server/daemon/backup_keys.h"
 #include "server/daemon/old_data.h"
 #include "server/daemon/standby_data.h"
+#include "server/node/auth_state.h"
 #include "server/node/min_point.h"
 #include "storage/disk/identity.h"
 
@@ -189,8 +190,26 @@ static bool rename_durably(const char *from, const char *to, struct error *error
     return ok;
 }
 
+/* After a failure, the copy waits for a member, like an initial copy. */
+static void caught_up_pass_on(struct io *io, const struct paths *p)
+{
+    int from = io->ops->dir_open(io, AT_FDCWD, p->data, 0);
+    bool is_inheritable = from >= 0 && auth_state_is_inheritable(io, from);
+    if (from >= 0)
+        io->ops->file_close(io, from);
+    if (!is_inheritable)
+        return;
+    int to = io->ops->dir_open(io, AT_FDCWD, p->copy, 0);
+    int err = to < 0 ? to : auth_state_inherit(io, to);
+    if (to >= 0)
+        io->ops->file_close(io, to);
+    if (err != 0)
+        LOG_WARNF("cannot record in the new copy that this standby had caught up",
+                  log_text("why", strerror(-err)));
+}
+
 /* The marker travels with the copy, so that it never describes data that is still in use. */
-bool standby_copy_commit(const struct standby_copy *c, struct error *error)
+bool standby_copy_commit(const struct standby_copy *c, struct io *io, struct error *error)
 {
     struct paths p;
     char marker[PATH_MAX + SUFFIX_BYTES_MAX];
@@ -200,6 +219,7 @@ bool standby_copy_commit(const struct standby_copy *c, struct error *error)
     int fd = c->is_archived ? open(marker, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
     if (fd >= 0) /* without it, the old data is merely kept */
         close(fd);
+    caught_up_pass_on(io, &p);
     return rename_durably(p.copy, p.replacement, error);
 }
 

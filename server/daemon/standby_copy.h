@@ -54,7 +54,7 @@ bool standby_copy_build(const struct options *flags, uint64_t cluster_id,
                         struct error *error) MUST_USE;
 
 /* Runs step 2. */
-bool standby_copy_commit(const struct standby_copy *c, struct error *error) MUST_USE;
+bool standby_copy_commit(const struct standby_copy *c, struct io *io, struct error *error) MUST_USE;
 
 /* Runs step 3, if a replacement was committed. Call at each start, before reading the directory. */
 bool standby_copy_swap(const char *member_dir, struct error *error) MUST_USE;

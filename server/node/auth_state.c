@@ -30,6 +30,7 @@ struct node_auth_state {
     enum auth_state state; /* before the overrides in current_state */
     enum auth_state logged;
     bool has_file;
+    bool is_inherited; /* this standby's data replaces a directory that had caught up */
     bool is_saving;
     bool is_superseded; /* a member has newer users and roles, which we have yet to apply */
     bool is_held;
@@ -51,11 +52,36 @@ static void content_encode(const struct node *node, uint8_t content[FILE_BYTES])
     put_le64(content + INCARNATION_BYTES, node_is_read_only(node) ? 0 : node->identity.member_id);
 }
 
-static bool file_is_ours(const struct node *node)
+static bool content_is_inherited(const uint8_t found[FILE_BYTES], int64_t size)
 {
+    return size == CAUGHT_UP_INHERITED_BYTES &&
+           memcmp(found, CAUGHT_UP_INHERITED, CAUGHT_UP_INHERITED_BYTES) == 0;
+}
+
+static void file_load(struct node *node)
+{
+    struct node_auth_state *a = node->auth_state;
     uint8_t found[FILE_BYTES];
     int64_t got = whole_file_load(node->io, node->dir_fd, file_name, found, sizeof found);
-    return got == sizeof found && memcmp(found, node->auth_state->content, sizeof found) == 0;
+    a->has_file = got == sizeof found && memcmp(found, a->content, sizeof found) == 0;
+    a->is_inherited = node->options.start.kind == START_STANDBY && content_is_inherited(found, got);
+}
+
+/* The incarnation is not compared, since the identity may be what is damaged. */
+bool auth_state_is_inheritable(struct io *io, int dir_fd)
+{
+    struct lineage_pos point;
+    uint8_t found[FILE_BYTES];
+    if (!min_point_load(io, dir_fd, &point) || point.pos.term == 0)
+        return false;
+    int64_t got = whole_file_load(io, dir_fd, file_name, found, sizeof found);
+    return content_is_inherited(found, got) ||
+           (got == sizeof found && get_le64(found + INCARNATION_BYTES) == 0);
+}
+
+int auth_state_inherit(struct io *io, int dir_fd)
+{
+    return whole_file_replace(io, dir_fd, file_name, temp_name, slice_of_text(CAUGHT_UP_INHERITED));
 }
 
 static void save_run(struct io_job *job)
@@ -209,7 +235,7 @@ void node_auth_state_begin(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;
     content_encode(node, a->content);
-    a->has_file = file_is_ours(node);
+    file_load(node);
     state_enter(a, initial_state(node));
     a->last_change_index = last_change_index(node);
     /* A standby may have enforced that change and crashed before recording it. */
@@ -221,7 +247,7 @@ void node_auth_state_begin(struct node *node)
 
 bool node_auth_state_has_ever_caught_up(const struct node *node)
 {
-    return node->auth_state->has_file;
+    return node->auth_state->has_file || node->auth_state->is_inherited;
 }
 
 bool node_auth_state_is_stable(const struct node *node)

@@ -33,6 +33,10 @@
 
 #define CAUGHT_UP_FILE "caught-up"
 
+/* The file's contents from auth_state_inherit until the directory has caught up itself. */
+#define CAUGHT_UP_INHERITED "inherited\n"
+enum { CAUGHT_UP_INHERITED_BYTES = sizeof CAUGHT_UP_INHERITED - 1 };
+
 /* The lifecycle states that control admission: the constant, its name in log messages, and the
  * error returned to clients. tests/e2e/test_authorisation_matrix.py reads this table, and fails
  * unless it can drive a process into each state and has expected responses for it. */
@@ -74,7 +78,15 @@ uint64_t node_auth_epoch(const struct node *node);
 /* Durably invalidates the `caught-up` file. Call before recovery. Blocks; returns 0 or -errno. */
 int node_auth_state_reset(struct node *node);
 
-/* Whether this data directory has ever caught up in its current role. */
+/* Whether a standby's data directory has caught up as a standby, itself or through one that it
+ * replaced, and has a minimum recovery point that protects its replacement. Blocks. */
+bool auth_state_is_inheritable(struct io *io, int dir_fd);
+
+/* Records in a new copy that it replaces such a directory. It is then not an initial copy, but case
+ * 2 still does not apply until it has caught up itself. Blocks; returns 0 or -errno. */
+int auth_state_inherit(struct io *io, int dir_fd) MUST_USE;
+
+/* Whether this data directory, or one that it replaced, has ever caught up in its current role. */
 bool node_auth_state_has_ever_caught_up(const struct node *node);
 
 /* Whether clients are served (or rejected as "corrupt") and no write of the `caught-up` file is in

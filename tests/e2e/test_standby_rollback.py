@@ -190,6 +190,30 @@ def test_a_closed_initial_copy_is_promoted_through_the_control_socket(site):
     wait_until(lambda: site.read() == "old", "the standby was not promoted")
 
 
+def damage(standby):
+    standby.stop()
+    with open(pathlib.Path(standby.member_dir, "snap", "db"), "r+b") as store:
+        store.write(b"x" * 16384)
+    return standby
+
+
+def test_a_rebuilt_copy_is_promoted_without_a_member(site):
+    site.standby.flags[1] = site.cluster.nodes[0].peer_url
+    need_a_new_copy(site)
+    site.standby.start()
+    wait_until(lambda: site.read() == "new" or AWAITS_MEMBER in site.standby.log, "the copy was not rebuilt")
+    assert site.read() == "new" and len(site.copies()) == 1
+    holdfastctl(site.standby.endpoint, "standby", "promote")
+
+
+def test_a_rebuilt_initial_copy_still_waits_for_a_member(site):
+    site.cluster.nodes[0].kill()
+    site.standby.flags[1] = site.cluster.nodes[0].peer_url
+    damage(site.standby.start().wait_for(AWAITS_MEMBER)).start()
+    wait_until(lambda: AWAITS_MEMBER in site.standby.log or "caught-up" in site.standby.log, "the archive was not read")
+    assert len(site.copies()) == 1 and metric(site.standby, "holdfast_auth_state_known") == 0
+
+
 def probe(node, path):
     connection = http.client.HTTPConnection(node.address, node.client_port, timeout=WAIT_S)
     connection.request("GET", path)

@@ -34,6 +34,13 @@ struct sim_disk_faults {
     bool was_full;
 };
 
+/* What a standby's data directory passes on to the copy that replaces it. */
+struct sim_heritage {
+    uint8_t min_point[64]; /* the file's contents */
+    size_t min_point_size; /* 0: none */
+    bool has_caught_up;
+};
+
 struct sim_host {
     struct sim *sim;
     uint32_t index;
@@ -84,13 +91,14 @@ struct sim_host {
     struct error exit_text;
     const struct staged_restore_ops *staging; /* for --restore-if-empty */
     void *staging_owner;
-    bool must_install;      /* its last process ended so that its staged restore is installed */
-    bool changes_role;      /* it may restart as a standby, or as a member again */
-    bool lacks_copy;        /* it must be bootstrapped as a standby, from a blank disk */
-    uint32_t copies;        /* how often it had to discard its data for that */
-    bool has_other_history; /* a scenario lets it begin one, which the checkers ignore */
-    bool is_cut_off;        /* from the archive */
-    bool is_cut_off_from_second; /* from the second repository, which only scenarios add */
+    bool must_install; /* its last process ended so that its staged restore is installed */
+    bool changes_role; /* it may restart as a standby, or as a member again */
+    bool lacks_copy;   /* it must be bootstrapped as a standby, from a blank disk */
+    uint32_t copies;   /* how often it had to discard its data for that */
+    struct sim_heritage heritage; /* for its next copy */
+    bool has_other_history;       /* a scenario lets it begin one, which the checkers ignore */
+    bool is_cut_off;              /* from the archive */
+    bool is_cut_off_from_second;  /* from the second repository, which only scenarios add */
     bool is_cut_off_from_witness;
     bool is_repository_hung; /* its repository jobs wait, even if they are cancelled */
     bool drops_join_queries; /* those that are sent to it */

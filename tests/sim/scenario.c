@@ -13,14 +13,14 @@
 enum { EXIT_GOOD, EXIT_BAD, EXIT_USAGE, JOBS_MAX = 16, STANDBYS = 3 };
 
 static const struct scenario *const tables[] = {
-    scenarios_of_writes,    scenarios_of_reads,   scenarios_of_elections,   scenarios_of_disks,
-    scenarios_of_members,   scenarios_of_watches, scenarios_of_alarms,      scenarios_of_locks,
-    scenarios_of_leases,    scenarios_of_users,   scenarios_of_root_user,   scenarios_of_standbys,
-    scenarios_of_regions,   scenarios_of_spares,  scenarios_of_streaming,   scenarios_of_groups,
-    scenarios_of_upgrades,  scenarios_of_fences,  scenarios_of_blank_disks, scenarios_of_histories,
-    scenarios_of_archiving, scenarios_of_forcing, scenarios_of_switchovers, scenarios_of_aborts,
-    scenarios_of_operators, scenarios_of_healing, scenarios_of_sites,       scenarios_of_restores,
-    scenarios_of_storage,
+    scenarios_of_writes,    scenarios_of_reads,    scenarios_of_elections,   scenarios_of_disks,
+    scenarios_of_members,   scenarios_of_watches,  scenarios_of_alarms,      scenarios_of_locks,
+    scenarios_of_leases,    scenarios_of_users,    scenarios_of_root_user,   scenarios_of_standbys,
+    scenarios_of_regions,   scenarios_of_spares,   scenarios_of_streaming,   scenarios_of_groups,
+    scenarios_of_upgrades,  scenarios_of_fences,   scenarios_of_blank_disks, scenarios_of_histories,
+    scenarios_of_archiving, scenarios_of_forcing,  scenarios_of_switchovers, scenarios_of_aborts,
+    scenarios_of_operators, scenarios_of_healing,  scenarios_of_sites,       scenarios_of_restores,
+    scenarios_of_storage,   scenarios_of_rebuilds,
 };
 
 static const char FAILOVER[] = "failover";
@@ -44,7 +44,8 @@ static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t
 {
     struct scenario_run s;
     bool is_drill = c->run == NULL;
-    bool is_streaming = is_of(c, scenarios_of_streaming) || is_of(c, scenarios_of_aborts);
+    bool is_streaming = is_of(c, scenarios_of_streaming) || is_of(c, scenarios_of_aborts) ||
+                        is_of(c, scenarios_of_rebuilds);
     bool has_region = is_streaming || is_of(c, scenarios_of_regions) ||
                       is_of(c, scenarios_of_groups) || is_of(c, scenarios_of_switchovers);
     scenario_run_open(&s, &(struct scenario_run_options){

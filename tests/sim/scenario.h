@@ -40,6 +40,7 @@ extern const struct scenario scenarios_of_streaming[]; /* whose standbys stream 
 extern const struct scenario scenarios_of_groups[];    /* whose standbys have different data */
 extern const struct scenario scenarios_of_switchovers[]; /* like scenarios_of_regions */
 extern const struct scenario scenarios_of_aborts[];      /* like scenarios_of_streaming */
+extern const struct scenario scenarios_of_rebuilds[];    /* likewise */
 extern const struct scenario scenarios_of_blank_disks[]; /* with an archive */
 extern const struct scenario scenarios_of_histories[];   /* with a single initial member */
 extern const struct scenario scenarios_of_healing[];     /* with HEALING_INITIAL_MEMBERS */

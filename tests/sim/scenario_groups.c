@@ -138,6 +138,61 @@ static void test_competing_promotions(struct scenario_run *s)
     region_free(region);
 }
 
+static bool has_second_base(struct scenario_run *s)
+{
+    return fake_repository_bases(s->sim->fake_repository) > 1;
+}
+
+static bool all_are_rebuilt(struct scenario_run *s)
+{
+    for (uint32_t i = FIRST; i <= THIRD; i++)
+        if (scenario_host(s, i)->copies == 0 || !sim_host_inspect(scenario_host(s, i)))
+            return false;
+    return true;
+}
+
+/* The log is trimmed during an outage of the repository, and the cluster is lost between the base
+ * backup that closes the gap and the next segment. The standbys rebuild their copies, which no
+ * member can confirm any more. */
+static void test_rebuilt_after_the_loss(struct scenario_run *s)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    struct region *region = region_new(s->sim);
+    region_heal(region);
+    fake_repository_heal(repository);
+    for (uint32_t i = 0; i < FIRST; i++)
+        scenario_host(s, i)->log_archive_bytes_max = 64 << 10;
+    scenario_start(s);
+    scenario_put(s, scenario_leader(s), "key", "before");
+    wait_until(s, region, is_followed, "the standbys did not catch up");
+    scenario_advance(s, 10 * STEP_MS); /* they record that in the background */
+    for (uint32_t i = FIRST; i <= THIRD && !scenario_has_failed(s); i++)
+        sim_host_cut_power(scenario_host(s, i));
+    fake_repository_trap(repository, FAKE_REPOSITORY_FILTERED, ".seg");
+    scenario_put(s, scenario_leader(s), "key", "in the gap");
+    scenario_write_bulk(s, scenario_leader(s));
+    wait_until(s, region, has_second_base, "no base backup closed the gap");
+    for (uint32_t i = 0; i < FIRST && !scenario_has_failed(s); i++)
+        sim_host_cut_power(scenario_host(s, i));
+    fake_repository_trap(repository, FAKE_REPOSITORY_HEALTHY, "");
+    for (uint32_t i = FIRST; i <= THIRD; i++)
+        sim_host_power_on(scenario_host(s, i));
+    wait_until(s, region, all_are_rebuilt, "the standbys did not rebuild their copies");
+    sim_check_may_lose(s->sim, fake_repository_end(s->sim));
+    scenario_advance(s, IDLE_MS);
+    promote(s, FIRST, false);
+    wait_until(s, region, all_are_members, "no cluster was formed");
+    scenario_expect(s, strcmp(scenario_get(s, FIRST, "key").value, "in the gap") == 0,
+                    "the new cluster lacks a write of the base backup");
+    region_free(region);
+}
+
+const struct scenario scenarios_of_rebuilds[] = {
+    { "rebuilt-after-the-loss", "standbys that rebuild their copies need no member to be promoted",
+      test_rebuilt_after_the_loss, 0 },
+    { NULL, NULL, NULL, 0 },
+};
+
 const struct scenario scenarios_of_groups[] = {
     { "two-of-the-group-behind", "lagging standbys wait for the one that is up to date",
       test_two_are_behind, 0 },

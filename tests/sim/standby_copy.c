@@ -6,9 +6,12 @@
 #include "server/members/bootstrap.h"
 #include "server/members/epoch.h"
 #include "server/members/initial_members.h"
+#include "server/node/auth_state.h"
+#include "server/node/min_point.h"
 #include "storage/disk/identity.h"
 #include "storage/disk/keyring.h"
 #include "storage/disk/role.h"
+#include "storage/disk/whole_file.h"
 #include "storage/journal/journal.h"
 #include "tests/sim/fake_repository.h"
 
@@ -108,6 +111,39 @@ static void journal_make(struct copy *c)
     await(c);
 }
 
+/* Keeps what holdfastd keeps when it replaces a standby's data (server/daemon/standby_copy.h). It
+ * is held by the host, because a failed attempt leaves a blank disk. */
+static void heritage_load(struct sim_host *h)
+{
+    struct sim_heritage *heritage = &h->heritage;
+    struct lineage_pos point;
+    h->proc = sim_proc_new(h, NULL, NULL);
+    struct io *io = &h->proc->io;
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    int dir_fd = identity_dir_open(io, h->flags.member_dir);
+    if (dir_fd >= 0 && min_point_load(io, dir_fd, &point) && point.pos.term != 0) {
+        int64_t got = whole_file_load(io, dir_fd, MIN_POINT_FILE, heritage->min_point,
+                                      sizeof heritage->min_point);
+        heritage->min_point_size = got > 0 ? (size_t)got : 0;
+        heritage->has_caught_up = got > 0 && auth_state_is_inheritable(io, dir_fd);
+    }
+    if (dir_fd >= 0)
+        io->ops->file_close(io, dir_fd);
+    sim_proc_enter(before);
+    sim_proc_free(h->proc);
+    h->proc = NULL;
+}
+
+static void heritage_save(struct copy *c)
+{
+    struct sim_heritage *heritage = &c->host->heritage;
+    ASSERT(heritage->min_point_size == 0 ||
+           whole_file_replace(c->io, c->dir_fd, MIN_POINT_FILE, MIN_POINT_FILE ".new",
+                              slice_of(heritage->min_point, heritage->min_point_size)) == 0);
+    ASSERT(!heritage->has_caught_up || auth_state_inherit(c->io, c->dir_fd) == 0);
+    *heritage = (struct sim_heritage){ .min_point_size = 0 };
+}
+
 static bool directory_make(struct copy *c, data_store_fn *store_make, void *owner)
 {
     const struct role role = { .kind = ROLE_STANDBY };
@@ -125,6 +161,7 @@ static bool directory_make(struct copy *c, data_store_fn *store_make, void *owne
     ASSERT(identity_save(c->io, c->dir_fd, &c->identity) == IDENTITY_OK);
     ASSERT(!c->origin.voters || initial_members_save(c->io, c->dir_fd, c->origin.voters) == 0);
     ASSERT(c->origin.member_id != 0 || role_save_at(c->io, c->dir_fd, &role) == 0);
+    heritage_save(c);
     return true;
 }
 
@@ -167,5 +204,7 @@ static bool newest_base_copy(void *owner, const char *dir, const struct cipher_k
 
 bool standby_copy_create(struct sim_host *h)
 {
+    if (h->exit_code == EXIT_CODE_DIVERGED)
+        heritage_load(h);
     return data_directory_create(h, newest_base_copy, h->sim->fake_repository);
 }

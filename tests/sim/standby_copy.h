@@ -23,8 +23,9 @@ typedef bool data_store_fn(void *owner, const char *dir, const struct cipher_key
  * server/backup/restore/directory.h does on a real disk. After a failure the disk is blank. */
 bool data_directory_create(struct sim_host *h, data_store_fn *store_make, void *owner) MUST_USE;
 
-/* Wipes the host's disk and creates the copy. The host must have no process. Returns false if the
- * archive is still empty or is unreachable. */
+/* Wipes the host's disk and creates the copy. If the standby exited to get one, it keeps its
+ * minimum recovery point. The host must have no process. Returns false if the archive is still
+ * empty or is unreachable. */
 bool standby_copy_create(struct sim_host *h) MUST_USE;
 
 #endif

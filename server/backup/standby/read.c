@@ -179,7 +179,8 @@ bool standby_awaits_fence(const struct standby *s)
 }
 
 /* An initial copy has no minimum recovery point (a log position to reach before serving clients)
- * to expose a rolled-back repository, so it waits for a configured member (log_receiver.c). */
+ * to expose a rolled-back repository, so it waits for a configured member (log_receiver.c). A
+ * rebuilt copy keeps that point, and must not wait: the members may have been lost. */
 static bool awaits_member(const struct standby *s)
 {
     return s->config->member_count > 0 && !node_auth_state_has_ever_caught_up(s->config->node);

@@ -5,6 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
+
+#include "server/node/auth_state.h"
 
 static char dir[] = "/tmp/old-data-XXXXXX";
 
@@ -43,14 +46,18 @@ static bool exists(const char *subdir)
 
 Test(old_data, keeps_unarchived_copies_and_the_newest_that_had_caught_up)
 {
-    char data_dir[128];
+    char data_dir[128], inherited[128];
     cr_assert_not_null(mkdtemp(dir));
     snprintf(data_dir, sizeof data_dir, "%s/data", dir);
     file_write("data.removed-1700000000", "identity");
     file_write("data.diverged-1700000001", "caught-up");
     file_write("data.diverged-1700000002", "caught-up");
     file_write("data.diverged-1700000003", "caught-up");
-    file_write("data.diverged-1700000004", "identity");
+    file_write("data.diverged-1700000004", "caught-up");
+    snprintf(inherited, sizeof inherited, "%s/data.diverged-1700000004/caught-up", dir);
+    cr_assert_eq(truncate(inherited, CAUGHT_UP_INHERITED_BYTES), 0);
+    file_write("data.diverged-1700000005", "identity");
+    file_write("data.diverged-1700000005", OLD_DATA_ARCHIVED_FILE);
     file_write("data.diverged-1700000001", OLD_DATA_ARCHIVED_FILE);
     file_write("data.diverged-1700000002", OLD_DATA_ARCHIVED_FILE);
     file_write("data.diverged-1700000003", OLD_DATA_ARCHIVED_FILE);
@@ -59,6 +66,7 @@ Test(old_data, keeps_unarchived_copies_and_the_newest_that_had_caught_up)
     old_data_prune(data_dir);
     cr_assert(exists("data.diverged-1700000000"), "it may have the only copy of some writes");
     cr_assert(!exists("data.diverged-1700000001") && !exists("data.diverged-1700000004"));
+    cr_assert(!exists("data.diverged-1700000005"));
     cr_assert(exists("data.diverged-1700000002") && exists("data.diverged-1700000003"));
     cr_assert(exists("data.removed-1700000000"));
 }
