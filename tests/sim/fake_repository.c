@@ -596,16 +596,6 @@ bool fake_repository_is_caught_up(const struct sim *sim)
     return slot && slot->base_index > 0 && slot->index >= node_log_progress(leader).index;
 }
 
-struct loop *fake_repository_loop_open(void)
-{
-    const struct loop_options options = loop_options_offline(1);
-    struct loop *loop;
-    struct error error;
-    enum loop_err err = loop_open(&loop, &options, &error);
-    ASSERT(err == LOOP_OK);
-    return loop;
-}
-
 /* Bundles segments as `backup prune` does, until a fault interrupts it. */
 void fake_repository_merge(struct fake_repository *v)
 {

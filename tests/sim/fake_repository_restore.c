@@ -10,6 +10,30 @@
 #include "tests/sim/check_internal.h"
 #include "tests/sim/fake_repository.h"
 
+static uint64_t stopped_clock_us(struct io *io)
+{
+    (void)io;
+    return SIM_START_US;
+}
+
+/* A flush limits its cleanup by the clock, so with a real one, the load of the machine would shape
+ * the restored store. */
+struct loop *fake_repository_loop_open(void)
+{
+    const struct loop_options options = loop_options_offline(1);
+    struct loop *loop;
+    struct error error;
+    enum loop_err err = loop_open(&loop, &options, &error);
+    ASSERT(err == LOOP_OK);
+    static struct io_ops ops;
+    if (!ops.now_us) {
+        ops = *loop_io(loop)->ops;
+        ops.now_us = stopped_clock_us;
+    }
+    loop_io(loop)->ops = &ops;
+    return loop;
+}
+
 static void state_compare(struct sim *sim, const struct machine_state *state)
 {
     struct check_timeline *timeline = check_timeline_of(sim->check, state->applied.term);

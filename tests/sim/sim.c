@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/types.h>
 
 #include "base/assert.h"
 #include "base/checksum.h"
@@ -18,6 +19,25 @@ struct prng sim_rng(const struct sim *sim, enum sim_rng purpose, uint64_t a, uin
     uint64_t seed = checksum_u64(sim->options.seed, (uint64_t)purpose);
     seed = checksum_u64(seed, a);
     return prng_seeded(checksum_u64(seed, b));
+}
+
+/* Restores and holdfastctl run on a real event loop. What they draw, such as the seed of a store's
+ * count tree, ends up in data directories, and so affects the members that use them. Each thread
+ * counts its own draws, so that scheduling does not matter. */
+static const struct sim *running;
+static _Thread_local uint64_t draw_count;
+
+ssize_t __real_getrandom(void *to, size_t size, unsigned flags);
+ssize_t __wrap_getrandom(void *to, size_t size, unsigned flags);
+
+ssize_t __wrap_getrandom(void *to, size_t size, unsigned flags)
+{
+    if (!running)
+        return __real_getrandom(to, size, flags);
+    struct prng rng = sim_rng(running, SIM_RNG_KERNEL, running->now_us, draw_count++);
+    for (size_t i = 0; i < size; i++)
+        ((uint8_t *)to)[i] = (uint8_t)prng_next(&rng);
+    return (ssize_t)size;
 }
 
 /* Timestamps log lines with the clock of the process that writes them. */
@@ -46,6 +66,8 @@ struct sim *sim_new(const struct sim_options *options)
     ASSERT(sim);
     ASSERT(options->node_count > 0 && options->node_count <= SIM_NODES_MAX);
     sim->options = *options;
+    running = sim;
+    draw_count = 0;
     sim->trace.is_shown = options->is_traced;
     uint32_t first_standby = options->node_count + options->client_host_count;
     sim->host_count = first_standby + options->standby_count;
@@ -85,6 +107,7 @@ void sim_free(struct sim *sim)
     events_done(&sim->events);
     free(sim->hosts);
     free(sim);
+    running = NULL;
 }
 
 void sim_run_until(struct sim *sim, uint64_t until_us)

@@ -40,6 +40,7 @@ enum sim_rng {
     SIM_RNG_USERS,           /* whether authentication is enabled */
     SIM_RNG_REGION,          /* the second region's faults and failover */
     SIM_RNG_FAKE_WITNESS,    /* its faults */
+    SIM_RNG_KERNEL,          /* what getrandom returns */
 };
 
 struct sim_options {

@@ -36,6 +36,8 @@ SIM_O     := $(call objects,tests/sim) $(call without_main,$(CHECK_O) $(CTL_O)) 
 # The simulator intercepts LMDB's commits and directory operations (tests/sim/disk.c), so that those
 # of a crashed process have no effect, and one blocking use of the network (tests/sim/host_join.c).
 SIM_WRAP  := -Wl,--wrap=mdb_txn_commit -Wl,--wrap=rename -Wl,--wrap=rmdir -Wl,--wrap=peer_join_request
+# Code outside struct io gets its random numbers from the seed too (tests/sim/sim.c).
+SIM_WRAP  += -Wl,--wrap=getrandom
 # It also runs holdfastctl, on its own network and clock (tests/sim/operator/tool.h).
 SIM_WRAP  += $(addprefix -Xlinker --wrap=,client_open client_close client_call client_endpoint \
 	repository_open clock_gettime nanosleep pthread_create)
@@ -145,7 +147,7 @@ e2e: deps ## end-to-end tests: all, or T=test_watch.py, or T=test_watch.py::TEST
 
 # STEPS= limits the run by events instead of SECONDS=. CLIENTS= sets the number of clients,
 # WITHOUT= lists faults to leave out, MINIMISE=1 shortens a failing run, and HISTORY=FILE records
-# the clients' operations for holdfast-check.
+# the clients' operations for holdfast-check. LOG=1 prints the members' logs.
 sim: SEED    := 1
 sim: NODES   := 3
 sim: PROFILE := default
@@ -155,7 +157,7 @@ sim: ## one simulator run: SEED=1 NODES=3 PROFILE=default; TRACE=1 prints its ev
 	@$(B)/holdfast-sim --seed $(SEED) --nodes $(NODES) --profile $(PROFILE) --seconds $(SECONDS) \
 		$(if $(STEPS),--steps $(STEPS)) $(if $(CLIENTS),--clients $(CLIENTS)) \
 		$(if $(WITHOUT),--without-fault $(WITHOUT)) $(if $(TRACE),--trace --plan) \
-		$(if $(MINIMISE),--minimise) $(if $(HISTORY),--history $(HISTORY))
+		$(if $(LOG),--log) $(if $(MINIMISE),--minimise) $(if $(HISTORY),--history $(HISTORY))
 
 scenario: T := all
 scenario: ## simulator scenarios: all, or T=NAME; T=list lists them

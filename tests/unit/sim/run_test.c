@@ -1,7 +1,11 @@
 /* Whole runs: determinism, independence of faults, and every profile. */
 #include <criterion/criterion.h>
+#include <criterion/redirect.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "rpc/loop/loop.h"
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/run.h"
 
 static struct run_options options_of(uint64_t seed, const char *profile)
@@ -26,6 +30,37 @@ Test(run, slow_same_seed_gives_the_same_run)
     cr_assert_gt(first.watch_event_count, 100);
     options.seed = 8;
     cr_assert_neq(run(&options).hash, first.hash);
+}
+
+/* Combines what a restore could learn from its event loop. */
+static uint64_t restore_inputs(uint64_t seed)
+{
+    run_scratch_enter();
+    struct sim *sim =
+        sim_new(&(struct sim_options){ .seed = seed, .node_count = 1, .scratch = "." });
+    struct loop *loop = fake_repository_loop_open();
+    struct io *io = loop_io(loop);
+    uint64_t inputs = io->ops->random(io) ^ io->ops->now_us(io);
+    loop_close(loop);
+    sim_free(sim);
+    run_scratch_remove(getpid());
+    return inputs;
+}
+
+Test(run, restores_depend_only_on_the_seed)
+{
+    uint64_t first = restore_inputs(7);
+    cr_assert_eq(restore_inputs(7), first);
+    cr_assert_neq(restore_inputs(8), first);
+}
+
+Test(run, slow_standbys_are_deterministic, .init = cr_redirect_stderr)
+{
+    struct run_options options = options_of(1001304, "default");
+    struct run_result first = run(&options);
+    cr_assert(first.is_good);
+    options.is_logged = true;
+    cr_assert_eq(run(&options).hash, first.hash);
 }
 
 Test(run, slow_tracing_does_not_change_the_run)
