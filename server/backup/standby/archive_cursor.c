@@ -93,6 +93,20 @@ static enum cursor_err base_find(struct repository *r, struct raft_pos at,
     return err == FETCH_FAILED ? ARCHIVE_CURSOR_FAILED : ARCHIVE_CURSOR_OK;
 }
 
+/* A standby takes a new copy only from a base backup that is later than its log. One that has the
+ * base backup's last entry must therefore get past a gap in the archive with its own log:
+ *   1. it receives entries 101 to 110, which the archive never gets or loses;
+ *   2. the cluster closes the gap with a base backup at 110, and archives from 111 on;
+ *   3. the standby restarts from its last flush at 100, with the rest of its log unconfirmed.
+ * If no manifest can be read, the next attempt tries again. */
+static void base_match_add(struct repository *r, struct archive_cursor *cursor)
+{
+    struct base base;
+    struct error ignored;
+    if (fetch_base_newest(r, &cursor->timeline, cursor->last_index, &base, &ignored) == FETCH_OK)
+        match_add(cursor, base.pos);
+}
+
 static bool lineage_check(const struct timeline_record *current, const struct lineage *own,
                           struct error *error)
 {
@@ -146,10 +160,12 @@ enum cursor_err archive_cursor_find_to(struct repository *r, const struct timeli
     if (is_known && epoch_of(at.term) != epoch)
         return ARCHIVE_CURSOR_DIVERGED;
     enum cursor_err err = file_find(r, &timeline, at, c, error);
-    if (err != ARCHIVE_CURSOR_OK || c->listed_index > at.index)
-        return err;
-    return child.number == 0 ? base_find(r, at, c, error)
-                             : gap_check(r, *target, &timeline, at, error);
+    if (err == ARCHIVE_CURSOR_OK && c->listed_index <= at.index)
+        err = child.number == 0 ? base_find(r, at, c, error)
+                                : gap_check(r, *target, &timeline, at, error);
+    if (err == ARCHIVE_CURSOR_GONE || c->base_index > 0)
+        base_match_add(r, c);
+    return err;
 }
 
 enum cursor_err archive_cursor_find(struct repository *r, uint64_t cluster_id, struct lineage own,

@@ -38,7 +38,7 @@ struct archive_cursor {
     /* Match points: archived entries. A log that has one of them has all earlier ones (Raft §5.3),
      * which need not be read. Set after any result except ARCHIVE_CURSOR_FAILED. */
     uint32_t match_count;
-    struct raft_pos matches[ARCHIVE_CURSOR_MATCHES_MAX]; /* newest first */
+    struct raft_pos matches[ARCHIVE_CURSOR_MATCHES_MAX]; /* a fork, the log's end, a base */
 };
 
 /* Locates the entry after `at`. Sets `error` for ARCHIVE_CURSOR_GONE and ARCHIVE_CURSOR_FAILED.

@@ -133,6 +133,36 @@ Test(archive_cursor, reports_a_base_backup_beyond_the_end_of_the_log)
     cr_assert_eq(history.base_index, 0);
 }
 
+static bool matches(struct raft_pos at, enum cursor_err err, uint64_t index)
+{
+    struct archive_cursor cursor;
+    cr_assert_eq(find(at, &cursor), err);
+    for (uint32_t i = 0; i < cursor.match_count; i++)
+        if (cursor.matches[i].index == index)
+            return true;
+    return false;
+}
+
+Test(archive_cursor, a_base_backup_after_a_gap_is_a_match_point)
+{
+    const struct raft_pos in_gap = { NEW_TERM, FORK + 25 };
+    rig.index = FORK + 30;
+    archive_rig_base(&rig, 2000000);
+    cr_assert(matches(in_gap, ARCHIVE_CURSOR_OK, FORK + 30), "before the log resumes");
+    archive_rig_log(&rig, 10, 1);
+    cr_assert(matches(in_gap, ARCHIVE_CURSOR_GONE, FORK + 30));
+}
+
+Test(archive_cursor, a_base_backup_beyond_the_fork_is_no_match_point)
+{
+    rig.timeline = old;
+    rig.term = 1;
+    rig.index = FORK + 10;
+    archive_rig_base(&rig, 2000000);
+    cr_assert_eq(repository_remove(rig.repository, path_segment(&old, 1).text), REPOSITORY_OK);
+    cr_assert_not(matches((struct raft_pos){ 1, 5 }, ARCHIVE_CURSOR_GONE, FORK + 10));
+}
+
 /* The sibling's terms are lower, so only the epoch shows that the standby is not on its path. */
 Test(archive_cursor, a_superseded_epoch_has_diverged_wherever_its_successor_forks)
 {
