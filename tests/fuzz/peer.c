@@ -539,10 +539,17 @@ static void seed_snapshot(fuzz_seed_fn *add, void *owner)
 static void seed_rpcs(fuzz_seed_fn *add, void *owner)
 {
     struct slice bytes = slice_of_text("a");
-    struct peer_join_query query = {
-        "n",      "z", 1,           { "http://a:1" }, PEER_JOIN_SPARE, 0, { .hash_count = 2 },
-        { 9, 2 }, 7,   "http://a:1"
-    };
+    struct peer_join_query query = { "n",
+                                     "z",
+                                     1,
+                                     { "http://a:1" },
+                                     PEER_JOIN_SPARE,
+                                     0,
+                                     { .hash_count = 2 },
+                                     { 9, 2 },
+                                     7,
+                                     "http://a:1",
+                                     false };
     fuzz_put_u8(&writer, CORE_START_VOTERS);
     put_frame(peer_encode_rpc_request(&(struct peer_rpc_request){ 1, bytes }, FRAME_BYTES_MAX));
     put_frame(peer_encode_rpc_response(&(struct peer_rpc_response){ 1, bytes, 1, bytes },
@@ -552,7 +559,7 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
     put_frame(peer_encode_forward_query_result(&(struct peer_forward_query_result){ 1, 1, 1 }));
     put_frame(peer_encode_join_response(&(struct peer_join_response){
-        CLUSTER, 4, "no", true, { 9, 2 }, true, true, 5, 1, { "http://a:1" } }));
+        CLUSTER, 4, "no", true, false, { 9, 2 }, true, true, 5, 1, { "http://a:1" } }));
     fuzz_put_u8(&writer, OP_RECONNECT);
     fuzz_put_u8(&writer, 0);
     put_frame(peer_encode_join_query(&query));
