@@ -84,9 +84,11 @@ static void test_zones(struct scenario_run *s)
                                               { 0 } };
     start(s, zones);
     sim_host_kill(scenario_host(s, 4));
-    run_with(s, in_a, LONG_MS);
-    scenario_expect(s, successor_of(s, 4) == 0,
-                    "a spare was added to a zone whose loss would then break the quorum");
+    for (uint64_t ms = 0; ms < LONG_MS; ms += OFFER_MS) { /* a silent spare is removed again */
+        run_with(s, in_a, OFFER_MS);
+        scenario_expect(s, successor_of(s, 4) == 0,
+                        "a spare was added to a zone whose loss would then break the quorum");
+    }
     run_with(s, in_both, REPLACE_AFTER_MS / 2);
     scenario_expect(s, successor_of(s, 4) == 9, "no spare replaced the failed member");
     sim_host_kill(scenario_host(s, 0));
@@ -95,6 +97,28 @@ static void test_zones(struct scenario_run *s)
         scenario_expect(s, successor_of(s, 0) == 0 || successor_of(s, 4) == 0,
                         "two members were replaced concurrently");
     }
+}
+
+/* The second member becomes overdue while the spare for the first is still a learner. It has the
+ * lower ID, so the leader considers it first. */
+static void test_one_at_a_time(struct scenario_run *s)
+{
+    static const char *const zones[] = { "", "", "", "", "" };
+    static const struct offered two[] = { { 7, "", "http://10.0.0.201:1" },
+                                          { 9, "", "http://10.0.0.202:1" },
+                                          { 0 } };
+    start(s, zones);
+    uint32_t leader = scenario_leader(s);
+    uint32_t a = scenario_other(s, leader, leader);
+    uint32_t b = scenario_other(s, leader, a);
+    uint32_t first = scenario_host(s, a)->member_id > scenario_host(s, b)->member_id ? a : b;
+    uint32_t second = first == a ? b : a;
+    sim_host_kill(scenario_host(s, first));
+    run_with(s, two, REPLACE_AFTER_MS / 5);
+    sim_host_kill(scenario_host(s, second));
+    run_with(s, two, 8 * REPLACE_AFTER_MS / 5);
+    scenario_expect(s, successor_of(s, first) != 0, "no spare replaced the failed member");
+    scenario_expect(s, successor_of(s, second) == 0, "two members were replaced concurrently");
 }
 
 static void test_dead_spare(struct scenario_run *s)
@@ -208,6 +232,8 @@ static void test_short_absence(struct scenario_run *s)
 const struct scenario scenarios_of_spares[] = {
     { "spare-zones", "spares are used one at a time, and preserve zone fault tolerance", test_zones,
       5 },
+    { "spare-one-at-a-time", "a second failed member waits until the first has been replaced",
+      test_one_at_a_time, 5 },
     { "spare-dies", "a spare that does not catch up makes way for another", test_dead_spare, 0 },
     { "spare-for-a-learner", "a spare replaces a member that dies while it rejoins",
       test_dies_rejoining, 0 },
