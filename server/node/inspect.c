@@ -27,6 +27,7 @@ bool node_debug_state(const struct node *node, struct node_debug_state *ret_stat
         .status = node->status,
         .raft = node->raft,
         .state = machine_state(node->machine),
+        .newest = machine_newest(node->machine),
         .membership = &node->membership,
         .membership_changes = machine_membership_changes(node->machine),
         .store = node->store,

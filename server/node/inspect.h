@@ -30,6 +30,8 @@ struct node_debug_state {
     struct raft_status status;
     const struct raft *raft;
     const struct machine_state *state;
+    /* Ahead of `state` during a background delete, like the alarms and the succession. */
+    const struct machine_state *newest;
     const struct membership *membership; /* as applied */
     uint64_t membership_changes;
     struct store *store; /* read-only */

@@ -1,6 +1,7 @@
 /* Once a leader has applied the fence, and until any member of that epoch has applied its lifting,
  * the cluster confirms no linearizable read or renewal, and its revision stays the same, apart from
- * the bump with which a new epoch begins. */
+ * the bump with which a new epoch begins. A fence may overtake a background delete, whose revision
+ * precedes it, so the alarm is compared with the newest state. */
 #include <inttypes.h>
 
 #include "server/members/epoch.h"
@@ -9,11 +10,11 @@
 void check_fence(struct sim_host *h, const struct node_debug_state *node)
 {
     struct check_fence *fence = &h->sim->check->fence;
-    struct raft_pos applied = node->state->applied;
+    struct raft_pos applied = node->newest->applied;
     if (start_is_read_only(&node->options->start))
         return;
     bool is_fenced = machine_alarm_is_on(node_alarms(node->node), 0, MACHINE_ALARM_MOVED);
-    int64_t used = node->state->revision - node_succession(node->node)->first_revision;
+    int64_t used = node->newest->revision - node_succession(node->node)->first_revision;
     bool is_later = epoch_of(applied.term) == epoch_of(fence->pos.term)
                         ? applied.index > fence->pos.index
                         : applied.term > fence->pos.term;

@@ -172,10 +172,9 @@ static void writes_stop(struct failover *t)
     }
     if (scenario_has_failed(&t->scenario_run))
         return;
-    const struct node *leader = sim_host_node(scenario_host(&t->scenario_run, node));
-    t->kept_index = node_log_progress(leader).index;
-    t->fence = (struct raft_pos){ .term = node_machine_state(leader)->applied.term,
-                                  .index = t->kept_index };
+    const struct node_debug_state *leader = sim_host_inspect(scenario_host(&t->scenario_run, node));
+    t->kept_index = node_log_progress_newest(leader->node).index;
+    t->fence = (struct raft_pos){ .term = leader->newest->applied.term, .index = t->kept_index };
 }
 
 static void write_to_new_cluster(struct failover *t, int64_t min_revision)

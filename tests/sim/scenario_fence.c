@@ -1,9 +1,11 @@
 /* Clusters that must not serve clients: for a while (a suspension), or for good (a fence). */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "lease.pb-c.h"
 #include "lock.pb-c.h"
 #include "maintenance.pb-c.h"
+#include "operations.pb-c.h"
 #include "proto/pb_value.h"
 #include "server/node/inspect.h"
 #include "server/node/suspend.h"
@@ -336,6 +338,51 @@ static void test_fenced_state(struct scenario_run *s)
     }
 }
 
+/* A switchover promotes the standby at this position, so it must cover every write. */
+static void expect_position(struct scenario_run *s, uint32_t leader, int64_t revision)
+{
+    const Holdfastpb__LogPositionRequest request = HOLDFASTPB__LOG_POSITION_REQUEST__INIT;
+    struct scenario_op *op =
+        scenario_begin(s, leader, "/holdfastpb.Operations/LogPosition", &request.base);
+    if (!scenario_expect(s, scenario_await(s, op)->is_ok, "no position: %s", op->response.text))
+        return;
+    uint64_t fence_index = node_succession(sim_host_node(scenario_host(s, leader)))->fence.index;
+    Holdfastpb__LogPositionResponse *r = holdfastpb__log_position_response__unpack(
+        NULL, op->call.response.size, op->call.response.data);
+    scenario_expect(s, r && r->index >= fence_index && r->header->revision == revision,
+                    "the position precedes the fence");
+    holdfastpb__log_position_response__free_unpacked(r, NULL);
+}
+
+/* A put and the fence overtake a background delete. Both writes count as before the fence. */
+static void test_fence_during_delete(struct scenario_run *s)
+{
+    enum { KEYS = 40, PAUSE_MS = 50 };
+    for (uint32_t i = 0; i < NODES; i++) {
+        scenario_host(s, i)->memtable_bytes_max = 4 << 20; /* a full one would delay the fence */
+        scenario_host(s, i)->slices = (struct keyspace_slices){ .delete_keys = 1,
+                                                                .background_keys_min = 1,
+                                                                .pause_ms = PAUSE_MS };
+    }
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    for (int i = 0; i < KEYS; i++) {
+        char key[16];
+        snprintf(key, sizeof key, "k%02d", i);
+        scenario_put(s, leader, key, "v");
+    }
+    struct scenario_op *del = scenario_begin_delete(s, leader, "k", "l");
+    scenario_advance(s, PAUSE_MS);
+    int64_t revision = scenario_put(s, leader, "other", "v");
+    const struct scenario_response *alarm = scenario_await(s, fence_begin(s, leader));
+    scenario_expect(s, alarm->is_ok && !del->is_done, "the fence did not overtake the delete");
+    scenario_expect(s, alarm->revision == revision, "the fence reports revision %" PRId64,
+                    alarm->revision);
+    expect_position(s, leader, revision);
+    scenario_expect(s, scenario_await(s, del)->is_ok && del->response.revision == revision - 1,
+                    "the delete is not ordered before the fence: %s", del->response.text);
+}
+
 static void test_fence_lifted(struct scenario_run *s)
 {
     Holdfastpb__Unfence unfence = HOLDFASTPB__UNFENCE__INIT;
@@ -366,6 +413,8 @@ const struct scenario scenarios_of_fences[] = {
       test_fenced_laggard, 0 },
     { "fenced-state", "a fence ends waiting locks, stops expiry and compaction, and is durable",
       test_fenced_state, 0 },
+    { "fence-during-delete", "a fence that overtakes a background delete covers it",
+      test_fence_during_delete, 0 },
     { "fence-lifted", "leases get their full TTL when the fence is lifted", test_fence_lifted, 0 },
     { 0 },
 };

@@ -130,9 +130,9 @@ static void position_read(struct context *t)
 {
     if (scenario_has_failed(t->s))
         return;
-    const struct node *leader = sim_host_node(scenario_host(t->s, t->old));
-    t->fence = (struct raft_pos){ .term = node_machine_state(leader)->applied.term,
-                                  .index = node_log_progress(leader).index };
+    const struct node_debug_state *leader = sim_host_inspect(scenario_host(t->s, t->old));
+    t->fence = (struct raft_pos){ .term = leader->newest->applied.term,
+                                  .index = node_log_progress_newest(leader->node).index };
     sim_check_may_lose(t->s->sim, t->fence.index);
 }
 
