@@ -1,5 +1,6 @@
 /* Timelines and promotions: exactly one cluster results, and it has all the data. */
 #include "operations.pb-c.h"
+#include "server/backup/archiver/archives.h"
 #include "server/node/inspect.h"
 #include "storage/disk/role.h"
 #include "tests/sim/fake_repository.h"
@@ -301,6 +302,57 @@ static void test_slot_before_segments(struct scenario_run *s)
     wait_archived(s);
 }
 
+static uint64_t gaps_of(struct scenario_run *s, uint32_t node)
+{
+    return archives_status(daemon_monitor(scenario_host(s, node)->daemon)->archive).counters.gaps;
+}
+
+/* The same after a gap. A write commits while the base backup's snapshot is being taken, so there
+ * is an entry to ship when the followers stall. With a few seeds the snapshot needs no flush, and
+ * the slot is updated before they stall. */
+static void test_slot_after_gap(struct scenario_run *s)
+{
+    enum { EXPORT_MS = 500, STALL_MS = 3000 };
+    struct fake_repository *repository = s->sim->fake_repository;
+    fake_repository_heal(repository);
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    scenario_put(s, leader, "key", "before");
+    wait_archived(s);
+    uint64_t puts = fake_repository_puts(repository);
+    scenario_write_bulk(s, leader);
+    wait_archived(s);
+    fake_repository_lose(repository, puts);
+    const struct object_path last = fake_repository_name(repository, "/log/", 0);
+    scenario_put(s, leader, "key", "after the loss");
+    for (uint32_t ms = 0; !scenario_has_failed(s) && fake_repository_bases(repository) == 1; ms++) {
+        scenario_expect(s, ms < TIMEOUT_MS, "the loss was not detected");
+        scenario_advance(s, 1);
+    }
+    scenario_advance(s, EXPORT_MS); /* the trimmed entries are due a second after the scan */
+    scenario_put(s, leader, "key", "in the base backup");
+    const uint64_t slot_index = fake_repository_index(s->sim);
+    scenario_host(s, leader)->disk_faults.slow_us = EXPORT_MS * 1000;
+    for (uint32_t ms = 0; !scenario_has_failed(s) && gaps_of(s, leader) == 0; ms++) {
+        scenario_expect(s, ms < TIMEOUT_MS, "the gap was not detected");
+        scenario_advance(s, 1);
+    }
+    scenario_advance(s, 10); /* the flush has been queued, and stays slow */
+    scenario_host(s, leader)->disk_faults.slow_us = 0;
+    scenario_put(s, leader, "key", "after the base backup");
+    for (uint32_t i = 0; i < 3; i++)
+        if (i != leader)
+            scenario_stall_disk(s, i, STALL_MS);
+    scenario_advance(s, STALL_MS - 100);
+    scenario_expect(s,
+                    fake_repository_index(s->sim) > slot_index ||
+                        strcmp(fake_repository_name(repository, "/log/", 0).text, last.text) == 0,
+                    "a segment was shipped before the slot was updated");
+    scenario_advance(s, STALL_MS);
+    scenario_expect(s, strcmp(fake_repository_name(repository, "/log/", 0).text, last.text) != 0,
+                    "archiving did not resume");
+}
+
 /* ---- several groups ---- */
 
 /* Promotes the standby, unless it already follows a promoted cluster. */
@@ -396,6 +448,7 @@ const struct scenario scenarios_of_standbys[] = {
       test_loss_after_lost_response, 0 },
     { "slot-before-segments", "a restarted log is shipped only once the slot records its start",
       test_slot_before_segments, 0 },
+    { "slot-after-a-gap", "the same when the log restarts after a gap", test_slot_after_gap, 0 },
     { "own-timeline-after-a-crash",
       "a member does not mistake its own timeline for another cluster's", test_own_timeline, 0 },
     { "stop-with-an-archive", "the final flush includes everything that is archived", test_stop,
