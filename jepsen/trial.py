@@ -107,7 +107,7 @@ class Trial:
 
     def faults_until(self, end_s):
         """Injects faults until end_s has passed and all required faults have run."""
-        if self.testbed.witness:  # by itself, so that the witness is certain to be needed and able to vote
+        if self.testbed.witness:  # with no other fault, so that the witness is certain to be needed and able to vote
             self.faults_run([self.rng.choice(OUTAGES)])
         left = len(self.required)
         for names in self.plan():
