@@ -4,17 +4,7 @@
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
 
-enum { STANDBY = 3, STEP_MS = 100, TIMEOUT_MS = 120000 };
-
-static void wait_until(struct scenario_run *s, struct region *region,
-                       bool (*condition)(struct scenario_run *s), const char *what)
-{
-    for (uint32_t ms = 0; !scenario_has_failed(s) && !condition(s); ms += STEP_MS) {
-        scenario_expect(s, ms < TIMEOUT_MS, "%s", what);
-        region_turn(region);
-        scenario_advance(s, STEP_MS);
-    }
-}
+enum { STANDBY = 3 };
 
 static bool standby_has_archive(struct scenario_run *s)
 {
@@ -36,7 +26,7 @@ static bool has_second_base(struct scenario_run *s)
 static void put_and_follow(struct scenario_run *s, struct region *region)
 {
     scenario_put(s, scenario_leader(s), "key", "value");
-    wait_until(s, region, standby_has_archive, "the standby did not catch up");
+    scenario_wait_region(s, region, standby_has_archive, "the standby did not catch up");
 }
 
 /* The standby restarts from a flush before the gap. Its log reaches beyond the base backup that
@@ -54,14 +44,14 @@ static void test_restart_before_a_gap(struct scenario_run *s)
         put_and_follow(s, region);
     if (!scenario_has_failed(s))
         fake_repository_remove(repository, fake_repository_name(repository, "/log/", 1).text);
-    wait_until(s, region, has_second_base, "no base backup closed the gap");
+    scenario_wait_region(s, region, has_second_base, "no base backup closed the gap");
     put_and_follow(s, region);
     if (!scenario_has_failed(s))
         sim_host_cut_power(standby);
     scenario_put(s, scenario_leader(s), "key", "after");
-    wait_until(s, region, is_archived, "the archive did not catch up");
+    scenario_wait_region(s, region, is_archived, "the archive did not catch up");
     sim_host_power_on(standby);
-    wait_until(s, region, standby_has_archive, "the standby is stuck at the gap");
+    scenario_wait_region(s, region, standby_has_archive, "the standby is stuck at the gap");
     scenario_expect(s, standby->copies == 0, "the standby needed a new copy");
     region_free(region);
 }

@@ -6,17 +6,7 @@
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
 
-enum { FIRST = 3, SECOND, THIRD, STEP_MS = 100, IDLE_MS = 40000, TIMEOUT_MS = 60000 };
-
-static void wait_until(struct scenario_run *s, struct region *region,
-                       bool (*condition)(struct scenario_run *s), const char *what)
-{
-    for (uint32_t ms = 0; !scenario_has_failed(s) && !condition(s); ms += STEP_MS) {
-        scenario_expect(s, ms < TIMEOUT_MS, "%s", what);
-        region_turn(region);
-        scenario_advance(s, STEP_MS);
-    }
-}
+enum { FIRST = 3, SECOND, THIRD, IDLE_MS = 40000 };
 
 static bool is_followed(struct scenario_run *s)
 {
@@ -54,7 +44,7 @@ static struct region *two_fall_behind(struct scenario_run *s, uint32_t writes)
     fake_repository_heal(s->sim->fake_repository);
     scenario_start(s);
     scenario_put(s, scenario_leader(s), "key", "before");
-    wait_until(s, region, is_followed, "the standbys did not catch up");
+    scenario_wait_region(s, region, is_followed, "the standbys did not catch up");
     scenario_host(s, SECOND)->is_cut_off = scenario_host(s, THIRD)->is_cut_off = true;
     for (uint32_t i = 0; i < writes; i++)
         scenario_put(s, scenario_leader(s), "key", "acknowledged");
@@ -89,7 +79,7 @@ static void lagging_standbys_join(struct scenario_run *s, uint32_t writes, bool 
     sim_check_may_lose(s->sim, fake_repository_end(s->sim));
     promote(s, FIRST, false);
     first_isolate(s);
-    wait_until(s, region, second_is_initial_member, "a lagging standby did not join");
+    scenario_wait_region(s, region, second_is_initial_member, "a lagging standby did not join");
     scenario_advance(s, IDLE_MS);
     scenario_expect(s, !is_member(s, SECOND),
                     "the lagging standbys elected a leader among themselves");
@@ -98,7 +88,7 @@ static void lagging_standbys_join(struct scenario_run *s, uint32_t writes, bool 
                         sim_host_inspect(scenario_host(s, SECOND))->needs_repair == quarantines,
                     "the lagging standby %s its data", quarantines ? "keeps" : "sets aside");
     scenario_unblock_all(s);
-    wait_until(s, region, all_are_members, "not all standbys became members");
+    scenario_wait_region(s, region, all_are_members, "not all standbys became members");
     for (uint32_t i = FIRST; i <= THIRD; i++)
         scenario_expect(s, strcmp(scenario_get(s, i, "key").value, "acknowledged") == 0,
                         "%s lacks data that the promoted standby had", scenario_host(s, i)->name);
@@ -132,9 +122,10 @@ static void test_competing_promotions(struct scenario_run *s)
     region_turn(region);
     scenario_advance(s, IDLE_MS);
     promote(s, SECOND, true);
-    wait_until(s, region, second_is_initial_member, "the second standby was not promoted");
+    scenario_wait_region(s, region, second_is_initial_member,
+                         "the second standby was not promoted");
     sim_host_power_on(scenario_host(s, FIRST));
-    wait_until(s, region, two_are_members, "neither standby yielded to the other");
+    scenario_wait_region(s, region, two_are_members, "neither standby yielded to the other");
     region_free(region);
 }
 
@@ -164,24 +155,24 @@ static void test_rebuilt_after_the_loss(struct scenario_run *s)
         scenario_host(s, i)->log_archive_bytes_max = 64 << 10;
     scenario_start(s);
     scenario_put(s, scenario_leader(s), "key", "before");
-    wait_until(s, region, is_followed, "the standbys did not catch up");
-    scenario_advance(s, 10 * STEP_MS); /* they record that in the background */
+    scenario_wait_region(s, region, is_followed, "the standbys did not catch up");
+    scenario_advance(s, 1000); /* they record that in the background */
     for (uint32_t i = FIRST; i <= THIRD && !scenario_has_failed(s); i++)
         sim_host_cut_power(scenario_host(s, i));
     fake_repository_trap(repository, FAKE_REPOSITORY_FILTERED, ".seg");
     scenario_put(s, scenario_leader(s), "key", "in the gap");
     scenario_write_bulk(s, scenario_leader(s));
-    wait_until(s, region, has_second_base, "no base backup closed the gap");
+    scenario_wait_region(s, region, has_second_base, "no base backup closed the gap");
     for (uint32_t i = 0; i < FIRST && !scenario_has_failed(s); i++)
         sim_host_cut_power(scenario_host(s, i));
     fake_repository_trap(repository, FAKE_REPOSITORY_HEALTHY, "");
     for (uint32_t i = FIRST; i <= THIRD; i++)
         sim_host_power_on(scenario_host(s, i));
-    wait_until(s, region, all_are_rebuilt, "the standbys did not rebuild their copies");
+    scenario_wait_region(s, region, all_are_rebuilt, "the standbys did not rebuild their copies");
     sim_check_may_lose(s->sim, fake_repository_end(s->sim));
     scenario_advance(s, IDLE_MS);
     promote(s, FIRST, false);
-    wait_until(s, region, all_are_members, "no cluster was formed");
+    scenario_wait_region(s, region, all_are_members, "no cluster was formed");
     scenario_expect(s, strcmp(scenario_get(s, FIRST, "key").value, "in the gap") == 0,
                     "the new cluster lacks a write of the base backup");
     region_free(region);

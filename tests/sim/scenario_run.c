@@ -16,6 +16,8 @@ enum {
     STEP_US = 1000,
     TIMEOUT_MS = 30000, /* virtual time to wait for an expected event */
     START_APART_US = 200000,
+    REGION_STEP_MS = 100,
+    REGION_TIMEOUT_MS = 60000,
 };
 
 /* ---- lifecycle ---- */
@@ -314,6 +316,16 @@ void scenario_wait_caught_up(struct scenario_run *s, uint32_t i)
             sim_fail(s->sim, "%s did not catch up within %d s", scenario_host(s, i)->name,
                      TIMEOUT_MS / 1000);
         scenario_advance_us(s, STEP_US);
+    }
+}
+
+void scenario_wait_region(struct scenario_run *s, struct region *region,
+                          bool (*condition)(struct scenario_run *s), const char *what)
+{
+    for (uint32_t ms = 0; !scenario_has_failed(s) && !condition(s); ms += REGION_STEP_MS) {
+        scenario_expect(s, ms < REGION_TIMEOUT_MS, "%s", what);
+        region_turn(region);
+        scenario_advance(s, REGION_STEP_MS);
     }
 }
 

@@ -12,6 +12,7 @@
 
 #include "tests/sim/client.h"
 #include "tests/sim/host.h"
+#include "tests/sim/region.h"
 #include "tests/sim/workload.h"
 
 enum {
@@ -95,6 +96,9 @@ void scenario_wait_exit(struct scenario_run *s, uint32_t node, enum exit_code co
 void scenario_restart_flushed(struct scenario_run *s, uint32_t node);
 /* Waits until the node has applied everything that any node has. */
 void scenario_wait_caught_up(struct scenario_run *s, uint32_t node);
+/* Operates the standbys until `condition` holds. `what` is the message in case of a timeout. */
+void scenario_wait_region(struct scenario_run *s, struct region *region,
+                          bool (*condition)(struct scenario_run *s), const char *what);
 uint64_t scenario_snapshots_received(struct scenario_run *s,
                                      uint32_t node); /* since the node started */
 
