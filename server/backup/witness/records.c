@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/backup/format/keys.h"
 #include "server/backup/format/object.h"
 
 enum {
@@ -56,6 +57,7 @@ bool witness_record_unpack(const struct backup_keys *keys, struct slice bytes,
             .vote = { .term = m->term, .half.count = (uint32_t)m->n_half },
             .is_closing = m->is_closing,
             .is_loaded = true,
+            .needs_keys = !keys_can_verify(keys) && container_is_signed(bytes),
         };
         for (size_t i = 0; i < m->n_half; i++)
             ret_record->vote.half.ids[i] = m->half[i];
@@ -163,6 +165,10 @@ static bool newest_load(struct repository *r, struct witness_record *newest, str
     bool is_cached = newest->is_loaded && l.newest == newest->number;
     if (!is_cached && !record_get(r, l.newest, newest, error))
         return false;
+    /* An unsigned record would make the witness unusable for good, even once the keys are back. */
+    if (newest->needs_keys && !newest->is_closing)
+        return error_set(error, "the witness's records are signed, but this member has no "
+                                "--backup-keys: restart it with its key file");
     return !newest->is_closing ||
            error_set(error, "the witness was closed by a restore, a promotion or "
                             "--force-new-cluster: this cluster has a successor");

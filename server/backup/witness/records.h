@@ -3,7 +3,7 @@
  * Record 0 creates the witness, each later one is a vote or repeats its predecessor, and a closing
  * record ends it. A record is stored only if its number is free, which makes reading the newest and
  * appending the next one atomic. Records are signed with the repository's keys, if any, and are
- * never removed.
+ * never removed. Without keys, only a closing record is appended to a signed one.
  *
  * Owner:    the caller, which keeps a `struct witness_record` between calls as a cache. Zero it,
  * and set `witness`, before the first call. Thread:   that of the repository handle; blocking.
@@ -22,6 +22,7 @@ struct witness_record {
     bool is_closing;
     bool is_obstructed; /* the next record could be neither stored nor read */
     bool is_loaded;     /* false: nothing has been read yet */
+    bool needs_keys;    /* it is signed, and was read without keys */
 };
 
 /* Decodes and verifies a stored record. `keys` may be NULL. */

@@ -108,18 +108,39 @@ Test(witness_records, a_copy_of_an_older_record_is_rejected)
     cr_assert_eq(ask(&b, 3, 1, true), FAILED);
 }
 
-Test(witness_records, a_record_without_the_signature_is_rejected)
+static struct backup_keys keys_make(void)
 {
     struct backup_keys keys = { .can_sign = true, .signer_count = 1 };
     cr_assert(signing_key_make(&keys.signing_key));
     cr_assert(signing_key_signer(&keys.signing_key, &keys.signers[0]));
-    repository_keys_set(rig.repository, &keys);
+    return keys;
+}
+
+Test(witness_records, a_record_without_the_signature_is_rejected)
+{
+    const struct backup_keys keys = keys_make();
     create();
-    cr_assert_eq(ask(&b, 2, 1, true), GRANTED, "%s", error.message);
-    repository_keys_set(rig.repository, NULL);
     cr_assert_eq(ask(&b, 2, 1, false), GRANTED);
     repository_keys_set(rig.repository, &keys);
     cr_assert_eq(ask(&a, 4, 3, false), FAILED);
+    cr_assert(strstr(error.message, "no signature"), "%s", error.message);
+}
+
+Test(witness_records, a_member_without_keys_adds_nothing_to_a_signed_witness)
+{
+    const struct backup_keys keys = keys_make();
+    repository_keys_set(rig.repository, &keys);
+    create();
+    repository_keys_set(rig.repository, NULL);
+    cr_assert_not(witness_records_probe(rig.repository, &b, &error));
+    cr_assert(strstr(error.message, "has no --backup-keys"), "%s", error.message);
+    cr_assert_not(witness_records_repeat(rig.repository, &b, &error));
+    cr_assert_eq(ask(&b, 2, 1, false), FAILED);
+    repository_keys_set(rig.repository, &keys);
+    cr_assert_eq(ask(&a, 2, 1, false), GRANTED, "%s", error.message);
+    repository_keys_set(rig.repository, NULL);
+    cr_assert(witness_records_close(rig.repository, &b, &error) && b.is_closing,
+              "a successor needs no keys to shut out the old members");
 }
 
 Test(witness_records, a_closed_witness_never_votes_again)
