@@ -5,7 +5,7 @@ import shutil
 from harness.backup import records, supersede, wait_archived
 from harness.cluster import Cluster, control, holdfastctl, leader_of, status, wait_until
 from harness.metrics import metric
-from harness.standby import ALLOW, state
+from harness.standby import ALLOW, has_value, standby_of, state
 
 REFUSAL = "the archive is encrypted, but this node has no --backup-keys"
 
@@ -88,6 +88,24 @@ def test_keys_are_turned_on_by_a_rolling_restart(backup):
         wait_archived(cluster)
         assert len(records(backup.root)) == 2 and not plaintext(backup.root, "*/00000002-*/*/**/*")
         assert "Passed    revision 3" in backup.ctl("backup", "drill")
+
+
+def test_a_standby_from_before_the_keys_were_turned_on_takes_a_new_copy(backup):
+    backup.init()
+    with Cluster(1, flags=["--backup-repository", backup.url]) as cluster:
+        member, standby = cluster.start().nodes[0], standby_of(cluster, backup.url, "standby")
+        try:
+            standby.start().wait_ready().stop()
+            holdfastctl(member.endpoint, "put", "key", "missed")
+            wait_archived(cluster)
+            member.stop()
+            member.flags += ["--backup-keys", str(backup.members)]
+            member.start().wait_for("base backup complete")
+            standby.flags += ["--backup-keys", str(backup.all_keys()), ALLOW]
+            standby.start().wait_for("restarting with a new copy").wait_for("ready to serve client requests")
+            wait_until(lambda: has_value(standby, "key", "missed"), "the standby does not follow")
+        finally:
+            standby.kill()
 
 
 def test_an_old_member_says_why_it_is_not_a_standby(site):

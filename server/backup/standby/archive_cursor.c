@@ -141,7 +141,7 @@ enum cursor_err archive_cursor_find_to(struct repository *r, const struct timeli
     if (!lineage_check(target, &own, error))
         return ARCHIVE_CURSOR_FAILED;
     enum fetch_err found = timelines_locate(r, &timeline, at.index, &child, error);
-    if (found != FETCH_OK && found != FETCH_ABSENT)
+    if (found == FETCH_FAILED)
         return ARCHIVE_CURSOR_FAILED;
     c->target = *target;
     c->base_index = 0;
@@ -150,6 +150,8 @@ enum cursor_err archive_cursor_find_to(struct repository *r, const struct timeli
     match_add(c, (struct raft_pos){ child.parent_term, child.parent_index });
     if (found == FETCH_ABSENT)
         return log_missing(at, error);
+    if (found == FETCH_DAMAGED) /* or unsigned, from before encryption was turned on */
+        return ARCHIVE_CURSOR_GONE;
     c->timeline = timeline.id;
     c->epoch = timeline.epoch;
     c->fork_index = timeline.parent_index;

@@ -107,6 +107,18 @@ Test(archive_cursor, reports_a_log_that_was_pruned)
     cr_assert_eq(find((struct raft_pos){ 1, 10 }, &history), ARCHIVE_CURSOR_OK);
 }
 
+/* Once encryption has been turned on, the same holds for the unsigned records before that. */
+Test(archive_cursor, the_log_of_a_timeline_with_an_unusable_record_is_gone)
+{
+    cr_assert_eq(repository_put(rig.repository, path_timeline_object(&old).text, REPOSITORY_REPLACE,
+                                slice_of_text("junk")),
+                 REPOSITORY_OK);
+    struct archive_cursor cursor;
+    cr_assert_eq(find((struct raft_pos){ 1, 5 }, &cursor), ARCHIVE_CURSOR_GONE);
+    cr_assert(cursor.match_count == 1 && cursor.matches[0].index == FORK);
+    cr_assert_eq(find((struct raft_pos){ 1, FORK }, &cursor), ARCHIVE_CURSOR_OK);
+}
+
 Test(archive_cursor, reports_a_timeline_that_ends_before_the_fork)
 {
     struct archive_cursor history;
