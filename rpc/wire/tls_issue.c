@@ -86,7 +86,7 @@ static bool sign(const struct pair *p, const struct pair *ca)
 
 /* ---- files ---- */
 
-static bool ca_read(const struct tls_issue *request, struct pair *ret_ca)
+static bool ca_read(const struct tls_issue *request, struct pair *ret_ca, struct error *error)
 {
     FILE *cert = fopen(request->ca_cert_file, "re");
     FILE *key = fopen(request->ca_key_file, "re");
@@ -96,7 +96,12 @@ static bool ca_read(const struct tls_issue *request, struct pair *ret_ca)
         IGNORE(fclose(cert) != 0, "opened read-only");
     if (key)
         IGNORE(fclose(key) != 0, "opened read-only");
-    return ret_ca->cert && ret_ca->key;
+    if (!ret_ca->cert || !ret_ca->key)
+        return error_set(error, "cannot read the CA certificate %.200s and its key %.200s",
+                         request->ca_cert_file, request->ca_key_file);
+    return X509_check_private_key(ret_ca->cert, ret_ca->key) == 1 ||
+           error_set(error, "%.200s is not the key of the CA certificate %.200s",
+                     request->ca_key_file, request->ca_cert_file);
 }
 
 static FILE *create(const char *path, mode_t mode)
@@ -137,11 +142,8 @@ static bool issue(const struct tls_issue *request, const struct pair *ca, struct
 bool tls_issue(const struct tls_issue *request, struct error *error)
 {
     struct pair ca = { 0 };
-    bool is_read = !request->ca_cert_file || ca_read(request, &ca);
-    if (!is_read)
-        error_set(error, "cannot read the CA certificate %.200s and its key %.200s",
-                  request->ca_cert_file, request->ca_key_file);
-    bool is_ok = is_read && issue(request, &ca, error);
+    bool is_ok =
+        (!request->ca_cert_file || ca_read(request, &ca, error)) && issue(request, &ca, error);
     pair_done(&ca);
     ERR_clear_error();
     return is_ok;

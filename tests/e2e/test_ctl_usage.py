@@ -299,6 +299,18 @@ def test_certs_keeps_what_it_replaces_and_announces_a_new_ca(tmp_path):
     assert cert.read_text() == current and len(list(tmp_path.glob("ben.crt*"))) == 3
 
 
+def test_certs_refuses_half_of_a_ca(tmp_path):
+    ours, other = tmp_path / "ours", tmp_path / "other"
+    ctl("certs", ours, "ben")
+    ctl("certs", other, "ben")
+    (ours / "ca.crt").unlink()
+    before = {path: path.read_text() for path in ours.iterdir()}
+    assert b"ca.key exists without" in ctl("certs", ours, "ben", check=False).stderr
+    (other / "ca.crt").rename(ours / "ca.crt")
+    assert b"is not the key of" in ctl("certs", ours, "ben", check=False).stderr
+    assert before == {path: path.read_text() for path in ours.iterdir() if path.name != "ca.crt"}
+
+
 def test_a_result_that_cannot_be_written_fails_the_action(tmp_path):
     with open("/dev/full", "w") as full:
         assert subprocess.run([HOLDFASTCTL, "certs", tmp_path / "certs", "root", "-w", "json"], stdout=full,

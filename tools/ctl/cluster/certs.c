@@ -33,6 +33,11 @@ static bool ca_ensure(struct output *o, const char *dir, struct files *ret_files
         output_bool(o, "is_ca_created", false);
         return true;
     }
+    if (access(ret_files->key, F_OK) == 0) /* it may be the only copy */
+        return error_set(error,
+                         "%.300s exists without its certificate: copy ca.crt back from a member or "
+                         "client, or use another directory for a new CA",
+                         ret_files->key);
     const struct tls_issue wanted = {
         .cert_file = ret_files->cert,
         .key_file = ret_files->key,
