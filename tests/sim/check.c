@@ -127,8 +127,7 @@ static void entry_take(struct sim_host *h, const struct node_debug_state *node,
                                 .at_us = h->sim->now_us };
     check_commit(h, timeline, entry->pos);
     if (entry->type == RAFT_ENTRY_COMMAND && h->sim->lease_clients)
-        lease_clients_on_command(h->sim->lease_clients, node, entry->pos.index,
-                                 entry_payload(entry->bytes));
+        lease_clients_on_command(h->sim->lease_clients, node, entry->bytes);
     if (entry->type == RAFT_ENTRY_CONFIG && config_of_entry(entry->bytes, &config))
         check_config_learn(h->sim->check, timeline, &config);
 }

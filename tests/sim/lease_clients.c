@@ -6,10 +6,12 @@
 
 #include "base/assert.h"
 #include "command.pb-c.h"
+#include "proto/entry.h"
 #include "server/keyspace/lease.h"
 #include "server/lease/rpc.h"
 #include "server/node/inspect.h"
 #include "tests/sim/host.h"
+#include "tests/sim/lease_promise.h"
 
 enum {
     LEASE_CLIENTS = 8,
@@ -44,10 +46,7 @@ struct lease_client {
     enum lease_client_state state;
     int64_t id;
     int64_t ttl_s;
-    uint64_t promised_us; /* the lease must last at least until then */
-    bool is_revoked;      /* by its own client, and not granted again yet */
-    bool is_grant_seen;   /* in the log; any revocation before that is of an earlier lease */
-    uint64_t grant_index;
+    struct lease_promise promise;
     bool is_in_flight;
     bool is_revoking;
     uint64_t sent_us;
@@ -65,17 +64,12 @@ struct lease_clients {
     struct lease_client lease_clients[LEASE_CLIENTS];
 };
 
-/* Returns the time until which the lease must last, allowing for the worst clock drift. */
-static uint64_t promise(const struct lease_client *l)
+/* Returns the time until which the lease must last if the request in flight grants or renews it,
+ * allowing for the worst clock drift. */
+static uint64_t request_deadline_us(const struct lease_client *l)
 {
     uint64_t ttl_us = (uint64_t)l->ttl_s * 1000000;
     return l->sent_us + ttl_us - ttl_us / 1000000 * 3 * l->all->sim->options.clock_drift_ppm;
-}
-
-static void promised(struct lease_client *l)
-{
-    if (promise(l) > l->promised_us)
-        l->promised_us = promise(l);
 }
 
 /* ---- requests ---- */
@@ -119,14 +113,12 @@ static void on_granted(struct request *request)
     if (request->reply.error != ETCD_OK)
         return;
     l->state = l->all->has_keys ? LEASE_CLIENT_GRANTED : LEASE_CLIENT_HOLDS;
-    promised(l);
+    lease_promise_on_acknowledged(&l->promise, request_deadline_us(l));
 }
 
 static void grant(struct lease_client *l, struct sim_host *h)
 {
     l->ttl_s = 1 + (int64_t)prng_below(&l->all->rng, TTL_S_MAX);
-    l->promised_us = 0;
-    l->is_grant_seen = false;
     Holdfastpb__LeaseGrant r = HOLDFASTPB__LEASE_GRANT__INIT;
     r.id = l->id;
     r.ttl_s = l->ttl_s;
@@ -135,6 +127,7 @@ static void grant(struct lease_client *l, struct sim_host *h)
     command.lease_grant = &r;
     request_begin(l);
     submit(&l->call, h, &command, on_granted);
+    lease_promise_on_grant_sent(&l->promise, l->call.request.id, request_deadline_us(l));
 }
 
 static void on_revoked(struct request *request)
@@ -198,7 +191,7 @@ static void on_renewed(struct lease_rpc *renewal, enum etcd_error error)
     struct lease_client *l = LIST_ENTRY(renewal, struct lease_client, renewal);
     l->is_in_flight = false;
     if (error == ETCD_OK && renewal->result.found)
-        promised(l);
+        lease_promise_on_acknowledged(&l->promise, request_deadline_us(l));
     else if (error == ETCD_OK)
         l->state = LEASE_CLIENT_ABANDONS;
 }
@@ -229,16 +222,16 @@ static void on_step(void *owner)
         return;
     if (l->state == LEASE_CLIENT_HOLDS && prng_below(&all->rng, 12) == 0)
         l->state = LEASE_CLIENT_ABANDONS;
-    if (l->state == LEASE_CLIENT_ABANDONS && l->promised_us > all->sim->now_us &&
+    if (l->state == LEASE_CLIENT_ABANDONS && l->promise.until_us > all->sim->now_us &&
         prng_below(&all->rng, 2) == 0) {
         l->state = LEASE_CLIENT_REGRANTS;
-        step_within(l, l->promised_us, EXPIRES_US_MAX);
+        step_within(l, l->promise.until_us, EXPIRES_US_MAX);
         return;
     }
     switch (l->state) {
     case LEASE_CLIENT_IDLE:
         l->id = ++all->next_id;
-        l->is_revoked = false;
+        l->promise = (struct lease_promise){ 0 };
         grant(l, h);
         break;
     case LEASE_CLIENT_REGRANTS:
@@ -287,53 +280,55 @@ static void on_revoke_applied(struct lease_clients *all, const struct node_debug
 {
     for (size_t i = 0; i < r->n_ids; i++) {
         struct lease_client *l = lease_client_find(all, r->ids[i]);
-        if (l && r->expired_in_term == 0)
-            l->is_revoked = true;
-        else if (l && !l->is_revoked && l->is_grant_seen && all->sim->now_us < l->promised_us &&
-                 !lease_exists(node, l->id))
+        if (!l)
+            continue;
+        uint64_t left_us = lease_promise_left_us(&l->promise, all->sim->now_us);
+        if (r->expired_in_term == 0)
+            lease_promise_on_revoke_applied(&l->promise);
+        else if (left_us > 0 && !lease_exists(node, l->id))
             sim_fail(all->sim, "lease %" PRId64 " expired %" PRIu64 " ms early", l->id,
-                     (l->promised_us - all->sim->now_us) / 1000);
+                     left_us / 1000);
     }
 }
 
-/* Records the grant at apply time, because the lease may expire before the client gets its
- * response. */
-static void on_grant_applied(struct lease_clients *all, uint64_t index,
+static void on_grant_applied(struct lease_clients *all, const struct entry_header *header,
                              const Holdfastpb__LeaseGrant *r)
 {
     struct lease_client *l = lease_client_find(all, r->id);
-    if (l && r->ttl_s == l->ttl_s) {
-        l->is_grant_seen = true;
-        l->grant_index = index;
-    }
-    if (!l || !l->is_revoked)
-        return;
-    l->is_revoked = false;
-    promised(l);
+    if (l)
+        lease_promise_on_grant_applied(&l->promise, header->request_id, header->pos.index);
 }
 
 void lease_clients_on_command(struct lease_clients *all, const struct node_debug_state *node,
-                              uint64_t index, struct slice payload)
+                              struct slice entry)
 {
+    struct entry_header header;
+    struct slice payload;
+    size_t size;
+    ASSERT(entry_decode(entry, &header, &payload, &size) == ENTRY_OK);
     Holdfastpb__Command *command = holdfastpb__command__unpack(NULL, payload.size, payload.data);
     ASSERT(command);
     if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE)
         on_revoke_applied(all, node, command->lease_revoke);
     else if (command->command_case == HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT)
-        on_grant_applied(all, index, command->lease_grant);
+        on_grant_applied(all, &header, command->lease_grant);
     holdfastpb__command__free_unpacked(command, NULL);
 }
 
 void lease_clients_on_fork(struct lease_clients *all, uint64_t index)
 {
     for (size_t i = 0; i < LEASE_CLIENTS; i++)
-        if (all->lease_clients[i].grant_index > index)
-            all->lease_clients[i].is_grant_seen = false;
+        lease_promise_on_fork(&all->lease_clients[i].promise, index);
 }
 
 bool lease_clients_have_keys(const struct lease_clients *all)
 {
     return all->has_keys;
+}
+
+void lease_clients_attach_keys(struct lease_clients *all)
+{
+    all->has_keys = true;
 }
 
 void lease_clients_stop(struct lease_clients *all)

@@ -16,9 +16,10 @@ void lease_clients_free(struct lease_clients *all); /* accepts NULL; no request 
 
 struct node_debug_state;
 
-/* Called with a command's payload when the first member has applied it. */
+/* Called with a command's log entry when the first member has applied it and all entries before it.
+ * If the entry overtakes a background delete, that is after its response (lease_promise.h). */
 void lease_clients_on_command(struct lease_clients *all, const struct node_debug_state *node,
-                              uint64_t index, struct slice payload);
+                              struct slice entry);
 
 /* Called when a new cluster continues the log after `index`. A grant that is lost in the fork
  * promises nothing there: a lease with the same ID is an earlier one. */
@@ -27,6 +28,9 @@ void lease_clients_on_fork(struct lease_clients *all, uint64_t index);
 /* Returns true if the clients attach keys, as they do in one run in four. This creates revisions
  * that no recorded history explains. */
 bool lease_clients_have_keys(const struct lease_clients *all);
+
+/* Makes the clients attach keys, whatever the seed. */
+void lease_clients_attach_keys(struct lease_clients *all);
 
 /* Stops granting and renewing leases. */
 void lease_clients_stop(struct lease_clients *all);

@@ -3,6 +3,7 @@
 
 #include "lease.pb-c.h"
 #include "server/lease/expiry.h"
+#include "tests/sim/lease_clients.h"
 #include "tests/sim/scenario.h"
 
 enum { LEASE = 1000000, LOAD_MS = 90 * 1000 };
@@ -305,6 +306,33 @@ static void test_cold_revoke(struct scenario_run *s)
                     "the job did not outlast the revocation");
 }
 
+/* The lease clients' grants overtake one background delete after another, so the checker sees them
+ * only after the clients have moved on to their next requests. */
+static void test_overtaking_grants(struct scenario_run *s)
+{
+    enum { DELETES = 40, KEYS = 20, PAUSE_MS = 100 };
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++) {
+        scenario_host(s, i)->memtable_bytes_max = 4 << 20;
+        scenario_host(s, i)->slices = (struct keyspace_slices){ .delete_keys = 1,
+                                                                .background_keys_min = KEYS / 2,
+                                                                .pause_ms = PAUSE_MS };
+    }
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    s->sim->lease_clients = lease_clients_new(s->sim);
+    lease_clients_attach_keys(s->sim->lease_clients);
+    for (int round = 0; round < DELETES && !scenario_has_failed(s); round++) {
+        for (int i = 0; i < KEYS; i++)
+            scenario_await(
+                s, scenario_begin_put(s, leader, (char[]){ 'k', (char)('a' + i), '\0' }, "value"));
+        scenario_await(s, scenario_begin_delete(s, leader, "k", "l"));
+    }
+    lease_clients_stop(s->sim->lease_clients);
+    struct node_counters counters = node_counters(sim_host_node(scenario_host(s, leader)));
+    scenario_expect(s, counters.background_deletes >= DELETES / 2, "too few background deletes");
+    scenario_expect(s, counters.leases_expired > 0, "no lease expired");
+}
+
 const struct scenario scenarios_of_leases[] = {
     { "lease-slow-load", "leases are renewed, and do not age, while a leader loads them",
       test_slow_load, 0 },
@@ -318,5 +346,7 @@ const struct scenario scenarios_of_leases[] = {
       test_background_expiry, 0 },
     { "lease-cold-revoke", "reads of a cold store stay off the event loop during a revocation",
       test_cold_revoke, 1 },
+    { "lease-overtaking-grants", "a lease granted during a background delete lasts for its TTL",
+      test_overtaking_grants, 0 },
     { 0 },
 };
