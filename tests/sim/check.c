@@ -273,6 +273,7 @@ void sim_check_turn(struct sim_host *h)
         check_config_learn(h->sim->check, timeline, &initial);
     }
     h->could_vote |= node->may_vote;
+    h->last_config = raft_config_in_force(node->raft);
     if (h->damage == DAMAGE_BLANK && node->may_vote)
         h->damage = DAMAGE_NONE;
     check_promises(h, node, !v->is_known);

@@ -18,6 +18,16 @@ uint32_t fault_node_count(const struct fault_state *p)
     return p->nemesis->sim->options.node_count;
 }
 
+struct sim_host *fault_host_of(const struct fault_state *p, uint64_t id)
+{
+    for (uint32_t i = 0; i < fault_node_count(p); i++) {
+        struct sim_host *h = fault_host(p, i);
+        if (h->is_used && h->member_id == id)
+            return h;
+    }
+    return NULL;
+}
+
 bool fault_targets(const struct fault_state *p, uint32_t i)
 {
     return i < fault_node_count(p) && (p->nodes & 1u << i);

@@ -3,10 +3,10 @@
  *
  * Faults stay within what the design promises to tolerate. A member counts as damaged if its
  * durable data is corrupt or lost, or if it may not vote yet. At most a minority of the voters is
- * damaged at a time, in every configuration that a leader may be using, and membership changes
- * respect this too. All other faults are temporary: processes restart, partitions heal and disks
- * regain free space. All nodes may lose power simultaneously. Each fault has its own random stream,
- * so leaving one out does not change the others. */
+ * damaged at a time, in every configuration that a leader may be using or that a pending change may
+ * produce (fault_budget.c). All other faults are temporary: processes restart, partitions heal and
+ * disks regain free space. All nodes may lose power simultaneously. Each fault has its own random
+ * stream, so leaving one out does not change the others. */
 #ifndef TESTS_SIM_FAULT_H
 #define TESTS_SIM_FAULT_H
 

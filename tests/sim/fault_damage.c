@@ -10,72 +10,9 @@
 #include "base/assert.h"
 #include "server/node/inspect.h"
 #include "storage/journal/internal.h"
-#include "tests/sim/check.h"
 #include "tests/sim/fault_internal.h"
 
 enum { TREES = 5, ROW_BYTES_MAX = 1 << 20 };
-
-/* ---- which members may be damaged ---- */
-
-static struct sim_host *host_of(const struct fault_state *p, uint64_t id)
-{
-    for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        struct sim_host *h = fault_host(p, i);
-        if (h->is_used && h->member_id == id)
-            return h;
-    }
-    return NULL;
-}
-
-/* Returns true if the member cannot count towards a quorum: it is damaged, gone, or blank and not
- * yet allowed to vote. */
-static bool is_damaged(const struct fault_state *p, uint64_t id)
-{
-    const struct sim_host *h = host_of(p, id);
-    return !h || h->damage != DAMAGE_NONE || !h->could_vote;
-}
-
-static bool voter_set_survives(const struct fault_state *p, const struct sim_host *more,
-                               const struct raft_config *config, unsigned role)
-{
-    /* The witness cannot replace a damaged member, which may belong to its half. */
-    uint32_t voters = (config->witness.roles & role) != 0;
-    uint32_t damaged = voters;
-    for (uint32_t i = 0; i < config->member_count; i++) {
-        uint64_t id = config->members[i].id;
-        if (!(config->members[i].roles & role))
-            continue;
-        voters++;
-        damaged += is_damaged(p, id) || (more && more->member_id == id);
-    }
-    return voters == 0 || damaged <= (voters - 1) / 2;
-}
-
-static bool survives(const struct fault_state *p, const struct sim_host *more,
-                     const struct raft_config *config)
-{
-    return voter_set_survives(p, more, config, RAFT_VOTER) &&
-           voter_set_survives(p, more, config, RAFT_VOTER_OUTGOING);
-}
-
-bool fault_may_damage(const struct fault_state *p, const struct sim_host *h,
-                      const struct raft_config *next)
-{
-    if (next && !survives(p, h, next))
-        return false;
-    if (sim_check_config(p->nemesis->sim)->member_count == 0 ||
-        !survives(p, h, sim_check_config(p->nemesis->sim)))
-        return false;
-    for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        const struct node_debug_state *node = sim_host_inspect(fault_host(p, i));
-        if (!node)
-            continue;
-        struct raft_config config = raft_config_in_force(node->raft).config;
-        if (!survives(p, h, &config))
-            return false;
-    }
-    return true;
-}
 
 /* ---- the journal ---- */
 
@@ -225,7 +162,7 @@ void fault_damage(struct fault_state *p, struct sim_host *h)
 {
     char path[64];
     uint64_t end = 0;
-    if (h->damage != DAMAGE_NONE || !fault_may_damage(p, h, NULL))
+    if (h->damage != DAMAGE_NONE || !fault_may_damage(p, h))
         return;
     bool is_there = journal_find(h, path, &end);
     bool is_killed = h->proc != NULL;

@@ -46,6 +46,7 @@ struct sim_nemesis {
 
 /* fault.c */
 struct sim_host *fault_host(const struct fault_state *p, uint32_t i);
+struct sim_host *fault_host_of(const struct fault_state *p, uint64_t id); /* NULL: none */
 uint32_t fault_node_count(const struct fault_state *p);
 bool fault_targets(const struct fault_state *p, uint32_t i);
 struct sim_host *fault_leader(const struct fault_state *p); /* NULL: there is no leader */
@@ -56,10 +57,10 @@ void fault_unblock_all(struct fault_state *p);
 /* fault_damage.c */
 void fault_damage(struct fault_state *p, struct sim_host *h);
 
-/* Returns true if at most a minority of the voters would be damaged, in `next` (if not NULL) and in
- * every configuration in use. `h`, if not NULL, is counted as damaged too. */
-bool fault_may_damage(const struct fault_state *p, const struct sim_host *h,
-                      const struct raft_config *next);
+/* fault_budget.c: whether a majority of the voters stays intact in every current and future
+ * configuration, if `h` is damaged too, or if `leader` receives p's membership change. */
+bool fault_may_damage(const struct fault_state *p, const struct sim_host *h);
+bool fault_may_request(const struct fault_state *p, const struct sim_host *leader);
 
 /* fault_snapshot.c */
 void fault_snapshot_begin(struct fault_state *p);

@@ -23,16 +23,6 @@ static uint32_t voter_count(const struct raft_config *config)
     return count;
 }
 
-static struct sim_host *host_of(const struct fault_state *p, uint64_t id)
-{
-    for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        struct sim_host *h = fault_host(p, i);
-        if (h->is_used && h->member_id == id)
-            return h;
-    }
-    return NULL;
-}
-
 static bool is_chosen(const struct fault_state *p, size_t count, uint64_t id)
 {
     for (size_t i = 0; i < count; i++) {
@@ -149,7 +139,7 @@ static bool part_make(struct fault_state *p, size_t at, enum member_change_type 
         break;
     case MEMBER_SET_PEER_URLS:
         c->id = member_pick(p, at, RAFT_VOTER | RAFT_LEARNER);
-        h = host_of(p, c->id);
+        h = fault_host_of(p, c->id);
         if (h)
             c->peer = urls_of(h, p->fault->size % 3 == 0, (uint32_t)p->fault->size);
         else
@@ -196,8 +186,8 @@ static void replace_make(struct fault_state *p)
         }
         if (c->gone_id == 0)
             c->gone_id = member_pick(p, 0, RAFT_VOTER);
-        h = host_of(p, c->gone_id);
-        if (!h || !h->has_power || (h->damage == DAMAGE_NONE && !fault_may_damage(p, h, NULL)))
+        h = fault_host_of(p, c->gone_id);
+        if (!h || !h->has_power || (h->damage == DAMAGE_NONE && !fault_may_damage(p, h)))
             return;
         sim_host_kill(h);
         if (h->proc)
@@ -260,21 +250,25 @@ static void change_make(struct fault_state *p)
         c->changes[0].id = leader->member_id;
 }
 
-/* Returns true if an operator who follows the documented rules would make this request. */
-static bool is_allowed(const struct fault_state *p, const struct node_debug_state *node)
+static bool leaves_too_few_voters(const struct fault_change *c, const struct membership *current)
 {
-    const struct fault_change *c = &p->change;
-    if (membership_is_joint(node->membership))
-        return true; /* the leader must reject it as busy */
+    if (membership_is_joint(current))
+        return false;
     struct membership next;
     membership_init(&next);
-    enum etcd_error error = membership_change(node->membership, c->changes, c->request.change_count,
-                                              SIM_NODES_MAX, &next);
+    enum etcd_error error =
+        membership_change(current, c->changes, c->request.change_count, SIM_NODES_MAX, &next);
     struct raft_config config = membership_to_raft_config(&next);
     membership_done(&next);
-    if (error != ETCD_OK)
-        return true; /* the leader must reject it as invalid */
-    return voter_count(&config) >= VOTERS_MIN && fault_may_damage(p, NULL, &config);
+    return error == ETCD_OK && voter_count(&config) < VOTERS_MIN;
+}
+
+/* Returns true if an operator who follows the documented rules would make this request. The budget
+ * also applies to one that is invalid now, because the leader queues it behind other changes. */
+static bool is_allowed(const struct fault_state *p, const struct sim_host *leader)
+{
+    return !leaves_too_few_voters(&p->change, sim_host_inspect(leader)->membership) &&
+           fault_may_request(p, leader);
 }
 
 /* ---- sending requests ---- */
@@ -320,8 +314,7 @@ static void submit(struct fault_state *p, struct sim_host *leader)
     struct node *node = sim_host_node(leader);
     if (!node || !sim_host_inspect(leader)) /* the leader itself was chosen to lose its disk */
         return;
-    if (is_transfer ? c->transfer.to == 0
-                    : c->request.change_count == 0 || !is_allowed(p, sim_host_inspect(leader)))
+    if (is_transfer ? c->transfer.to == 0 : c->request.change_count == 0 || !is_allowed(p, leader))
         return;
     sim_trace_line(p->nemesis->sim, "fault %td: %s request to %s: %zu changes",
                    p - p->nemesis->planned, sim_fault_name(p->fault->kind), leader->name,

@@ -77,11 +77,12 @@ struct sim_host {
     bool is_serving;
     bool is_stopping; /* SIGTERM was sent */
     enum sim_damage damage;
-    bool was_repairing;      /* at some point since it was damaged */
-    bool is_used;            /* a current or future member: not spare or removed */
-    uint64_t member_id;      /* 0: not known yet */
-    bool could_vote;         /* it has been allowed to vote as this member */
-    struct daemon_join join; /* cluster_id 0: an initial member */
+    bool was_repairing;                /* at some point since it was damaged */
+    bool is_used;                      /* a current or future member: not spare or removed */
+    uint64_t member_id;                /* 0: not known yet */
+    bool could_vote;                   /* it has been allowed to vote as this member */
+    struct raft_config_at last_config; /* in force at the end of its last turn */
+    struct daemon_join join;           /* cluster_id 0: an initial member */
     struct daemon_join
         rejoin; /* obtained by a blank daemon, which is closing; cluster_id 0: none */
     char peer_urls[SIM_PEER_PORTS][SIM_URL_BYTES]; /* it listens on all of these */

@@ -20,7 +20,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_upgrades,  scenarios_of_fences,   scenarios_of_blank_disks, scenarios_of_histories,
     scenarios_of_archiving, scenarios_of_forcing,  scenarios_of_switchovers, scenarios_of_aborts,
     scenarios_of_operators, scenarios_of_healing,  scenarios_of_sites,       scenarios_of_restores,
-    scenarios_of_storage,   scenarios_of_rebuilds, scenarios_of_gaps,
+    scenarios_of_storage,   scenarios_of_rebuilds, scenarios_of_gaps,        scenarios_of_budgets,
 };
 
 static const char FAILOVER[] = "failover";

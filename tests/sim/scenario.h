@@ -32,6 +32,7 @@ extern const struct scenario scenarios_of_leases[];
 extern const struct scenario scenarios_of_users[];
 extern const struct scenario scenarios_of_root_user[];
 extern const struct scenario scenarios_of_upgrades[];
+extern const struct scenario scenarios_of_budgets[];
 extern const struct scenario scenarios_of_archiving[]; /* with an archive */
 extern const struct scenario scenarios_of_standbys[];  /* with an archive */
 extern const struct scenario scenarios_of_forcing[];   /* likewise */
