@@ -116,7 +116,7 @@ static void slowest_add(struct api *api, const struct slow_call *call)
 static void log_call(struct api *api, const struct api_call *call, const struct slow_call *slow)
 {
     const char *method = call->method->grpc_path;
-    uint64_t began_us = api->options.io->ops->now_us(api->options.io) - slow->took_us;
+    uint64_t now_us = api->options.io->ops->now_us(api->options.io);
     if (!log_limit_allows(&api->slow_log_limit, slice_of_text(method), slow->at_ms))
         return;
     struct keys keys = { 0 };
@@ -124,10 +124,11 @@ static void log_call(struct api *api, const struct api_call *call, const struct 
     struct buffer others = buffer_text(storage, sizeof storage);
     keys_collect(&keys, call->request);
     keys_format_others(&keys, &others);
+    uint64_t disk_us = node_slowest_write_us(api->options.node, now_us - slow->took_us, now_us);
     LOG_WARNF("slow request", log_text("method", method), log_bytes("user", api_call_user(call)),
               log_bytes("key", keys.of[0]), log_number("took_ms", slow->took_us / 1000),
               log_number("waited_for_members_ms", slow->waited_ms),
-              log_number("own_disk_ms", node_slowest_write_us(api->options.node, began_us) / 1000),
+              log_number("own_disk_ms", disk_us / 1000),
               log_number("waited_for_thread_ms", call->thread_ms), log_number("keys", call->keys),
               log_number("request_bytes", call->request_bytes),
               log_number("response_bytes", call->response_bytes),

@@ -277,9 +277,9 @@ void node_raise_term(struct node *node, uint64_t term);
 bool node_bump_revision(struct node *node, uint64_t by) MUST_USE;
 
 struct kv *node_kv(struct node *node);
-/* Returns the duration of the slowest journal write that was in progress at any time after since_us
- * (on the now_us clock). */
-uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us);
+/* Returns the duration of the slowest journal write that was in progress at any time between
+ * since_us and now_us, which is the current time. */
+uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us, uint64_t now_us);
 /* Returns how many times the event loop had blocked on a page of the store, as of the end of the
  * last turn (server/node/flow/cold.h). */
 uint64_t node_page_faults(const struct node *node);

@@ -76,12 +76,12 @@ static void record_latency(struct node *node)
         p->slowest = write;
 }
 
-uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us)
+uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us, uint64_t now_us)
 {
     const struct node_persist *p = node->persist;
     uint64_t slowest_us = p->slowest.ended_us >= since_us ? p->slowest.took_us : 0;
     bool is_writing = work_is_active(&node->work, WORK_JOURNAL);
-    uint64_t current_us = is_writing ? node->io->ops->now_us(node->io) - p->began_us : 0;
+    uint64_t current_us = is_writing ? now_us - p->began_us : 0;
     return slowest_us > current_us ? slowest_us : current_us;
 }
 
