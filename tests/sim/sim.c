@@ -43,20 +43,23 @@ ssize_t __wrap_getrandom(void *to, size_t size, unsigned flags)
 /* Timestamps log lines with the clock of the process that writes them. */
 static uint64_t log_wall_ms(void *owner)
 {
-    struct sim *sim = owner;
+    (void)owner;
     struct sim_proc *p = sim_proc_current();
-    return p ? p->io.ops->wall_ms(&p->io) : sim->now_us / 1000;
+    if (p)
+        return p->io.ops->wall_ms(&p->io);
+    return running ? running->now_us / 1000 : 0;
 }
 
+/* Without --log, lines are still built and then discarded. Reading a clock takes simulated time, so
+ * a run would otherwise depend on whether the arguments of its log lines are evaluated. */
 static void log_open(struct sim *sim)
 {
     log_setup(&(struct log_options){
-        .level_min = sim->options.is_logged ? LOG_INFO : LOG_FATAL,
+        .level_min = LOG_INFO,
         .format = LOG_CONSOLE,
         .fds = { fileno(stderr) },
-        .fd_count = 1,
+        .fd_count = sim->options.is_logged ? 1 : 0,
         .wall_ms = log_wall_ms,
-        .wall_owner = sim,
     });
 }
 

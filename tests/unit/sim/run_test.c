@@ -63,6 +63,18 @@ Test(run, slow_standbys_are_deterministic, .init = cr_redirect_stderr)
     cr_assert_eq(run(&options).hash, first.hash);
 }
 
+/* This seed logs a slow request while the journal is being written. */
+Test(run, slow_logging_does_not_change_the_run, .init = cr_redirect_stderr)
+{
+    struct run_options options = options_of(2001897, "members");
+    options.seconds = 2;
+    options.client_count = 8;
+    options.node_count = 5;
+    uint64_t hash = run(&options).hash;
+    options.is_logged = true;
+    cr_assert_eq(run(&options).hash, hash);
+}
+
 Test(run, slow_tracing_does_not_change_the_run)
 {
     struct run_options options = options_of(7, "crash");
