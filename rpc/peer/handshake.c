@@ -256,7 +256,7 @@ static void accept_member(struct peer_conn *c, const struct peer_hello *hello)
     if (c->state == PEER_CONN_HELLO)
         peer_conn_up(c);
     if (c->state == PEER_CONN_UP)
-        peer_member_on_hello(m, c);
+        peer_member_on_hello(m, c, hello);
 }
 
 static void serve_join(struct peer_conn *c, const struct request *request)

@@ -178,6 +178,7 @@ struct peer_member {
     struct addr_url urls[PEER_URLS_MAX];
     bool run_id_known;
     uint8_t run_id[PEER_INCARNATION_BYTES];
+    struct peer_disk disk; /* of the process with that run ID */
     struct peer_link dial;
     struct addr_host host;      /* of its last accepted connection */
     struct peer_conn *accepted; /* NULL until one has completed its Hello */
@@ -268,7 +269,8 @@ void peer_member_remove(struct peer_member *m);
 
 /* Records that the member has sent its Hello on `c`, with run ID c->run_id. Closes the member's
  * connections to any other process, which are now stale. */
-void peer_member_on_hello(struct peer_member *m, struct peer_conn *c);
+void peer_member_on_hello(struct peer_member *m, struct peer_conn *c,
+                          const struct peer_hello *hello);
 
 /* Reports, once, that the member's process has died. */
 void peer_member_died(struct peer_member *m);

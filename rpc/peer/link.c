@@ -319,7 +319,7 @@ bool peer_link_on_hello(struct peer_conn *c, const Holdfastpb__Hello *pb)
     m->dial.backoff_ms = net->options.backoff_min_ms;
     peer_conn_up(c);
     if (c->state == PEER_CONN_UP)
-        peer_member_on_hello(m, c);
+        peer_member_on_hello(m, c, &hello);
     m->dial.was_up = true;
     if (c->state == PEER_CONN_UP) {
         peer_urgent_dial(m);

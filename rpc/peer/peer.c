@@ -263,6 +263,25 @@ bool peer_net_is_up(const struct peer_net *net, uint64_t member)
     return m && peer_link_is_up(m);
 }
 
+const struct peer_disk *peer_net_disk(const struct peer_net *net, uint64_t member)
+{
+    const struct peer_member *m = peer_net_find(net, member);
+    return m && (m->accepted || peer_link_is_up(m)) ? &m->disk : NULL;
+}
+
+void peer_net_disconnect(struct peer_net *net, uint64_t member, const char *why)
+{
+    struct peer_member *m = peer_net_find(net, member);
+    if (!m)
+        return;
+    peer_net_enter(net);
+    if (m->accepted)
+        peer_conn_close(m->accepted);
+    if (peer_link_is_up(m))
+        peer_conn_fail(m->dial.conn, why);
+    peer_net_leave(net);
+}
+
 const char *peer_net_why_down(const struct peer_net *net, uint64_t member)
 {
     const struct peer_member *m = peer_net_find(net, member);
@@ -289,7 +308,8 @@ static bool run_id_equal(const uint8_t *a, const uint8_t *b)
     return memcmp(a, b, PEER_INCARNATION_BYTES) == 0;
 }
 
-void peer_member_on_hello(struct peer_member *m, struct peer_conn *c)
+void peer_member_on_hello(struct peer_member *m, struct peer_conn *c,
+                          const struct peer_hello *hello)
 {
     bool is_other = m->run_id_known && !run_id_equal(m->run_id, c->run_id);
     if (is_other)
@@ -298,6 +318,8 @@ void peer_member_on_hello(struct peer_member *m, struct peer_conn *c)
         return; /* the handler has removed the member */
     m->run_id_known = true;
     memcpy(m->run_id, c->run_id, PEER_INCARNATION_BYTES);
+    memcpy(m->disk.incarnation, hello->incarnation, PEER_INCARNATION_BYTES);
+    m->disk.was_converted = hello->was_converted;
     if (m->accepted && !run_id_equal(m->accepted->run_id, c->run_id))
         peer_conn_close(m->accepted);
     if (peer_link_is_up(m) && !run_id_equal(m->dial.conn->run_id, c->run_id))

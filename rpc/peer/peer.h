@@ -102,6 +102,12 @@ struct peer_hello {
     const char *peer_urls[PEER_URLS_MAX];
 };
 
+/* A member's data directory, as described by its Hello. */
+struct peer_disk {
+    uint8_t incarnation[PEER_INCARNATION_BYTES];
+    bool was_converted;
+};
+
 /* Why a member refuses another's Hello. */
 enum peer_rejection {
     PEER_REJECTION_TEMPORARY, /* a retry may succeed */
@@ -377,6 +383,14 @@ enum peer_err peer_net_add(struct peer_net *net, uint64_t member, const char *co
 void peer_net_remove(struct peer_net *net, uint64_t member);
 
 bool peer_net_is_up(const struct peer_net *net, uint64_t member);
+
+/* Returns the data directory of the process that is connected as this member, in either direction,
+ * or NULL if none is. Valid until the next event. */
+const struct peer_disk *peer_net_disk(const struct peer_net *net, uint64_t member);
+
+/* Closes the member's established connections, so that both sides repeat the handshake. If the link
+ * was up, on_link runs within this call. `why` is copied, for peer_net_why_down. */
+void peer_net_disconnect(struct peer_net *net, uint64_t member, const char *why);
 
 /* Returns why the link to the member was lost or its last dial failed. Returns "" if the link is
  * up, has not failed yet, or does not exist. Valid until the next event. */
