@@ -154,12 +154,16 @@ static void run_effects(struct node *node, const struct bootstrap_effects *effec
 
 /* ---- messages from other members ---- */
 
+static bool lacks_conversion(const struct node *node, uint64_t member, bool was_converted)
+{
+    return !was_converted && membership_awaits_conversion(&node->membership, member);
+}
+
 /* Returns NULL to accept the member, or the reason for rejecting it. */
 static const char *forming_check_hello(struct node *node, const struct peer_hello *hello,
                                        enum peer_rejection *ret_why)
 {
-    if (!hello->was_converted &&
-        membership_awaits_conversion(&node->membership, hello->member_id)) {
+    if (lacks_conversion(node, hello->member_id, hello->was_converted)) {
         *ret_why = PEER_REJECTION_DATA_DIR;
         return "this member ran on etcd, but its data directory was not converted from etcd's";
     }
@@ -171,6 +175,31 @@ static const char *forming_check_hello(struct node *node, const struct peer_hell
     *ret_why = is_final ? PEER_REJECTION_DATA_DIR : PEER_REJECTION_TEMPORARY;
     run_effects(node, &effects);
     return refusal;
+}
+
+static bool is_wrong_disk(const struct node *node, uint64_t member, const struct peer_disk *disk)
+{
+    struct slice recorded = bootstrap_incarnation(&node->forming->bootstrap, member);
+    return lacks_conversion(node, member, disk->was_converted) ||
+           (recorded.size > 0 &&
+            !slice_equal(recorded, slice_of(disk->incarnation, sizeof disk->incarnation)));
+}
+
+/* A Hello that was accepted under an earlier membership may be unacceptable now:
+ *   1. the leader proposes to record disk A for a new member;
+ *   2. A is lost, and the leader connects to the blank disk B that takes its place;
+ *   3. the entry is applied, so B can never vote.
+ * B is only replaced once it rejects the leader's Hello (replace.h), which takes a new handshake.
+ */
+static void wrong_disks_disconnect(struct node *node)
+{
+    for (uint32_t i = 0; i < node->membership.member_count; i++) {
+        uint64_t id = node->membership.members[i].id;
+        const struct peer_disk *disk = peer_net_disk(node->peers, id);
+        if (disk && is_wrong_disk(node, id, disk))
+            peer_net_disconnect(node->peers, id,
+                                "the cluster expects another data directory for this member");
+    }
 }
 
 static void forming_on_refused(struct node *node, uint64_t member, enum peer_rejection why)
@@ -316,6 +345,7 @@ static void forming_on_members(struct node *node)
     bootstrap_on_members(&node->forming->bootstrap, &node->membership,
                          machine_state(node->machine)->applied.index, &effects);
     run_effects(node, &effects);
+    wrong_disks_disconnect(node);
 }
 
 static void forming_on_turn(struct node *node)

@@ -279,6 +279,28 @@ static void test_learner_wiped(struct scenario_run *s)
                     "neither blank member was replaced");
 }
 
+/* The entry that records a new member's disk commits only after that disk has been lost, and the
+ * leader has connected to the next one. */
+static void test_wiped_while_recorded(struct scenario_run *s)
+{
+    enum { ADDED = HEALING_INITIAL_MEMBERS, CONNECT_MS = 300 };
+    struct sim_host *h = scenario_host(s, ADDED);
+    start(s);
+    uint32_t leader = scenario_leader(s);
+    struct member_change change = addition_of(s, ADDED, leader);
+    scenario_expect(s, scenario_change(s, leader, change) == ETCD_OK, "cannot add a member");
+    scenario_advance(s, SETTLE_MS);
+    for (uint32_t i = 1; i < HEALING_INITIAL_MEMBERS; i++)
+        scenario_stall_disk(s, (leader + i) % HEALING_INITIAL_MEMBERS, 3 * CONNECT_MS);
+    scenario_start_node(s, ADDED);
+    scenario_advance(s, CONNECT_MS);
+    sim_host_kill(h);
+    sim_host_wipe(h);
+    scenario_start_node(s, ADDED);
+    wait_healed(s, ADDED);
+    scenario_expect(s, h->member_id != change.id, "the first disk was not recorded");
+}
+
 /* Half of the members that clients see as voters die before they have caught up. */
 static void test_joiner_dies(struct scenario_run *s)
 {
@@ -528,6 +550,8 @@ const struct scenario scenarios_of_healing[] = {
       "a blank member is not replaced in maintenance, or with --auto-replace=false",
       test_no_replacement, 3 },
     { "learner-wiped", "a blank learner does not prevent replacements", test_learner_wiped, 4 },
+    { "wiped-while-recorded", "a member that loses its disk before that is recorded is replaced",
+      test_wiped_while_recorded, 4 },
     { "joiner-dies", "a node that dies while it joins holds up no other, and is removed again",
       test_joiner_dies, 7 },
     { "mistyped-replacement", "--join waits for an unstarted replacement, but --auto-join does not",
