@@ -142,6 +142,12 @@ static bool standby_step(struct startup *s, const void *bootstrap, bool *ret_can
     return initial_copy_standby(bootstrap, &copy_pos, ret_can_retry, error);
 }
 
+bool startup_is_blank_member(struct io *io, const char *member_dir)
+{
+    return role_load(io, member_dir).kind == ROLE_MEMBER &&
+           directory_has_never_formed(io, member_dir);
+}
+
 static bool standby_prepare(struct startup *s, const struct initial_copy_options *bootstrap,
                             struct error *error)
 {
@@ -151,8 +157,7 @@ static bool standby_prepare(struct startup *s, const struct initial_copy_options
         return true;
     /* A member that was still blank starts over as a standby, since its cluster may be gone
      * (server/backup/standby/rejoin.h). */
-    if (role_load(s->io, bootstrap->member_dir).kind == ROLE_MEMBER &&
-        directory_has_never_formed(s->io, bootstrap->member_dir))
+    if (startup_is_blank_member(s->io, bootstrap->member_dir))
         IGNORE(!old_data_keep(bootstrap->member_dir, "unused"), "it then remains a blank member");
     if (!join_has_data(s->io, bootstrap->member_dir) && !step_retry(s, &step, error))
         return false;

@@ -118,9 +118,11 @@ static void host_turn(struct region *r, struct sim_host *h)
         host_back(r, h);
     if (h->proc || !h->has_power || !h->is_used || r->back_us[h->index] > 0)
         return;
+    bool must_start = h->changes_role && !event_is_set(&h->restart);
+    h->lacks_copy = h->lacks_copy || (must_start && standby_copy_is_due(h));
     if (h->lacks_copy)
         copy_try(r, h);
-    else if (h->changes_role && !event_is_set(&h->restart))
+    else if (must_start)
         sim_host_start_later(h, 0);
 }
 

@@ -3,6 +3,8 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "server/daemon/join.h"
+#include "server/daemon/startup.h"
 #include "server/members/bootstrap.h"
 #include "server/members/epoch.h"
 #include "server/members/initial_members.h"
@@ -200,6 +202,21 @@ static bool newest_base_copy(void *owner, const char *dir, const struct cipher_k
         return false;
     *ret_origin = (struct data_origin){ .cluster_id = base.timeline.cluster_id, .pos = base.pos };
     return true;
+}
+
+bool standby_copy_is_due(struct sim_host *h)
+{
+    const char *dir = h->flags.member_dir;
+    if (h->flags.standby_of[0] == '\0')
+        return false;
+    h->proc = sim_proc_new(h, NULL, NULL);
+    struct io *io = &h->proc->io;
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    bool is_due = startup_is_blank_member(io, dir) || !join_has_data(io, dir);
+    sim_proc_enter(before);
+    sim_proc_free(h->proc);
+    h->proc = NULL;
+    return is_due;
 }
 
 bool standby_copy_create(struct sim_host *h)

@@ -23,6 +23,10 @@ typedef bool data_store_fn(void *owner, const char *dir, const struct cipher_key
  * server/backup/restore/directory.h does on a real disk. After a failure the disk is blank. */
 bool data_directory_create(struct sim_host *h, data_store_fn *store_make, void *owner) MUST_USE;
 
+/* Whether holdfastd would create a copy before it starts on this disk (server/daemon/startup.h).
+ * The host must have no process. */
+bool standby_copy_is_due(struct sim_host *h);
+
 /* Wipes the host's disk and creates the copy. If the standby exited to get one, it keeps its
  * minimum recovery point. The host must have no process. Returns false if the archive is still
  * empty or is unreachable. */
