@@ -26,10 +26,8 @@ static void warn(struct blank_check *c, const char *why)
 static bool was_at(const struct timeline_record *record, const struct heartbeat *heartbeat,
                    const char *url)
 {
-    for (size_t i = 0; i < heartbeat->address_count; i++)
-        if (heartbeat->addresses[i] == heartbeat_address(url))
-            return true;
-    return strncmp(url, record->writer_url, TIMELINE_WRITER_URL_BYTES - 1) == 0;
+    return heartbeat_has_member_at(heartbeat, url) ||
+           strncmp(url, record->writer_url, TIMELINE_WRITER_URL_BYTES - 1) == 0;
 }
 
 static bool was_at_any(const struct timeline_record *record, const struct heartbeat *heartbeat,

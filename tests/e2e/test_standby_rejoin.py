@@ -154,6 +154,22 @@ def test_a_blank_member_whose_cluster_is_lost_becomes_a_standby_again(primary, r
     assert has_value(node, "key", "old") and node.log.count(REJOINS) == 1
 
 
+def test_a_replaced_member_that_awaits_repair_follows_the_successor(primary, repository):
+    restart(primary, "--standby-of", repository)
+    node = primary.nodes[0]
+    wipe(node).start().wait_for(REJOINS)
+    wait_healthy(primary)
+    for member in primary.nodes:
+        member.kill()
+    pathlib.Path(node.data_dir, "member/snap/db").write_bytes(b"damaged" * 4096)
+    with standbys_of(repository, repository) as successor:
+        holdfastctl(successor.start().endpoints, "standby", "promote")
+        put(successor, "new")
+        node.start().wait_for("restarting as a standby of its successor")
+        wait_standby(node)
+        wait_until(lambda: has_value(node, "key", "new"), "the node does not follow the successor")
+
+
 def test_a_standby_takes_the_place_that_the_leader_has_made_for_it(primary, repository):
     """This is what a member finds if it is restarted in the middle of its replacement."""
     node, other, _ = primary.nodes

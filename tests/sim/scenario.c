@@ -21,6 +21,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_archiving, scenarios_of_forcing,  scenarios_of_switchovers, scenarios_of_aborts,
     scenarios_of_operators, scenarios_of_healing,  scenarios_of_sites,       scenarios_of_restores,
     scenarios_of_storage,   scenarios_of_rebuilds, scenarios_of_gaps,        scenarios_of_budgets,
+    scenarios_of_returns,
 };
 
 static const char FAILOVER[] = "failover";
@@ -48,7 +49,7 @@ static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t
                         is_of(c, scenarios_of_rebuilds);
     bool has_region = is_streaming || is_of(c, scenarios_of_regions) ||
                       is_of(c, scenarios_of_groups) || is_of(c, scenarios_of_switchovers) ||
-                      is_of(c, scenarios_of_gaps);
+                      is_of(c, scenarios_of_gaps) || is_of(c, scenarios_of_returns);
     scenario_run_open(&s, &(struct scenario_run_options){
                               .seed = seed,
                               .node_count = c->node_count ? c->node_count : 3,

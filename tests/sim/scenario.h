@@ -41,6 +41,7 @@ extern const struct scenario scenarios_of_streaming[]; /* whose standbys stream 
 extern const struct scenario scenarios_of_groups[];    /* whose standbys have different data */
 extern const struct scenario scenarios_of_switchovers[]; /* like scenarios_of_regions */
 extern const struct scenario scenarios_of_gaps[];        /* likewise */
+extern const struct scenario scenarios_of_returns[];     /* likewise */
 extern const struct scenario scenarios_of_aborts[];      /* like scenarios_of_streaming */
 extern const struct scenario scenarios_of_rebuilds[];    /* likewise */
 extern const struct scenario scenarios_of_blank_disks[]; /* with an archive */

@@ -14,6 +14,14 @@ uint64_t heartbeat_address(const char *peer_url)
     return checksum(slice_of_text(peer_url), 0);
 }
 
+bool heartbeat_has_member_at(const struct heartbeat *heartbeat, const char *peer_url)
+{
+    for (size_t i = 0; i < heartbeat->address_count; i++)
+        if (heartbeat->addresses[i] == heartbeat_address(peer_url))
+            return true;
+    return false;
+}
+
 static bool on_name(void *owner, const struct repository_entry *entry)
 {
     uint64_t *newest = owner;

@@ -25,6 +25,7 @@ struct heartbeat {
 };
 
 uint64_t heartbeat_address(const char *peer_url);
+bool heartbeat_has_member_at(const struct heartbeat *heartbeat, const char *peer_url);
 
 /* Reads the newest heartbeat. Fails if that is damaged, since it may announce a lease. */
 bool heartbeat_find(struct repository *r, const struct timeline_id *timeline,

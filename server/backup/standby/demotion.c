@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "server/backup/format/heartbeat.h"
 #include "server/backup/format/timelines.h"
+#include "server/cluster/forming.h"
 #include "server/members/epoch.h"
 #include "server/node/min_point.h"
 
@@ -16,6 +17,21 @@ enum {
 
 /* ---- on the loop ---- */
 
+static bool is_listed(const struct node *node)
+{
+    return membership_by_id(node_membership(node), node_status(node).member_id);
+}
+
+/* Returns a term in the epoch of this member's cluster. The log of a member that was just added, or
+ * has lost its store, may be empty or end in an earlier epoch, which would make its own cluster
+ * look like a successor. */
+static uint64_t cluster_term(const struct node *node)
+{
+    struct node_status status = node_status(node);
+    return status.last_index > 0 && is_listed(node) ? node_log_term(node, status.last_index)
+                                                    : status.raft.term;
+}
+
 static bool should_check(struct demotion *d, uint64_t now_ms)
 {
     if (node_status(d->config->node).raft.leader != 0)
@@ -24,7 +40,9 @@ static bool should_check(struct demotion *d, uint64_t now_ms)
         d->leaderless_ms = now_ms;
     if (d->opened_ms == 0)
         d->opened_ms = now_ms;
-    if (now_ms < d->opened_ms + STARTUP_MS && now_ms >= d->scanned_ms + STARTUP_SCAN_MS)
+    /* A member that was just added is about to hear from its leader. */
+    if (is_listed(d->config->node) && now_ms < d->opened_ms + STARTUP_MS &&
+        now_ms >= d->scanned_ms + STARTUP_SCAN_MS)
         return true;
     return machine_alarm_is_on(node_alarms(d->config->node), 0, MACHINE_ALARM_MOVED) ||
            (d->leaderless_ms > 0 &&
@@ -47,7 +65,8 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
     *ret_wake_ms = now_ms + POLL_MS;
     if (now_ms < d->job.not_before_ms)
         *ret_wake_ms = d->job.not_before_ms;
-    d->last_term = node_log_term(d->config->node, node_status(d->config->node).last_index);
+    d->term = cluster_term(d->config->node);
+    d->own_peer = node_own_peer(d->config->node);
     d->cluster_id = node_status(d->config->node).cluster_id;
     d->own = node_lineage_required(d->config->node).id;
     return now_ms >= d->job.not_before_ms && should_check(d, now_ms) &&
@@ -61,7 +80,7 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
 static enum fetch_err own_cluster_find(const struct demotion *d, struct repository *r,
                                        struct timeline_record timeline, struct error *error)
 {
-    uint64_t epoch = epoch_of(d->last_term);
+    uint64_t epoch = epoch_of(d->term);
     enum fetch_err err = FETCH_OK;
     if (epoch != d->own.epoch && epoch > timeline.epoch)
         return FETCH_OK;
@@ -69,6 +88,16 @@ static enum fetch_err own_cluster_find(const struct demotion *d, struct reposito
         err =
             timeline.reason == EPOCH_UNFENCE ? timelines_parent(r, &timeline, error) : FETCH_ABSENT;
     return err;
+}
+
+/* An added member may vote before it has learned any term, and then knows only its address. */
+static bool may_be_own_cluster(const struct demotion *d, const struct heartbeat *heartbeat)
+{
+    const struct membership_urls *own = d->own_peer;
+    for (uint32_t i = 0; d->term == 0 && i < own->count; i++)
+        if (heartbeat_has_member_at(heartbeat, own->urls[i]))
+            return true;
+    return false;
 }
 
 /* The member waits for the successor's first heartbeat. Until then the successor may never form,
@@ -93,7 +122,7 @@ static bool check_run(struct repository_job *job)
         return own == FETCH_OK;
     if (!heartbeat_find(r, &head.current.id, &heartbeat, error))
         return false;
-    d->is_superseded = heartbeat.number > 0;
+    d->is_superseded = heartbeat.number > 0 && !may_be_own_cluster(d, &heartbeat);
     return true;
 }
 
@@ -120,8 +149,7 @@ static void check_done(struct repository_job *job, bool ok)
 static bool is_still_superseded(const struct demotion *d)
 {
     const struct node *node = d->config->node;
-    return may_be_demoted(node) &&
-           epoch_of(node_log_term(node, node_status(node).last_index)) == epoch_of(d->last_term);
+    return may_be_demoted(node) && epoch_of(cluster_term(node)) == epoch_of(d->term);
 }
 
 /* A standby restarts from its last flush. Requiring it to reach the successor's timeline covers
@@ -149,16 +177,24 @@ static void on_role_saved(struct role_change *change)
     LIST_ENTRY(change, struct demotion, change)->state = DEMOTION_RECORDING;
 }
 
-/* Until it has joined, a member would mistake its own cluster for a successor. */
-static bool has_entered_cluster(const struct node *node)
+/* A standby that is still joining would mistake its new cluster for a successor. Any other member
+ * that its own data does not list must not wait for more, because its cluster may be gone. Only a
+ * blank one has another way out (rejoin.h). */
+static bool has_entered_cluster(const struct demotion *d)
 {
+    const struct node *node = d->config->node;
     struct node_status status = node_status(node);
-    return !status.new_cluster_due && membership_by_id(node_membership(node), status.member_id);
+    if (status.new_cluster_due || membership_is_removed(node_membership(node), status.member_id))
+        return false;
+    return is_listed(node) || (!d->joins_late && !node_is_blank(node));
 }
 
-void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state)
+void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state,
+                   bool joins_late)
 {
-    *d = (struct demotion){ .config = config, .state = state, .change.config = config };
+    *d = (struct demotion){
+        .config = config, .state = state, .joins_late = joins_late, .change.config = config
+    };
     role_job_init(&d->job, config, d);
     final_upload_init(&d->upload, config);
 }
@@ -166,8 +202,7 @@ void demotion_init(struct demotion *d, const struct role_config *config, enum de
 void demotion_turn_end(struct demotion *d, uint64_t now_ms)
 {
     uint64_t wake_ms;
-    if (d->job.is_running || role_change_is_pending(&d->change, now_ms) ||
-        !has_entered_cluster(d->config->node))
+    if (d->job.is_running || role_change_is_pending(&d->change, now_ms) || !has_entered_cluster(d))
         return;
     const struct role standby = { .kind = ROLE_STANDBY };
     switch (d->state) {

@@ -27,6 +27,7 @@ enum demotion_state {
 struct demotion {
     const struct role_config *config;
     enum demotion_state state;
+    bool joins_late; /* START_LATE_JOIN */
     struct repository_job job;
     struct role_change change;
     uint64_t leaderless_ms; /* when the leader was lost; 0: there is a leader */
@@ -34,14 +35,16 @@ struct demotion {
     uint64_t scanned_ms;
     uint64_t cluster_id;
     struct lineage own; /* of node_lineage_required */
-    uint64_t last_term; /* of the newest entry in the log */
+    uint64_t term;      /* in the epoch of this member's cluster; 0: it has seen none */
+    const struct membership_urls *own_peer;
     struct final_upload upload;
     /* Results of the job. */
     bool is_superseded;           /* false after a failure */
     struct lineage_pos successor; /* the start of the successor cluster */
 };
 
-void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state);
+void demotion_init(struct demotion *d, const struct role_config *config, enum demotion_state state,
+                   bool joins_late);
 void demotion_turn_end(struct demotion *d, uint64_t now_ms);
 /* See role_manager_why_member. */
 const char *demotion_why_pending(const struct demotion *d);

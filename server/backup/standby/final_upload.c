@@ -11,6 +11,7 @@
 #include "server/backup/format/timeline_set.h"
 #include "server/backup/format/timelines.h"
 #include "server/backup/standby/backfill.h"
+#include "server/cluster/forming.h"
 #include "server/members/epoch.h"
 
 enum { SEGMENT_BYTES_MAX = 4 << 20 };
@@ -145,7 +146,7 @@ static void timeline_find(struct final_upload *u)
     u->applied_index = applied.index;
     u->commit = (struct raft_pos){ node_log_term(node, status.commit_index), status.commit_index };
     u->timeline = (struct timeline_record){ .id.cluster_id = status.cluster_id,
-                                            .history = succession->lineage.history,
+                                            .history = node_history(node).id,
                                             .epoch = epoch,
                                             .reason = succession->reason,
                                             .parent_index = shared.index,
@@ -313,6 +314,8 @@ bool final_upload_stored(struct final_upload *u, uint64_t now_ms)
     const struct node *node = u->config->node;
     if (!may_proceed(u, now_ms))
         return false;
+    if (node_status(node).last_index == 0) /* it has nothing to store, and no timeline */
+        return true;
     if (!u->has_timeline) {
         timeline_find(u);
     } else if (u->needs_base) {
@@ -332,7 +335,7 @@ bool final_upload_rest(struct final_upload *u, uint64_t now_ms)
     const struct node *node = u->config->node;
     if (!may_proceed(u, now_ms))
         return false;
-    if (u->end.last.index >= node_status(node).last_index || is_replaced(u))
+    if (!u->has_timeline || u->end.last.index >= node_status(node).last_index || is_replaced(u))
         return true;
     if (u->end.last.index < node_machine_state(node)->applied.index)
         log_turn(u, now_ms);
@@ -354,6 +357,8 @@ bool final_upload_record(struct final_upload *u, uint64_t now_ms)
     if (!may_proceed(u, now_ms))
         return false;
     if (u->has_record || node_log_awaits_repair(node)) /* it may have lost entries, so no vote */
+        return true;
+    if (!u->has_timeline) /* its log is empty */
         return true;
     struct node_status status = node_status(node);
     const struct raft_pos last = { node_log_term(node, status.last_index), status.last_index };

@@ -7,7 +7,7 @@
  *     stored as a base backup (final_base.h).
  *   - The remaining entries become its tail (server/backup/format/tail.h).
  * All of this goes to a timeline of the member's epoch. If there is none, it starts one with number
- * 0, which is never current.
+ * 0, which is never current. A member with an empty log stores nothing, not even a demotion record.
  *
  * Owner:    the demotion (embedded).
  * Lifetime: final_upload_init; final_upload_stop before the node closes; final_upload_done once it

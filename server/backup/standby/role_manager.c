@@ -24,6 +24,7 @@ struct fork {
 
 struct role_manager {
     struct role_config config;
+    enum start_kind start;
     bool is_stopped;
     enum manager_role role;
     union {
@@ -49,7 +50,7 @@ static void become_member(struct role_manager *d, enum demotion_state state)
 {
     d->role = d->config.url ? MANAGER_MEMBER : MANAGER_NONE;
     if (d->config.url)
-        demotion_init(&d->member, &d->config, state);
+        demotion_init(&d->member, &d->config, state, d->start == START_LATE_JOIN);
 }
 
 /* A decision to withdraw still stands if the cluster forms before the role is saved. */
@@ -78,6 +79,7 @@ struct role_manager *role_manager_open(const struct role_config *config, enum st
     if (!d)
         return NULL;
     d->config = *config;
+    d->start = start;
     switch (start) {
     case START_STANDBY:
         d->role = MANAGER_STANDBY;

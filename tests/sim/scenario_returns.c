@@ -1,0 +1,239 @@
+/* The first region is lost while one of its members lacks its data, and returns after the failover.
+ * Nobody is left to replace or repair that member, so it must become a standby without help. */
+#include "operations.pb-c.h"
+#include "server/node/inspect.h"
+#include "tests/sim/check.h"
+#include "tests/sim/fake_repository.h"
+#include "tests/sim/region.h"
+#include "tests/sim/scenario.h"
+
+enum {
+    NODES = 3,
+    VICTIM = 1,
+    NEWCOMER = NODES + 1,
+    IDLE_MS = 20000, /* several checks for a successor */
+    STEP_US = 100,
+    TIMEOUT_US = 30000000,
+    SLOW_BYTES_PER_S = 512 << 10, /* a snapshot then takes seconds */
+};
+
+static const struct node_debug_state *victim(struct scenario_run *s)
+{
+    return sim_host_inspect(scenario_host(s, VICTIM));
+}
+
+static bool is_followed(struct scenario_run *s)
+{
+    return fake_repository_is_caught_up(s->sim) && region_is_caught_up(s->sim);
+}
+
+static bool is_promoted(struct scenario_run *s)
+{
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, NODES));
+    return w && w->status.leader != 0 && membership_by_id(w->membership, w->member_id);
+}
+
+static bool victim_may_vote(struct scenario_run *s)
+{
+    return victim(s) && victim(s)->may_vote;
+}
+
+static bool victim_has_chunks(struct scenario_run *s)
+{
+    return victim(s) && victim(s)->snapshot_chunks > 1;
+}
+
+static bool victim_has_entries(struct scenario_run *s)
+{
+    return victim_may_vote(s) && raft_last_pos(victim(s)->raft).index > 0 && !victim(s)->is_writing;
+}
+
+/* Takes steps that are short enough to stop in a state that lasts for one round trip. */
+static void wait_closely(struct scenario_run *s, bool (*condition)(struct scenario_run *s),
+                         const char *what)
+{
+    for (uint32_t us = 0; !scenario_has_failed(s) && !condition(s); us += STEP_US) {
+        scenario_expect(s, us < TIMEOUT_US, "%s", what);
+        scenario_advance_us(s, STEP_US);
+    }
+}
+
+static void restart_blank(struct scenario_run *s, uint32_t node)
+{
+    struct sim_host *h = scenario_host(s, node);
+    if (scenario_has_failed(s))
+        return;
+    sim_host_kill(h);
+    h->damage = DAMAGE_BLANK;
+    sim_host_wipe(h);
+    scenario_start_node(s, node);
+}
+
+static struct region *regions_begin(struct scenario_run *s, bool needs_snapshot)
+{
+    struct region *region = region_new(s->sim);
+    region_heal(region);
+    fake_repository_heal(s->sim->fake_repository);
+    for (uint32_t i = 0; i < NODES; i++)
+        scenario_host(s, i)->snapshot_bytes_per_s = SLOW_BYTES_PER_S;
+    scenario_start(s);
+    scenario_put(s, scenario_leader(s), "key", "before");
+    if (needs_snapshot)
+        scenario_write_bulk(s, scenario_leader(s));
+    scenario_wait_region(s, region, is_followed, "the standbys did not catch up");
+    return region;
+}
+
+static void fail_over(struct scenario_run *s, struct region *region)
+{
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    request.promotes = true;
+    for (uint32_t i = 0; i < NODES && !scenario_has_failed(s); i++)
+        sim_host_cut_power(scenario_host(s, i));
+    sim_check_may_lose(s->sim, fake_repository_end(s->sim));
+    scenario_await(s, scenario_begin(s, NODES, "/holdfastpb.Operations/Standby", &request.base));
+    scenario_wait_region(s, region, is_promoted, "no cluster was formed");
+}
+
+static void host_return(struct scenario_run *s, uint32_t node)
+{
+    scenario_host(s, node)->changes_role = true;
+    sim_host_power_on(scenario_host(s, node));
+}
+
+/* The victim returns last, or the others might elect a leader that brings it up to date. */
+static void fail_over_and_return(struct scenario_run *s, struct region *region)
+{
+    fail_over(s, region);
+    for (uint32_t i = 0; i < NODES; i++)
+        if (i != VICTIM)
+            host_return(s, i);
+    scenario_wait_region(s, region, is_followed, "the intact members did not become standbys");
+    host_return(s, VICTIM);
+    scenario_wait_region(s, region, is_followed, "the last member did not become a standby");
+    struct object_path stray =
+        fake_repository_name(s->sim->fake_repository, "-0000000000000000-", 0);
+    scenario_expect(s, stray.text[0] == '\0', "a timeline belongs to no history: %s", stray.text);
+    region_free(region);
+}
+
+/* The member has been replaced before, so its ID is not the one that its flags imply. */
+static void test_blank(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    restart_blank(s, VICTIM);
+    wait_closely(s, victim_may_vote, "the member was not replaced");
+    scenario_wait_caught_up(s, VICTIM);
+    restart_blank(s, VICTIM);
+    fail_over_and_return(s, region);
+}
+
+/* The member may vote before it has seen a term. With odd seeds it gets as far as its snapshot. */
+static void test_added(struct scenario_run *s)
+{
+    bool needs_snapshot = s->sim->options.seed % 2 == 1;
+    struct region *region = regions_begin(s, needs_snapshot);
+    restart_blank(s, VICTIM);
+    wait_closely(s, victim_may_vote, "the member was not replaced");
+    if (needs_snapshot)
+        wait_closely(s, victim_has_chunks, "the member was not sent a snapshot");
+    fail_over_and_return(s, region);
+}
+
+/* The member has entries, but has not stored a commit index that would let it apply them again. */
+static void test_partial_log(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    restart_blank(s, VICTIM);
+    wait_closely(s, victim_has_entries, "the member was not sent the log");
+    fail_over_and_return(s, region);
+}
+
+static bool awaits_repair(const struct sim_host *h)
+{
+    const struct node_debug_state *w = sim_host_inspect(h);
+    return w && raft_awaits_repair(w->raft) && !start_is_read_only(&w->options->start);
+}
+
+/* It still reaches the repository. */
+static void host_isolate(struct scenario_run *s, const struct sim_host *h)
+{
+    for (uint32_t i = 0; i < s->sim->host_count; i++) {
+        scenario_block(s, h->index, i);
+        scenario_block(s, i, h->index);
+    }
+}
+
+/* Leaves the member isolated, so that it is not repaired. */
+static void store_lose(struct scenario_run *s, uint32_t node)
+{
+    struct sim_host *h = scenario_host(s, node);
+    if (scenario_has_failed(s))
+        return;
+    host_isolate(s, h);
+    h->damage = DAMAGE_STORE;
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    node_fail_store(sim_host_node(h), sim_host_inspect(h)->kv, KV_E_CORRUPT);
+    sim_proc_enter(before);
+    sim_proc_wake(h->proc, s->sim->now_us);
+    scenario_advance(s, IDLE_MS);
+    scenario_expect(s, awaits_repair(h), "%s is not a member that awaits repair", h->name);
+}
+
+/* Unlike an initial member, an added one cannot take a membership from its flags. */
+static void test_repairing(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    restart_blank(s, VICTIM);
+    wait_closely(s, victim_may_vote, "the member was not replaced");
+    scenario_wait_caught_up(s, VICTIM);
+    store_lose(s, VICTIM);
+    scenario_unblock_all(s);
+    fail_over_and_return(s, region);
+}
+
+/* The member's log is empty, and the repository's current timeline is of its own cluster. */
+static void test_own_cluster(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    fail_over(s, region);
+    scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
+    store_lose(s, NODES);
+    region_free(region);
+}
+
+static bool newcomer_may_vote(struct scenario_run *s)
+{
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, NEWCOMER));
+    return w && w->may_vote;
+}
+
+/* Likewise, but the member has not even seen a term of its cluster. */
+static void test_own_cluster_without_term(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    struct sim_host *h = scenario_host(s, NEWCOMER);
+    fail_over(s, region);
+    scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
+    restart_blank(s, NEWCOMER);
+    wait_closely(s, newcomer_may_vote, "the member was not replaced");
+    host_isolate(s, h);
+    scenario_advance(s, IDLE_MS);
+    const struct node_debug_state *w = sim_host_inspect(h);
+    scenario_expect(s, w && !start_is_read_only(&w->options->start), "the member was demoted");
+    region_free(region);
+}
+
+const struct scenario scenarios_of_returns[] = {
+    { "return-blank", "a blank member of a superseded cluster becomes a standby", test_blank, 0 },
+    { "return-just-added", "so does a member that was added, but has no data yet", test_added, 0 },
+    { "return-with-partial-log", "so does one that has only begun to catch up", test_partial_log,
+      0 },
+    { "return-awaiting-repair", "so does an added member that has lost its store", test_repairing,
+      0 },
+    { "repair-is-no-demotion", "a member without data does not take its cluster for a successor",
+      test_own_cluster, 0 },
+    { "joining-is-no-demotion", "nor does one that has not heard from its leader",
+      test_own_cluster_without_term, 0 },
+    { NULL, NULL, NULL, 0 },
+};
