@@ -1,6 +1,9 @@
 /* The first region is lost while one of its members lacks its data, and returns after the failover.
  * Nobody is left to replace or repair that member, so it must become a standby without help. */
 #include "operations.pb-c.h"
+#include "server/backup/format/heartbeat.h"
+#include "server/backup/format/timelines.h"
+#include "server/members/epoch.h"
 #include "server/node/inspect.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
@@ -224,6 +227,119 @@ static void test_own_cluster_without_term(struct scenario_run *s)
     region_free(region);
 }
 
+/* Stores what a promoted cluster with the same cluster ID, but unrelated data, would leave. */
+static void foreign_timeline_add(struct scenario_run *s, uint64_t cluster_id)
+{
+    struct repository *r = fake_repository_operator_open(s->sim->fake_repository);
+    struct timeline_record record = { .number = 0 };
+    struct heartbeat heartbeat = { .timeout_ms = IDLE_MS };
+    struct error error;
+    bool ok = timelines_current(r, cluster_id, &record, &error);
+    record.history ^= 2;
+    record.epoch++;
+    record.reason = EPOCH_PROMOTION;
+    timeline_name(&record, record.number + 1, 0);
+    ok = ok && timelines_append(r, &record, &error) &&
+         heartbeat_put(r, &record.id, &heartbeat, &error);
+    scenario_expect(s, ok, "cannot add a timeline: %s", error.message);
+    repository_close(r);
+}
+
+/* Only the victim reaches the repository, so that the others do not react to the timeline. */
+static void test_other_history(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    restart_blank(s, VICTIM);
+    wait_closely(s, victim_may_vote, "the member was not replaced");
+    scenario_wait_caught_up(s, VICTIM);
+    for (uint32_t i = 0; i < s->sim->host_count; i++)
+        s->sim->hosts[i].is_cut_off = i != VICTIM;
+    if (!scenario_has_failed(s))
+        foreign_timeline_add(s, victim(s)->cluster_id);
+    store_lose(s, VICTIM);
+    region_free(region);
+}
+
+/* Writes more than fits in one append, but not so much that the log is trimmed. */
+static void long_log_write(struct scenario_run *s)
+{
+    enum { WRITES = 200, VALUE_BYTES = 12 << 10 };
+    static char value[VALUE_BYTES + 1];
+    memset(value, 'v', VALUE_BYTES);
+    for (uint32_t i = 0; i < WRITES; i++)
+        scenario_put(s, scenario_leader(s), "key", value);
+}
+
+static bool is_archived(struct scenario_run *s)
+{
+    return fake_repository_is_caught_up(s->sim);
+}
+
+static void blank_member_add(struct scenario_run *s, uint32_t node)
+{
+    enum { ID_BASE = 100 };
+    struct sim_host *h = scenario_host(s, node);
+    const struct member_change change = { .type = MEMBER_ADD_LEARNER,
+                                          .id = ID_BASE + node,
+                                          .peer = { 1, { h->peer_urls[0] } },
+                                          .auto_promote = AUTO_PROMOTE_HIDDEN };
+    if (scenario_has_failed(s))
+        return;
+    sim_host_wipe(h);
+    sim_host_assign_member(h, victim(s)->cluster_id, change.id);
+    h->flags.standby_of = "";
+    scenario_expect(s, scenario_change(s, VICTIM, change) == ETCD_OK, "cannot add a member");
+    scenario_start_node(s, node);
+    scenario_advance(s, IDLE_MS);
+}
+
+/* Forces a new cluster on the victim, which keeps its member ID, and grows it again. */
+static void force_and_grow(struct scenario_run *s)
+{
+    struct sim_host *h = scenario_host(s, VICTIM);
+    sim_check_may_lose(s->sim, fake_repository_end(s->sim));
+    for (uint32_t i = 0; i < NODES && !scenario_has_failed(s); i++) {
+        sim_host_kill(scenario_host(s, i));
+        if (i != VICTIM)
+            sim_host_retire(scenario_host(s, i));
+    }
+    scenario_advance(s, SCENARIO_HEARTBEAT_MS);
+    h->flags.force_new_cluster = true;
+    scenario_start_node(s, VICTIM);
+    scenario_wait_serving(s, VICTIM);
+    h->flags.force_new_cluster = false;
+    scenario_advance(s, 2 * IDLE_MS); /* until the old timeline is no longer live */
+    for (uint32_t i = 0; i < NODES; i++)
+        if (i != VICTIM)
+            blank_member_add(s, i);
+}
+
+static bool victim_is_refilling(struct scenario_run *s)
+{
+    return awaits_repair(scenario_host(s, VICTIM)) && raft_last_pos(victim(s)->raft).index > 0;
+}
+
+/* The repair stops at an entry from before the forced restart, which already lists the member. */
+static void test_earlier_epoch(struct scenario_run *s)
+{
+    struct sim_host *h = scenario_host(s, VICTIM);
+    for (uint32_t i = 0; i < NODES; i++)
+        scenario_host(s, i)->flags.snapshot_catchup_entries = 5000;
+    struct region *region = regions_begin(s, false);
+    long_log_write(s);
+    scenario_wait_region(s, region, is_archived, "the archive did not catch up");
+    force_and_grow(s);
+    store_lose(s, VICTIM);
+    scenario_unblock_all(s);
+    wait_closely(s, victim_is_refilling, "the member was not sent the log");
+    host_isolate(s, h);
+    scenario_advance(s, IDLE_MS);
+    scenario_expect(s, awaits_repair(h), "%s is not a member that awaits repair", h->name);
+    scenario_expect(s, scenario_has_failed(s) || epoch_of(raft_last_pos(victim(s)->raft).term) == 0,
+                    "the repair has reached the current epoch");
+    region_free(region);
+}
+
 const struct scenario scenarios_of_returns[] = {
     { "return-blank", "a blank member of a superseded cluster becomes a standby", test_blank, 0 },
     { "return-just-added", "so does a member that was added, but has no data yet", test_added, 0 },
@@ -235,5 +351,9 @@ const struct scenario scenarios_of_returns[] = {
       test_own_cluster, 0 },
     { "joining-is-no-demotion", "nor does one that has not heard from its leader",
       test_own_cluster_without_term, 0 },
+    { "partial-repair-is-no-demotion", "nor does one whose repair is still in an earlier epoch",
+      test_earlier_epoch, 0 },
+    { "other-history-is-no-successor", "a member without data ignores an unrelated timeline",
+      test_other_history, 0 },
     { NULL, NULL, NULL, 0 },
 };

@@ -23,13 +23,13 @@ static bool is_listed(const struct node *node)
 }
 
 /* Returns a term in the epoch of this member's cluster. The log of a member that was just added, or
- * has lost its store, may be empty or end in an earlier epoch, which would make its own cluster
+ * awaits repair, may be empty or end in an earlier epoch, which would make its own cluster
  * look like a successor. */
 static uint64_t cluster_term(const struct node *node)
 {
     struct node_status status = node_status(node);
-    return status.last_index > 0 && is_listed(node) ? node_log_term(node, status.last_index)
-                                                    : status.raft.term;
+    bool has_own_log = status.last_index > 0 && is_listed(node) && !node_log_awaits_repair(node);
+    return has_own_log ? node_log_term(node, status.last_index) : status.raft.term;
 }
 
 static bool should_check(struct demotion *d, uint64_t now_ms)
@@ -69,6 +69,9 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
     d->own_peer = node_own_peer(d->config->node);
     d->cluster_id = node_status(d->config->node).cluster_id;
     d->own = node_lineage_required(d->config->node).id;
+    /* Otherwise any history would count as later for a member that has applied nothing. */
+    if (d->own.history == 0)
+        d->own.history = node_history(d->config->node).id;
     return now_ms >= d->job.not_before_ms && should_check(d, now_ms) &&
            may_be_demoted(d->config->node);
 }
