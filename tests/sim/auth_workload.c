@@ -168,6 +168,14 @@ static uint64_t step_end(struct auth_workload *w, struct slice response)
     return step == ROLE_GRANT ? WORK_MS : step == READ_REVISION ? IDLE_MS : RETRY_MS;
 }
 
+/* A node can accept connections and yet never serve, for example if the request to add it was lost.
+ * If the operator stayed there, the token of all other clients would expire. */
+static void move_if_unavailable(struct auth_workload *w, const struct sim_call *call)
+{
+    if (call->status == GRPC_UNAVAILABLE)
+        sim_client_move(w->root.base.client);
+}
+
 static void on_step_done(void *owner, struct sim_call *call)
 {
     struct auth_workload *w = owner;
@@ -177,6 +185,7 @@ static void on_step_done(void *owner, struct sim_call *call)
     bool is_repeat = call->status == GRPC_FAILED_PRECONDITION ||
                      (w->step == ENABLE && call->status == GRPC_UNAUTHENTICATED);
     w->is_busy = false;
+    move_if_unavailable(w, call);
     if (has_response && (call->status == GRPC_OK || (is_repeat && w->may_be_done)))
         pause_ms = step_end(w, call->response);
     else if (has_response &&
@@ -192,6 +201,7 @@ static void on_login(void *owner, struct sim_call *call)
     struct auth_workload *w = owner;
     struct sim *sim = w->pool.sim;
     w->is_busy = false;
+    move_if_unavailable(w, call);
     if (call->outcome == SIM_RESPONDED && call->status == GRPC_OK) {
         Etcdserverpb__AuthenticateResponse *r = etcdserverpb__authenticate_response__unpack(
             NULL, call->response.size, call->response.data);

@@ -5,6 +5,7 @@
 #include "cluster.pb-c.h"
 #include "lease.pb-c.h"
 #include "operations.pb-c.h"
+#include "tests/sim/auth_workload.h"
 #include "tests/sim/rbac_clients.h"
 #include "tests/sim/scenario.h"
 
@@ -612,6 +613,35 @@ static void test_throttled_flood(struct scenario_run *s)
                         ops[i]->response.text);
 }
 
+/* All clients of a randomized run use the token of auth_workload.h, so the liveness check depends
+ * on its renewal. An isolated member keeps its connections open, but cannot serve a login. With
+ * a fast clock, it reports each timeout before the client would drop the connection as silent. */
+static void test_shared_token(struct scenario_run *s)
+{
+    enum { TOKEN_EXPIRED_MS = 25000, FAST_PPM = 1000 };
+    for (uint32_t node = 0; node < s->sim->options.node_count; node++)
+        scenario_host(s, node)->clock_drift_ppm = FAST_PPM;
+    scenario_start(s);
+    struct auth_workload *w = auth_workload_open(s->sim, false);
+    for (uint32_t node = 0; node < s->sim->options.node_count; node++) {
+        scenario_isolate(s, node);
+        scenario_advance(s, TOKEN_EXPIRED_MS);
+        s->token = sim_token(s->sim);
+        scenario_expect(s, s->token != NULL, "authentication was not enabled");
+        scenario_get(s, scenario_leader_except(s, node), "key");
+        scenario_unblock_all(s);
+    }
+    auth_workload_stop(w);
+    while (!scenario_has_failed(s) && !auth_workload_is_drained(w))
+        scenario_advance(s, 10);
+    bool is_closed = false;
+    if (scenario_has_failed(s))
+        return;
+    auth_workload_close(w, on_closed, &is_closed);
+    while (!scenario_has_failed(s) && !is_closed)
+        scenario_advance(s, 10);
+}
+
 const struct scenario scenarios_of_users[] = {
     { "first-catch-up", "a member that has never caught up serves no client", test_first_catch_up,
       0 },
@@ -634,5 +664,7 @@ const struct scenario scenarios_of_users[] = {
     { "new-permission", "a new permission is honoured by members that have not applied it yet",
       test_new_permission, 0 },
     { "throttled-flood", "a low disk throttles users, but not root", test_throttled_flood, 0 },
+    { "shared-token", "the workload's token is renewed while any one member is unavailable",
+      test_shared_token, 0 },
     { 0 },
 };
