@@ -72,6 +72,7 @@ struct sim_host {
     struct keyspace_slices slices;   /* likewise */
     uint64_t snapshot_bytes_per_s;   /* likewise */
     uint64_t log_archive_bytes_max;  /* likewise */
+    uint32_t compact_rows_max;       /* likewise */
     uint32_t lease_checkpoint_ms;    /* likewise */
     int64_t disk_space_bytes;        /* set by a scenario before the start; 0: not monitored */
     bool is_serving;

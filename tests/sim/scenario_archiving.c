@@ -1,4 +1,4 @@
-/* Archiving when some members cannot reach the repository, and at shutdown. */
+/* Archiving when some members cannot reach the repository, during compaction, and at shutdown. */
 #include "server/backup/archiver/archives.h"
 #include "server/cluster/change.h"
 #include "server/cluster/transfer.h"
@@ -223,6 +223,58 @@ static void test_maintenance(struct scenario_run *s)
     reconnect_all(s);
 }
 
+/* ---- flushes that wait for the archive ---- */
+
+static const struct store_state *published(struct scenario_run *s, uint32_t node)
+{
+    return store_published(sim_host_inspect(scenario_host(s, node))->store);
+}
+
+/* Writes for longer than a flush waits for the archive, and too often for the archive to catch up.
+ * Returns the last revision. */
+static int64_t overwrite(struct scenario_run *s, uint32_t leader, bool expects_archived_stores)
+{
+    enum { STEPS = 24, PUTS = 25 };
+    int64_t revision = 0;
+    for (int step = 0; step < STEPS && !scenario_has_failed(s); step++) {
+        for (int i = 0; i < PUTS; i++) {
+            revision = scenario_put(s, leader, "key", "value");
+            scenario_advance(s, STEP_MS);
+        }
+        if (!expects_archived_stores || scenario_has_failed(s))
+            continue;
+        int64_t archived = fake_repository_restore(s->sim).revision;
+        for (uint32_t i = 0; i < node_count(s); i++)
+            scenario_expect(s, published(s, i)->revision <= archived,
+                            "node %u has flushed changes that the archive lacks", i);
+    }
+    return revision;
+}
+
+/* Each compaction takes dozens of flushes. They may wait for the archive only until the next
+ * compaction is requested, or the stores would grow for as long as the writes continue. */
+static void test_compaction_keeps_up(struct scenario_run *s)
+{
+    enum { COMPACTIONS = 3 };
+    for (uint32_t i = 0; i < node_count(s); i++) {
+        scenario_host(s, i)->compact_rows_max = 20;
+        scenario_host(s, i)->memtable_bytes_max = 1 << 20; /* a full one would end the wait */
+    }
+    uint32_t leader = begin(s);
+    int64_t previous = 0;
+    int64_t revision = overwrite(s, leader, false);
+    for (int round = 0; round < COMPACTIONS; round++) {
+        scenario_await(s, scenario_begin_compact(s, leader, revision, false));
+        int64_t next = overwrite(s, leader, round == 0);
+        for (uint32_t i = 0; i < node_count(s) && !scenario_has_failed(s); i++)
+            scenario_expect(s, published(s, i)->compacted_revision >= previous,
+                            "node %u has compacted only up to revision %lld of %lld", i,
+                            (long long)published(s, i)->compacted_revision, (long long)previous);
+        previous = revision;
+        revision = next;
+    }
+}
+
 /* ---- shutdown ---- */
 
 static void stop(struct scenario_run *s, uint32_t node)
@@ -365,6 +417,8 @@ const struct scenario scenarios_of_archiving[] = {
       test_priority, 0 },
     { "maintenance-cut-off", "archiving does not move to a member in maintenance", test_maintenance,
       0 },
+    { "compaction-keeps-up", "waiting for the archive does not starve compaction",
+      test_compaction_keeps_up, 0 },
     { "stop-at-once", "members that stop together archive every write", test_stop_at_once, 0 },
     { "stop-in-turn", "members that stop one by one archive every write", test_stop_in_turn, 0 },
     { "stop-five", "the same with five members", test_stop_in_turn, 5 },

@@ -36,10 +36,11 @@ struct node_flush {
     struct arena membership;    /* encoded */
     uint32_t fill;              /* memory_fill when the flush started */
     uint64_t began_us;
-    uint64_t clean_us;      /* when nothing was left to flush, or the last flush began */
-    bool is_delayed;        /* prepared, but waiting for the archive */
-    uint64_t archive_index; /* the index that the archive must reach */
-    uint32_t progress;      /* last observed value, and when it changed */
+    uint64_t clean_us;        /* when nothing was left to flush, or the last flush began */
+    bool is_delayed;          /* prepared, but waiting for the archive */
+    uint64_t archive_index;   /* the index that the archive must reach */
+    int64_t overdue_revision; /* of the compaction before the newest one */
+    uint32_t progress;        /* last observed value, and when it changed */
     uint64_t progress_us;
 };
 
@@ -215,6 +216,14 @@ static bool disk_alarm_is_near(const struct node *node)
            node_reserved_bytes(node) + COPIES_ON_DISK * (uint64_t)node->options.memtable_bytes_max;
 }
 
+/* Each flush compacts a limited number of rows, so delaying every flush caps the rate of
+ * compaction. If writes exceed that rate, the store and its snapshots grow without bound. A
+ * compaction may therefore be delayed only until the next one is requested. */
+static bool compaction_is_overdue(const struct node *node)
+{
+    return store_may_compact(node->store, node->flush->overdue_revision);
+}
+
 /* Returns whether the flush is still waiting for its entries to be archived. */
 static bool archive_wait_update(struct node *node, bool is_urgent, uint32_t fill)
 {
@@ -226,7 +235,7 @@ static bool archive_wait_update(struct node *node, bool is_urgent, uint32_t fill
     bool waits = is_moved ? has_slot(node) /* later entries exist only in this cluster */
                           : delay_us < (uint64_t)DELAY_MS * 1000 &&
                                 !is_archived(node, f->archive_index) && !quota_is_near(node) &&
-                                !disk_alarm_is_near(node);
+                                !disk_alarm_is_near(node) && !compaction_is_overdue(node);
     /* Without capacity, even the entry that advances the replication slot cannot be proposed. */
     bool lacks_capacity = fill >= DELAY_FILL || f->fill + fill >= FLUSH_CAPACITY_TOTAL ||
                           (node->status.role == RAFT_LEADER && node_flush_capacity(node) == 0);
@@ -455,6 +464,8 @@ static bool flush_prepare(struct node *node, struct node_flush *f)
     f->flush.state = *published;
     machine_flush_prepare(node->machine, &f->flush);
     f->flush.state.membership = membership;
+    if (f->flush.state.compact_revision > published->compact_revision)
+        f->overdue_revision = published->compact_revision;
     f->flush.compact_rows_max = node->options.compact_rows_max;
     f->flush.reclaim = reclaim_is_due(node);
     f->flush.done = on_flushed;
