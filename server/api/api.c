@@ -6,7 +6,6 @@
 #include "server/api/long_read.h"
 #include "server/cluster/leader_rpc.h"
 #include "server/keyspace/users.h"
-#include "server/watch/hub.h"
 
 /* A short read that needs more scratch memory becomes a job. Only copies of large values need much;
  * everything else is referenced in place. */
@@ -150,7 +149,7 @@ void api_set_limits(const struct api *api, struct budget *budget)
                      (struct budget_limit){ .max = o->read_waits_max });
     budget_set_limit(budget, BUDGET_WATCHES, (struct budget_limit){ .max = o->watches_max });
     budget_set_limit(budget, BUDGET_WATCH_KEY_BYTES,
-                     (struct budget_limit){ .max = hub_keys_bytes_max(o->watches_max) });
+                     (struct budget_limit){ .max = o->watch_keys_bytes_max });
     budget_set_limit(budget, BUDGET_AUDIT_BYTES,
                      (struct budget_limit){ .max = AUDIT_RESERVE_BYTES,
                                             .anonymous_max = AUDIT_RESERVE_BYTES / 64 });

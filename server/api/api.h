@@ -39,6 +39,7 @@ struct api_options {
     uint64_t response_bytes_max;
     uint64_t snapshot_bytes_per_s; /* per client */
     uint32_t watches_max;
+    uint64_t watch_keys_bytes_max;
     uint32_t watch_waiting_bytes;
     uint64_t watch_notify_ms;     /* --watch-progress-notify-interval */
     bool client_cert_auth;        /* --client-cert-auth: a certificate's common name is a user */

@@ -541,6 +541,7 @@ static enum exit_code open_services(struct daemon *d, struct error *error)
         .response_bytes_max = d->options.sizes.responses_bytes_max,
         .snapshot_bytes_per_s = d->options.sizes.snapshot_bytes_per_s,
         .watches_max = d->options.sizes.watches_max,
+        .watch_keys_bytes_max = d->options.sizes.watch_keys_bytes_max,
         .watch_waiting_bytes = d->options.sizes.watch_waiting_bytes,
         .watch_notify_ms = d->options.flags->watch_notify_ms,
         .client_cert_auth = d->options.flags->client_tls.client_cert_auth,
@@ -608,9 +609,8 @@ enum exit_code daemon_open(struct daemon **ret_daemon, const struct daemon_optio
         code = tls_setup_open(&d->tls_setup, d->options.io, d->options.flags, error);
     if (code == EXIT_CODE_OK && !auth_token_open(&d->jwt, options->flags->auth_token, error))
         code = EXIT_CODE_USAGE;
-    if (code == EXIT_CODE_OK)
-        code = backup_keys_load(&d->backup_keys, options->flags, error) ? EXIT_CODE_OK
-                                                                        : EXIT_CODE_USAGE;
+    if (code == EXIT_CODE_OK && !backup_keys_load(&d->backup_keys, options->flags, error))
+        code = EXIT_CODE_USAGE;
     if (code == EXIT_CODE_OK)
         code = open_node(d, error);
     if (code == EXIT_CODE_OK)

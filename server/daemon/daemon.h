@@ -30,6 +30,7 @@ struct daemon_sizes {
     uint64_t headers_bytes_max;     /* total metadata of those calls */
     uint32_t requests_max;
     uint32_t watches_max;
+    uint64_t watch_keys_bytes_max;
     uint32_t window_entries_max;
     uint32_t views_max;
     uint64_t window_bytes_keep;

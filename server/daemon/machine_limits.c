@@ -51,6 +51,18 @@ static void shrink(struct daemon_sizes *sizes, uint64_t limit)
         sizes->unflushed_bytes_max = limit / MEMTABLE_SHARE;
 }
 
+/* A call costs up to 12 KiB beyond its charges, and a watch about 500 bytes beyond its keys. */
+static void shrink_clients(struct daemon_sizes *sizes, uint64_t memory_bytes)
+{
+    enum { MEMORY_PER_CALL = 20 << 10, MEMORY_PER_WATCH = 1024, MEMORY_MIN = 32 << 20 };
+    enum { HEADERS_SHARE = 32, WATCH_KEYS_SHARE = 4 };
+    uint64_t limit = max_u64(memory_bytes, MEMORY_MIN);
+    sizes->calls_max = (uint32_t)min_u64(sizes->calls_max, limit / MEMORY_PER_CALL);
+    sizes->headers_bytes_max = min_u64(sizes->headers_bytes_max, limit / HEADERS_SHARE);
+    sizes->watches_max = (uint32_t)min_u64(sizes->watches_max, limit / MEMORY_PER_WATCH);
+    sizes->watch_keys_bytes_max = min_u64(sizes->watch_keys_bytes_max, limit / WATCH_KEYS_SHARE);
+}
+
 /* Returns the flag if it is set. Otherwise `value` grows in proportion to the memory above
  * base_mib, by a factor of at most GROWTH_MAX. */
 static uint64_t grown(uint64_t flag, uint64_t value, uint64_t memory_bytes, uint64_t base_mib)
@@ -65,9 +77,11 @@ void machine_limits_fit_memory(struct daemon_sizes *sizes, const struct options 
 {
     /* Anyone can open connections, and with full socket buffers the default number takes 6 GiB. */
     enum { BASE_MIB = 8 << 10, CONNECTIONS_BASE_MIB = 32 << 10 };
+    enum { KEY_BYTES_PER_WATCH = 256 };
     uint64_t bytes = flags->sizing_memory_bytes ? min_u64(flags->sizing_memory_bytes, memory_bytes)
                                                 : memory_bytes;
     shrink(sizes, bytes);
+    shrink_clients(sizes, bytes);
     uint64_t calls = grown(flags->max_open_calls, sizes->calls_max, bytes, BASE_MIB);
     sizes->headers_bytes_max =
         max_u64(sizes->headers_bytes_max, sizes->headers_bytes_max * calls / sizes->calls_max);
@@ -75,6 +89,8 @@ void machine_limits_fit_memory(struct daemon_sizes *sizes, const struct options 
     sizes->connections_max = (uint32_t)grown(flags->max_connections, sizes->connections_max, bytes,
                                              CONNECTIONS_BASE_MIB);
     sizes->watches_max = (uint32_t)grown(flags->max_watches, sizes->watches_max, bytes, BASE_MIB);
+    sizes->watch_keys_bytes_max =
+        max_u64(sizes->watch_keys_bytes_max, (uint64_t)sizes->watches_max * KEY_BYTES_PER_WATCH);
     sizes->requests_bytes_max =
         grown(flags->max_request_memory_bytes, sizes->requests_bytes_max, bytes, BASE_MIB);
     sizes->responses_bytes_max =

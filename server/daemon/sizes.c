@@ -10,8 +10,9 @@ struct daemon_sizes daemon_sizes_default(void)
         .peer_unidentified_max = 1024,
         .calls_max = 50000,
         .headers_bytes_max = 32 << 20,
-        .requests_max = 8192,          /* 0.1 s of work; more would be served too late */
-        .watches_max = 2 << 20,        /* under a KiB each, except with long keys */
+        .requests_max = 8192,   /* 0.1 s of work; more would be served too late */
+        .watches_max = 2 << 20, /* under a KiB each, except with long keys */
+        .watch_keys_bytes_max = 512 << 20,
         .window_entries_max = 1 << 18, /* half is a tail that one batch rewrites */
         .views_max = 160,
         .window_bytes_keep = 4 << 20,

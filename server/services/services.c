@@ -18,6 +18,7 @@ bool services_open(struct services *s, const struct api_options *options)
                                       .node = options->node,
                                       .keyspace = options->keyspace,
                                       .watches_max = options->watches_max,
+                                      .keys_bytes_max = options->watch_keys_bytes_max,
                                       .waiting_bytes = options->watch_waiting_bytes,
                                       .request_bytes_max = options->request_bytes_max,
                                       .memory_max = options->response_bytes_max,

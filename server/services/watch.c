@@ -646,6 +646,7 @@ bool watches_open(struct watches *watches, const struct watches_options *options
         .node = options->node,
         .keyspace = options->keyspace,
         .watchers_max = options->watches_max,
+        .keys_bytes_max = options->keys_bytes_max,
         .memory_max = options->memory_max,
         .on_events = on_events,
         .on_dropped = on_dropped,

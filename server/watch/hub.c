@@ -86,7 +86,7 @@ static struct hub_group *group_new(struct hub *hub, const struct key_range *rang
 {
     size_t end_bytes = range->is_point || range->is_open ? 0 : range->end.size;
     size_t keys_bytes = range->start.size + end_bytes;
-    bool fits = keys_bytes <= hub_keys_bytes_max(hub->options.watchers_max) - hub->keys_bytes;
+    bool fits = keys_bytes <= hub->options.keys_bytes_max - hub->keys_bytes;
     struct hub_group *group = fits ? calloc(1, sizeof *group + keys_bytes) : NULL;
     if (!group)
         return NULL;

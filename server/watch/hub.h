@@ -18,14 +18,6 @@
 #include "server/node/node.h"
 #include "server/watch/batch.h"
 
-/* Returns the limit on the keys of all watched ranges together. A single key can be 1 MB. */
-static inline uint64_t hub_keys_bytes_max(uint32_t watchers_max)
-{
-    enum { BYTES_MIN = 512 << 20, BYTES_EACH = 256 };
-    uint64_t bytes = (uint64_t)watchers_max * BYTES_EACH;
-    return bytes > BYTES_MIN ? bytes : BYTES_MIN;
-}
-
 struct hub;
 struct hub_group;
 
@@ -55,7 +47,8 @@ struct hub_options {
     struct node *node; /* for reporting store errors */
     const struct keyspace *keyspace;
     uint32_t watchers_max;
-    size_t memory_max; /* for the events of one revision */
+    uint64_t keys_bytes_max; /* of all watched ranges together; a single key can be 1 MB */
+    size_t memory_max;       /* for the events of one revision */
     /* Consumes whole revisions from the front, and returns the first revision that it did not
      * consume. Must not add or remove watchers. */
     int64_t (*on_events)(struct watcher *watcher, const struct hub_events *events);
@@ -80,7 +73,7 @@ void hub_client_init(struct hub_client *client);
 
 /* Adds a watcher that starts at start_revision, or at the next change if that is 0. `range` is
  * copied and must not be empty. `kind` is a mask of enum hub_kind. Returns false if watchers_max or
- * hub_keys_bytes_max is reached, or if out of memory. */
+ * keys_bytes_max is reached, or if out of memory. */
 bool hub_add(struct hub *hub, struct watcher *watcher, struct hub_client *client,
              const struct key_range *range, uint32_t kind, int64_t start_revision) MUST_USE;
 void hub_remove(struct hub *hub, struct watcher *watcher);

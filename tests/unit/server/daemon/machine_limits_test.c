@@ -28,6 +28,31 @@ Test(machine_limits, defaults_follow_the_memory)
     }
 }
 
+Test(machine_limits, a_small_machine_admits_fewer_calls_and_watches)
+{
+    static const struct {
+        uint64_t mib;
+        uint32_t calls;
+        uint64_t headers_mib;
+        uint32_t watches;
+        uint64_t watch_keys_mib;
+    } rows[] = {
+        { 1, 1638, 1, 32768, 8 },
+        { 256, 13107, 8, 262144, 64 },
+        { 1024, 50000, 32, 1 << 20, 256 },
+        { 2048, 50000, 32, 2 << 20, 512 },
+        { 16384, 100000, 64, 4 << 20, 1024 },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct daemon_sizes sizes = daemon_sizes_default();
+        machine_limits_fit_memory(&sizes, &(struct options){ 0 }, rows[i].mib << 20);
+        cr_assert_eq(sizes.calls_max, rows[i].calls, "row %zu", i);
+        cr_assert_eq(sizes.headers_bytes_max, rows[i].headers_mib << 20, "row %zu", i);
+        cr_assert_eq(sizes.watches_max, rows[i].watches, "row %zu", i);
+        cr_assert_eq(sizes.watch_keys_bytes_max, rows[i].watch_keys_mib << 20, "row %zu", i);
+    }
+}
+
 Test(machine_limits, the_sizing_memory_cannot_exceed_the_real_one)
 {
     struct options flags = { .sizing_memory_bytes = (uint64_t)16 << 30 };
