@@ -1,5 +1,7 @@
-"""Makes the shared fixtures available to every end-to-end test, and skips those that emulation cannot run."""
+"""Makes the shared fixtures available to every end-to-end test, skips those that emulation cannot run, and
+removes the files of those that pass."""
 
+import shutil
 import sys
 
 import pytest
@@ -8,6 +10,8 @@ pytest.register_assert_rewrite("harness")
 
 from harness.cluster import HOLDFASTD  # noqa: E402
 from harness.fixtures import *  # noqa: E402, F403
+
+HAS_FAILED = pytest.StashKey[bool]()
 
 
 def architecture(program):
@@ -19,3 +23,13 @@ def pytest_runtest_setup(item):
     for mark in item.iter_markers("native"):
         if architecture(HOLDFASTD) != architecture(sys.executable):
             pytest.skip(f"QEMU {mark.args[0]}")
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item):
+    """pytest 7.2 keeps every tmp_path until a later session, and together they fill the disk of `make small`."""
+    report = (yield).get_result()
+    if report.failed:
+        item.stash[HAS_FAILED] = True
+    if report.when == "teardown" and HAS_FAILED not in item.stash and "tmp_path" in item.funcargs:
+        shutil.rmtree(item.funcargs["tmp_path"], ignore_errors=True)
