@@ -4,6 +4,7 @@ import base64
 import json
 import queue
 import subprocess
+import threading
 import urllib.request
 
 import etcd3
@@ -11,7 +12,7 @@ import grpc
 import pytest
 from etcd3 import etcdrpc as pb
 
-from harness.cluster import Cluster
+from harness.cluster import Cluster, wait_until
 from harness.rpc import DEADLINE_S, Client, Delete, Put, prefix_end, txn
 
 PUT, DELETE = 0, 1
@@ -323,15 +324,18 @@ def test_json_gateway(cluster, client, prefix):
             assert base64.b64decode(events[0]["kv"]["value"]) == value
 
 
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnhandledThreadExceptionWarning")
 def test_python_etcd3(cluster, prefix):
+    """The library's watch thread reconnects in a busy loop, until a closed channel makes it raise an exception."""
     host, port = cluster.nodes[0].endpoint.split(":")
-    client = etcd3.client(host, int(port), timeout=DEADLINE_S)
-    events, cancel = client.watch_prefix(prefix)
-    client.put(prefix + b"a", b"1")
-    assert next(events).value == b"1"
-    client.delete(prefix + b"a")
-    assert isinstance(next(events), etcd3.events.DeleteEvent)
-    cancel()
+    with etcd3.client(host, int(port), timeout=DEADLINE_S) as client:
+        events, cancel = client.watch_prefix(prefix)
+        client.put(prefix + b"a", b"1")
+        assert next(events).value == b"1"
+        client.delete(prefix + b"a")
+        assert isinstance(next(events), etcd3.events.DeleteEvent)
+        cancel()
+    wait_until(lambda: not any(thread.name.startswith("etcd3_watch") for thread in threading.enumerate()))
 
 
 def test_more_matches_than_a_live_batch_holds():
