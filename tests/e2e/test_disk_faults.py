@@ -174,7 +174,10 @@ def settle(cluster, writers):
 
 @pytest.mark.parametrize("call", ERRORS)
 def test_each_system_call_of_a_start_fails_once(call):
-    """Fails the nth call of this kind, for each n that a start reaches, cycling through the errors."""
+    """Fails the nth call of this kind, for each n that a start reaches, cycling through the errors.
+
+    A start reads more as the data grows, on a slow machine faster than n does, so the load is limited."""
+    writes_max = 50000
     with FaultFs() as disk, Cluster(3, FAST, directory=disk.mount) as cluster, \
             flushed(cluster) as writers:
         node = cluster.nodes[0]
@@ -191,8 +194,11 @@ def test_each_system_call_of_a_start_fails_once(call):
                 assert node.process.wait() in EXITS, node.log
             met = disk.met()
             disk.send("clear")
+            if writers.wait(0)["acknowledged"] > writes_max:
+                writers.stop()
+        writers.stop()
         with Supervisor([node]):
-            settle(cluster, writers)
+            settle(cluster, writers.run())
 
 
 def provoke(call, node):
@@ -242,6 +248,7 @@ def test_system_calls_fail_under_load(call, error, victim_count, duration):
             wait_until(has_triggered, "no call has failed")
             if duration != "once":
                 disk.send("clear", *(f"{rule} {duration}" for rule in rules))
+                wait_until(disk.have_rules_expired)  # a cluster can serve until the fault hits its next flush
             settle(cluster, writers)
         if call in ("open", "make") and error in ("EMFILE", "ENFILE", "ENOMEM") and duration == "once":
             assert supervisor.exits == 0

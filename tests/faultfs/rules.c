@@ -193,7 +193,8 @@ size_t rules_print(char *to, size_t size)
     pthread_mutex_lock(&lock);
     for (size_t i = 0; i < rule_count && used < size; i++) {
         const struct rule *rule = &rules[i];
-        int n = snprintf(to + used, size - used, "%s %s %s met=%llu\n",
+        int n = snprintf(to + used, size - used, "%s%s %s %s met=%llu\n",
+                         now_ms() < rule->until_ms ? "" : "expired ",
                          rule->error != 0    ? "fail"
                          : rule->slow_ms > 0 ? "slow"
                                              : "hold",

@@ -50,10 +50,16 @@ class FaultFs:
             finally:
                 os.close(fd)
 
+    def rules(self):
+        with open(os.path.join(self.mount, ".faults"), encoding="ascii") as rules:
+            return list(rules)
+
     def met(self):
         """Returns the number of calls that each rule has matched."""
-        with open(os.path.join(self.mount, ".faults"), encoding="ascii") as rules:
-            return [int(line.rpartition("met=")[2]) for line in rules]
+        return [int(rule.rpartition("met=")[2]) for rule in self.rules()]
+
+    def have_rules_expired(self):
+        return all(rule.startswith("expired") for rule in self.rules())
 
     def close(self, kept_as=None):
         """Unmounts and deletes the files, or moves them to `kept_as`."""
