@@ -21,6 +21,7 @@ from harness.protobuf import number_field
 from harness.rpc import DEADLINE_S, TIMED_OUT
 
 MEMBER_STATS = POST + HTTP + field(b":path", b"/holdfastpb.Operations/MemberStats") + GRPC
+OPEN_CALLS = "--max-open-calls=50000"  # the default on a small machine is reached before the limit under test
 
 
 @pytest.fixture
@@ -48,7 +49,8 @@ def send_locks(connection, count, request):
 
 def test_waiting_locks_leave_space_in_the_audit_log_for_others(tmp_path):
     name = b"\xff" * 520  # produces the longest possible record
-    with Cluster(1, ["--audit-log", str(tmp_path / "audit.log")]) as cluster, contextlib.ExitStack() as stack:
+    flags = ["--audit-log", str(tmp_path / "audit.log"), OPEN_CALLS]
+    with Cluster(1, flags) as cluster, contextlib.ExitStack() as stack:
         node = cluster.start().nodes[0]
         rpc = stack.enter_context(Rpc(node))
         service = Service(rpc)
@@ -107,7 +109,7 @@ def test_a_refused_watch_fails_a_lock_or_an_observer(node):
 
 def test_cancelled_locks_do_not_fill_the_write_queue():
     """Without a quorum, the cleanups stay queued however slowly the calls end."""
-    with Cluster(3) as cluster, Rpc(cluster.start().nodes[0]) as rpc:
+    with Cluster(3, [OPEN_CALLS]) as cluster, Rpc(cluster.start().nodes[0]) as rpc:
         node = cluster.nodes[0]
         service = Service(rpc)
         service.lock(b"name", service.lease(600))
@@ -210,7 +212,8 @@ def test_lookups_wait_for_their_share_of_the_jobs(node):
 def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(node):
     """Each response is small enough to be built during apply. Larger ones are deferred to read jobs, which
     wait while the connection is congested."""
-    count, ranges, value = 100, 4, b"v" * 400000
+    ranges, value = 4, b"v" * 400000
+    count = min(100, int(metric(node, "holdfast_response_bytes_max")) // 2 // (ranges * len(value)))
     txn = pb.TxnRequest(success=[pb.RequestOp(request_range=pb.RangeRequest(key=b"v"))] * ranges +
                         [pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=b"none"))])
     with contextlib.ExitStack() as stack:
@@ -223,13 +226,14 @@ def test_an_unread_response_to_a_write_takes_only_the_memory_that_is_charged(nod
 
 def test_concurrent_huge_reads_take_turns(node):
     """Each needs more memory than a job may use without the oversize permit (server/api/job.h)."""
+    count = int(metric(node, "holdfast_response_bytes_max")) // 8 // MB + 6
     read = pb.RequestOp(request_range=pb.RangeRequest(key=b"v"))
     with Rpc(node) as rpc:
         rpc.put(b"v", bytes(MB))
     with grpc.insecure_channel(node.endpoint, [("grpc.max_receive_message_length", -1)]) as channel:
         txn = pb.KVStub(channel).Txn
-        calls = [txn.future(pb.TxnRequest(success=[read] * 70), timeout=WAIT_S) for _ in range(3)]
-        assert [len(call.result().responses) for call in calls] == [70] * 3
+        calls = [txn.future(pb.TxnRequest(success=[read] * count), timeout=WAIT_S) for _ in range(3)]
+        assert [len(call.result().responses) for call in calls] == [count] * 3
 
 
 def test_a_range_stream_is_charged_for_the_key_that_it_resumes_at(node):
@@ -293,7 +297,7 @@ def test_a_cancelled_lease_rpc_is_charged_until_it_ends(method, request_type):
         wait_until(lambda: calls_accepted() > 500, "the charges outlive the requests")
 
 
-def test_a_progress_request_does_not_visit_every_watch(node):
+def test_a_progress_request_does_not_visit_every_watch():
     def cost_of_progress():
         before = cpu_seconds(node)
         for _ in range(1000):
@@ -301,7 +305,8 @@ def test_a_progress_request_does_not_visit_every_watch(node):
         return cpu_seconds(node) - before
     progress = struct.pack(">BI", 0, 2) + b"\x1a\x00"
     window = struct.pack(">I", 1 << 30)
-    with contextlib.ExitStack() as stack:
+    with Cluster(1, ["--max-watches=500000"]) as cluster, contextlib.ExitStack() as stack:
+        node = cluster.start().nodes[0]
         connection = attacker(stack, node)
         headers = connection.frames(fields("Watch/Watch"))
         connection.send(headers + frame(WINDOW_UPDATE, window) + frame(WINDOW_UPDATE, window, 0, 1) +

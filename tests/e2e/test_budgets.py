@@ -22,8 +22,9 @@ from harness.gateway import PASSWORDS, connect, login, post
 from harness.http2 import (DATA, END_HEADERS, GRPC, HEADERS, HTTP, POST, PREFACE, SETTINGS, field, fields,
                            frame, message)
 from harness.metrics import MB, anon_bytes, metric
+from harness.small_machine import FILES_MAX, SOCKETS_MAX
 
-FILES = 2048  # per member, so that the connection limit is cheap to reach
+FILES = min(2048, FILES_MAX)  # per member, so that the connection limit is cheap to reach
 ANONYMOUS_BYTES = 160 * MB  # docs/limits.md
 USER_BYTES = 1024 * MB
 REFLECTION = POST + HTTP + field(b":path", b"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo") + GRPC
@@ -37,8 +38,7 @@ class LowFileLimitNode(Node):
 
 @pytest.fixture(scope="module")
 def node():
-    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (FILES_MAX, FILES_MAX))
     with Cluster(3, ["--bcrypt-cost", "4"], node_class=LowFileLimitNode) as cluster:
         leader = leader_of(cluster.start())
         with connect(leader.client_port) as c:
@@ -110,7 +110,7 @@ ATTACKS = {
 
 def attack(stack, port, count, payload):
     """Sends as much of the payload as each connection accepts."""
-    for _ in range(count):
+    for _ in range(min(count, SOCKETS_MAX)):
         s = stack.enter_context(socket.create_connection(("127.0.0.1", port), WAIT_S))
         s.setblocking(False)
         with contextlib.suppress(OSError):

@@ -11,6 +11,7 @@ from harness.cluster import BUILD, etcdctl, leader_of, run, wait_until
 from harness.disks import has_exited, lacks_space, on_small_disks, restart_and_recover
 from harness.faults import Writers, fill, flush
 from harness.rpc import Client, Put, pb, send_all
+from harness.small_machine import REQUEST_MEMORY
 
 NO_SPACE = 6
 
@@ -61,7 +62,7 @@ def test_the_disk_has_space_for_the_tombstones_of_long_keys():
 
 @pytest.mark.parametrize("is_low", [False, True])
 def test_large_requests_that_change_nothing_do_not_fill_the_disk(is_low):
-    with on_small_disks([600]) as (cluster, disks):
+    with on_small_disks([600], [REQUEST_MEMORY]) as (cluster, disks):
         node, filler = cluster.nodes[0], os.path.join(disks[0], "filler")
         if is_low:
             node.stop()
@@ -147,7 +148,7 @@ def test_no_space_for_a_snapshot_next_to_the_old_data():
 
 
 def test_the_log_that_is_kept_for_a_snapshot_does_not_fill_the_disk():
-    flags = ["--snapshot-count=100", "--snapshot-catchup-entries=100", "--election-timeout=3000"]
+    flags = ["--snapshot-count=100", "--snapshot-catchup-entries=100", "--election-timeout=3000", REQUEST_MEMORY]
     with on_small_disks([600, 600, 0], flags) as (cluster, disks):
         *others, behind = cluster.nodes
         behind.stop()

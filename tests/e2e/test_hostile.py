@@ -4,7 +4,6 @@ client (the witness) must be served during each attack, and the memory must be r
 import contextlib
 import gzip
 import os
-import resource
 import struct
 
 import pytest
@@ -157,22 +156,27 @@ def test_range_streams_leave_views_for_others(node, scenario):
     assert metric(node, "holdfast_views_refused_total") == 0
 
 
-def test_a_delayed_range_stream_reports_the_revision_that_it_read(node, scenario):
-    client = scenario.attacker()
-    client.rpc(1, "KV/Range", pb.RangeRequest(**EVERYTHING))
-    wait_until(lambda: metric(node, "holdfast_response_bytes") > 4 * MB)
-    with Rpc(node) as rpc:
-        revision = rpc.put(b"late", b"old").header.revision + 1
-        client.rpc(1, "KV/RangeStream", pb.RangeRequest(key=b"late", revision=revision, serializable=True))
-        rpc.put(b"late", b"new")
-    client.socket.sendall(frame(RESET, struct.pack(">I", 8), 0, 1) + frame(WINDOW_UPDATE, struct.pack(">I", MB)))
-    while True:
-        head = read_exactly(client.socket, 9)
-        payload = read_exactly(client.socket, int.from_bytes(head[:3], "big"))
-        if (head[3], head[8]) == (DATA, client.stream):
-            break
-    response = pb.RangeResponse.FromString(chunk_of(payload[5:]))
-    assert (response.kvs[0].value, response.header.revision) == (b"new", revision)
+def test_a_delayed_range_stream_reports_the_revision_that_it_read():
+    """The unread range congests the connection only if the response limit lets it be built in one piece."""
+    with Cluster(1, [f"--max-response-memory-bytes={512 * MB}"]) as cluster, contextlib.ExitStack() as stack:
+        node = cluster.start().nodes[0]
+        fill(node)
+        client = stack.enter_context(AttackScenario(node)).attacker()
+        client.rpc(1, "KV/Range", pb.RangeRequest(**EVERYTHING))
+        wait_until(lambda: metric(node, "holdfast_response_bytes") > 4 * MB)
+        with Rpc(node) as rpc:
+            revision = rpc.put(b"late", b"old").header.revision + 1
+            client.rpc(1, "KV/RangeStream", pb.RangeRequest(key=b"late", revision=revision, serializable=True))
+            rpc.put(b"late", b"new")
+        client.socket.sendall(frame(RESET, struct.pack(">I", 8), 0, 1) +
+                              frame(WINDOW_UPDATE, struct.pack(">I", MB)))
+        while True:
+            head = read_exactly(client.socket, 9)
+            payload = read_exactly(client.socket, int.from_bytes(head[:3], "big"))
+            if (head[3], head[8]) == (DATA, client.stream):
+                break
+        response = pb.RangeResponse.FromString(chunk_of(payload[5:]))
+        assert (response.kvs[0].value, response.header.revision) == (b"new", revision)
 
 
 def test_unread_responses_to_short_reads_are_bounded(node, scenario):
@@ -332,10 +336,8 @@ def test_a_health_watch_gets_the_status_that_it_missed_once_it_reads():
 
 def test_waiting_probes_do_not_put_a_user_on_hold():
     """Waiting probes fill more than half of the ReadIndex queue, the level at which users are put on hold."""
-    probes = 4400
-    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    with Cluster(3, FAST) as cluster, contextlib.ExitStack() as stack:
+    probes = 300
+    with Cluster(3, [*FAST, "--max-pending-requests=512"]) as cluster, contextlib.ExitStack() as stack:
         cluster.start()
         node = cluster.nodes[0]
         rpc = stack.enter_context(Rpc(node))

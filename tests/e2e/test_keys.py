@@ -4,7 +4,9 @@ import random
 
 import pytest
 
-from harness.rpc import DEADLINE_S, Compare, Delete, Put, Range, Txn, op, prefix_end, txn
+from harness.cluster import Cluster
+from harness.rpc import DEADLINE_S, Client, Compare, Delete, Put, Range, Txn, op, prefix_end, txn
+from harness.small_machine import REQUEST_MEMORY
 
 EMPTY_KEY = ("INVALID_ARGUMENT", "etcdserver: key is not provided")
 TOO_LARGE = ("INVALID_ARGUMENT", "etcdserver: request is too large")
@@ -89,14 +91,17 @@ def test_a_response_can_exceed_the_request_limit(client, prefix):
     assert [kv.value for kv in deleted.prev_kvs] == [value] * 12
 
 
-def test_previous_values_that_outgrow_the_memory_of_a_call(client, prefix):
+@pytest.mark.parametrize("members", [1, 3])
+def test_previous_values_that_outgrow_the_memory_of_a_call(members, prefix):
+    """While the rest is read, the part of the response that apply has built is charged as request memory."""
     keys = [prefix + b"%02d" % i for i in range(20)]
     values = [key.ljust(MIB) for key in keys]
-    for key, value in zip(keys, values):
-        client.put(key, value)
-    reply = client.send(txn(success=[Put(key=key, ignore_value=True, prev_kv=True) for key in keys]))
-    assert [r.response_put.prev_kv.value for r in reply.responses] == values
-    deleted = client.delete(prefix, range_end=prefix_end(prefix), prev_kv=True)
+    with Cluster(members, [REQUEST_MEMORY]) as cluster, Client(cluster.start().nodes[-1].endpoint) as client:
+        for key, value in zip(keys, values):
+            client.put(key, value)
+        reply = client.send(txn(success=[Put(key=key, ignore_value=True, prev_kv=True) for key in keys]))
+        assert [r.response_put.prev_kv.value for r in reply.responses] == values
+        deleted = client.delete(prefix, range_end=prefix_end(prefix), prev_kv=True)
     assert [kv.value for kv in deleted.prev_kvs] == values
     assert deleted.header.revision == reply.header.revision + 1
     assert deleted.header.member_id == reply.header.member_id

@@ -8,7 +8,7 @@ import pytest
 from harness.cluster import Cluster, wait_until
 from harness.faults import Rpc
 from harness.locks import Service
-from harness.metrics import MB, anon_bytes
+from harness.metrics import MB, anon_bytes, metric
 from harness.protobuf import bytes_field, number_field, read_fields
 from harness.rpc import DEADLINE_S, TIMED_OUT, Client, prefix_end
 
@@ -135,11 +135,12 @@ def test_idle_observers_keep_no_copy_of_the_value():
         rpc.put(b"e/1", bytes(MB))
         before = anon_bytes(node)
         observe = rpc.channel.unary_stream("/v3electionpb.Election/Observe")
+        count = min(200, int(metric(node, "holdfast_response_bytes_max")) // 2 // MB)
         observers = []
-        for _ in range(200):
+        for _ in range(count):
             observers.append(observe(bytes_field(1, b"e")))
             assert len(next(observers[-1])) > MB
         rpc.put(b"e/1", bytes(MB))
         for observer in observers:
             assert len(next(observer)) > MB
-        wait_until(lambda: anon_bytes(node) < before + 100 * MB, "each observer keeps a megabyte")
+        wait_until(lambda: anon_bytes(node) < before + count // 2 * MB, "each observer keeps a megabyte")

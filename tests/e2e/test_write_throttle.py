@@ -13,6 +13,7 @@ from harness.faults import FarNode, SlowLink
 from harness.locks import LOCK, lock_request
 from harness.metrics import MB, watches
 from harness.rpc import Client, Put, Range, alarm, send_all
+from harness.small_machine import REQUEST_MEMORY
 
 LONG_TIMEOUT = ["--election-timeout=3000"]
 LARGE_DELETE = pb.DeleteRangeRequest(key=bytes(MB))
@@ -41,7 +42,7 @@ def park(node, user, name, lease, count):
 @pytest.mark.parametrize("members", [1, 3])
 def test_the_cleanups_of_cancelled_locks_are_paced(members):
     """With three members, the cleanups are forwarded to the leader."""
-    with Cluster(members, LONG_TIMEOUT) as cluster:
+    with Cluster(members, [*LONG_TIMEOUT, REQUEST_MEMORY]) as cluster:
         cluster.start()
         node = follower_of(cluster) if members > 1 else cluster.nodes[0]
         with User(node.endpoint) as user:
@@ -97,7 +98,7 @@ def test_users_wait_for_a_slow_voter_while_space_is_short():
 
 
 def test_users_do_not_wait_for_a_voter_that_is_stuck():
-    with Cluster(3, LONG_TIMEOUT) as cluster:
+    with Cluster(3, [*LONG_TIMEOUT, REQUEST_MEMORY]) as cluster:
         cluster.start()
         leader, stuck = leader_of(cluster), follower_of(cluster)
         raise_nospace(leader)

@@ -1,12 +1,17 @@
-"""Limits a member's memory with a cgroup. In `make small`, each has its own under that of tools/make/small."""
+"""The limits of `make small`. Each member has its own memory cgroup, under that of tools/make/small."""
 
 import contextlib
 import os
 import pathlib
+import resource
 import shutil
 import subprocess
 
 MEMORY_BYTES = 256 << 20
+FILES_MAX = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+SOCKETS_MAX = FILES_MAX - 128  # that a test may open; pytest and the harness need the rest
+# For a test that needs tens of megabytes of request memory, more than the default on a small machine.
+REQUEST_MEMORY = f"--max-request-memory-bytes={256 << 20}"
 
 
 def disk_in_memory_bytes(data_dir):
