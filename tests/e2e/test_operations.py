@@ -12,6 +12,7 @@ import pytest
 
 from harness.cluster import HOLDFASTCTL, Cluster, Node, free_ports, holdfastctl, leader_of, run, status, wait_until
 from harness.membership import EXIT_REMOVED, get, members, put
+from harness.metrics import metric
 
 
 @pytest.fixture()
@@ -202,6 +203,14 @@ def test_rolling_restart_of_a_systemd_unit(trio, tmp_path):
     assert done.returncode == 1 and b"the command failed for" in done.stderr
     assert (tmp_path / "calls").read_text() == "127.0.0.1 sudo systemctl restart holdfast\n"
     assert "or --unit holdfast" in ctl(trio, "rolling-restart", check=False)
+
+
+def test_rolling_restart_can_tell_a_new_process_from_one_that_has_just_started():
+    """A restart is recognised by the start time, which is in whole seconds."""
+    with Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        done = run([HOLDFASTCTL, f"--endpoints={node.endpoint}", "rolling-restart", "date +%s; false"], check=False)
+        assert int(done.stdout.split()[-1]) > metric(node, "process_start_time_seconds")
 
 
 def test_rolling_restart_waits_for_the_restart(trio):

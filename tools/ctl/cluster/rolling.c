@@ -104,6 +104,17 @@ static bool wait_until_healthy(const struct ctl *ctl, struct ctl_error *ret_erro
     }
 }
 
+/* Start times are in whole seconds, so a restart could go unnoticed if the member had started
+ * earlier in the same second. */
+static bool wait_until_ready(const struct ctl *ctl, struct ctl_error *ret_error)
+{
+    enum { START_TIME_RESOLUTION_MS = 1000 };
+    if (!wait_until_healthy(ctl, ret_error))
+        return false;
+    clock_sleep_ms(START_TIME_RESOLUTION_MS);
+    return wait_until_healthy(ctl, ret_error);
+}
+
 /* Waits until r has restarted and all voters are healthy. */
 static bool wait_for_restart(const struct ctl *ctl, struct restarted *r,
                              struct ctl_error *ret_error)
@@ -172,7 +183,7 @@ static enum ctl_exit rolling_restart_run(struct ctl *ctl)
     sigaction(SIGINT, &action, NULL);
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGHUP, &action, NULL);
-    if (!wait_until_healthy(ctl, &error) || !ctl_state_get(ctl, &state, &error))
+    if (!wait_until_ready(ctl, &error) || !ctl_state_get(ctl, &state, &error))
         return ctl_report(ctl, &error);
     bool ok = state->n_members == 1 || member_command_has_placeholder(template) ||
               ctl_fail(&error, CTL_EXIT_BAD_ARGS,
