@@ -7,7 +7,6 @@
 
 enum {
     STEP_US = 20,
-    TIMEOUT_US = 10000000,
     CHANGE_US = 3000000,
     REQUEST_US = 250000, /* from the start of a membership fault to its first request */
     DOWN_US = 1000,
@@ -37,15 +36,6 @@ static uint32_t start(struct scenario_run *s)
     }
     scenario_heal(s);
     return scenario_leader(s);
-}
-
-static void step_until(struct scenario_run *s, bool (*condition)(struct scenario_run *s),
-                       const char *what)
-{
-    for (uint64_t us = 0; !scenario_has_failed(s) && !condition(s); us += STEP_US) {
-        scenario_expect(s, us < TIMEOUT_US, "%s", what);
-        scenario_advance_us(s, STEP_US);
-    }
 }
 
 /* ---- plans ---- */
@@ -153,7 +143,7 @@ static void test_stopped_nodes(struct scenario_run *s)
     start(s);
     plan_demotion(s, &demotion);
     struct sim_nemesis *nemesis = sim_nemesis_new(s->sim, &demotion);
-    step_until(s, is_change_appended, "the demotion was not appended");
+    scenario_step_until(s, STEP_US, is_change_appended, "the demotion was not appended");
     sim_nemesis_free(nemesis);
     for (uint32_t i = 0; i < host_count(s); i++)
         scenario_isolate(s, i);
@@ -196,7 +186,7 @@ static void test_promotion(struct scenario_run *s)
     scenario_expect(s, scenario_change_both(s, leader, removal, addition) == ETCD_OK,
                     "cannot replace a member");
     scenario_start_node(s, learner);
-    step_until(s, has_learner_caught_up, "the learner did not catch up");
+    scenario_step_until(s, STEP_US, has_learner_caught_up, "the learner did not catch up");
     sim_host_terminate(h); /* flushes the row */
     scenario_wait_exit(s, learner, EXIT_CODE_OK);
     plan_damage(s, &plan, 0, all_hosts(s) & ~(1u << leader));

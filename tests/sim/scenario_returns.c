@@ -16,7 +16,6 @@ enum {
     NEWCOMER = NODES + 1,
     IDLE_MS = 20000, /* several checks for a successor */
     STEP_US = 100,
-    TIMEOUT_US = 30000000,
     SLOW_BYTES_PER_S = 512 << 10, /* a snapshot then takes seconds */
 };
 
@@ -49,16 +48,6 @@ static bool victim_has_chunks(struct scenario_run *s)
 static bool victim_has_entries(struct scenario_run *s)
 {
     return victim_may_vote(s) && raft_last_pos(victim(s)->raft).index > 0 && !victim(s)->is_writing;
-}
-
-/* Takes steps that are short enough to stop in a state that lasts for one round trip. */
-static void wait_closely(struct scenario_run *s, bool (*condition)(struct scenario_run *s),
-                         const char *what)
-{
-    for (uint32_t us = 0; !scenario_has_failed(s) && !condition(s); us += STEP_US) {
-        scenario_expect(s, us < TIMEOUT_US, "%s", what);
-        scenario_advance_us(s, STEP_US);
-    }
 }
 
 static void restart_blank(struct scenario_run *s, uint32_t node)
@@ -125,7 +114,7 @@ static void test_blank(struct scenario_run *s)
 {
     struct region *region = regions_begin(s, false);
     restart_blank(s, VICTIM);
-    wait_closely(s, victim_may_vote, "the member was not replaced");
+    scenario_step_until(s, STEP_US, victim_may_vote, "the member was not replaced");
     scenario_wait_caught_up(s, VICTIM);
     restart_blank(s, VICTIM);
     fail_over_and_return(s, region);
@@ -137,9 +126,9 @@ static void test_added(struct scenario_run *s)
     bool needs_snapshot = s->sim->options.seed % 2 == 1;
     struct region *region = regions_begin(s, needs_snapshot);
     restart_blank(s, VICTIM);
-    wait_closely(s, victim_may_vote, "the member was not replaced");
+    scenario_step_until(s, STEP_US, victim_may_vote, "the member was not replaced");
     if (needs_snapshot)
-        wait_closely(s, victim_has_chunks, "the member was not sent a snapshot");
+        scenario_step_until(s, STEP_US, victim_has_chunks, "the member was not sent a snapshot");
     fail_over_and_return(s, region);
 }
 
@@ -148,7 +137,7 @@ static void test_partial_log(struct scenario_run *s)
 {
     struct region *region = regions_begin(s, false);
     restart_blank(s, VICTIM);
-    wait_closely(s, victim_has_entries, "the member was not sent the log");
+    scenario_step_until(s, STEP_US, victim_has_entries, "the member was not sent the log");
     fail_over_and_return(s, region);
 }
 
@@ -188,7 +177,7 @@ static void test_repairing(struct scenario_run *s)
 {
     struct region *region = regions_begin(s, false);
     restart_blank(s, VICTIM);
-    wait_closely(s, victim_may_vote, "the member was not replaced");
+    scenario_step_until(s, STEP_US, victim_may_vote, "the member was not replaced");
     scenario_wait_caught_up(s, VICTIM);
     store_lose(s, VICTIM);
     scenario_unblock_all(s);
@@ -219,7 +208,7 @@ static void test_own_cluster_without_term(struct scenario_run *s)
     fail_over(s, region);
     scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
     restart_blank(s, NEWCOMER);
-    wait_closely(s, newcomer_may_vote, "the member was not replaced");
+    scenario_step_until(s, STEP_US, newcomer_may_vote, "the member was not replaced");
     host_isolate(s, h);
     scenario_advance(s, IDLE_MS);
     const struct node_debug_state *w = sim_host_inspect(h);
@@ -250,7 +239,7 @@ static void test_other_history(struct scenario_run *s)
 {
     struct region *region = regions_begin(s, false);
     restart_blank(s, VICTIM);
-    wait_closely(s, victim_may_vote, "the member was not replaced");
+    scenario_step_until(s, STEP_US, victim_may_vote, "the member was not replaced");
     scenario_wait_caught_up(s, VICTIM);
     for (uint32_t i = 0; i < s->sim->host_count; i++)
         s->sim->hosts[i].is_cut_off = i != VICTIM;
@@ -331,7 +320,7 @@ static void test_earlier_epoch(struct scenario_run *s)
     force_and_grow(s);
     store_lose(s, VICTIM);
     scenario_unblock_all(s);
-    wait_closely(s, victim_is_refilling, "the member was not sent the log");
+    scenario_step_until(s, STEP_US, victim_is_refilling, "the member was not sent the log");
     host_isolate(s, h);
     scenario_advance(s, IDLE_MS);
     scenario_expect(s, awaits_repair(h), "%s is not a member that awaits repair", h->name);

@@ -16,6 +16,7 @@ enum {
     STEP_US = 1000,
     TIMEOUT_MS = 30000, /* virtual time to wait for an expected event */
     START_APART_US = 200000,
+    STEP_TIMEOUT_US = 10000000,
     REGION_STEP_MS = 100,
     REGION_TIMEOUT_MS = 60000,
 };
@@ -316,6 +317,15 @@ void scenario_wait_caught_up(struct scenario_run *s, uint32_t i)
             sim_fail(s->sim, "%s did not catch up within %d s", scenario_host(s, i)->name,
                      TIMEOUT_MS / 1000);
         scenario_advance_us(s, STEP_US);
+    }
+}
+
+void scenario_step_until(struct scenario_run *s, uint32_t step_us,
+                         bool (*condition)(struct scenario_run *s), const char *what)
+{
+    for (uint64_t us = 0; !scenario_has_failed(s) && !condition(s); us += step_us) {
+        scenario_expect(s, us < STEP_TIMEOUT_US, "%s", what);
+        scenario_advance_us(s, step_us);
     }
 }
 

@@ -64,6 +64,11 @@ bool scenario_has_failed(const struct scenario_run *s);
 void scenario_advance(struct scenario_run *s, uint64_t for_ms);
 void scenario_advance_us(struct scenario_run *s, uint64_t for_us);
 
+/* Advances in steps of step_us until `condition` holds, so that a short step can stop in a state
+ * that lasts for one round trip. `what` is the message in case of a timeout. */
+void scenario_step_until(struct scenario_run *s, uint32_t step_us,
+                         bool (*condition)(struct scenario_run *s), const char *what);
+
 /* Fails the scenario with this message unless `holds` is true. Returns `holds`. */
 bool scenario_expect(struct scenario_run *s, bool holds, const char *format, ...)
     PRINTF_FORMAT(3, 4);
