@@ -14,7 +14,8 @@
  *
  * Old copies of a cluster's data directories stay in its epoch, and would reuse its terms too. A
  * cluster that has restarted, and cannot check the archive for that, therefore skips some terms
- * before it serves clients (server/backup/archiver/chain.c). */
+ * before it serves clients (server/backup/archiver/chain.c). That jump is random too, because both
+ * copies may make it. */
 #ifndef SERVER_MEMBERS_EPOCH_H
 #define SERVER_MEMBERS_EPOCH_H
 
@@ -25,6 +26,9 @@
 
 /* The number of epochs among which a new cluster chooses. */
 #define EPOCH_STRIDE ((uint64_t)1000000)
+
+/* The shortest skip: more elections than a cluster holds between two of its backups. */
+#define EPOCH_SKIP_MIN ((uint64_t)128)
 
 static inline uint64_t epoch_of(uint64_t term)
 {
@@ -46,6 +50,20 @@ static inline uint64_t epoch_after(uint64_t term, uint64_t random)
 static inline uint64_t epoch_far_after(uint64_t term, uint64_t random)
 {
     return epoch_after(term + epoch_first_term(EPOCH_STRIDE), random);
+}
+
+/* Returns how many terms are left for skips. The second half of an epoch is left for elections. */
+static inline uint64_t epoch_skippable(uint64_t term)
+{
+    return term % EPOCH_TERMS < EPOCH_TERMS / 2 ? EPOCH_TERMS / 2 - term % EPOCH_TERMS : 0;
+}
+
+/* Returns the term to skip to, which is in the same epoch if epoch_skippable(term) > 0. The range
+ * is a fraction of what is left, so that the first skips of two copies coincide only once in about
+ * 8,000 times, and an epoch still lasts for some 400 skips. */
+static inline uint64_t epoch_skip(uint64_t term, uint64_t random)
+{
+    return term + EPOCH_SKIP_MIN + random % (EPOCH_SKIP_MIN + epoch_skippable(term) / 64);
 }
 
 /* Whether a log has diverged from an archive of the same epoch that ends at `end`. `term` is that

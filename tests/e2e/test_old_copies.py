@@ -6,11 +6,13 @@ import pytest
 
 from harness.backup import records, restore_member, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, Node, ctl, free_ports, holdfastctl, run, wait_until
+from harness.rpc import Client
 from harness.standby import accepts_writes, has_value, standbys_of, state, unreachable
 
 FENCED = "this cluster is fenced"
 DIVERGED = "diverged"
 WRITES = 10  # more than the entries of a restart
+FIRST_SKIP_TERM_MAX = 8200  # server/members/epoch.h
 
 
 @pytest.fixture
@@ -46,16 +48,25 @@ def copies_put_back(nodes):
         shutil.move(f"{node.data_dir}.copy", node.data_dir)
 
 
-def roll_back(cluster, *roots, standbys=(), outages=0):
-    """Leaves the nodes stopped, and without the key "archived". After two outages, the archive has higher terms
-    than the copies can reach in one."""
+def outgrow_one_skip(cluster, root):
+    """Restarts the cluster without its repository until its term is higher than one such restart can reach."""
+    term = 0
+    while term <= FIRST_SKIP_TERM_MAX:
+        for node in cluster.nodes:
+            node.kill()
+        with unreachable(root):
+            put_many(cluster.start(), "archived", 1)
+            with Client(cluster.nodes[0].endpoint) as client:
+                term = client.range(b"archived").header.raft_term
+
+
+def roll_back(cluster, *roots, standbys=(), outages=False):
+    """Leaves the nodes stopped, and without the key "archived". With `outages`, the archive ends with higher terms
+    than the copies can reach. Its first new entries skip none, so a copy cannot draw their term by chance."""
     copies_take([*cluster.nodes, *standbys])
-    for _ in range(outages):
-        with unreachable(roots[0]):
-            put_many(cluster.start(), "archived", WRITES)
-            for node in cluster.nodes:
-                node.kill()
     put_many(cluster.start(), "archived")
+    if outages:
+        outgrow_one_skip(cluster, roots[0])
     wait_restorable(cluster, *roots)
     copies_put_back([*cluster.nodes, *standbys])
 
@@ -134,7 +145,7 @@ def test_a_copy_from_before_archiving_uploads_no_base_backup(root):
         expect_archive_intact(cluster, root)
 
 
-@pytest.mark.parametrize("outages, writes", [(0, 3 * WRITES), (2, 3)])
+@pytest.mark.parametrize("outages, writes", [(False, 3 * WRITES), (True, 3)])
 def test_a_copy_that_has_served_cannot_be_forced(root, outages, writes):
     with Cluster(2, archiving(root)) as cluster:
         wait_restorable(cluster.start(), root)
@@ -162,7 +173,7 @@ def test_a_standby_that_has_followed_a_copy_does_not_continue_the_archive(single
         expect_archive_intact(single, root)
 
 
-@pytest.mark.parametrize("outages", [0, 2])
+@pytest.mark.parametrize("outages", [False, True])
 def test_copies_that_are_demoted_one_by_one_save_their_writes(root, outages):
     url = f"file://{root}"
     with Cluster(2, archiving(root)) as cluster, standbys_of(url, url) as group:

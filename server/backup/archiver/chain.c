@@ -17,7 +17,6 @@ enum {
     /* Clients wait this long for an unresponsive repository after an outage, during which a standby
      * may have been promoted, and when a cluster has been promoted or forced. */
     PATIENCE_MS = 3000,
-    SKIPPED_TERMS_MIN = 128, /* more elections than a cluster holds between two of its backups */
 };
 
 static bool decides(const struct archive *a)
@@ -70,14 +69,12 @@ static bool is_uncompared(const struct archive *a)
     return ship_awaits_scan(a) && archive_slot(a)->index <= a->chain.opened.index;
 }
 
-/* Whether the cluster has restarted, and has not skipped terms since (epoch.h). Half of the epoch's
- * terms are left for elections. */
+/* Whether the cluster has restarted, and has not skipped terms since (epoch.h). */
 static bool may_reuse_terms(const struct archive *a)
 {
     const struct chain *c = &a->chain;
     return is_uncompared(a) && c->now.follows_outage &&
-           c->now.term < c->opened.term + SKIPPED_TERMS_MIN &&
-           c->now.term % EPOCH_TERMS < EPOCH_TERMS / 2;
+           c->now.term < c->opened.term + EPOCH_SKIP_MIN && epoch_skippable(c->now.term) > 0;
 }
 
 static bool expects_scan(const struct archive *a, uint64_t now_ms)
@@ -582,8 +579,7 @@ static bool terms_skip(struct archive *a, uint64_t now_ms)
         return false;
     LOG_WARNF("cannot compare the log with the archive: serving clients after another election. If "
               "the members were started from old copies of their data, they will be fenced later");
-    node_raise_term(a->options.node, a->chain.now.term + SKIPPED_TERMS_MIN +
-                                         io->ops->random(io) % SKIPPED_TERMS_MIN);
+    node_raise_term(a->options.node, epoch_skip(a->chain.now.term, io->ops->random(io)));
     return true;
 }
 
