@@ -303,8 +303,7 @@ bool node_was_restored_to_latest(const struct node *node); /* storage/disk/ident
 /* Whether a restored state, if the node has one, may come from --restore-if-empty. A member that
  * has joined since cannot tell, but holds only a copy. */
 bool node_restores_itself(const struct node *node);
-const struct membership *node_membership(const struct node *node);    /* as applied */
-const struct membership_urls *node_own_peer(const struct node *node); /* as in its options */
+const struct membership *node_membership(const struct node *node); /* as applied */
 
 /* Stops the node after a failed read from `kv` (NULL for the current store). If a snapshot has
  * since replaced `kv`, the node keeps running: the old store is about to be closed, and the new one

@@ -140,11 +140,6 @@ const struct membership *node_membership(const struct node *node)
     return &node->membership;
 }
 
-const struct membership_urls *node_own_peer(const struct node *node)
-{
-    return node->options.own_peer;
-}
-
 struct node_status node_status(const struct node *node)
 {
     struct store_usage usage = store_usage(node->store);

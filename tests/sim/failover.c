@@ -11,6 +11,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
+#include "tests/sim/standby_copy.h"
 
 enum {
     STEP_MS = 100,
@@ -211,6 +212,8 @@ static void others_return(struct failover *t)
            !(t->is_healed && region_is_caught_up(t->sim) && fake_repository_has_base(t->sim))) {
         scenario_expect(&t->scenario_run, !is_too_late(t),
                         "failover: not all hosts follow the new cluster");
+        for (uint32_t i = 0; t->is_healed && i < t->sim->options.node_count; i++)
+            standby_copy_request_if_no_term(scenario_host(&t->scenario_run, i));
         step(t);
     }
 }

@@ -9,6 +9,7 @@
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
+#include "tests/sim/standby_copy.h"
 
 enum {
     NODES = 3,
@@ -94,13 +95,18 @@ static void host_return(struct scenario_run *s, uint32_t node)
 }
 
 /* The victim returns last, or the others might elect a leader that brings it up to date. */
-static void fail_over_and_return(struct scenario_run *s, struct region *region)
+static void fail_over_and_return_others(struct scenario_run *s, struct region *region)
 {
     fail_over(s, region);
     for (uint32_t i = 0; i < NODES; i++)
         if (i != VICTIM)
             host_return(s, i);
     scenario_wait_region(s, region, is_followed, "the intact members did not become standbys");
+}
+
+static void fail_over_and_return(struct scenario_run *s, struct region *region)
+{
+    fail_over_and_return_others(s, region);
     host_return(s, VICTIM);
     scenario_wait_region(s, region, is_followed, "the last member did not become a standby");
     struct object_path stray =
@@ -120,15 +126,13 @@ static void test_blank(struct scenario_run *s)
     fail_over_and_return(s, region);
 }
 
-/* The member may vote before it has seen a term. With odd seeds it gets as far as its snapshot. */
+/* The member has a term, but only part of its snapshot. */
 static void test_added(struct scenario_run *s)
 {
-    bool needs_snapshot = s->sim->options.seed % 2 == 1;
-    struct region *region = regions_begin(s, needs_snapshot);
+    struct region *region = regions_begin(s, true);
     restart_blank(s, VICTIM);
     scenario_step_until(s, STEP_US, victim_may_vote, "the member was not replaced");
-    if (needs_snapshot)
-        scenario_step_until(s, STEP_US, victim_has_chunks, "the member was not sent a snapshot");
+    scenario_step_until(s, STEP_US, victim_has_chunks, "the member was not sent a snapshot");
     fail_over_and_return(s, region);
 }
 
@@ -200,6 +204,19 @@ static bool newcomer_may_vote(struct scenario_run *s)
     return w && w->may_vote;
 }
 
+static bool is_standby(struct scenario_run *s, uint32_t node)
+{
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, node));
+    return w && start_is_read_only(&w->options->start);
+}
+
+static void expect_member_without_term(struct scenario_run *s, uint32_t node)
+{
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, node));
+    if (scenario_expect(s, w && !is_standby(s, node), "the member was demoted"))
+        scenario_expect(s, w->status.term == 0, "the member has seen a term");
+}
+
 /* Likewise, but the member has not even seen a term of its cluster. */
 static void test_own_cluster_without_term(struct scenario_run *s)
 {
@@ -216,17 +233,89 @@ static void test_own_cluster_without_term(struct scenario_run *s)
     region_free(region);
 }
 
-/* Stores what a promoted cluster with the same cluster ID, but unrelated data, would leave. */
-static void foreign_timeline_add(struct scenario_run *s, uint64_t cluster_id)
+static void archive_cut_except(struct scenario_run *s, uint32_t node)
 {
+    for (uint32_t i = 0; i < s->sim->host_count; i++)
+        s->sim->hosts[i].is_cut_off = i != scenario_host(s, node)->index;
+}
+
+/* Does not start the new member. */
+static void learner_add(struct scenario_run *s, uint32_t via, uint32_t node)
+{
+    enum { ID_BASE = 100 };
+    struct sim_host *h = scenario_host(s, node);
+    const struct member_change change = { .type = MEMBER_ADD_LEARNER,
+                                          .id = ID_BASE + node,
+                                          .peer = { 1, { h->peer_urls[0] } },
+                                          .auto_promote = AUTO_PROMOTE_HIDDEN };
+    if (scenario_has_failed(s))
+        return;
+    sim_host_assign_member(h, sim_host_inspect(scenario_host(s, via))->cluster_id, change.id);
+    scenario_expect(s, scenario_change(s, via, change) == ETCD_OK, "cannot add a member");
+}
+
+static uint32_t promoted_leader(struct scenario_run *s)
+{
+    for (uint32_t i = NODES; i < NODES + s->sim->options.standby_count; i++) {
+        const struct node_debug_state *w = sim_host_inspect(scenario_host(s, i));
+        if (w && w->status.role == RAFT_LEADER)
+            return i;
+    }
+    scenario_expect(s, false, "the promoted cluster has no leader");
+    return NODES;
+}
+
+/* The promoted cluster adds a host of the lost one, but cannot write a heartbeat that lists it. The
+ * member and the repository then look as they do in test_added_without_term. */
+static void test_new_url_without_term(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    fail_over(s, region);
+    scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
+    archive_cut_except(s, VICTIM);
+    learner_add(s, promoted_leader(s), VICTIM);
+    scenario_host(s, VICTIM)->changes_role = true;
+    scenario_start_node(s, VICTIM);
+    scenario_step_until(s, STEP_US, victim_may_vote, "the member did not join");
+    host_isolate(s, scenario_host(s, VICTIM));
+    scenario_advance(s, IDLE_MS);
+    expect_member_without_term(s, VICTIM);
+    region_free(region);
+}
+
+/* The member cannot know that its cluster is the superseded one, so the operator has to act. */
+static void test_added_without_term(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    restart_blank(s, VICTIM);
+    scenario_step_until(s, STEP_US, victim_may_vote, "the member was not replaced");
+    fail_over_and_return_others(s, region);
+    scenario_host(s, VICTIM)->changes_role = true;
+    scenario_start_node(s, VICTIM);
+    scenario_advance(s, IDLE_MS);
+    expect_member_without_term(s, VICTIM);
+    standby_copy_request_if_no_term(scenario_host(s, VICTIM));
+    scenario_wait_region(s, region, is_followed, "the last member did not become a standby");
+    region_free(region);
+}
+
+/* Stores the record and a heartbeat of another cluster with the same ID, which `describe` derives
+ * from the current record. Only `node` reaches the repository, so that the others do not react. */
+static void timeline_add(struct scenario_run *s, uint32_t node,
+                         void (*describe)(struct timeline_record *record))
+{
+    if (scenario_has_failed(s))
+        return;
+    archive_cut_except(s, node);
     struct repository *r = fake_repository_operator_open(s->sim->fake_repository);
     struct timeline_record record = { .number = 0 };
     struct heartbeat heartbeat = { .timeout_ms = IDLE_MS };
     struct error error;
+    uint64_t cluster_id = sim_host_inspect(scenario_host(s, node))->cluster_id;
     bool ok = timelines_current(r, cluster_id, &record, &error);
-    record.history ^= 2;
-    record.epoch++;
-    record.reason = EPOCH_PROMOTION;
+    describe(&record);
+    epoch_set_add(&record.chain, record.history, 0);
+    epoch_set_add(&record.chain, record.history, record.epoch);
     timeline_name(&record, record.number + 1, 0);
     ok = ok && timelines_append(r, &record, &error) &&
          heartbeat_put(r, &record.id, &heartbeat, &error);
@@ -234,17 +323,20 @@ static void foreign_timeline_add(struct scenario_run *s, uint64_t cluster_id)
     repository_close(r);
 }
 
-/* Only the victim reaches the repository, so that the others do not react to the timeline. */
+static void as_unrelated_promotion(struct timeline_record *record)
+{
+    record->history ^= 2;
+    record->epoch++;
+    record->reason = EPOCH_PROMOTION;
+}
+
 static void test_other_history(struct scenario_run *s)
 {
     struct region *region = regions_begin(s, false);
     restart_blank(s, VICTIM);
     scenario_step_until(s, STEP_US, victim_may_vote, "the member was not replaced");
     scenario_wait_caught_up(s, VICTIM);
-    for (uint32_t i = 0; i < s->sim->host_count; i++)
-        s->sim->hosts[i].is_cut_off = i != VICTIM;
-    if (!scenario_has_failed(s))
-        foreign_timeline_add(s, victim(s)->cluster_id);
+    timeline_add(s, VICTIM, as_unrelated_promotion);
     store_lose(s, VICTIM);
     region_free(region);
 }
@@ -266,18 +358,8 @@ static bool is_archived(struct scenario_run *s)
 
 static void blank_member_add(struct scenario_run *s, uint32_t node)
 {
-    enum { ID_BASE = 100 };
-    struct sim_host *h = scenario_host(s, node);
-    const struct member_change change = { .type = MEMBER_ADD_LEARNER,
-                                          .id = ID_BASE + node,
-                                          .peer = { 1, { h->peer_urls[0] } },
-                                          .auto_promote = AUTO_PROMOTE_HIDDEN };
-    if (scenario_has_failed(s))
-        return;
-    sim_host_wipe(h);
-    sim_host_assign_member(h, victim(s)->cluster_id, change.id);
-    h->flags.standby_of = "";
-    scenario_expect(s, scenario_change(s, VICTIM, change) == ETCD_OK, "cannot add a member");
+    learner_add(s, VICTIM, node);
+    scenario_host(s, node)->flags.standby_of = "";
     scenario_start_node(s, node);
     scenario_advance(s, IDLE_MS);
 }
@@ -336,10 +418,14 @@ const struct scenario scenarios_of_returns[] = {
       0 },
     { "return-awaiting-repair", "so does an added member that has lost its store", test_repairing,
       0 },
+    { "return-without-term", "one that has seen no term waits for the operator",
+      test_added_without_term, 0 },
     { "repair-is-no-demotion", "a member without data does not take its cluster for a successor",
       test_own_cluster, 0 },
     { "joining-is-no-demotion", "nor does one that has not heard from its leader",
       test_own_cluster_without_term, 0 },
+    { "new-url-is-no-demotion", "nor does one that no heartbeat lists yet",
+      test_new_url_without_term, 0 },
     { "partial-repair-is-no-demotion", "nor does one whose repair is still in an earlier epoch",
       test_earlier_epoch, 0 },
     { "other-history-is-no-successor", "a member without data ignores an unrelated timeline",

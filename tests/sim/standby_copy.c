@@ -219,6 +219,15 @@ bool standby_copy_is_due(struct sim_host *h)
     return is_due;
 }
 
+void standby_copy_request_if_no_term(struct sim_host *h)
+{
+    const struct node_debug_state *node = sim_host_inspect(h);
+    if (!node || node->status.term != 0 || start_is_read_only(&node->options->start))
+        return;
+    sim_host_kill(h);
+    h->lacks_copy = true;
+}
+
 bool standby_copy_create(struct sim_host *h)
 {
     if (h->exit_code == EXIT_CODE_DIVERGED)

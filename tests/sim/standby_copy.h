@@ -27,6 +27,10 @@ bool data_directory_create(struct sim_host *h, data_store_fn *store_make, void *
  * The host must have no process. */
 bool standby_copy_is_due(struct sim_host *h);
 
+/* Does what the operator must for a running member that has seen no term, and so is never demoted
+ * (docs/recovery.md): stops it, so that its directory is replaced with a copy. */
+void standby_copy_request_if_no_term(struct sim_host *h);
+
 /* Wipes the host's disk and creates the copy. If the standby exited to get one, it keeps its
  * minimum recovery point. The host must have no process. Returns false if the archive is still
  * empty or is unreachable. */

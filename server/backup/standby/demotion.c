@@ -66,13 +66,14 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
     if (now_ms < d->job.not_before_ms)
         *ret_wake_ms = d->job.not_before_ms;
     d->term = cluster_term(d->config->node);
-    d->own_peer = node_own_peer(d->config->node);
     d->cluster_id = node_status(d->config->node).cluster_id;
     d->own = node_lineage_required(d->config->node).id;
     /* Otherwise any history would count as later for a member that has applied nothing. */
     if (d->own.history == 0)
         d->own.history = node_history(d->config->node).id;
-    return now_ms >= d->job.not_before_ms && should_check(d, now_ms) &&
+    /* Without a term, it cannot tell which cluster added it: the superseded one, a clone, or the
+     * current one, whose heartbeat may not list it yet. */
+    return now_ms >= d->job.not_before_ms && should_check(d, now_ms) && d->term != 0 &&
            may_be_demoted(d->config->node);
 }
 
@@ -91,16 +92,6 @@ static enum fetch_err own_cluster_find(const struct demotion *d, struct reposito
         err =
             timeline.reason == EPOCH_UNFENCE ? timelines_parent(r, &timeline, error) : FETCH_ABSENT;
     return err;
-}
-
-/* An added member may vote before it has learned any term, and then knows only its address. */
-static bool may_be_own_cluster(const struct demotion *d, const struct heartbeat *heartbeat)
-{
-    const struct membership_urls *own = d->own_peer;
-    for (uint32_t i = 0; d->term == 0 && i < own->count; i++)
-        if (heartbeat_has_member_at(heartbeat, own->urls[i]))
-            return true;
-    return false;
 }
 
 /* The member waits for the successor's first heartbeat. Until then the successor may never form,
@@ -125,7 +116,7 @@ static bool check_run(struct repository_job *job)
         return own == FETCH_OK;
     if (!heartbeat_find(r, &head.current.id, &heartbeat, error))
         return false;
-    d->is_superseded = heartbeat.number > 0 && !may_be_own_cluster(d, &heartbeat);
+    d->is_superseded = heartbeat.number > 0;
     return true;
 }
 

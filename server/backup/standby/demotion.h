@@ -36,7 +36,6 @@ struct demotion {
     uint64_t cluster_id;
     struct lineage own; /* of node_lineage_required, or only the history */
     uint64_t term;      /* in the epoch of this member's cluster; 0: it has seen none */
-    const struct membership_urls *own_peer;
     struct final_upload upload;
     /* Results of the job. */
     bool is_superseded;           /* false after a failure */
