@@ -341,6 +341,46 @@ static void test_other_history(struct scenario_run *s)
     region_free(region);
 }
 
+/* What a clone finds in the repository of its original after a failover there: a sibling epoch that
+ * happens to be higher than its own, and no record of itself. */
+static void as_original_of_clone(struct timeline_record *record)
+{
+    record->epoch++;
+    record->chain = (struct epoch_set){ { 0 } };
+}
+
+/* The second region stands in for the clone: only the store says how an epoch began. */
+static void test_clone(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    fail_over(s, region);
+    scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
+    store_lose(s, NODES);
+    timeline_add(s, NODES, as_original_of_clone);
+    scenario_advance(s, IDLE_MS);
+    scenario_expect(s, awaits_repair(scenario_host(s, NODES)), "the member was demoted");
+    region_free(region);
+}
+
+static void as_restore_to_lower_epoch(struct timeline_record *record)
+{
+    record->epoch--;
+    record->reason = EPOCH_RESTORE;
+}
+
+/* A restore that undoes the promotion is later, although its terms are lower. */
+static void test_lower_epoch(struct scenario_run *s)
+{
+    struct region *region = regions_begin(s, false);
+    fail_over(s, region);
+    scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
+    store_lose(s, NODES);
+    timeline_add(s, NODES, as_restore_to_lower_epoch);
+    scenario_advance(s, IDLE_MS);
+    scenario_expect(s, is_standby(s, NODES), "the member was not demoted");
+    region_free(region);
+}
+
 /* Writes more than fits in one append, but not so much that the log is trimmed. */
 static void long_log_write(struct scenario_run *s)
 {
@@ -418,6 +458,7 @@ const struct scenario scenarios_of_returns[] = {
       0 },
     { "return-awaiting-repair", "so does an added member that has lost its store", test_repairing,
       0 },
+    { "return-after-restore", "so does one whose successor has lower terms", test_lower_epoch, 0 },
     { "return-without-term", "one that has seen no term waits for the operator",
       test_added_without_term, 0 },
     { "repair-is-no-demotion", "a member without data does not take its cluster for a successor",
@@ -430,5 +471,7 @@ const struct scenario scenarios_of_returns[] = {
       test_earlier_epoch, 0 },
     { "other-history-is-no-successor", "a member without data ignores an unrelated timeline",
       test_other_history, 0 },
+    { "original-is-no-successor", "a clone's member without data ignores the original's timeline",
+      test_clone, 0 },
     { NULL, NULL, NULL, 0 },
 };

@@ -22,14 +22,18 @@ static bool is_listed(const struct node *node)
     return membership_by_id(node_membership(node), node_status(node).member_id);
 }
 
-/* Returns a term in the epoch of this member's cluster. The log of a member that was just added, or
- * awaits repair, may be empty or end in an earlier epoch, which would make its own cluster
- * look like a successor. */
+/* The log of a member that was just added, or awaits repair, may be empty or end in an earlier
+ * epoch, which would make its own cluster look like a successor. */
+static bool has_own_log(const struct node *node)
+{
+    return node_status(node).last_index > 0 && is_listed(node) && !node_log_awaits_repair(node);
+}
+
+/* Returns a term in the epoch of this member's cluster. */
 static uint64_t cluster_term(const struct node *node)
 {
     struct node_status status = node_status(node);
-    bool has_own_log = status.last_index > 0 && is_listed(node) && !node_log_awaits_repair(node);
-    return has_own_log ? node_log_term(node, status.last_index) : status.raft.term;
+    return has_own_log(node) ? node_log_term(node, status.last_index) : status.raft.term;
 }
 
 static bool should_check(struct demotion *d, uint64_t now_ms)
@@ -66,6 +70,7 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
     if (now_ms < d->job.not_before_ms)
         *ret_wake_ms = d->job.not_before_ms;
     d->term = cluster_term(d->config->node);
+    d->has_own_log = has_own_log(d->config->node);
     d->cluster_id = node_status(d->config->node).cluster_id;
     d->own = node_lineage_required(d->config->node).id;
     /* Otherwise any history would count as later for a member that has applied nothing. */
@@ -80,13 +85,18 @@ static bool check_is_due(struct demotion *d, uint64_t now_ms, uint64_t *ret_wake
 /* ---- in the job ---- */
 
 /* A member that was down may not know yet that its own cluster has begun an epoch: either its log
- * shows that, or the cluster has lifted its fence, which keeps its members. */
+ * shows that, or the cluster has lifted its fence, which keeps its members.
+ *
+ * Without its log, a member may also belong to a clone. Epochs are random, so only the chain of
+ * records shows that the timeline came after the member's cluster. */
 static enum fetch_err own_cluster_find(const struct demotion *d, struct repository *r,
                                        struct timeline_record timeline, struct error *error)
 {
     uint64_t epoch = epoch_of(d->term);
     enum fetch_err err = FETCH_OK;
-    if (epoch != d->own.epoch && epoch > timeline.epoch)
+    bool is_earlier = d->has_own_log ? epoch <= timeline.epoch
+                                     : epoch_set_has(&timeline.chain, d->own.history, epoch);
+    if (epoch != d->own.epoch && !is_earlier)
         return FETCH_OK;
     while (err == FETCH_OK && timeline.epoch != epoch)
         err =
