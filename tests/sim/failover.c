@@ -93,14 +93,26 @@ static bool call(struct failover *t, uint32_t node, const char *path,
     return a->is_ok;
 }
 
+/* Returns NULL unless the node is running as a standby. */
+static struct api *standby_api(struct failover *t, uint32_t node)
+{
+    const struct sim_host *h = scenario_host(&t->scenario_run, node);
+    struct api *api = h->daemon ? daemon_monitor(h->daemon)->api : NULL;
+    return api && api->options.standby ? api : NULL;
+}
+
+static bool lacks_token_key(const struct failover *t, struct api *api)
+{
+    return t->scenario_run.token &&
+           token_key_id(slice_of_text(t->scenario_run.token)) > api_auth(api)->token_keys[0].id;
+}
+
 /* A standby cannot issue tokens. If the operator's login was lost with the first region, the
  * documented way to promote it is its control socket, which this stands in for. */
 static void promote_locally(struct failover *t, uint32_t node, bool keeps, int64_t *ret_revision)
 {
-    const struct sim_host *h = scenario_host(&t->scenario_run, node);
-    struct api *api = h->daemon ? daemon_monitor(h->daemon)->api : NULL;
-    if (!api || !api->options.standby ||
-        token_key_id(slice_of_text(t->scenario_run.token)) <= api_auth(api)->token_keys[0].id)
+    struct api *api = standby_api(t, node);
+    if (!api || !lacks_token_key(t, api))
         return;
     t->is_token_lost = true;
     *ret_revision = node_machine_state(api->options.node)->revision;
@@ -136,6 +148,50 @@ static uint32_t promoted_leader(struct failover *t)
     return SIM_DAEMONS_MAX;
 }
 
+static uint64_t last_index_of(const struct api *api)
+{
+    return node_status(api->options.node).last_index;
+}
+
+/* Returns the standby that is furthest ahead if all of them are stuck at a gap: the archive has
+ * later entries, but no segment or base backup that any of them could use. Otherwise NULL. */
+static struct api *furthest_at_gap(struct failover *t)
+{
+    const struct sim_options *o = &t->sim->options;
+    struct api *furthest = NULL;
+    for (uint32_t i = o->node_count; i < o->node_count + o->standby_count; i++) {
+        struct api *api = standby_api(t, i);
+        if (!api)
+            return NULL;
+        uint64_t index = last_index_of(api);
+        if (index >= fake_repository_end(t->sim) ||
+            fake_repository_reach(t->sim->fake_repository, index) > index)
+            return NULL;
+        if (!furthest || index > last_index_of(furthest))
+            furthest = api;
+    }
+    return furthest;
+}
+
+/* The first region may be lost before it completes the base backup that closes a gap. The entries
+ * after the gap are then unusable, and only the operator may give them up. A standby that has never
+ * caught up serves no clients, so this also stands in for the control socket. Returns false if the
+ * standbys are not in that situation. */
+static bool promote_at_gap(struct failover *t, int64_t *ret_revision)
+{
+    struct api *api = t->is_healed && t->fence.index == 0 ? furthest_at_gap(t) : NULL;
+    if (!api)
+        return false;
+    sim_trace_line(t->sim, "the operator gives up the archived entries after the gap at %lu",
+                   (unsigned long)last_index_of(api) + 1);
+    sim_check_may_lose(t->sim, last_index_of(api));
+    t->is_token_lost |= lacks_token_key(t, api);
+    *ret_revision = node_machine_state(api->options.node)->revision;
+    standby_promote(api->options.standby,
+                    &(struct standby_promotion){ .without_archive = true, .instead_of = "" });
+    return true;
+}
+
 /* Repeats the promotion request, as an operator would, until the new cluster has a leader. */
 static void promote(struct failover *t, bool keeps)
 {
@@ -144,7 +200,8 @@ static void promote(struct failover *t, bool keeps)
         scenario_expect(&t->scenario_run, !is_too_late(t), "failover: no cluster was formed");
         if (t->sim->now_us >= retry_us) {
             int64_t revision = t->revision;
-            standby_call(t, any_standby(t), true, keeps, &revision);
+            if (!promote_at_gap(t, &revision))
+                standby_call(t, any_standby(t), true, keeps, &revision);
             /* A repeated request may reach the new cluster, which has raised its revision. */
             if (t->fence.index == 0 && (promoted_leader(t) == SIM_DAEMONS_MAX || t->revision == 0))
                 t->revision = revision;

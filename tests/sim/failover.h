@@ -4,7 +4,8 @@
  *   FAILOVER_LOSS    all members of the first region have lost power
  *   FAILOVER_SPLIT   they keep running, presumed dead, but cannot reach the archive
  *
- * An unplanned failover may lose only entries that were not archived. Faults continue throughout.
+ * An unplanned failover may lose only entries that were not archived, or that follow a gap that no
+ * standby can cross. Faults continue throughout.
  *
  * Thread: the simulator's, but not from within an event. */
 #ifndef TESTS_SIM_FAILOVER_H

@@ -123,6 +123,10 @@ struct cipher_keys;
 bool fake_repository_store_make(struct fake_repository *fake_repository, const char *dir,
                                 const struct cipher_keys *keys, struct base *ret_base) MUST_USE;
 
+/* Returns the last entry that a reader with the log up to `index` can reach, using the newest base
+ * backup and the segments up to the next gap. The repository must be healthy. */
+uint64_t fake_repository_reach(struct fake_repository *fake_repository, uint64_t index);
+
 struct fake_repository_restored {
     bool is_ok;
     bool has_hint; /* it failed, but named a revision that can be restored */

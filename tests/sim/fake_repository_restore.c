@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/fallback.h"
@@ -199,4 +200,22 @@ bool fake_repository_store_make(struct fake_repository *v, const char *dir,
     loop_close(loop);
     repository_close(repository);
     return ok;
+}
+
+uint64_t fake_repository_reach(struct fake_repository *v, uint64_t index)
+{
+    struct error error = { 0 };
+    struct repository *repository = fake_repository_reader_open(v);
+    struct catalog catalog;
+    struct path_log file;
+    struct segment head;
+    if (catalog_open(&catalog, repository, "", "", &error)) {
+        index = max_u64(index, catalog.bases[catalog.base_count - 1].pos.index);
+        while (catalog_log_locate(&catalog, index + 1, &file, &head) == FETCH_OK &&
+               head.last.index > index)
+            index = head.last.index;
+    }
+    catalog_done(&catalog);
+    repository_close(repository);
+    return index;
 }

@@ -1,10 +1,12 @@
 /* Standbys whose archive has a gap. */
+#include "operations.pb-c.h"
 #include "server/node/inspect.h"
+#include "tests/sim/failover.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
 
-enum { STANDBY = 3 };
+enum { STANDBY = 3, IDLE_MS = 40000 };
 
 static bool standby_has_archive(struct scenario_run *s)
 {
@@ -56,8 +58,50 @@ static void test_restart_before_a_gap(struct scenario_run *s)
     region_free(region);
 }
 
+static bool has_open_gap(struct scenario_run *s)
+{
+    return fake_repository_reach(s->sim->fake_repository, 0) < fake_repository_end(s->sim);
+}
+
+/* The log is trimmed during an outage of the repository. Archiving resumes, but the cluster is lost
+ * before the base backup that closes the gap is complete. */
+static void test_loss_with_an_open_gap(struct scenario_run *s)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    struct region *region = region_new(s->sim);
+    region_heal(region);
+    fake_repository_heal(repository);
+    for (uint32_t i = 0; i < STANDBY; i++)
+        scenario_host(s, i)->log_archive_bytes_max = 64 << 10;
+    scenario_start(s);
+    put_and_follow(s, region);
+    fake_repository_trap(repository, FAKE_REPOSITORY_DOWN, ".seg");
+    scenario_write_bulk(s, scenario_leader(s));
+    fake_repository_trap(repository, FAKE_REPOSITORY_FILTERED, "/manifest");
+    scenario_wait_region(s, region, has_open_gap, "archiving did not resume after a gap");
+    if (!scenario_has_failed(s))
+        failover_begin(s->sim, FAILOVER_LOSS);
+    fake_repository_trap(repository, FAKE_REPOSITORY_HEALTHY, "");
+
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    request.promotes = true;
+    struct scenario_op *op =
+        scenario_begin(s, STANDBY, "/holdfastpb.Operations/Standby", &request.base);
+    scenario_expect(s, scenario_await(s, op)->is_ok, "the promotion was not accepted");
+    scenario_advance(s, IDLE_MS);
+    scenario_expect(s, fake_repository_timelines(repository) == 1,
+                    "a promotion gave up archived entries without --without-archive");
+    if (!scenario_has_failed(s))
+        failover_run(s->sim, region, FAILOVER_LOSS);
+    if (!scenario_has_failed(s))
+        fake_repository_check(s->sim);
+    region_free(region);
+}
+
 const struct scenario scenarios_of_gaps[] = {
     { "standby-restarts-before-a-gap", "a standby bridges a gap in the archive with its own log",
       test_restart_before_a_gap, 0 },
+    { "lost-with-an-open-gap", "only --without-archive gives up the archived entries after a gap",
+      test_loss_with_an_open_gap, 0 },
     { NULL, NULL, NULL, 0 },
 };
