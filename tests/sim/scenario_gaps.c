@@ -98,10 +98,60 @@ static void test_loss_with_an_open_gap(struct scenario_run *s)
     region_free(region);
 }
 
+static bool standby_has_end(struct scenario_run *s)
+{
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, STANDBY));
+    return w && w->state->applied.index >= fake_repository_end(s->sim);
+}
+
+/* The cluster is lost, so no base backup closes the gap. The standby restarts from a flush before
+ * it. Its log has the lost segment and `segments_after` more, but not the archive's end. */
+static void restart_before_an_open_gap(struct scenario_run *s, size_t segments_after)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    struct region *region = region_new(s->sim);
+    struct sim_host *standby = scenario_host(s, STANDBY);
+    region_heal(region);
+    fake_repository_heal(repository);
+    standby->memtable_bytes_max = 1 << 20; /* so that it does not flush */
+    scenario_start(s);
+    for (int i = 0; i < 6; i++)
+        put_and_follow(s, region);
+    struct object_path lost = fake_repository_name(repository, "/log/", segments_after);
+    if (!scenario_has_failed(s))
+        sim_host_cut_power(standby);
+    scenario_put(s, scenario_leader(s), "key", "after");
+    scenario_wait_region(s, region, is_archived, "the archive did not catch up");
+    if (!scenario_has_failed(s)) {
+        failover_begin(s->sim, FAILOVER_LOSS);
+        fake_repository_remove(repository, lost.text);
+        sim_host_power_on(standby);
+    }
+    scenario_wait_region(s, region, standby_has_end, "the standby is stuck at the gap");
+    scenario_expect(s, standby->copies == 0, "the standby needed a new copy");
+    if (!scenario_has_failed(s))
+        failover_run(s->sim, region, FAILOVER_LOSS);
+    region_free(region);
+}
+
+static void test_log_crosses_an_open_gap(struct scenario_run *s)
+{
+    restart_before_an_open_gap(s, 1);
+}
+
+static void test_log_ends_with_an_open_gap(struct scenario_run *s)
+{
+    restart_before_an_open_gap(s, 0);
+}
+
 const struct scenario scenarios_of_gaps[] = {
     { "standby-restarts-before-a-gap", "a standby bridges a gap in the archive with its own log",
       test_restart_before_a_gap, 0 },
     { "lost-with-an-open-gap", "only --without-archive gives up the archived entries after a gap",
       test_loss_with_an_open_gap, 0 },
+    { "standby-crosses-an-open-gap", "a standby's log bridges a gap that no base backup closes",
+      test_log_crosses_an_open_gap, 0 },
+    { "standby-fills-an-open-gap", "the same if its log ends just before the archive resumes",
+      test_log_ends_with_an_open_gap, 0 },
     { NULL, NULL, NULL, 0 },
 };

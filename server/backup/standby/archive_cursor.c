@@ -1,7 +1,9 @@
 #include "server/backup/standby/archive_cursor.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
+#include "proto/entry.h"
 #include "server/backup/format/catalog.h"
 #include "server/backup/format/timelines.h"
 #include "server/members/epoch.h"
@@ -48,6 +50,46 @@ static struct path_log unreadable_find(const struct catalog *c)
     return (struct path_log){ 0 };
 }
 
+/* Returns the first readable entry after a gap at `index`, or zero. A file's header has only the
+ * term of its last entry, so this reads the content. */
+static struct raft_pos gap_end_find(const struct catalog *c, uint64_t index)
+{
+    for (size_t i = 0; i < c->segment_count; i++) {
+        const struct path_log file = c->segments[i].file;
+        if (file.first_index <= index)
+            continue;
+        struct segment head;
+        struct error ignored;
+        uint8_t *bytes;
+        size_t size;
+        enum fetch_err err =
+            fetch_log(c->repository, &c->timeline.id, file, &head, &bytes, &size, &ignored);
+        if (err == FETCH_FAILED) /* the next attempt tries again */
+            break;
+        if (err != FETCH_OK)
+            continue;
+        struct entry_header first;
+        struct slice payload;
+        bool ok = entry_decode(slice_of(bytes, size), &first, &payload, &size) == ENTRY_OK;
+        free(bytes);
+        if (ok)
+            return first.pos;
+    }
+    return (struct raft_pos){ 0 };
+}
+
+/* After a restart, a standby's unconfirmed log may cross a gap that no base backup closes. It then
+ * has the first entry after the gap, or ends just before it. In that case an equal term is proof
+ * enough: one leader appended both entries, so every log with the second also has the first. */
+static void gap_matches_add(const struct catalog *c, uint64_t index, struct archive_cursor *cursor)
+{
+    struct raft_pos first = gap_end_find(c, index);
+    if (first.index == 0 || first.index > cursor->last_index)
+        return;
+    match_add(cursor, first);
+    match_add(cursor, (struct raft_pos){ first.term, first.index - 1 });
+}
+
 static enum cursor_err file_find(struct repository *r, const struct timeline_record *timeline,
                                  struct raft_pos at, struct archive_cursor *cursor,
                                  struct error *error)
@@ -77,6 +119,8 @@ static enum cursor_err file_find(struct repository *r, const struct timeline_rec
     if (c.last.last.index < cursor->last_index)
         match_add(cursor, c.last.last);
     bool has_it = err == FETCH_OK && head.last.index >= next;
+    if (!has_it && !is_at_end && err != FETCH_FAILED)
+        gap_matches_add(&c, next, cursor);
     catalog_done(&c);
     if (err == FETCH_FAILED)
         return ARCHIVE_CURSOR_FAILED;

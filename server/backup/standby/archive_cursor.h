@@ -35,10 +35,10 @@ struct archive_cursor {
     uint64_t listed_index;      /* the timeline's last readable entry when it was listed */
     struct path_log unreadable; /* a listed file that may hold later entries; zero: none */
     uint64_t base_index;        /* of a change that a base backup has, but not the log; 0: none */
-    /* Match points: archived entries. A log that has one of them has all earlier ones (Raft §5.3),
-     * which need not be read. Set after any result except ARCHIVE_CURSOR_FAILED. */
+    /* Match points: a log that has one of these positions agrees with the archive up to it (Raft
+     * §5.3), so those entries need not be read. Set after any result but ARCHIVE_CURSOR_FAILED. */
     uint32_t match_count;
-    struct raft_pos matches[ARCHIVE_CURSOR_MATCHES_MAX]; /* a fork, the log's end, a base */
+    struct raft_pos matches[ARCHIVE_CURSOR_MATCHES_MAX]; /* fork, log's end, gap's end, base */
 };
 
 /* Locates the entry after `at`. Sets `error` for ARCHIVE_CURSOR_GONE and ARCHIVE_CURSOR_FAILED.

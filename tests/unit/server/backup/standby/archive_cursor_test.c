@@ -145,24 +145,31 @@ Test(archive_cursor, reports_a_base_backup_beyond_the_end_of_the_log)
     cr_assert_eq(history.base_index, 0);
 }
 
-static bool matches(struct raft_pos at, enum cursor_err err, uint64_t index)
+static bool matches(struct raft_pos at, enum cursor_err err, struct raft_pos pos)
 {
     struct archive_cursor cursor;
     cr_assert_eq(find(at, &cursor), err);
     for (uint32_t i = 0; i < cursor.match_count; i++)
-        if (cursor.matches[i].index == index)
+        if (cursor.matches[i].index == pos.index && cursor.matches[i].term == pos.term)
             return true;
     return false;
 }
 
+static bool gap_matches(struct raft_pos at, struct raft_pos pos)
+{
+    return matches(at, ARCHIVE_CURSOR_GONE, pos);
+}
+
 Test(archive_cursor, a_base_backup_after_a_gap_is_a_match_point)
 {
-    const struct raft_pos in_gap = { NEW_TERM, FORK + 25 };
-    rig.index = FORK + 30;
+    const struct raft_pos in_gap = { NEW_TERM, FORK + 25 }, base = { NEW_TERM, FORK + 30 };
+    rig.index = base.index;
+    rig.base_term = base.term;
     archive_rig_base(&rig, 2000000);
-    cr_assert(matches(in_gap, ARCHIVE_CURSOR_OK, FORK + 30), "before the log resumes");
+    cr_assert(matches(in_gap, ARCHIVE_CURSOR_OK, base), "before the log resumes");
+    rig.term++; /* so that only the base backup has the term of its last entry */
     archive_rig_log(&rig, 10, 1);
-    cr_assert(matches(in_gap, ARCHIVE_CURSOR_GONE, FORK + 30));
+    cr_assert(matches(in_gap, ARCHIVE_CURSOR_GONE, base));
 }
 
 Test(archive_cursor, a_base_backup_beyond_the_fork_is_no_match_point)
@@ -172,7 +179,7 @@ Test(archive_cursor, a_base_backup_beyond_the_fork_is_no_match_point)
     rig.index = FORK + 10;
     archive_rig_base(&rig, 2000000);
     cr_assert_eq(repository_remove(rig.repository, path_segment(&old, 1).text), REPOSITORY_OK);
-    cr_assert_not(matches((struct raft_pos){ 1, 5 }, ARCHIVE_CURSOR_GONE, FORK + 10));
+    cr_assert_not(gap_matches((struct raft_pos){ 1, 5 }, (struct raft_pos){ 1, FORK + 10 }));
 }
 
 /* The sibling's terms are lower, so only the epoch shows that the standby is not on its path. */
@@ -226,6 +233,27 @@ Test(archive_cursor, the_end_is_unknown_while_a_damaged_file_may_lie_beyond_it)
         cr_assert_eq(repository_remove(rig.repository, path_log(&new, files[i]).text),
                      REPOSITORY_OK);
     }
+}
+
+Test(archive_cursor, the_end_of_a_gap_is_a_match_point)
+{
+    const struct raft_pos at = { NEW_TERM, 40 }, first = { NEW_TERM + 1, 51 };
+    rig.index = 50;
+    rig.term = first.term;
+    archive_rig_log(&rig, 10, 1);
+    rig.term++;
+    archive_rig_log(&rig, 10, 1);
+    cr_assert(gap_matches(at, first));
+    cr_assert(gap_matches(at, (struct raft_pos){ first.term, 50 }));
+    cr_assert_not(gap_matches(at, (struct raft_pos){ NEW_TERM, 50 }), "it may be uncommitted");
+    plant((struct path_log){ .first_index = 45 });
+    cr_assert(gap_matches(at, first), "a damaged file must not hide it");
+}
+
+Test(archive_cursor, the_end_of_a_gap_beyond_the_fork_is_no_match_point)
+{
+    cr_assert_eq(repository_remove(rig.repository, path_segment(&old, 11).text), REPOSITORY_OK);
+    cr_assert_not(gap_matches((struct raft_pos){ 1, 10 }, (struct raft_pos){ 1, FORK + 1 }));
 }
 
 Test(archive_cursor, an_error_does_not_prove_that_a_later_timeline_has_no_base_backup)
