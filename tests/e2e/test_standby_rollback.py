@@ -172,6 +172,19 @@ def test_an_absent_segment_is_not_the_end_of_the_archive(site):
     assert metric(site.standby, "holdfast_auth_state_known") == 0
 
 
+def test_a_promotion_that_waits_at_a_gap_names_the_remedy(site):
+    site.standby.start()
+    gap = site.fall_behind_a_gap()
+    site.cluster.nodes[0].kill()
+    gap.unlink()
+    site.standby.start().wait_for("the archive is missing the log")
+    with subprocess.Popen([HOLDFASTCTL, "--socket", site.standby.data_dir, "standby", "promote"],
+                          stdout=subprocess.PIPE, text=True) as promotion:
+        waiting = next((line for line in promotion.stdout if line.startswith("Still waiting")), "")
+        promotion.kill()
+    assert "missing the log" in waiting and "has a gap" in waiting and "--without-archive" in waiting
+
+
 def test_an_initial_copy_waits_for_a_named_member(site):
     [member] = site.cluster.nodes
     member.kill()

@@ -12,9 +12,9 @@ static const struct flag keep_revisions_flag =
          "do not bump the revision; safe only if no writes were lost");
 static const struct flag force_flag =
     FLAG("force", FLAG_BOOL, "false", "promote even if the old cluster still responds");
-static const struct flag without_archive_flag =
-    FLAG("without-archive", FLAG_BOOL, "false",
-         "promote even if the archive is unreachable; changes that only it has are lost");
+static const struct flag without_archive_flag = FLAG(
+    "without-archive", FLAG_BOOL, "false",
+    "promote even if the archive is unreachable or has a gap; changes that only it has are lost");
 
 static bool request_send(const struct ctl *ctl, struct promotion *p)
 {

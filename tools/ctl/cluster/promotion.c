@@ -54,7 +54,8 @@ static enum promotion_phase standby_phase(struct promotion *p, const Holdfastpb_
         return because(p, PROMOTION_PENDING, "the standby is still reading the archive");
     ctl_fail(&p->why, CTL_EXIT_ERROR, "the standby keeps retrying: %s. %s", r->archive_error,
              r->lacks_key ? "Restart it with the right --backup-keys, and promote it again"
-                          : "If the archive is lost, run `standby promote --without-archive`");
+                          : "If the archive is lost, or has a gap that no old member can fill, run "
+                            "`standby promote --without-archive`");
     return PROMOTION_STUCK;
 }
 
