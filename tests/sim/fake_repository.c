@@ -627,8 +627,8 @@ static uint64_t timeline_end(const struct sim *sim, const char *timeline, bool w
     bool was_healthy = sim->fake_repository->is_healthy;
     sim->fake_repository->is_healthy = true;
     struct repository *repository = handle_new(sim->fake_repository, NULL);
-    uint64_t end =
-        catalog_open(&catalog, repository, "", timeline, &error) ? catalog.last.last.index : 0;
+    bool is_open = fake_repository_catalog_open(&catalog, repository, timeline, &error);
+    uint64_t end = is_open ? catalog.last.last.index : 0;
     if (with_uncommitted && tails_list(repository, &catalog.timeline.id, &tails, &error) &&
         tails.count > 0 && tails.items[0].last.index > end)
         end = tails.items[0].last.index;

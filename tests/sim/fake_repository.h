@@ -123,8 +123,14 @@ struct cipher_keys;
 bool fake_repository_store_make(struct fake_repository *fake_repository, const char *dir,
                                 const struct cipher_keys *keys, struct base *ret_base) MUST_USE;
 
+/* Like catalog_open, but if no timeline has a base backup, lists the log of the last one that it
+ * tried. Nothing can be restored from such an archive, but standbys still read it. */
+struct catalog;
+bool fake_repository_catalog_open(struct catalog *c, struct repository *repository,
+                                  const char *timeline, struct error *error) MUST_USE;
+
 /* Returns the last entry that a reader with the log up to `index` can reach, using the newest base
- * backup and the segments up to the next gap. The repository must be healthy. */
+ * backup, if any, and the segments up to the next gap. The repository must be healthy. */
 uint64_t fake_repository_reach(struct fake_repository *fake_repository, uint64_t index);
 
 struct fake_repository_restored {

@@ -202,6 +202,18 @@ bool fake_repository_store_make(struct fake_repository *v, const char *dir,
     return ok;
 }
 
+bool fake_repository_catalog_open(struct catalog *c, struct repository *repository,
+                                  const char *timeline, struct error *error)
+{
+    if (catalog_open(c, repository, "", timeline, error))
+        return true;
+    const struct timeline_id id = c->timeline.id;
+    if (id.name[0] == '\0' || c->base_count > 0)
+        return false;
+    catalog_done(c);
+    return catalog_open_timeline(c, repository, &id, (struct catalog_window){ 0 }, error);
+}
+
 uint64_t fake_repository_reach(struct fake_repository *v, uint64_t index)
 {
     struct error error = { 0 };
@@ -209,8 +221,9 @@ uint64_t fake_repository_reach(struct fake_repository *v, uint64_t index)
     struct catalog catalog;
     struct path_log file;
     struct segment head;
-    if (catalog_open(&catalog, repository, "", "", &error)) {
-        index = max_u64(index, catalog.bases[catalog.base_count - 1].pos.index);
+    if (fake_repository_catalog_open(&catalog, repository, "", &error)) {
+        if (catalog.base_count > 0)
+            index = max_u64(index, catalog.bases[catalog.base_count - 1].pos.index);
         while (catalog_log_locate(&catalog, index + 1, &file, &head) == FETCH_OK &&
                head.last.index > index)
             index = head.last.index;

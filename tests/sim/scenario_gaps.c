@@ -63,9 +63,18 @@ static bool has_open_gap(struct scenario_run *s)
     return fake_repository_reach(s->sim->fake_repository, 0) < fake_repository_end(s->sim);
 }
 
+/* A rollback of the repository can have this effect, until the leader's next scan. */
+static void only_base_remove(struct scenario_run *s)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    scenario_expect(s, fake_repository_bases(repository) == 1, "expected one base backup");
+    if (!scenario_has_failed(s))
+        fake_repository_remove(repository, fake_repository_name(repository, "/manifest", 0).text);
+}
+
 /* The log is trimmed during an outage of the repository. Archiving resumes, but the cluster is lost
  * before the base backup that closes the gap is complete. */
-static void test_loss_with_an_open_gap(struct scenario_run *s)
+static void lose_with_an_open_gap(struct scenario_run *s, bool keeps_base)
 {
     struct fake_repository *repository = s->sim->fake_repository;
     struct region *region = region_new(s->sim);
@@ -82,6 +91,8 @@ static void test_loss_with_an_open_gap(struct scenario_run *s)
     if (!scenario_has_failed(s))
         failover_begin(s->sim, FAILOVER_LOSS);
     fake_repository_trap(repository, FAKE_REPOSITORY_HEALTHY, "");
+    if (!keeps_base)
+        only_base_remove(s);
 
     Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
     request.promotes = true;
@@ -95,6 +106,42 @@ static void test_loss_with_an_open_gap(struct scenario_run *s)
         failover_run(s->sim, region, FAILOVER_LOSS);
     if (!scenario_has_failed(s))
         fake_repository_check(s->sim);
+    region_free(region);
+}
+
+static void test_loss_with_an_open_gap(struct scenario_run *s)
+{
+    lose_with_an_open_gap(s, true);
+}
+
+static void test_loss_with_a_gap_and_no_base(struct scenario_run *s)
+{
+    lose_with_an_open_gap(s, false);
+}
+
+/* A standby needs no base backup to read the log, so the loss of all of them excuses nothing. */
+static void test_loss_with_no_base(struct scenario_run *s)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    struct region *region = region_new(s->sim);
+    region_heal(region);
+    fake_repository_heal(repository);
+    scenario_start(s);
+    put_and_follow(s, region);
+    uint64_t followed = fake_repository_index(s->sim);
+    sim_host_cut_power(scenario_host(s, STANDBY));
+    scenario_put(s, scenario_leader(s), "key", "after");
+    scenario_wait_region(s, region, is_archived, "the archive did not catch up");
+    uint64_t end = fake_repository_end(s->sim);
+    failover_begin(s->sim, FAILOVER_LOSS);
+    only_base_remove(s);
+    scenario_expect(s, end > followed && fake_repository_end(s->sim) == end,
+                    "the checker would not require the archived entries");
+    scenario_expect(s, fake_repository_reach(repository, followed) == end,
+                    "the operator would give up entries that the standby can read");
+    sim_host_power_on(scenario_host(s, STANDBY));
+    if (!scenario_has_failed(s))
+        failover_run(s->sim, region, FAILOVER_LOSS);
     region_free(region);
 }
 
@@ -149,6 +196,10 @@ const struct scenario scenarios_of_gaps[] = {
       test_restart_before_a_gap, 0 },
     { "lost-with-an-open-gap", "only --without-archive gives up the archived entries after a gap",
       test_loss_with_an_open_gap, 0 },
+    { "lost-with-a-gap-and-no-base", "the same if the archive has lost all its base backups",
+      test_loss_with_a_gap_and_no_base, 0 },
+    { "lost-with-no-base", "without a gap, such an archive still gives a promotion its whole log",
+      test_loss_with_no_base, 0 },
     { "standby-crosses-an-open-gap", "a standby's log bridges a gap that no base backup closes",
       test_log_crosses_an_open_gap, 0 },
     { "standby-fills-an-open-gap", "the same if its log ends just before the archive resumes",
