@@ -8,6 +8,7 @@
 #include "server/auth/token.h"
 #include "server/backup/standby/standby.h"
 #include "server/monitor/endpoints.h"
+#include "server/node/min_point.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/scenario.h"
@@ -153,37 +154,43 @@ static uint64_t last_index_of(const struct api *api)
     return node_status(api->options.node).last_index;
 }
 
-/* Returns the standby that is furthest ahead if all of them are stuck at a gap: the archive has
- * later entries, but no segment or base backup that any of them could use. Otherwise NULL. */
-static struct api *furthest_at_gap(struct failover *t)
+static bool is_blocked(const struct failover *t, const struct api *api)
+{
+    const struct node *node = api->options.node;
+    return fake_repository_blocks(t->sim->fake_repository, node_status(node).cluster_id,
+                                  node_lineage_required(node).id.timeline, last_index_of(api));
+}
+
+/* Returns the standby that is furthest ahead if the archive blocks all of them, otherwise NULL. One
+ * that has no data cannot start without a base backup, so it does not count. */
+static struct api *furthest_if_blocked(struct failover *t)
 {
     const struct sim_options *o = &t->sim->options;
+    bool has_base = fake_repository_bases(t->sim->fake_repository) > 0;
     struct api *furthest = NULL;
     for (uint32_t i = o->node_count; i < o->node_count + o->standby_count; i++) {
+        if (scenario_host(&t->scenario_run, i)->lacks_copy && !has_base)
+            continue;
         struct api *api = standby_api(t, i);
-        if (!api)
+        if (!api || !is_blocked(t, api))
             return NULL;
-        uint64_t index = last_index_of(api);
-        if (index >= fake_repository_end(t->sim) ||
-            fake_repository_reach(t->sim->fake_repository, index) > index)
-            return NULL;
-        if (!furthest || index > last_index_of(furthest))
+        if (!furthest || last_index_of(api) > last_index_of(furthest))
             furthest = api;
     }
     return furthest;
 }
 
-/* The first region may be lost before it completes the base backup that closes a gap. The entries
- * after the gap are then unusable, and only the operator may give them up. A standby that has never
- * caught up serves no clients, so this also stands in for the control socket. Returns false if the
- * standbys are not in that situation. */
-static bool promote_at_gap(struct failover *t, int64_t *ret_revision)
+/* The first region may be lost before it has repaired the archive after an outage or a rollback.
+ * The standbys then cannot reach the archive's end, or cannot tell where it is, and only the
+ * operator may give up on it. A standby that has never caught up serves no clients, so this also
+ * stands in for the control socket. Returns false if the standbys are not in that situation. */
+static bool promote_if_blocked(struct failover *t, int64_t *ret_revision)
 {
-    struct api *api = t->is_healed && t->fence.index == 0 ? furthest_at_gap(t) : NULL;
+    struct api *api = t->is_healed && t->fence.index == 0 ? furthest_if_blocked(t) : NULL;
     if (!api)
         return false;
-    sim_trace_line(t->sim, "the operator gives up the archived entries after the gap at %lu",
-                   (unsigned long)last_index_of(api) + 1);
+    sim_trace_line(t->sim, "the operator gives up the archive after entry %lu",
+                   (unsigned long)last_index_of(api));
     sim_check_may_lose(t->sim, last_index_of(api));
     t->is_token_lost |= lacks_token_key(t, api);
     *ret_revision = node_machine_state(api->options.node)->revision;
@@ -200,7 +207,7 @@ static void promote(struct failover *t, bool keeps)
         scenario_expect(&t->scenario_run, !is_too_late(t), "failover: no cluster was formed");
         if (t->sim->now_us >= retry_us) {
             int64_t revision = t->revision;
-            if (!promote_at_gap(t, &revision))
+            if (!promote_if_blocked(t, &revision))
                 standby_call(t, any_standby(t), true, keeps, &revision);
             /* A repeated request may reach the new cluster, which has raised its revision. */
             if (t->fence.index == 0 && (promoted_leader(t) == SIM_DAEMONS_MAX || t->revision == 0))

@@ -56,6 +56,7 @@ struct fake_repository {
     struct prng rng;
     uint64_t outage_seed; /* seed for the outage periods */
     bool is_healthy;
+    bool has_lost_record; /* in a rollback */
     uint64_t put_count;
     uint64_t repaired_us;   /* earliest time at which a rollback counts as repaired */
     uint64_t merge_us;      /* when segments are next bundled */
@@ -436,6 +437,7 @@ uint64_t fake_repository_puts(const struct fake_repository *v)
 
 void fake_repository_lose(struct fake_repository *v, uint64_t kept)
 {
+    size_t records = fake_repository_timelines(v);
     for (size_t i = v->count; i > 0; i--) {
         if (v->objects[i - 1].number >= kept)
             free(object_take(v, i - 1).bytes);
@@ -447,10 +449,16 @@ void fake_repository_lose(struct fake_repository *v, uint64_t kept)
             free(v->gone[i].bytes);
     }
     v->gone_count = 0;
+    v->has_lost_record |= fake_repository_timelines(v) < records;
     /* Every version of a repository has the marker, without which it counts as not mounted. */
     if (!object_find(v, MARKER_NAME))
         object_insert(v, &(struct object){ .name = MARKER_NAME, .bytes = calloc(1, 1), .size = 1 });
     v->repaired_us = v->sim->now_us + 1000 * (ARCHIVE_SCAN_MS + REPAIR_MS);
+}
+
+bool fake_repository_has_lost_record(const struct fake_repository *v)
+{
+    return v->has_lost_record;
 }
 
 void fake_repository_roll_back(struct fake_repository *v)

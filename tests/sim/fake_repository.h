@@ -40,6 +40,8 @@ void fake_repository_roll_back(struct fake_repository *fake_repository);
 /* Rolls the repository back to the point at which fake_repository_puts returned `puts`. */
 void fake_repository_lose(struct fake_repository *fake_repository, uint64_t puts);
 uint64_t fake_repository_puts(const struct fake_repository *fake_repository);
+/* Returns true if any rollback has erased a timeline record. */
+bool fake_repository_has_lost_record(const struct fake_repository *fake_repository);
 
 /* Stores the puts that timed out (sim_host.has_late_puts), if that fault has ended. */
 void fake_repository_land_late_puts(struct fake_repository *fake_repository);
@@ -129,9 +131,12 @@ struct catalog;
 bool fake_repository_catalog_open(struct catalog *c, struct repository *repository,
                                   const char *timeline, struct error *error) MUST_USE;
 
-/* Returns the last entry that a reader with the log up to `index` can reach, using the newest base
- * backup, if any, and the segments up to the next gap. The repository must be healthy. */
-uint64_t fake_repository_reach(struct fake_repository *fake_repository, uint64_t index);
+/* Returns true if a standby with the log up to `index`, which has seen timeline number `known`, can
+ * be promoted only with --without-archive. That takes two things: the archive has no segment or
+ * base backup that it could use, and it has a gap there or has lost a record that the standby
+ * needs. The repository must be healthy. */
+bool fake_repository_blocks(struct fake_repository *fake_repository, uint64_t cluster_id,
+                            uint32_t known, uint64_t index);
 
 struct fake_repository_restored {
     bool is_ok;

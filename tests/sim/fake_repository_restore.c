@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/number.h"
 #include "rpc/loop/loop.h"
+#include "server/backup/format/timelines.h"
 #include "server/backup/restore/directory.h"
 #include "server/backup/restore/fallback.h"
 #include "tests/sim/check_internal.h"
@@ -214,21 +215,56 @@ bool fake_repository_catalog_open(struct catalog *c, struct repository *reposito
     return catalog_open_timeline(c, repository, &id, (struct catalog_window){ 0 }, error);
 }
 
-uint64_t fake_repository_reach(struct fake_repository *v, uint64_t index)
+enum outlook {
+    OUTLOOK_MORE, /* a segment or base backup takes the standby further */
+    OUTLOOK_END,
+    OUTLOOK_GAP,
+    OUTLOOK_NO_RECORD,
+};
+
+static enum outlook timeline_outlook(struct repository *r, const struct timeline_id *id,
+                                     uint64_t index)
 {
     struct error error = { 0 };
-    struct repository *repository = fake_repository_reader_open(v);
-    struct catalog catalog;
+    struct catalog c;
     struct path_log file;
     struct segment head;
-    if (fake_repository_catalog_open(&catalog, repository, "", &error)) {
-        if (catalog.base_count > 0)
-            index = max_u64(index, catalog.bases[catalog.base_count - 1].pos.index);
-        while (catalog_log_locate(&catalog, index + 1, &file, &head) == FETCH_OK &&
-               head.last.index > index)
-            index = head.last.index;
+    ASSERT(catalog_open_timeline(&c, r, id, (struct catalog_window){ 0 }, &error));
+    enum outlook outlook = c.last.last.index > index ? OUTLOOK_GAP : OUTLOOK_END;
+    if ((c.base_count > 0 && c.bases[c.base_count - 1].pos.index > index) ||
+        (catalog_log_locate(&c, index + 1, &file, &head) == FETCH_OK && head.last.index > index))
+        outlook = OUTLOOK_MORE;
+    catalog_done(&c);
+    return outlook;
+}
+
+/* Walks back from the current timeline to the one that holds the entry after `index`. Unlike a
+ * restore, a standby also reads timelines that have no base backup. This does not use the standby's
+ * cursor, whose mistakes must not become an excuse. */
+static enum outlook archive_outlook(struct repository *r, uint64_t cluster_id, uint32_t known,
+                                    uint64_t index)
+{
+    struct error error = { 0 };
+    struct timeline_record timeline;
+    if (!timelines_current(r, cluster_id, &timeline, &error))
+        return OUTLOOK_NO_RECORD;
+    bool is_stale = timeline.number < known;
+    enum outlook outlook = timeline_outlook(r, &timeline.id, index);
+    while (outlook != OUTLOOK_MORE && index < timeline.parent_index) {
+        if (timelines_parent(r, &timeline, &error) != FETCH_OK)
+            return OUTLOOK_NO_RECORD;
+        outlook = timeline_outlook(r, &timeline.id, index);
     }
-    catalog_done(&catalog);
+    return outlook == OUTLOOK_END && is_stale ? OUTLOOK_NO_RECORD : outlook;
+}
+
+bool fake_repository_blocks(struct fake_repository *v, uint64_t cluster_id, uint32_t known,
+                            uint64_t index)
+{
+    struct repository *repository = fake_repository_reader_open(v);
+    enum outlook outlook = archive_outlook(repository, cluster_id, known, index);
     repository_close(repository);
-    return index;
+    /* Without a rollback, a missing record is a bug. */
+    return outlook == OUTLOOK_GAP ||
+           (outlook == OUTLOOK_NO_RECORD && fake_repository_has_lost_record(v));
 }

@@ -1,4 +1,4 @@
-/* Standbys whose archive has a gap. */
+/* Standbys whose archive has a gap, or has lost a timeline record. */
 #include "operations.pb-c.h"
 #include "server/node/inspect.h"
 #include "tests/sim/failover.h"
@@ -6,7 +6,7 @@
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
 
-enum { STANDBY = 3, IDLE_MS = 40000 };
+enum { STANDBY = 3, LAST_STANDBY = 5, IDLE_MS = 40000 };
 
 static bool standby_has_archive(struct scenario_run *s)
 {
@@ -58,9 +58,35 @@ static void test_restart_before_a_gap(struct scenario_run *s)
     region_free(region);
 }
 
-static bool has_open_gap(struct scenario_run *s)
+static bool is_blocked(struct scenario_run *s)
 {
-    return fake_repository_reach(s->sim->fake_repository, 0) < fake_repository_end(s->sim);
+    const struct node *node = sim_host_node(scenario_host(s, STANDBY));
+    return node &&
+           fake_repository_blocks(s->sim->fake_repository, node_status(node).cluster_id,
+                                  node_lineage(node)->timeline, node_status(node).last_index);
+}
+
+/* The first region is gone. A promotion must not complete until the operator adds the flag. */
+static void fail_over_without_archive(struct scenario_run *s, struct region *region,
+                                      enum failover_kind how)
+{
+    size_t records = fake_repository_timelines(s->sim->fake_repository);
+    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
+    request.promotes = true;
+    struct scenario_op *op =
+        scenario_begin(s, STANDBY, "/holdfastpb.Operations/Standby", &request.base);
+    scenario_expect(s, scenario_await(s, op)->is_ok, "the promotion was not accepted");
+    scenario_advance(s, IDLE_MS);
+    const struct node_debug_state *w = sim_host_inspect(scenario_host(s, STANDBY));
+    scenario_expect(s,
+                    fake_repository_timelines(s->sim->fake_repository) == records && w &&
+                        start_is_read_only(&w->options->start),
+                    "a promotion gave up archived entries without --without-archive");
+    if (!scenario_has_failed(s))
+        failover_run(s->sim, region, how);
+    if (!scenario_has_failed(s))
+        fake_repository_check(s->sim);
+    region_free(region);
 }
 
 /* A rollback of the repository can have this effect, until the leader's next scan. */
@@ -87,26 +113,13 @@ static void lose_with_an_open_gap(struct scenario_run *s, bool keeps_base)
     fake_repository_trap(repository, FAKE_REPOSITORY_DOWN, ".seg");
     scenario_write_bulk(s, scenario_leader(s));
     fake_repository_trap(repository, FAKE_REPOSITORY_FILTERED, "/manifest");
-    scenario_wait_region(s, region, has_open_gap, "archiving did not resume after a gap");
+    scenario_wait_region(s, region, is_blocked, "archiving did not resume after a gap");
     if (!scenario_has_failed(s))
         failover_begin(s->sim, FAILOVER_LOSS);
     fake_repository_trap(repository, FAKE_REPOSITORY_HEALTHY, "");
     if (!keeps_base)
         only_base_remove(s);
-
-    Holdfastpb__StandbyRequest request = HOLDFASTPB__STANDBY_REQUEST__INIT;
-    request.promotes = true;
-    struct scenario_op *op =
-        scenario_begin(s, STANDBY, "/holdfastpb.Operations/Standby", &request.base);
-    scenario_expect(s, scenario_await(s, op)->is_ok, "the promotion was not accepted");
-    scenario_advance(s, IDLE_MS);
-    scenario_expect(s, fake_repository_timelines(repository) == 1,
-                    "a promotion gave up archived entries without --without-archive");
-    if (!scenario_has_failed(s))
-        failover_run(s->sim, region, FAILOVER_LOSS);
-    if (!scenario_has_failed(s))
-        fake_repository_check(s->sim);
-    region_free(region);
+    fail_over_without_archive(s, region, FAILOVER_LOSS);
 }
 
 static void test_loss_with_an_open_gap(struct scenario_run *s)
@@ -129,6 +142,8 @@ static void test_loss_with_no_base(struct scenario_run *s)
     scenario_start(s);
     put_and_follow(s, region);
     uint64_t followed = fake_repository_index(s->sim);
+    const struct node *leader = sim_host_node(scenario_host(s, scenario_leader(s)));
+    uint64_t cluster_id = leader ? node_status(leader).cluster_id : 0;
     sim_host_cut_power(scenario_host(s, STANDBY));
     scenario_put(s, scenario_leader(s), "key", "after");
     scenario_wait_region(s, region, is_archived, "the archive did not catch up");
@@ -137,7 +152,7 @@ static void test_loss_with_no_base(struct scenario_run *s)
     only_base_remove(s);
     scenario_expect(s, end > followed && fake_repository_end(s->sim) == end,
                     "the checker would not require the archived entries");
-    scenario_expect(s, fake_repository_reach(repository, followed) == end,
+    scenario_expect(s, !fake_repository_blocks(repository, cluster_id, 1, followed),
                     "the operator would give up entries that the standby can read");
     sim_host_power_on(scenario_host(s, STANDBY));
     if (!scenario_has_failed(s))
@@ -191,6 +206,171 @@ static void test_log_ends_with_an_open_gap(struct scenario_run *s)
     restart_before_an_open_gap(s, 0);
 }
 
+/* ---- rollbacks and later timelines ---- */
+
+/* Unlike is_archived, needs no base backup. */
+static bool log_is_archived(struct scenario_run *s)
+{
+    const struct node *leader = sim_host_node(scenario_host(s, scenario_leader(s)));
+    return leader && fake_repository_index(s->sim) >= node_log_progress(leader).index;
+}
+
+static bool group_has_log(struct scenario_run *s)
+{
+    for (uint32_t i = STANDBY; i <= LAST_STANDBY; i++) {
+        const struct sim_host *h = scenario_host(s, i);
+        const struct node_debug_state *w = sim_host_inspect(h);
+        if (h->has_power && (!w || w->state->applied.index < fake_repository_index(s->sim)))
+            return false;
+    }
+    return log_is_archived(s);
+}
+
+static void put_and_await(struct scenario_run *s, struct region *region,
+                          bool (*condition)(struct scenario_run *s))
+{
+    scenario_put(s, scenario_leader(s), "key", "value");
+    scenario_wait_region(s, region, condition, "a write was not replicated");
+}
+
+static struct region *group_start(struct scenario_run *s, bool starts_last)
+{
+    struct region *region = region_new(s->sim);
+    region_heal(region);
+    fake_repository_heal(s->sim->fake_repository);
+    if (!starts_last)
+        sim_host_cut_power(scenario_host(s, LAST_STANDBY));
+    scenario_start(s);
+    put_and_await(s, region, group_has_log);
+    return region;
+}
+
+static void group_cut_off(struct scenario_run *s, bool is_cut_off)
+{
+    for (uint32_t i = STANDBY; i <= LAST_STANDBY; i++)
+        scenario_host(s, i)->is_cut_off = is_cut_off;
+}
+
+static void first_region_lose(struct scenario_run *s)
+{
+    if (!scenario_has_failed(s))
+        failover_begin(s->sim, FAILOVER_LOSS);
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_HEALTHY, "");
+    group_cut_off(s, false);
+}
+
+/* The old cluster keeps running, but never reaches the repository after the rollback. */
+static void test_split_with_an_empty_archive(struct scenario_run *s)
+{
+    struct region *region = group_start(s, true);
+    failover_begin(s->sim, FAILOVER_SPLIT);
+    fake_repository_lose(s->sim->fake_repository, 0);
+    fail_over_without_archive(s, region, FAILOVER_SPLIT);
+}
+
+static void test_loss_with_a_blank_standby(struct scenario_run *s)
+{
+    struct region *region = group_start(s, false);
+    first_region_lose(s);
+    fake_repository_lose(s->sim->fake_repository, 0);
+    fail_over_without_archive(s, region, FAILOVER_LOSS);
+}
+
+static bool has_first_directory(struct scenario_run *s)
+{
+    return fake_repository_name(s->sim->fake_repository, "/00000001-", 0).text[0] != '\0';
+}
+
+/* The leader writes a heartbeat to its timeline before it has replaced the record. */
+static void test_loss_with_no_record(struct scenario_run *s)
+{
+    struct region *region = group_start(s, true);
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_FILTERED, "/timelines/");
+    fake_repository_lose(s->sim->fake_repository, 0);
+    scenario_wait_region(s, region, has_first_directory, "the leader wrote no heartbeat");
+    first_region_lose(s);
+    fail_over_without_archive(s, region, FAILOVER_LOSS);
+}
+
+static bool has_second_record(struct scenario_run *s)
+{
+    return fake_repository_name(s->sim->fake_repository, "/timelines/00000002", 0).text[0] != '\0';
+}
+
+/* The leader replaces the lost record with a new timeline, but stores nothing in it. */
+static void lose_with_no_parent(struct scenario_run *s, struct region *region)
+{
+    fake_repository_trap(s->sim->fake_repository, FAKE_REPOSITORY_FILTERED, "/00000002-");
+    fake_repository_lose(s->sim->fake_repository, 0);
+    scenario_wait_region(s, region, has_second_record, "the leader stored no new record");
+    first_region_lose(s);
+}
+
+static void test_loss_before_a_fork(struct scenario_run *s)
+{
+    struct region *region = group_start(s, true);
+    group_cut_off(s, true);
+    put_and_await(s, region, log_is_archived);
+    lose_with_no_parent(s, region);
+    fail_over_without_archive(s, region, FAILOVER_LOSS);
+}
+
+static void test_loss_at_a_fork(struct scenario_run *s)
+{
+    struct region *region = group_start(s, true);
+    lose_with_no_parent(s, region);
+    scenario_expect(s, !is_blocked(s), "the standby does not need the lost record");
+    if (!scenario_has_failed(s))
+        failover_run(s->sim, region, FAILOVER_LOSS);
+    region_free(region);
+}
+
+/* Junk at the next segment names makes the leader fork. The new timeline gets no base backup. */
+static void timeline_fork(struct scenario_run *s, struct region *region)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    size_t objects = fake_repository_objects(repository);
+    group_cut_off(s, true);
+    fake_repository_trap(repository, FAKE_REPOSITORY_FILTERED, "/manifest");
+    fake_repository_plant_segments(s->sim);
+    size_t planted = fake_repository_objects(repository) - objects;
+    put_and_await(s, region, has_second_record);
+    for (size_t i = 0; i < planted && !scenario_has_failed(s); i++) {
+        size_t skipped = 0;
+        while (strstr(fake_repository_name(repository, "/log/", skipped).text, "/00000002-"))
+            skipped++;
+        fake_repository_remove(repository, fake_repository_name(repository, "/log/", skipped).text);
+    }
+    group_cut_off(s, false);
+    put_and_await(s, region, group_has_log);
+}
+
+static void test_loss_with_a_gap_after_a_fork(struct scenario_run *s)
+{
+    struct fake_repository *repository = s->sim->fake_repository;
+    struct region *region = group_start(s, true);
+    timeline_fork(s, region);
+    group_cut_off(s, true);
+    put_and_await(s, region, log_is_archived);
+    struct object_path lost = fake_repository_name(repository, "/log/", 0);
+    put_and_await(s, region, log_is_archived);
+    first_region_lose(s);
+    scenario_expect(s, !is_blocked(s), "the operator would give up entries that can be read");
+    if (!scenario_has_failed(s))
+        fake_repository_remove(repository, lost.text);
+    fail_over_without_archive(s, region, FAILOVER_LOSS);
+}
+
+static void test_loss_with_an_earlier_record(struct scenario_run *s)
+{
+    struct region *region = group_start(s, true);
+    uint64_t puts = fake_repository_puts(s->sim->fake_repository);
+    timeline_fork(s, region);
+    first_region_lose(s);
+    fake_repository_lose(s->sim->fake_repository, puts);
+    fail_over_without_archive(s, region, FAILOVER_LOSS);
+}
+
 const struct scenario scenarios_of_gaps[] = {
     { "standby-restarts-before-a-gap", "a standby bridges a gap in the archive with its own log",
       test_restart_before_a_gap, 0 },
@@ -204,5 +384,19 @@ const struct scenario scenarios_of_gaps[] = {
       test_log_crosses_an_open_gap, 0 },
     { "standby-fills-an-open-gap", "the same if its log ends just before the archive resumes",
       test_log_ends_with_an_open_gap, 0 },
+    { "split-with-an-empty-archive", "after a total rollback, a promotion needs --without-archive",
+      test_split_with_an_empty_archive, 0 },
+    { "lost-with-a-blank-standby", "the same if one standby has not made its copy yet",
+      test_loss_with_a_blank_standby, 0 },
+    { "lost-with-no-record", "the same if the archive has a timeline's directory, but no record",
+      test_loss_with_no_record, 0 },
+    { "lost-before-a-fork", "the same if the standbys have not reached the only recorded timeline",
+      test_loss_before_a_fork, 0 },
+    { "lost-at-a-fork", "standbys that have reached it need no flag", test_loss_at_a_fork, 0 },
+    { "lost-with-a-gap-after-a-fork",
+      "a gap needs the flag in a timeline without a base backup too",
+      test_loss_with_a_gap_after_a_fork, 0 },
+    { "lost-with-an-earlier-record", "so does a rollback to before the standbys' timeline",
+      test_loss_with_an_earlier_record, 0 },
     { NULL, NULL, NULL, 0 },
 };
