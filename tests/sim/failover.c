@@ -83,12 +83,20 @@ static uint32_t any_standby(struct failover *t)
     return o->node_count + (uint32_t)prng_below(&t->scenario_run.rng, o->standby_count);
 }
 
-static bool call(struct failover *t, uint32_t node, const char *path,
-                 const ProtobufCMessage *message, int64_t *ret_revision)
+static const struct scenario_response *response_of(struct failover *t, uint32_t node,
+                                                   const char *path,
+                                                   const ProtobufCMessage *message)
 {
     const struct scenario_response *a =
         scenario_await(&t->scenario_run, scenario_begin(&t->scenario_run, node, path, message));
     t->is_token_rejected = a->status == GRPC_UNAUTHENTICATED;
+    return a;
+}
+
+static bool call(struct failover *t, uint32_t node, const char *path,
+                 const ProtobufCMessage *message, int64_t *ret_revision)
+{
+    const struct scenario_response *a = response_of(t, node, path, message);
     if (a->is_ok)
         *ret_revision = a->revision;
     return a->is_ok;
@@ -130,7 +138,11 @@ static void standby_call(struct failover *t, uint32_t node, bool promotes, bool 
     request.keeps_revisions = keeps;
     request.fence_index = t->fence.index;
     request.fence_term = t->fence.term;
-    call(t, node, "/holdfastpb.Operations/Standby", &request.base, revision);
+    const struct scenario_response *a =
+        response_of(t, node, "/holdfastpb.Operations/Standby", &request.base);
+    /* A member of the new cluster may have applied the bump, even before that cluster is formed. */
+    if (a->is_ok && a->is_standby)
+        *revision = a->revision;
     if (promotes && t->is_token_rejected)
         promote_locally(t, node, keeps, revision);
 }
@@ -209,7 +221,7 @@ static void promote(struct failover *t, bool keeps)
             int64_t revision = t->revision;
             if (!promote_if_blocked(t, &revision))
                 standby_call(t, any_standby(t), true, keeps, &revision);
-            /* A repeated request may reach the new cluster, which has raised its revision. */
+            /* A standby may already follow the new cluster, which has raised its revision. */
             if (t->fence.index == 0 && (promoted_leader(t) == SIM_DAEMONS_MAX || t->revision == 0))
                 t->revision = revision;
             retry_us = t->sim->now_us + RETRY_MS * 1000;

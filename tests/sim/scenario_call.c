@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "operations.pb-c.h"
 #include "rpc.pb-c.h"
 #include "tests/sim/check.h"
 #include "tests/sim/scenario_run.h"
@@ -70,12 +71,26 @@ static bool stream_decode(struct scenario_response *a, struct slice bytes)
     return has_range;
 }
 
+static bool standby_decode(struct scenario_response *a, struct slice bytes)
+{
+    Holdfastpb__StandbyResponse *r =
+        holdfastpb__standby_response__unpack(NULL, bytes.size, bytes.data);
+    if (!r)
+        return false;
+    header_take(a, r->header);
+    a->is_standby = r->is_standby;
+    holdfastpb__standby_response__free_unpacked(r, NULL);
+    return true;
+}
+
 static bool response_decode(struct scenario_op *op)
 {
     struct slice bytes = op->call.response;
     struct scenario_response *a = &op->response;
     if (strcmp(op->call.path, "/etcdserverpb.KV/RangeStream") == 0)
         return stream_decode(a, bytes);
+    if (strcmp(op->call.path, "/holdfastpb.Operations/Standby") == 0)
+        return standby_decode(a, bytes);
     bool is_range = strcmp(op->call.path, "/etcdserverpb.KV/Range") == 0;
     if (!is_range) {
         /* The header is field 1 of all responses; the other fields are skipped. */

@@ -2,11 +2,12 @@
 #include "operations.pb-c.h"
 #include "server/node/inspect.h"
 #include "tests/sim/check.h"
+#include "tests/sim/failover.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
 
-enum { FIRST = 3, SECOND, THIRD, IDLE_MS = 40000 };
+enum { FIRST = 3, SECOND, THIRD, IDLE_MS = 40000, SHORT_STEP_US = 50 };
 
 static bool is_followed(struct scenario_run *s)
 {
@@ -129,6 +130,40 @@ static void test_competing_promotions(struct scenario_run *s)
     region_free(region);
 }
 
+/* Returns the first node of the group to have applied the revision bump, or SCENARIO_NO_NODE. */
+static uint32_t bumped_node(struct scenario_run *s)
+{
+    for (uint32_t i = FIRST; i <= THIRD; i++) {
+        const struct node_debug_state *w = sim_host_inspect(scenario_host(s, i));
+        if (w && w->state->revision > (int64_t)SUCCESSION_REVISION_BUMP)
+            return i;
+    }
+    return SCENARIO_NO_NODE;
+}
+
+/* The new cluster loses its quorum after the revision bump, but before it has replaced the old
+ * members. The operator repeats the request, and may be told the bumped revision. */
+static void test_quorum_lost_after_the_bump(struct scenario_run *s)
+{
+    struct region *region = two_fall_behind(s, 0);
+    scenario_host(s, SECOND)->is_cut_off = scenario_host(s, THIRD)->is_cut_off = false;
+    sim_check_may_lose(s->sim, fake_repository_end(s->sim));
+    promote(s, FIRST, false);
+    uint64_t end_us = s->sim->now_us + IDLE_MS * 1000;
+    while (!scenario_has_failed(s) && bumped_node(s) == SCENARIO_NO_NODE) {
+        scenario_expect(s, s->sim->now_us < end_us, "the revision was not bumped");
+        region_turn(region);
+        scenario_advance_us(s, SHORT_STEP_US);
+    }
+    uint32_t bumped = bumped_node(s);
+    for (uint32_t i = FIRST; i <= THIRD && !scenario_has_failed(s); i++)
+        if (i != bumped)
+            sim_host_cut_power(scenario_host(s, i));
+    if (!scenario_has_failed(s))
+        failover_run(s->sim, region, FAILOVER_LOSS);
+    region_free(region);
+}
+
 static bool has_second_base(struct scenario_run *s)
 {
     return fake_repository_bases(s->sim->fake_repository) > 1;
@@ -193,5 +228,7 @@ const struct scenario scenarios_of_groups[] = {
     { "competing-promotions",
       "two standbys that are promoted without the archive still form one cluster",
       test_competing_promotions, 0 },
+    { "quorum-lost-after-the-bump", "a promotion completes if it is interrupted after its bump",
+      test_quorum_lost_after_the_bump, 0 },
     { NULL, NULL, NULL, 0 },
 };

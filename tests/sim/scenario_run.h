@@ -128,6 +128,7 @@ struct scenario_response {
     char text[SIM_CALL_TEXT_BYTES];
     int64_t revision; /* from the response's header */
     uint64_t term;    /* likewise */
+    bool is_standby;  /* from a StandbyResponse */
     int64_t count;    /* of keys read */
     int64_t mod_revision;
     int64_t version; /* of the first key */
