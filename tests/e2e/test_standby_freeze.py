@@ -241,6 +241,7 @@ def test_a_base_backup_does_not_replace_a_longer_log(site):
     site.put("kept")
     wait_until(lambda: site.read() == "kept", "the write was not replicated")
     standby.kill()
+    control(member, "put", "missed", "value")  # otherwise the standby's own log would close the gap
     wait_archived(site.cluster)
     deleted = set(site.segments())
     control(member, "put", "other", "value")
