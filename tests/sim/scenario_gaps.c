@@ -31,19 +31,32 @@ static void put_and_follow(struct scenario_run *s, struct region *region)
     scenario_wait_region(s, region, standby_has_archive, "the standby did not catch up");
 }
 
+static struct region *region_without_faults(struct scenario_run *s)
+{
+    struct region *region = region_new(s->sim);
+    region_heal(region);
+    fake_repository_heal(s->sim->fake_repository);
+    return region;
+}
+
+/* Afterwards the standby has the writes only in its log, so a restart leaves them unconfirmed. */
+static struct region *follow_without_flush(struct scenario_run *s, int writes)
+{
+    struct region *region = region_without_faults(s);
+    scenario_host(s, STANDBY)->memtable_bytes_max = 1 << 20;
+    scenario_start(s);
+    for (int i = 0; i < writes; i++)
+        put_and_follow(s, region);
+    return region;
+}
+
 /* The standby restarts from a flush before the gap. Its log reaches beyond the base backup that
  * closed the gap, which therefore does not justify a new copy, but not to the archive's end. */
 static void test_restart_before_a_gap(struct scenario_run *s)
 {
     struct fake_repository *repository = s->sim->fake_repository;
-    struct region *region = region_new(s->sim);
     struct sim_host *standby = scenario_host(s, STANDBY);
-    region_heal(region);
-    fake_repository_heal(repository);
-    standby->memtable_bytes_max = 1 << 20; /* so that it does not flush */
-    scenario_start(s);
-    for (int i = 0; i < 4; i++)
-        put_and_follow(s, region);
+    struct region *region = follow_without_flush(s, 4);
     if (!scenario_has_failed(s))
         fake_repository_remove(repository, fake_repository_name(repository, "/log/", 1).text);
     scenario_wait_region(s, region, has_second_base, "no base backup closed the gap");
@@ -103,9 +116,7 @@ static void only_base_remove(struct scenario_run *s)
 static void lose_with_an_open_gap(struct scenario_run *s, bool keeps_base)
 {
     struct fake_repository *repository = s->sim->fake_repository;
-    struct region *region = region_new(s->sim);
-    region_heal(region);
-    fake_repository_heal(repository);
+    struct region *region = region_without_faults(s);
     for (uint32_t i = 0; i < STANDBY; i++)
         scenario_host(s, i)->log_archive_bytes_max = 64 << 10;
     scenario_start(s);
@@ -136,9 +147,7 @@ static void test_loss_with_a_gap_and_no_base(struct scenario_run *s)
 static void test_loss_with_no_base(struct scenario_run *s)
 {
     struct fake_repository *repository = s->sim->fake_repository;
-    struct region *region = region_new(s->sim);
-    region_heal(region);
-    fake_repository_heal(repository);
+    struct region *region = region_without_faults(s);
     scenario_start(s);
     put_and_follow(s, region);
     uint64_t followed = fake_repository_index(s->sim);
@@ -171,14 +180,8 @@ static bool standby_has_end(struct scenario_run *s)
 static void restart_before_an_open_gap(struct scenario_run *s, size_t segments_after)
 {
     struct fake_repository *repository = s->sim->fake_repository;
-    struct region *region = region_new(s->sim);
     struct sim_host *standby = scenario_host(s, STANDBY);
-    region_heal(region);
-    fake_repository_heal(repository);
-    standby->memtable_bytes_max = 1 << 20; /* so that it does not flush */
-    scenario_start(s);
-    for (int i = 0; i < 6; i++)
-        put_and_follow(s, region);
+    struct region *region = follow_without_flush(s, 6);
     struct object_path lost = fake_repository_name(repository, "/log/", segments_after);
     if (!scenario_has_failed(s))
         sim_host_cut_power(standby);
@@ -235,9 +238,7 @@ static void put_and_await(struct scenario_run *s, struct region *region,
 
 static struct region *group_start(struct scenario_run *s, bool starts_last)
 {
-    struct region *region = region_new(s->sim);
-    region_heal(region);
-    fake_repository_heal(s->sim->fake_repository);
+    struct region *region = region_without_faults(s);
     if (!starts_last)
         sim_host_cut_power(scenario_host(s, LAST_STANDBY));
     scenario_start(s);

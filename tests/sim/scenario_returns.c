@@ -341,6 +341,19 @@ static void test_other_history(struct scenario_run *s)
     region_free(region);
 }
 
+/* A member of the promoted cluster loses its store, and has time to find another timeline. */
+static struct region *promoted_without_store_find(struct scenario_run *s,
+                                                  void (*describe)(struct timeline_record *record))
+{
+    struct region *region = regions_begin(s, false);
+    fail_over(s, region);
+    scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
+    store_lose(s, NODES);
+    timeline_add(s, NODES, describe);
+    scenario_advance(s, IDLE_MS);
+    return region;
+}
+
 /* What a clone finds in the repository of its original after a failover there: a sibling epoch that
  * happens to be higher than its own, and no record of itself. */
 static void as_original_of_clone(struct timeline_record *record)
@@ -352,12 +365,7 @@ static void as_original_of_clone(struct timeline_record *record)
 /* The second region stands in for the clone: only the store says how an epoch began. */
 static void test_clone(struct scenario_run *s)
 {
-    struct region *region = regions_begin(s, false);
-    fail_over(s, region);
-    scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
-    store_lose(s, NODES);
-    timeline_add(s, NODES, as_original_of_clone);
-    scenario_advance(s, IDLE_MS);
+    struct region *region = promoted_without_store_find(s, as_original_of_clone);
     scenario_expect(s, awaits_repair(scenario_host(s, NODES)), "the member was demoted");
     region_free(region);
 }
@@ -371,12 +379,7 @@ static void as_restore_to_lower_epoch(struct timeline_record *record)
 /* A restore that undoes the promotion is later, although its terms are lower. */
 static void test_lower_epoch(struct scenario_run *s)
 {
-    struct region *region = regions_begin(s, false);
-    fail_over(s, region);
-    scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
-    store_lose(s, NODES);
-    timeline_add(s, NODES, as_restore_to_lower_epoch);
-    scenario_advance(s, IDLE_MS);
+    struct region *region = promoted_without_store_find(s, as_restore_to_lower_epoch);
     scenario_expect(s, is_standby(s, NODES), "the member was not demoted");
     region_free(region);
 }
