@@ -114,28 +114,44 @@ func historyRead(from io.Reader) ([]porcupine.Operation, error) {
 }
 
 // withEffect drops the writes of unknown outcome whose values were never observed. Written values are unique,
-// so such a write may never have happened, and the search is shorter without it.
+// so such a write may never have happened, and the search is shorter without it. A cas that did happen has
+// observed its expected value even if it got no response, so keeping one operation can require another.
 func withEffect(all []porcupine.Operation) []porcupine.Operation {
 	seen := map[string]bool{}
-	for _, op := range all {
-		for _, p := range op.Output.(output).parts {
-			if p.f == "read" {
-				for _, word := range strings.Fields(strings.Trim(p.value, "[]")) {
-					seen[word] = true
+	happened := make([]bool, len(all))
+	for hasGrown := true; hasGrown; {
+		hasGrown = false
+		for i, op := range all {
+			if happened[i] || !hasHappened(op, seen) {
+				continue
+			}
+			happened[i], hasGrown = true, true
+			for _, p := range op.Input.(input).parts {
+				seen[p.old] = true
+			}
+			for _, p := range op.Output.(output).parts {
+				if p.f == "read" {
+					for _, word := range strings.Fields(strings.Trim(p.value, "[]")) {
+						seen[word] = true
+					}
 				}
 			}
-			seen[p.old] = true
 		}
 	}
 	var kept []porcupine.Operation
-	for _, op := range all {
-		matters := op.Output.(output).known
-		for _, p := range op.Input.(input).parts {
-			matters = matters || p.f != "read" && seen[p.value]
-		}
-		if matters {
+	for i, op := range all {
+		if happened[i] {
 			kept = append(kept, op)
 		}
 	}
 	return kept
+}
+
+func hasHappened(op porcupine.Operation, seen map[string]bool) bool {
+	for _, p := range op.Input.(input).parts {
+		if p.f != "read" && seen[p.value] {
+			return true
+		}
+	}
+	return op.Output.(output).known
 }

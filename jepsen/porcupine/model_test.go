@@ -52,6 +52,29 @@ func TestModel(t *testing.T) {
 			ok 2 read [1 5] @2
 			invoke 2 read [1 nil]
 			ok 2 read [1 nil] @2`, porcupine.Illegal},
+		{"a chain of writes of unknown outcome, of which only the last is read", `
+			invoke 1 write [1 5]
+			invoke 2 cas [1 [5 6]]
+			invoke 3 cas [1 [6 7]]
+			info 1 write [1 5]
+			info 2 cas [1 [5 6]]
+			info 3 cas [1 [6 7]]
+			invoke 4 read [1 nil]
+			ok 4 read [1 7] @4`, porcupine.Ok},
+		{"such a chain with a failed link", `
+			invoke 1 write [1 5]
+			invoke 2 cas [1 [5 6]]
+			invoke 3 cas [1 [6 7]]
+			info 1 write [1 5]
+			fail 2 cas [1 [5 6]]
+			info 3 cas [1 [6 7]]
+			invoke 4 read [1 nil]
+			ok 4 read [1 7] @4`, porcupine.Illegal},
+		{"such a chain that nobody reads need not have happened", `
+			invoke 2 cas [1 [5 6]]
+			invoke 3 cas [1 [6 7]]
+			info 2 cas [1 [5 6]]
+			info 3 cas [1 [6 7]]`, porcupine.Ok},
 		{"a failed write has no effect", `
 			invoke 1 write [1 5]
 			fail 1 write [1 5]
