@@ -118,9 +118,13 @@ def flip_bits(rng, path):
 
 def damage(testbed, rng, pattern):
     """Corrupts a file on one member only: data lost on two members might not exist on a third."""
-    node, = some(rng, testbed.nodes, 1)
+    def files_of(node):
+        return glob.glob(os.path.join(testbed.disk.backing, node.name, pattern))
+
+    # A member that the round's other fault has just added may have no files yet.
+    node, = some(rng, [n for n in testbed.nodes if files_of(n)], 1)
     kill([node])
-    path = rng.choice(glob.glob(os.path.join(testbed.disk.backing, node.name, pattern)))
+    path = rng.choice(files_of(node))
     flip_bits(rng, path)
     yield f"{node.name}: {os.path.basename(path)}"
 
