@@ -72,11 +72,9 @@ static void refuse(struct api_call *call, enum etcd_error refusal)
 static void on_auth_known(struct read *read, enum etcd_error error)
 {
     struct deferred *d = LIST_ENTRY(read, struct deferred, read);
-    struct api *api = d->call->api;
     api_wait_end(d->call);
     api_call_on_cancel(d->call, NULL, NULL);
     if (error == ETCD_OK) {
-        sessions_track_keys(&api->sessions, api_auth(api)); /* api_turn_end comes too late */
         if (grpc_call_reidentify(d->call->grpc))
             api_admit(d->call, d->request);
         else

@@ -109,9 +109,10 @@ void sessions_track_keys(struct sessions *s, const struct auth_status *auth)
     s->has_seen_keys = true;
 }
 
-/* Returns UINT64_MAX if this member has not seen the key. */
-static uint64_t key_age_ms(const struct sessions *s, uint64_t id)
+/* Returns UINT64_MAX if there is no such key. */
+static uint64_t key_age_ms(struct sessions *s, const struct auth_status *auth, uint64_t id)
 {
+    sessions_track_keys(s, auth); /* the key may have been applied in this turn */
     for (size_t i = 0; i < AUTH_TOKEN_KEYS; i++) {
         if (id != 0 && s->keys[i].id == id)
             return io_now_ms(s->io) - s->keys[i].seen_ms + s->keys[i].arrival_age_ms;
@@ -121,26 +122,26 @@ static uint64_t key_age_ms(const struct sessions *s, uint64_t id)
 
 /* A lagging member saw the key late, so its tokens would look old to the others. Use the wall clock
  * if it gives a greater age. */
-uint32_t sessions_key_age_s(const struct sessions *s, const struct auth_token_key *key)
+uint32_t sessions_key_age_s(struct sessions *s, const struct auth_status *auth)
 {
+    const struct auth_token_key *key = &auth->token_keys[0];
     uint64_t wall_ms = s->io->ops->wall_ms(s->io);
-    uint64_t age_ms = key_age_ms(s, key->id);
-    if (age_ms == UINT64_MAX)
-        age_ms = 0; /* it was applied in this turn */
+    uint64_t age_ms = key_age_ms(s, auth, key->id);
     if (wall_ms > key->created_ms && wall_ms - key->created_ms > age_ms)
         age_ms = wall_ms - key->created_ms;
     uint64_t age_s = age_ms / 1000 + (age_ms % 1000 != 0);
     return age_s < UINT32_MAX ? (uint32_t)age_s : UINT32_MAX;
 }
 
-bool sessions_need_key(const struct sessions *s, const struct auth_status *auth)
+bool sessions_need_key(struct sessions *s, const struct auth_status *auth)
 {
-    return !s->jwt && key_age_ms(s, auth->token_keys[0].id) >= s->ttl_ms;
+    return !s->jwt && key_age_ms(s, auth, auth->token_keys[0].id) >= s->ttl_ms;
 }
 
-static bool token_is_fresh(const struct sessions *s, const struct token *token)
+static bool token_is_fresh(struct sessions *s, const struct auth_status *auth,
+                           const struct token *token)
 {
-    uint64_t age_ms = key_age_ms(s, token->key_id);
+    uint64_t age_ms = key_age_ms(s, auth, token->key_id);
     return age_ms < 2 * s->ttl_ms && age_ms < (uint64_t)token->key_age_s * 1000 + s->ttl_ms;
 }
 
@@ -184,13 +185,13 @@ static struct session *verify_jwt(struct sessions *s, struct slice text)
     return session;
 }
 
-static struct session *verify_simple(const struct sessions *s, const struct auth_status *auth,
+static struct session *verify_simple(struct sessions *s, const struct auth_status *auth,
                                      struct slice text)
 {
     uint8_t bytes[TOKEN_BYTES_MAX];
     struct token token;
     if (!token_verify(text, auth->token_keys, AUTH_TOKEN_KEYS, bytes, &token) ||
-        !token_is_fresh(s, &token))
+        !token_is_fresh(s, auth, &token))
         return NULL;
     struct session *session = session_new(text, token.user);
     if (session) {
@@ -226,8 +227,6 @@ static void evict_for(struct sessions *s, const struct session *added)
 
 static struct session *verify(struct sessions *s, const struct auth_status *auth, struct slice text)
 {
-    if (!s->jwt)
-        sessions_track_keys(s, auth); /* the key may have been applied in this turn */
     expired_forget(s);
     struct session *session = s->jwt ? verify_jwt(s, text) : verify_simple(s, auth, text);
     if (!session || !owner_join(s, session)) {

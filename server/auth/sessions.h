@@ -67,7 +67,8 @@ struct sessions {
 void sessions_init(struct sessions *s, struct io *io, const struct jwt *jwt, uint64_t ttl_ms);
 void sessions_done(struct sessions *s);
 
-/* Records newly applied token keys. Call it at the end of each turn. */
+/* Records newly applied token keys. Call it at the end of each turn, so that a key ages even if no
+ * token uses it. */
 void sessions_track_keys(struct sessions *s, const struct auth_status *auth);
 
 /* Returns NULL if the token is invalid or expired. The session is valid until the next call. */
@@ -79,10 +80,10 @@ const struct session *sessions_find(struct sessions *s, const struct auth_status
  * sessions_find. */
 bool sessions_is_permanently_invalid(struct sessions *s, struct slice token);
 
-/* Returns the key age to record in a token that is signed now. */
-uint32_t sessions_key_age_s(const struct sessions *s, const struct auth_token_key *key);
+/* Returns the key age to record in a token that is signed now with the newest key. */
+uint32_t sessions_key_age_s(struct sessions *s, const struct auth_status *auth);
 
 /* Returns whether a new key is needed before a simple token can be signed. */
-bool sessions_need_key(const struct sessions *s, const struct auth_status *auth);
+bool sessions_need_key(struct sessions *s, const struct auth_status *auth);
 
 #endif

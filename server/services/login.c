@@ -68,7 +68,7 @@ static void simple_sign(struct login *l)
     const struct token token = {
         .key_id = key->id,
         .password_revision = l->password_revision,
-        .key_age_s = sessions_key_age_s(&s->api.sessions, key),
+        .key_age_s = sessions_key_age_s(&s->api.sessions, api_auth(&s->api)),
         .random = (uint32_t)s->api.options.io->ops->random(s->api.options.io),
         .user = slice_of_text(l->credentials->name),
     };

@@ -45,7 +45,7 @@ static struct slice login(const char *user, char text[TOKEN_TEXT_BYTES_MAX])
 {
     const struct token token = { .key_id = auth.token_keys[0].id,
                                  .password_revision = 3,
-                                 .key_age_s = sessions_key_age_s(&sessions, &auth.token_keys[0]),
+                                 .key_age_s = sessions_key_age_s(&sessions, &auth),
                                  .user = slice_of_text(user) };
     return slice_of(text, token_sign(&token, &auth.token_keys[0], text));
 }
@@ -97,7 +97,7 @@ Test(sessions, a_member_that_saw_the_key_late_signs_with_its_true_age)
     sessions_track_keys(&sessions, &auth);
     key_create(1);
     auth.token_keys[0].created_ms -= 7000;
-    cr_assert_eq(sessions_key_age_s(&sessions, &auth.token_keys[0]), 7);
+    cr_assert_eq(sessions_key_age_s(&sessions, &auth), 7);
 }
 
 Test(sessions, a_key_is_accepted_as_soon_as_it_is_applied)
@@ -106,6 +106,15 @@ Test(sessions, a_key_is_accepted_as_soon_as_it_is_applied)
     sessions_track_keys(&sessions, &auth);
     auth.token_keys[0] = (struct auth_token_key){ .id = 1, .created_ms = wall_ms() };
     cr_assert(is_valid(login("ann", text)));
+}
+
+/* Otherwise concurrent logins would each create a key, and evict the key of the first one's token.
+ */
+Test(sessions, a_key_that_was_just_applied_is_not_replaced)
+{
+    sessions_track_keys(&sessions, &auth);
+    auth.token_keys[0] = (struct auth_token_key){ .id = 1, .created_ms = wall_ms() };
+    cr_assert_not(sessions_need_key(&sessions, &auth));
 }
 
 /* Returns whether a token issued at its key's creation is accepted if the key arrives `delay_ms`
