@@ -34,7 +34,7 @@ struct worker {
     uint64_t op_count;
     struct client *client;
     struct client *other_client; /* prefers the next endpoint, so usually another member */
-    bool is_logged_in;           /* both clients, if authentication is enabled */
+    bool is_logged_in;           /* both clients, if authentication is enabled; false reconnects */
     struct prng rng;
     pthread_t thread;
     const char *f;

@@ -160,6 +160,8 @@ static void message_take(struct worker *w, struct watcher *own,
     } else if (!r->created && !r->canceled && r->header->revision >= own->next) {
         own->next = r->header->revision + 1; /* all earlier events have been delivered */
     }
+    if (r->canceled && client_needs_login(w->client, r->cancel_reason))
+        w->is_logged_in = false;
     if (r->canceled || own->count >= own->until_count)
         stream_close(own);
 }
@@ -184,6 +186,8 @@ static void watch_some(struct worker *w, struct watcher *own)
             stream_close(own); /* this member may be lagging */
         return;
     case CLIENT_STREAM_ENDED:
+        if (client_needs_login(w->client, error.message))
+            w->is_logged_in = false;
         stream_close(own);
         return;
     }
