@@ -16,7 +16,7 @@ from clients import Clients
 from recovery import DisasterRecovery
 from harness.cluster import wait_until
 from testbed import TIMEOUT_S, Etcd, Holdfast, Testbed, hold_for
-from nemesis import FAULTS
+from nemesis import FAULTS, TAKES_MEMBER
 from nemesis.sites import OUTAGES
 from config import Config
 
@@ -98,11 +98,15 @@ class Trial:
         if self.testbed.witness:
             self.testbed.witness.wait_healthy()
 
+    def is_survivable(self, faults):
+        """A cluster of three that loses two members at once needs disaster recovery, whatever the software."""
+        return self.config.size > 3 or len(TAKES_MEMBER.intersection("+".join(faults).split("+"))) < 2
+
     def plan(self):
         """Yields the required faults, then random ones, occasionally two at a time."""
         while True:
             self.required = self.required or self.rng.sample(self.config.faults, len(self.config.faults))
-            both = self.rng.random() < 0.3 and len(self.required) > 1
+            both = self.rng.random() < 0.3 and len(self.required) > 1 and self.is_survivable(self.required[-2:])
             yield "+".join(self.required.pop() for _ in range(2 if both else 1)).split("+")
 
     def faults_until(self, end_s):

@@ -11,18 +11,21 @@ import signal
 FAULTS = {}
 NEEDS = {}  # {fault: the features that it requires, such as "disk"}
 HOLDFAST_ONLY = set()  # faults that do not apply to etcd
+TAKES_MEMBER = set()  # faults that remove a member or destroy its data, so that only a quorum can heal them
 
 
-def fault(function=None, *, needs="", holdfast_only=False):
+def fault(function=None, *, needs="", holdfast_only=False, takes_member=False):
     """Registers a fault under the function's name, with hyphens for underscores. `needs` lists features of
     the trial (config.py), separated by spaces."""
     if function is None:
-        return lambda given: fault(given, needs=needs, holdfast_only=holdfast_only)
+        return lambda given: fault(given, needs=needs, holdfast_only=holdfast_only, takes_member=takes_member)
     name = function.__name__.replace("_", "-")
     FAULTS[name] = contextlib.contextmanager(function)
     NEEDS[name] = set(needs.split())
     if holdfast_only:
         HOLDFAST_ONLY.add(name)
+    if takes_member:
+        TAKES_MEMBER.add(name)
     return function
 
 

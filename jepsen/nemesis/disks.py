@@ -129,11 +129,11 @@ def damage(testbed, rng, pattern):
     yield f"{node.name}: {os.path.basename(path)}"
 
 
-@fault(needs="disk three-members", holdfast_only=True)
+@fault(needs="disk three-members", holdfast_only=True, takes_member=True)
 def flips_in_journal(testbed, rng):
     yield from damage(testbed, rng, "member/journal/*.seg")
 
 
-@fault(needs="disk three-members", holdfast_only=True)
+@fault(needs="disk three-members", holdfast_only=True, takes_member=True)
 def flips_in_store(testbed, rng):
     yield from damage(testbed, rng, "member/snap/db")

@@ -5,7 +5,7 @@ import shutil
 from nemesis import fault, kill, some
 
 
-@fault(needs="three-members", holdfast_only=True)
+@fault(needs="three-members", holdfast_only=True, takes_member=True)
 def replace_lost(testbed, rng):
     """Destroys a member and its disk, and replaces it when the fault heals."""
     lost, = some(rng, testbed.nodes, 1)
@@ -16,7 +16,7 @@ def replace_lost(testbed, rng):
     testbed.changes.append(lambda: testbed.replace(lost))
 
 
-@fault(needs="three-members", holdfast_only=True)
+@fault(needs="three-members", holdfast_only=True, takes_member=True)
 def replace_healthy(testbed, rng):
     """Replaces a running member, concurrently with any other active fault."""
     old, = some(rng, testbed.nodes, 1)
@@ -26,7 +26,7 @@ def replace_healthy(testbed, rng):
     yield old.name if is_accepted else f"{old.name}: refused"
 
 
-@fault(needs="three-members", holdfast_only=True)
+@fault(needs="three-members", holdfast_only=True, takes_member=True)
 def remove_and_add(testbed, rng):
     old, = some(rng, testbed.nodes, 1)
     is_accepted = testbed.remove(old)
