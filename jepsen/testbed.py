@@ -157,6 +157,7 @@ class Host(Node):
         self.clock_path = os.path.join(testbed.directory, f"{self.name}.clock")
         self.uptime_s = number * 100000  # initial value of its monotonic clock
         self.is_ending = False
+        self.was_corrupted = False
         self.runs = []  # a Span for each process
         self.leaderships = []  # a Span for each term in which it was leader
         self.line = ""  # the incomplete last line of the log

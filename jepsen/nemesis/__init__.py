@@ -34,6 +34,13 @@ def some(rng, nodes, count=None):
     return rng.sample(nodes, count or rng.randint(1, max(1, (len(nodes) - 1) // 2)))
 
 
+def expendable(nodes):
+    """Returns the members that a fault may take. Corruption can go undetected for many rounds, and a member does not
+    vote while it is repaired, so a cluster of three can spare no other member once one has been corrupted."""
+    corrupted = [n for n in nodes if n.was_corrupted]
+    return corrupted if corrupted and len(nodes) <= 3 else nodes
+
+
 def names(nodes):
     return " ".join(n.name for n in nodes)
 

@@ -5,7 +5,7 @@ import glob
 import os
 
 from testbed import hold_for
-from nemesis import fault, kill, names, some, start
+from nemesis import expendable, fault, kill, names, some, start
 
 FLIPS = 3
 
@@ -122,7 +122,8 @@ def damage(testbed, rng, pattern):
         return glob.glob(os.path.join(testbed.disk.backing, node.name, pattern))
 
     # A member that the round's other fault has just added may have no files yet.
-    node, = some(rng, [n for n in testbed.nodes if files_of(n)], 1)
+    node, = some(rng, [n for n in expendable(testbed.nodes) if files_of(n)], 1)
+    node.was_corrupted = True
     kill([node])
     path = rng.choice(files_of(node))
     flip_bits(rng, path)

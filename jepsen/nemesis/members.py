@@ -2,13 +2,13 @@
 
 import shutil
 
-from nemesis import fault, kill, some
+from nemesis import expendable, fault, kill, some
 
 
 @fault(needs="three-members", holdfast_only=True, takes_member=True)
 def replace_lost(testbed, rng):
     """Destroys a member and its disk, and replaces it when the fault heals."""
-    lost, = some(rng, testbed.nodes, 1)
+    lost, = some(rng, expendable(testbed.nodes), 1)
     kill([lost])
     shutil.rmtree(lost.data_dir)
     testbed.leave(lost)
@@ -19,7 +19,7 @@ def replace_lost(testbed, rng):
 @fault(needs="three-members", holdfast_only=True, takes_member=True)
 def replace_healthy(testbed, rng):
     """Replaces a running member, concurrently with any other active fault."""
-    old, = some(rng, testbed.nodes, 1)
+    old, = some(rng, expendable(testbed.nodes), 1)
     is_accepted = testbed.replace(old)
     if is_accepted:
         testbed.leave(old)
@@ -28,7 +28,7 @@ def replace_healthy(testbed, rng):
 
 @fault(needs="three-members", holdfast_only=True, takes_member=True)
 def remove_and_add(testbed, rng):
-    old, = some(rng, testbed.nodes, 1)
+    old, = some(rng, expendable(testbed.nodes), 1)
     is_accepted = testbed.remove(old)
     yield old.name if is_accepted else f"{old.name}: refused"
     if is_accepted:
