@@ -8,6 +8,13 @@ PYTHON := /usr/bin/python3
 # Targets install their packages first, and what gets compiled depends on what is installed, so they
 # build in a second invocation of make.
 BUILD = $(MAKE) $(if $(V),,-s) --no-print-directory $(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell nproc))
+# Two of those invocations would overwrite each other's files, so the goals of `make -j8 all test` run
+# one after the other. Each still builds in parallel. Files and the *-bin targets are built directly.
+ifneq ($(word 2,$(filter-out build/% %-bin,$(MAKECMDGOALS))),)
+ifeq ($(MAKELEVEL),0)
+.NOTPARALLEL:
+endif
+endif
 
 include tools/make/build.mk
 include tools/make/examples.mk
