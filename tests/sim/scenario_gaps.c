@@ -1,4 +1,6 @@
 /* Standbys whose archive has a gap, or has lost a timeline record. */
+#include <stdlib.h>
+
 #include "operations.pb-c.h"
 #include "server/node/inspect.h"
 #include "tests/sim/failover.h"
@@ -177,7 +179,8 @@ static bool standby_has_end(struct scenario_run *s)
 
 /* The cluster is lost, so no base backup closes the gap. The standby restarts from a flush before
  * it. Its log has the lost segment and `segments_after` more, but not the archive's end. */
-static void restart_before_an_open_gap(struct scenario_run *s, size_t segments_after)
+static void restart_before_an_open_gap(struct scenario_run *s, size_t segments_after,
+                                       void (*lose)(struct fake_repository *, const char *name))
 {
     struct fake_repository *repository = s->sim->fake_repository;
     struct sim_host *standby = scenario_host(s, STANDBY);
@@ -189,7 +192,7 @@ static void restart_before_an_open_gap(struct scenario_run *s, size_t segments_a
     scenario_wait_region(s, region, is_archived, "the archive did not catch up");
     if (!scenario_has_failed(s)) {
         failover_begin(s->sim, FAILOVER_LOSS);
-        fake_repository_remove(repository, lost.text);
+        lose(repository, lost.text);
         sim_host_power_on(standby);
     }
     scenario_wait_region(s, region, standby_has_end, "the standby is stuck at the gap");
@@ -201,12 +204,30 @@ static void restart_before_an_open_gap(struct scenario_run *s, size_t segments_a
 
 static void test_log_crosses_an_open_gap(struct scenario_run *s)
 {
-    restart_before_an_open_gap(s, 1);
+    restart_before_an_open_gap(s, 1, fake_repository_remove);
 }
 
 static void test_log_ends_with_an_open_gap(struct scenario_run *s)
 {
-    restart_before_an_open_gap(s, 0);
+    restart_before_an_open_gap(s, 0, fake_repository_remove);
+}
+
+/* Flips the last byte, so that the header stays readable. */
+static void content_damage(struct fake_repository *repository, const char *name)
+{
+    struct repository *reader = fake_repository_reader_open(repository);
+    uint8_t *bytes;
+    size_t size;
+    enum repository_err err = repository_get_whole(reader, name, 1 << 20, &bytes, &size);
+    ASSERT(err == REPOSITORY_OK);
+    free(bytes);
+    repository_close(reader);
+    fake_repository_flip(repository, name, size - 1);
+}
+
+static void test_log_crosses_a_damaged_segment(struct scenario_run *s)
+{
+    restart_before_an_open_gap(s, 1, content_damage);
 }
 
 /* ---- rollbacks and later timelines ---- */
@@ -385,6 +406,8 @@ const struct scenario scenarios_of_gaps[] = {
       test_log_crosses_an_open_gap, 0 },
     { "standby-fills-an-open-gap", "the same if its log ends just before the archive resumes",
       test_log_ends_with_an_open_gap, 0 },
+    { "standby-crosses-a-damaged-segment", "the same if a segment is damaged instead of missing",
+      test_log_crosses_a_damaged_segment, 0 },
     { "split-with-an-empty-archive", "after a total rollback, a promotion needs --without-archive",
       test_split_with_an_empty_archive, 0 },
     { "lost-with-a-blank-standby", "the same if one standby has not made its copy yet",

@@ -224,6 +224,17 @@ enum cursor_err archive_cursor_find(struct repository *r, uint64_t cluster_id, s
                : ARCHIVE_CURSOR_FAILED;
 }
 
+/* The header is verified separately from the content. If it is damaged too, the next listing treats
+ * the file as a gap. */
+void archive_cursor_on_damage(struct repository *r, struct archive_cursor *cursor)
+{
+    struct segment head;
+    struct error ignored;
+    if (fetch_log_header(r, &cursor->timeline, cursor->file, &head, &ignored) == FETCH_OK &&
+        head.last.index <= cursor->last_index)
+        match_add(cursor, head.last);
+}
+
 enum archive_cursor_end archive_cursor_check_end(const struct archive_cursor *cursor,
                                                  uint64_t index, struct error *error)
 {

@@ -38,7 +38,8 @@ struct archive_cursor {
     /* Match points: a log that has one of these positions agrees with the archive up to it (Raft
      * §5.3), so those entries need not be read. Set after any result but ARCHIVE_CURSOR_FAILED. */
     uint32_t match_count;
-    struct raft_pos matches[ARCHIVE_CURSOR_MATCHES_MAX]; /* fork, log's end, gap's end, base */
+    /* The fork, a base backup, and the ends of the log, of a gap and of a damaged file. */
+    struct raft_pos matches[ARCHIVE_CURSOR_MATCHES_MAX];
 };
 
 /* Locates the entry after `at`. Sets `error` for ARCHIVE_CURSOR_GONE and ARCHIVE_CURSOR_FAILED.
@@ -53,6 +54,10 @@ enum cursor_err archive_cursor_find_to(struct repository *r, const struct timeli
                                        struct lineage own, struct raft_pos at,
                                        struct archive_cursor *ret_cursor, struct error *error)
     MUST_USE;
+
+/* Call if the content of `file` is damaged. Adds its last entry as a match point, so that a standby
+ * whose own log has that entry can continue after the file. */
+void archive_cursor_on_damage(struct repository *r, struct archive_cursor *cursor);
 
 enum archive_cursor_end {
     ARCHIVE_CURSOR_END_REACHED,

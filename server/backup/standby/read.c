@@ -56,6 +56,8 @@ static bool segment_run(struct repository_job *job)
                        &s->pending_segment.segment, &bytes, &size, &s->job.error);
     if (s->err == FETCH_ABSENT) /* so that no segment waits for it */
         silence_read(&s->silence, s->job.repository, &s->cursor.target.id);
+    if (s->err == FETCH_DAMAGED)
+        archive_cursor_on_damage(s->job.repository, &s->cursor);
     if (s->err != FETCH_OK)
         return false;
     if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size), s->cursor.last_index)) {

@@ -256,6 +256,18 @@ Test(archive_cursor, the_end_of_a_gap_beyond_the_fork_is_no_match_point)
     cr_assert_not(gap_matches((struct raft_pos){ 1, 10 }, (struct raft_pos){ 1, FORK + 1 }));
 }
 
+Test(archive_cursor, the_end_of_a_damaged_file_is_a_match_point_up_to_the_fork)
+{
+    for (uint64_t last_index = FORK - 1; last_index <= FORK; last_index++) {
+        struct archive_cursor cursor = { .timeline = old,
+                                         .file.first_index = 11,
+                                         .last_index = last_index };
+        archive_cursor_on_damage(rig.repository, &cursor);
+        cr_assert_eq(cursor.match_count, last_index == FORK);
+        cr_assert_eq(cursor.matches[0].index, last_index == FORK ? FORK : 0);
+    }
+}
+
 Test(archive_cursor, an_error_does_not_prove_that_a_later_timeline_has_no_base_backup)
 {
     struct archive_cursor history;
