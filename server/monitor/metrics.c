@@ -329,6 +329,8 @@ static const struct metric metrics[] = {
       "On the leader: whether a detected backup anomaly has not been accepted yet (1 or 0)." },
     { "holdfast_archive_fence_check_failing", GAUGE, AT(archive.failing_fence_checks),
       "On the leader: repositories whose check for a promoted standby fails or is overdue." },
+    { "holdfast_suspended", GAUGE, AT(is_suspended),
+      "On the leader: whether clients have to wait for the backup repository (1 or 0)." },
     { "holdfast_archive_failures_total", COUNTER, AT(archive.counters.failures),
       "Backup repository operations that failed and were retried." },
     { "holdfast_archive_leader_transfers_total", COUNTER, AT(archive.counters.handovers),

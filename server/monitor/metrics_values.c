@@ -4,6 +4,7 @@
 #include "server/cluster/blank.h"
 #include "server/cluster/forming.h"
 #include "server/cluster/spare.h"
+#include "server/node/suspend.h"
 
 static void read_alarms(struct values *v, const struct machine_alarms *alarms)
 {
@@ -101,6 +102,7 @@ void metrics_values_read(const struct monitor *p, struct values *v)
     self = membership_by_id(node_membership(node), v->status.member_id);
     v->has_leader = v->status.raft.leader != 0;
     v->is_leader = v->has_leader && v->status.raft.leader == v->status.member_id;
+    v->is_suspended = node_suspension(node) != NULL;
     v->is_learner = self && (self->roles & RAFT_LEARNER);
     v->is_spare = p->joins_as_spare && node_is_blank(node) && node_blank_only_joins(node);
     v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;

@@ -21,6 +21,7 @@ struct values {
     struct loop_counters loop;
     uint64_t has_leader;
     uint64_t is_leader;
+    uint64_t is_suspended;
     uint64_t is_learner;
     uint64_t is_spare;
     uint64_t alarm_nospace;

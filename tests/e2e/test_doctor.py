@@ -6,7 +6,7 @@ import base64
 import json
 
 from harness.certs import Authority
-from harness.cluster import Cluster, holdfastctl, leader_of, status, wait_until
+from harness.cluster import Cluster, ctl, holdfastctl, leader_of, status, wait_until
 from harness.faultfs import FaultFs
 from harness.faults import FAST
 from harness.rpc import Client, Put, alarm, pb, send_all
@@ -59,6 +59,20 @@ def test_from_healthy_to_a_lost_quorum():
         found = doctor(node.endpoint)
         assert "quorum failed: no leader: 1 of 3" in found and " ok: " not in found
         assert "quorum failed: n2 is down" in found and "no response from n2, n3\n" in found
+
+
+def test_a_cluster_whose_lease_has_expired_fails(tmp_path):
+    """It accepts no writes, so its archive never falls behind."""
+    root = tmp_path / "repository"
+    root.mkdir()
+    ctl("backup", "init", "--repository", f"file://{root}")
+    with Cluster(1, flags=[f"--backup-repository=file://{root}", "--backup-lease", "--backup-heartbeat-timeout=4s"]) as cluster:
+        node, = cluster.start().nodes
+        root.rename(tmp_path / "unmounted")
+        wait_findings(node.endpoint, "quorum failed: the cluster serves no clients")
+        assert b"serves no clients" in holdfastctl(node.endpoint, "top", "--once", check=False).stdout
+        (tmp_path / "unmounted").rename(root)
+        wait_until(lambda: "quorum failed" not in doctor(node.endpoint), "the cluster did not resume")
 
 
 def test_an_expiring_certificate(tmp_path):

@@ -83,6 +83,11 @@ static void check_member(const struct check *c, const struct top_member *m)
         note(c, DOCTOR_WARNING,
              "End maintenance mode when the work is done: see `holdfastctl maintenance --help`.",
              "%s is in maintenance mode", m->name);
+    if (is_set(m, "holdfast_suspended"))
+        note(c, DOCTOR_FAILED,
+             "The leader's /readyz says what it is waiting for (runbook: "
+             "HoldfastFenceCheckFailing).",
+             "the cluster serves no clients: %s is waiting for the backup repository", m->name);
     if (is_set(m, "holdfast_witness_wanted") && !is_set(m, "holdfast_witness_usable"))
         note(c, DOCTOR_FAILED,
              "Restore its access to the witness (runbook: HoldfastWitnessUnusable).",
