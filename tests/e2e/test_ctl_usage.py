@@ -352,6 +352,16 @@ def test_an_error_about_tls_or_authentication_names_the_flag(tmp_path):
 
 # ---- backup init ----
 
+def test_a_repeated_backup_init_does_not_mark_an_empty_mount_point(backup, tmp_path):
+    files = {"--keys": "members", "--standby-keys": "standbys", "--recovery-key": "recovery"}
+    words = [f"{flag}={tmp_path / name}" for flag, name in files.items()]
+    for name in files.values():
+        (tmp_path / name).touch()
+        assert b"already exists" in ctl("backup", "init", "--repository", backup.url, *words, check=False).stderr
+        assert not list(backup.root.iterdir())
+        (tmp_path / name).unlink()
+
+
 def test_backup_init_runs_unattended(backup, tmp_path):
     init = ("backup", "init", "--repository", backup.url, "--keys")
     key = tmp_path / "new.key"

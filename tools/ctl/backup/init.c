@@ -123,9 +123,20 @@ static bool files_write(struct backup_keys *keys, const char *path, const char *
 
 static bool path_check(const char *path, struct ctl_error *ret_error)
 {
-    return access(path, F_OK) != 0 ||
+    return path[0] == '\0' || access(path, F_OK) != 0 ||
            ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
-                    "%.300s already exists; to replace its keys, use `backup rotate-keys`", path);
+                    "%.300s already exists; to replace its keys, use `backup rotate-keys`, or to "
+                    "keep them for a new repository, pass only --repository",
+                    path);
+}
+
+static bool recovery_path_check(const char *path, struct ctl_error *ret_error)
+{
+    return path[0] == '\0' || access(path, F_OK) != 0 ||
+           ctl_fail(ret_error, CTL_EXIT_BAD_ARGS,
+                    "%.300s already exists, and may be the only copy of a recovery key; give "
+                    "--recovery-key another name",
+                    path);
 }
 
 static bool flags_check(const struct ctl *ctl, struct ctl_error *ret_error)
@@ -154,7 +165,11 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
     const char *standby_path = ctl_flag_text(&ctl->args, &key_files_standby_flag);
     const char *recovery_path = ctl_flag_text(&ctl->args, &recovery_key_flag);
     bool is_given = ctl_flag_text(&ctl->args, &key_files_recipient_flag)[0] != '\0';
-    if (!flags_check(ctl, ret_error) || !repository_prepare(o, ret_error))
+    /* A repeated run must fail before it writes the marker: if the repository is not mounted, that
+     * would make the running cluster archive to the empty mount point. */
+    if (!flags_check(ctl, ret_error) || !path_check(path, ret_error) ||
+        !path_check(standby_path, ret_error) || !recovery_path_check(recovery_path, ret_error) ||
+        !repository_prepare(o, ret_error))
         return false;
     if (path[0] == '\0') {
         fputs("No keys were generated, because --keys was not given. Members that run without\n"
@@ -162,9 +177,6 @@ static bool init(const struct ctl *ctl, struct backup_keys *keys, struct ctl_err
               ctl->out);
         return true;
     }
-    if (!path_check(path, ret_error) ||
-        (standby_path[0] != '\0' && !path_check(standby_path, ret_error)))
-        return false;
     if (!signing_key_make(&keys->signing_key) || !signing_key_signer(&keys->signing_key, &signer))
         return ctl_fail(ret_error, CTL_EXIT_ERROR, "cannot generate random numbers");
     if (!(is_given ? recipients_use : recovery_key_generate)(ctl, &signer, keys, ret_error))
