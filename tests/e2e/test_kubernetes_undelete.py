@@ -2,11 +2,12 @@
 
 import base64
 import json
+import pathlib
 import subprocess
 
 import pytest
 
-from harness.backup import wait_archived
+from harness.backup import add_base_backup, wait_archived
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, keys_of, revision_of
 
 ENCRYPTED = b"k8s:enc:aesgcm:v1:key:\x01\x02"
@@ -202,6 +203,23 @@ def test_an_earlier_deletion_is_pointed_out(registry, bases):
     output = registry.undelete("--dry-run")
     assert "Created   2026-02-03T04:05:06Z\n" in output and f"deletion instead, pass --revision {intact}\n" in output
     assert "Restored  2 of 2" in registry.undelete(f"--revision={intact}")
+
+
+def test_a_gap_that_may_hide_a_later_deletion_needs_an_explicit_target(registry):
+    root = pathlib.Path(registry.repository.removeprefix("file://"))
+    earlier = registry.delete_namespace()
+    registry.put("namespaces/shop", uid="another")
+    wait_archived(registry.cluster)
+    kept = set(root.glob("*/*/log/*.seg"))
+    intact = registry.delete_namespace(uid="another")
+    wait_archived(registry.cluster)
+    lost = set(root.glob("*/*/log/*.seg")) - kept
+    add_base_backup(registry.cluster, registry.repository)
+    for segment in lost:
+        segment.unlink()
+    refusal = registry.refusal()
+    assert f"right deletion, pass --revision {earlier}\n" in refusal and f"restored: --revision {intact}" in refusal
+    assert "Restored  1 of 1" in registry.undelete(f"--revision={intact}")
 
 
 def test_a_named_object_that_is_not_restored_is_an_error(registry):

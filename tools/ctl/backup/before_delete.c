@@ -15,6 +15,7 @@ struct search {
     enum deletion_state state; /* of the key, before the change being visited */
     int64_t create_revision;   /* likewise */
     bool is_uncertain;         /* the deletion may have begun at another revision */
+    bool has_gap;              /* after the deletion, so it may not be the latest */
     int64_t revision;          /* of the latest deletion found so far; 0: none */
     uint64_t wall_ms;
     size_t base; /* the base backup that precedes it, as an index into the catalog */
@@ -112,6 +113,7 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
         if (!s->replayed.is_broken && s->replayed_index < until.index)
             fprintf(s->ctl->errors, "Warning: a later deletion may be missing: the log ends before "
                                     "the next base backup\n");
+        search->has_gap |= s->replayed.is_broken || s->replayed_index < until.index;
         until = (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY,
                                           .index = c->bases[i - 1].pos.index };
     }
@@ -193,6 +195,13 @@ bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_
                 "Warning: it was also deleted earlier, at %s; to undo that deletion instead, pass "
                 "--revision %" PRId64 "\n",
                 time_spec_format(search.earlier_wall_ms, time), search.earlier_revision - 1);
+    /* The objects of an earlier deletion would take the names of those that the operator wants. */
+    if (search.has_gap && state_of != NULL)
+        return ctl_fail(
+            ret_error, CTL_EXIT_ERROR,
+            "a gap in the archive may hide a later deletion: choose a recovery target "
+            "before that one or, if this is the right deletion, pass --revision %" PRId64,
+            search.revision - 1);
     *ret_target = (struct recovery_target){ .kind = RECOVERY_TARGET_REVISION,
                                             .revision = search.revision - 1 };
     if (search.index > 0) { /* includes users, roles and leases since the previous revision */

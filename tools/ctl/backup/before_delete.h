@@ -10,8 +10,8 @@ enum deletion_state { DELETION_NONE, DELETION_BEGUN, DELETION_UNKNOWN };
 typedef enum deletion_state deletion_state_fn(struct slice value);
 
 /* With `state_of`, which may be NULL, finds where the last deletion began, fails if that
- * depends on an unknown state, and warns of a deletion shortly before the key was created. On
- * success, `s` is left on the timeline that contains the deletion. */
+ * depends on an unknown state or on a gap in the log, and warns of a deletion shortly before the
+ * key was created. On success, `s` is left on the timeline that contains the deletion. */
 bool before_delete(struct source *s, struct slice key, deletion_state_fn *state_of,
                    struct recovery_target *ret_target, struct ctl_error *ret_error) MUST_USE;
 
