@@ -222,6 +222,18 @@ def test_a_gap_that_may_hide_a_later_deletion_needs_an_explicit_target(registry)
     assert "Restored  1 of 1" in registry.undelete(f"--revision={intact}")
 
 
+def test_a_namespace_that_was_deleted_with_its_owner_needs_an_earlier_target(registry):
+    owner = "example.com/tenants/team"
+    registry.put(owner)
+    registry.put("namespaces/shop", **owned_by("team"))
+    intact = revision_of(registry.cluster.endpoints)
+    registry.delete(owner)
+    registry.delete_namespace(**owned_by("team"))
+    registry.put(owner)
+    assert "pass a --revision from before the owner's deletion" in registry.refusal()
+    assert "Restored  1 of 1" in registry.undelete(f"--revision={intact}")
+
+
 def test_a_named_object_that_is_not_restored_is_an_error(registry):
     objects = {"configmaps/shop/a": {}, "pods/shop/p": owned_by("a"), "example.com/widgets/shop/w": {},
                f"{DEFINITION}/widgets.example.com": {}, "secrets/shop/db": {"value": ENCRYPTED}}

@@ -518,6 +518,13 @@ static bool orphans_skip(struct selection *s, struct ctl_error *ret_error)
             c->has_surviving_owner = false;
         }
     }
+    /* An owner's key is known only from the recovery target, so we would not see it come back. */
+    if (s->subject->verdict == VERDICT_NO_OWNER && !s->subject->has_known_owner)
+        return ctl_fail(ret_error, CTL_EXIT_ERROR,
+                        "the owner of %.*s was already gone at revision %" PRId64
+                        "; restore the owner first and, if that is not enough, pass a --revision "
+                        "from before the owner's deletion",
+                        TEXT(s->subject_key), s->revision);
     return s->subject->verdict != VERDICT_NO_OWNER ||
            ctl_fail(ret_error, CTL_EXIT_ERROR,
                     "the owner of %.*s no longer exists, so the garbage collector would delete it "
