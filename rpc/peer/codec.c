@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
+#include "base/utf8.h"
 #include "proto/entry.h"
 #include "proto/pb_arena.h"
 #include "proto/pb_value.h"
@@ -88,8 +89,14 @@ struct peer_out *peer_encode_raw(struct slice bytes)
 
 Holdfastpb__PeerMessage *peer_decode(struct slice head, struct arena *a)
 {
-    return (Holdfastpb__PeerMessage *)pb_arena_unpack(a, &holdfastpb__peer_message__descriptor,
-                                                      head);
+    Holdfastpb__PeerMessage *m =
+        (Holdfastpb__PeerMessage *)pb_arena_unpack(a, &holdfastpb__peer_message__descriptor, head);
+    /* These become our own error messages, which stderr, /readyz and holdfastctl do not escape. */
+    if (m && m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE)
+        utf8_sanitize(m->join_response->refusal);
+    else if (m && m->message_case == HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_RESPONSE)
+        utf8_sanitize(m->log_response->refusal);
+    return m;
 }
 
 /* Copies a slice to a C string, truncating it to `max` bytes. */

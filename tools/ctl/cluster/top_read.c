@@ -59,14 +59,7 @@ static void members_truncate(struct top *t, size_t count)
 static void copy_name(char to[TOP_NAME_BYTES], const char *from)
 {
     snprintf(to, TOP_NAME_BYTES, "%s", from);
-    for (char *c = to; *c != '\0';) {
-        uint32_t point = 0;
-        size_t size = utf8_decode(slice_of_text(c), &point);
-        if (size > 0 && !utf8_is_control(point))
-            c += size;
-        else
-            *c++ = '?'; /* prevent terminal escape injection */
-    }
+    utf8_sanitize(to);
 }
 
 static void update_state(struct top *t, const Holdfastpb__ClusterStateResponse *state)

@@ -176,6 +176,26 @@ Test(peer_handshake, a_join_must_authenticate_every_url)
     cr_assert_neq(exchange(join_of(VERIFIED, VERIFIED), true)->join_response->cluster_id, 0);
 }
 
+static const Holdfastpb__PeerMessage *decoded(struct peer_out *out)
+{
+    const Holdfastpb__PeerMessage *message = peer_decode(
+        slice_of(out->bytes + PEER_FRAME_HEADER_BYTES, out->size - PEER_FRAME_HEADER_BYTES),
+        &arena);
+    free(out);
+    cr_assert_not_null(message);
+    return message;
+}
+
+Test(peer_handshake, a_refusal_cannot_forge_lines_or_control_a_terminal)
+{
+    const struct peer_join_response join = { .refusal = "no\n{}\x1b[2J" };
+    const struct peer_log_response log = { .refusal = join.refusal };
+    cr_assert_str_eq(decoded(peer_encode_join_response(&join))->join_response->refusal,
+                     "no?{}?[2J");
+    cr_assert_str_eq(decoded(peer_encode_log_response(&log, 4096))->log_response->refusal,
+                     "no?{}?[2J");
+}
+
 Test(peer_handshake, an_unauthenticated_log_reader_is_disconnected)
 {
     cr_assert_str_not_empty(exchange(log_query_of(UNVERIFIED), true)->log_response->refusal);
