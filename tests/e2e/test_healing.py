@@ -196,6 +196,16 @@ def test_without_a_quorum_every_node_says_what_is_missing():
         assert get(blank.wait_ready(), "key") == "kept"
 
 
+def test_a_spare_cannot_send_escape_sequences_to_a_terminal():
+    with Cluster(1) as cluster:
+        node = cluster.start().nodes[0]
+        spare = add_node(cluster, ["--spare", node.peer_url, "--name", "n\x1b[2J", "--zone", "b\n\u009b"]).start()
+        wait_until(lambda: metric(node, "holdfast_spares"))
+        line = f"n?[2J is a spare at {spare.peer_url}, in zone b???\n".encode()
+        assert line in holdfastctl(node.endpoint, "survive", check=False).stdout
+        assert line in holdfastctl(node.endpoint, "member", "list").stderr
+
+
 def test_a_spare_is_visible_and_answers_probes():
     with Cluster(3, flags=["--replace-after=1h"]) as cluster:
         endpoints, leader = cluster.start().endpoints, leader_of(cluster)

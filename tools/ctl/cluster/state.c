@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/utf8.h"
 
 static const struct client_method cluster_state = {
     .path = "/holdfastpb.Operations/ClusterState",
@@ -31,6 +32,20 @@ static int compare_names(const void *a, const void *b)
     return strcmp((*one)->name, (*other)->name);
 }
 
+/* Each node chooses these strings itself, and the path in a unix: URL may hold anything. */
+static void members_sanitize(Holdfastpb__MemberState **members, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        Holdfastpb__MemberState *m = members[i];
+        utf8_sanitize(m->name);
+        utf8_sanitize(m->zone);
+        for (size_t k = 0; k < m->n_peer_urls; k++)
+            utf8_sanitize(m->peer_urls[k]);
+        for (size_t k = 0; k < m->n_client_urls; k++)
+            utf8_sanitize(m->client_urls[k]);
+    }
+}
+
 bool ctl_state_read(struct client *client, Holdfastpb__ClusterStateResponse **ret_state,
                     struct client_error *ret_error)
 {
@@ -39,6 +54,8 @@ bool ctl_state_read(struct client *client, Holdfastpb__ClusterStateResponse **re
     if (!client_call(client, &cluster_state, &request.base, &response, ret_error))
         return false;
     Holdfastpb__ClusterStateResponse *state = (Holdfastpb__ClusterStateResponse *)response;
+    members_sanitize(state->members, state->n_members);
+    members_sanitize(state->spares, state->n_spares);
     if (state->n_members > 0)
         qsort(state->members, state->n_members, sizeof *state->members, compare_names);
     *ret_state = state;

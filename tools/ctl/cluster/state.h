@@ -6,7 +6,8 @@
 
 #include "operations.pb-c.h"
 
-/* Fetches the state, with the members sorted by name. The caller frees it with
+/* Fetches the state, with the members sorted by name. Control characters in names, zones and URLs
+ * are replaced, so they are safe to print. The caller frees it with
  * protobuf_c_message_free_unpacked(&state->base, NULL). */
 bool ctl_state_get(const struct ctl *ctl, Holdfastpb__ClusterStateResponse **ret_state,
                    struct ctl_error *ret_error) MUST_USE;
