@@ -1,14 +1,16 @@
 """The /console page in a browser: what an operator sees and can do, including by keyboard."""
 
 import base64
+import ctypes
 import json
 import shlex
+import struct
 import urllib.request
 
 import pytest
 from selenium.webdriver.common.keys import Keys
 
-from harness.backup import Backup, add_base_backup
+from harness.backup import Backup, add_base_backup, wait_archived
 from harness.certs import Authority
 from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
 from harness.faults import FAST
@@ -464,6 +466,44 @@ def test_backups_view_lists_base_backups_and_restore_points_for_root(tmp_path, p
         assert len(taken) == 3 and page.text(".ends span") == f"Since: {taken[-1]}"
         assert len(texts(page, ".timeline .base")) == 3
         page.errors()  # discard the errors of anonymous requests
+
+
+def plant_restore_point(timeline, name, created_ms):
+    """Writes an unsigned restore point (server/backup/format/container_format.h), which takes no key."""
+    xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits_withSeed
+    xxh3.argtypes, xxh3.restype = (ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64), ctypes.c_uint64
+    header = message((5, message((5, created_ms))))
+    checked = struct.pack("<8sII96x", b"HFSEALED", 2, len(header)) + header
+    path = timeline / "restore-points" / name
+    path.parent.mkdir(exist_ok=True)
+    path.write_bytes(struct.pack("<IIQ", 0x184D2A50, 8 + len(checked), xxh3(checked, len(checked), 0)) + checked)
+
+
+def test_a_planted_restore_point_does_not_freeze_the_console(tmp_path, page):
+    backup = Backup(tmp_path)
+    backup.init()
+    with Cluster(1, [*FAST, f"--backup-repository={backup.url}", f"--backup-keys={backup.members}"]) as cluster:
+        node = cluster.start().nodes[0]
+        wait_archived(cluster)
+        plant_restore_point(backup.segments()[0].parent.parent, "planted", 2 ** 63)
+        page.open(console(node, "backups"))
+        contains(page, "#points", "planted (unsigned)\tinvalid time")
+        node.kill()
+        contains(page, "#notice", "The data shown is stale")
+        page.errors()  # discard the errors of the failed requests
+
+
+def test_a_view_that_fails_does_not_stop_the_updates(page):
+    with Cluster(1, FAST) as cluster:
+        node = cluster.start().nodes[0]
+        page.open(console(node))
+        page.run("""import('/console/cluster.js').then((cluster) => cluster.onChange(() => {
+            window.failures = (window.failures ?? 0) + 1;
+            throw new Error('a view has failed');
+        }))""")
+        page.wait_for("window.failures >= 2")
+        page.open("about:blank")
+        page.errors()
 
 
 def test_a_phone_shows_whole_words(node, page):

@@ -285,9 +285,9 @@ async function poll() {
     cluster.isStale = true;
     for (const member of cluster.members) member.reachable = false;
   }
-  for (const fn of listeners) fn();
   clearTimeout(timer);
   if (!document.hidden) timer = setTimeout(poll, PERIOD_MS);
+  for (const fn of listeners) fn(); // last, so that a view that throws cannot stop the polling
 }
 
 export function begin() {

@@ -109,9 +109,10 @@ export function clock(ms) {
 }
 
 // Formats a time as "2026-12-21 04:01:02Z", which can be pasted into `holdfastctl restore --time`. Without
-// the Z, that command would use its own time zone, which may differ from the browser's.
+// the Z, that command would use its own time zone, which may differ from the browser's. A file in the
+// repository may claim a time that is beyond the range of Date.
 export function timestamp(ms) {
-  return new Date(ms).toISOString().replace("T", " ").replace(/\..*/, "Z");
+  return new Date(ms).toJSON()?.replace("T", " ").replace(/\..*/, "Z") ?? "invalid time";
 }
 
 // Joins names as "a, b and c".
