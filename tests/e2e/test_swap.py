@@ -338,7 +338,8 @@ def test_etcds_files_cannot_be_converted_again_once_the_cluster_knows_the_member
         swap(*cluster.nodes)
         leader = leader_of(cluster)
         assert_healthy(cluster.nodes)
-        for node in cluster.nodes:
+        # The leader goes last: a successor would record its disk, which it must have done itself.
+        for node in sorted(cluster.nodes, key=lambda node: node is leader):
             node.kill()
         os.rename(leader.member_dir, leader.member_dir + ".holdfast")
         os.rename(leader.member_dir + ".etcd", leader.member_dir)
