@@ -2,10 +2,12 @@
 
 #include <malloc.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/thread.h"
 
 enum {
     CHECK_MS = 5000,
@@ -17,9 +19,36 @@ enum {
     /* Larger blocks return to the system when freed. A response with 500 objects is smaller, so its
      * memory is reused: faulting in new pages costs more than filling them. */
     BLOCK_BYTES_LARGE = 4 << 20,
+    ANCHOR_STACK_BYTES = 256 << 10,
+    ANCHOR_GROWN_BYTES = 128 << 10,
 };
 
 #ifdef __GLIBC__
+
+/* malloc_trim does not release the free space at the top of a secondary arena. Only freeing 64 KiB
+ * or more in that arena does, and only if the top exceeds M_TRIM_THRESHOLD. malloc cannot be told
+ * which arena to use, but realloc uses that of its block, so we keep a small block in each. */
+static void *anchors[ARENAS_MAX - 1];
+
+/* A thread's first allocation creates an arena unless an exited thread has left one unused, so each
+ * thread stays alive until the later ones have allocated. */
+static void *anchors_allocate(void *first)
+{
+    void **anchor = first;
+    *anchor = malloc(1);
+    pthread_t next;
+    if (++anchor < anchors + ARENAS_MAX - 1 &&
+        thread_start(&next, ANCHOR_STACK_BYTES, anchors_allocate, anchor) == 0)
+        pthread_join(next, NULL);
+    return NULL;
+}
+
+static void anchor_resize(void **anchor, size_t bytes)
+{
+    void *resized = realloc(*anchor, bytes);
+    if (resized)
+        *anchor = resized;
+}
 
 void memory_init(void)
 {
@@ -29,6 +58,9 @@ void memory_init(void)
                mallopt(M_MMAP_THRESHOLD, BLOCK_BYTES_LARGE) == 0 ||
                mallopt(M_TRIM_THRESHOLD, UNUSED_BYTES_MAX) == 0,
            "failure only costs memory");
+    pthread_t thread;
+    if (thread_start(&thread, ANCHOR_STACK_BYTES, anchors_allocate, anchors) == 0)
+        pthread_join(thread, NULL);
 }
 
 static int64_t allocated_bytes(void)
@@ -37,9 +69,15 @@ static int64_t allocated_bytes(void)
     return (int64_t)(info.uordblks + info.hblkhd);
 }
 
-static void trim_run(struct io_job *job)
+/* The threshold is lowered only briefly: at 5 MiB, large ranges cost a third more CPU time. */
+void memory_trim(void)
 {
-    (void)job;
+    IGNORE(mallopt(M_TRIM_THRESHOLD, 0) == 0, "failure only costs memory");
+    for (size_t i = 0; i < ARENAS_MAX - 1; i++) {
+        anchor_resize(&anchors[i], ANCHOR_GROWN_BYTES);
+        anchor_resize(&anchors[i], 1);
+    }
+    IGNORE(mallopt(M_TRIM_THRESHOLD, UNUSED_BYTES_MAX) == 0, "failure only costs time");
     malloc_trim(0);
 }
 
@@ -54,9 +92,8 @@ static int64_t allocated_bytes(void)
     return 0;
 }
 
-static void trim_run(struct io_job *job)
+void memory_trim(void)
 {
-    (void)job;
 }
 
 #endif
@@ -81,6 +118,12 @@ static uint64_t loop_cpu_us(void)
         return 0;
     return (uint64_t)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * 1000000 +
            (uint64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec);
+}
+
+static void trim_run(struct io_job *job)
+{
+    (void)job;
+    memory_trim();
 }
 
 static void trim_done(struct io_job *job)

@@ -37,6 +37,10 @@ void memory_init(void);
 void memory_begin(struct memory *m, struct io *io);
 void memory_end(struct memory *m);
 
+/* Returns the free memory of all arenas to the operating system. Blocks. Thread: any, but only one
+ * at a time. */
+void memory_trim(void);
+
 /* Decides at each check, every 5 s, whether to trim. */
 bool memory_trim_due(struct memory *m, bool is_idle, struct memory_usage (*measure)(void));
 

@@ -1,6 +1,10 @@
 #include "server/daemon/memory.h"
 
 #include <criterion/criterion.h>
+#include <malloc.h>
+#include <stdlib.h>
+
+#include "base/thread.h"
 
 enum { MUCH = 50 << 20 };
 
@@ -56,3 +60,31 @@ Test(memory, is_released_although_untouched_blocks_hide_it)
     cr_assert_not(memory_trim_due(&m, true, much_allocated), "that memory is in use");
     cr_assert(memory_trim_due(&m, true, much), "it has been freed");
 }
+
+#ifdef __GLIBC__
+
+enum { BLOCKS = 12, BLOCK_BYTES = 1 << 20 };
+
+static void *allocate_and_free(void *unused)
+{
+    void *blocks[BLOCKS];
+    for (size_t i = 0; i < BLOCKS; i++)
+        blocks[i] = malloc(BLOCK_BYTES);
+    for (size_t i = 0; i < BLOCKS; i++)
+        free(blocks[i]);
+    return unused;
+}
+
+Test(memory, is_released_from_the_arena_of_a_job_thread)
+{
+    pthread_t thread;
+    memory_init();
+    cr_assert_eq(thread_start(&thread, THREAD_STACK_BYTES, allocate_and_free, NULL), 0);
+    pthread_join(thread, NULL);
+    if (mallinfo2().fordblks < (size_t)BLOCKS * BLOCK_BYTES)
+        cr_skip_test("a sanitizer has replaced the allocator");
+    memory_trim();
+    cr_assert_lt(mallinfo2().fordblks, (size_t)2 * BLOCK_BYTES);
+}
+
+#endif
