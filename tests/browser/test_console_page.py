@@ -506,6 +506,16 @@ def test_a_view_that_fails_does_not_stop_the_updates(page):
         page.errors()
 
 
+def test_a_member_cannot_inject_shell_commands(page):
+    with Cluster(1, [*FAST, "--advertise-client-urls=unix:///tmp/a;reboot"]) as cluster:
+        node = cluster.start().nodes[0]
+        page.open(console(node))
+        contains(page, "main", "unix:///tmp/a;reboot")
+        page.open(console(node, "backups"))
+        contains(page, "pre", "--endpoints=URL snapshot save")
+        page.open("about:blank")
+
+
 def test_a_phone_shows_whole_words(node, page):
     page.resize(390, 800)
     page.open(console(node))

@@ -206,6 +206,17 @@ def test_a_spare_cannot_send_escape_sequences_to_a_terminal():
         assert line in holdfastctl(node.endpoint, "member", "list").stderr
 
 
+def test_a_member_cannot_send_escape_sequences_to_a_terminal():
+    with Cluster(1) as cluster:
+        node = cluster.nodes[0]
+        node.name = "n\x1b[2J"
+        node.flags = ["--initial-cluster", f"{node.name}={node.peer_url}"]
+        cluster.start()
+        assert b", n?[2J, " in holdfastctl(node.endpoint, "member", "list").stdout
+        added = holdfastctl(node.endpoint, "member", "add", "n2", "--learner", "--peer-urls=http://127.0.0.1:1").stdout
+        assert rb"n\x1b[2J" in added and b"\x1b" not in added
+
+
 def test_a_spare_is_visible_and_answers_probes():
     with Cluster(3, flags=["--replace-after=1h"]) as cluster:
         endpoints, leader = cluster.start().endpoints, leader_of(cluster)

@@ -31,6 +31,9 @@ const ago = (ms) => `${span(ms / 1000)} ago`;
 // Each word is an element, because browsers would otherwise also wrap a command after a hyphen.
 const command = (text) => h("pre", { class: "text command" }, text.split(" ").map((word, i) => [i > 0 && " ", h("span", null, word)]));
 
+// Guards against shell injection: each member chooses its own URL, and the path in a unix: URL may hold anything.
+const shellSafe = (url) => (/^[\w.:/%[\]-]+$/.test(url) ? url : "URL");
+
 const manual = (page) => h("a", { href: `/console/${page}`, target: "_blank" }, `docs/${page}`);
 
 // Without an inventory, the recovery window is known only from the newest base backup on. `view.target` is the
@@ -123,7 +126,7 @@ function notArchived() {
     h("h1", { class: "warn" }, "No archive is configured"),
     h("p", null, "Set --backup-repository to archive every change outside the cluster and enable point-in-time recovery."),
     h("p", null, "To save a one-off snapshot of all keys and their history, run:"),
-    command(`holdfastctl --endpoints=${cluster.members[0]?.url ?? "http://127.0.0.1:2379"} snapshot save backup.db`),
+    command(`holdfastctl --endpoints=${shellSafe(cluster.members[0]?.url ?? "")} snapshot save backup.db`),
     h("p", { class: "quiet" }, "See ", manual("backup.md"), " for both methods."),
   ];
 }

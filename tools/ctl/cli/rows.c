@@ -37,6 +37,7 @@ void ctl_rows_set(struct ctl_rows *rows, size_t row, size_t column, const char *
     if (vasprintf(cell_at(rows, row, column), format, arguments) < 0)
         out_of_memory();
     va_end(arguments);
+    utf8_sanitize(*cell_at(rows, row, column));
 }
 
 void ctl_rows_join(struct ctl_rows *rows, size_t row, size_t column, char *const *parts,
@@ -50,6 +51,7 @@ void ctl_rows_join(struct ctl_rows *rows, size_t row, size_t column, char *const
         fprintf(out, "%s%s", i == 0 ? "" : separator, parts[i]);
     if (fclose(out) != 0)
         out_of_memory();
+    utf8_sanitize(*cell_at(rows, row, column));
 }
 
 static void rows_free(struct ctl_rows *rows)

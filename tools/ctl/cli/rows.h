@@ -1,4 +1,5 @@
-/* rows.h: tabular responses, for the simple and table formats.
+/* rows.h: tabular responses, for the simple and table formats. Control characters in a cell are
+ * replaced, because its text may come from another host.
  *
  * Owner:    the rows own their cells; printing frees them.
  * Bounds:   the size of the response. The program exits if memory runs out, since a table with

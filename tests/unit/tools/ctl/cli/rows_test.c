@@ -26,3 +26,19 @@ Test(rows, aligns_columns)
                            "member  rack-a     1 s  100\n");
     free(text);
 }
+
+Test(rows, replaces_control_characters)
+{
+    static const char *const headings[] = { "NAME", "URLS" };
+    char plain[] = "unix://a", forged[] = "unix://b\nn2";
+    struct ctl_rows rows = ctl_rows_make(headings, 2, 1);
+    char *text = NULL;
+    size_t size = 0;
+    FILE *out = open_memstream(&text, &size);
+    ctl_rows_set(&rows, 0, 0, "n1\x1b[2J");
+    ctl_rows_join(&rows, 0, 1, (char *[]){ plain, forged }, 2, ",");
+    ctl_rows_print_simple(out, rows);
+    fclose(out);
+    cr_assert_str_eq(text, "n1?[2J, unix://a,unix://b?n2\n");
+    free(text);
+}
