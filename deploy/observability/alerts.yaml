@@ -63,6 +63,17 @@ groups:
           summary: "the cluster is fenced and rejects clients: another cluster has replaced it"
           runbook: docs/runbook.md#holdfastmoved
 
+      - alert: HoldfastSuspended
+        expr: |
+          max by (cluster, job, namespace) (
+            holdfast_suspended{job!=""} and holdfast_standby{job!=""} == 0
+          ) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the cluster serves no writes or linearizable reads: its leader is waiting for the backup repository"
+          runbook: docs/runbook.md#holdfastsuspended
+
       - alert: HoldfastNoSpace
         expr: |
           max by (cluster, job, namespace) (

@@ -493,6 +493,19 @@ def test_a_planted_restore_point_does_not_freeze_the_console(tmp_path, page):
         page.errors()  # discard the errors of the failed requests
 
 
+def test_a_suspended_cluster_is_reported(tmp_path, page):
+    backup = Backup(tmp_path)
+    backup.init()
+    flags = [f"--backup-repository={backup.url}", f"--backup-keys={backup.members}", "--backup-lease",
+             "--backup-heartbeat-timeout=4s"]
+    with Cluster(1, [*FAST, *flags]) as cluster:
+        page.open(console(cluster.start().nodes[0]))
+        backup.root.rename(tmp_path / "unmounted")
+        contains(page, "main", "the leader is waiting for the backup repository")
+        page.open("about:blank")
+        page.errors()  # discard the errors of requests that timed out
+
+
 def test_a_view_that_fails_does_not_stop_the_updates(page):
     with Cluster(1, FAST) as cluster:
         node = cluster.start().nodes[0]

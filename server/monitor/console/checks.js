@@ -39,6 +39,8 @@ function checkCluster() {
     found.push(bad("HoldfastNoSpace", "The cluster rejects puts: a store has reached its quota, or the disks are nearly full."));
   if (cluster.members.some((m) => m.now?.values.get("holdfast_alarm_moved")))
     found.push(bad("HoldfastMoved", "The cluster rejects writes: it has been fenced by a failover or migration."));
+  if (cluster.members.some((m) => m.reachable && m.now?.values.get("holdfast_suspended")))
+    found.push(bad("HoldfastSuspended", "The cluster serves no clients: the leader is waiting for the backup repository."));
   const backup = cluster.members.find((m) => m.id === cluster.leader)?.now?.backup;
   if (backup?.behind > ARCHIVE_BEHIND_MS)
     found.push(warn("HoldfastArchiveBehind", `The archive is ${span(backup.behind / 1000)} behind.`));

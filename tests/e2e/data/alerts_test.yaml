@@ -183,6 +183,21 @@ tests:
               summary: n1 saw 15 leader changes in 15 minutes
               runbook: docs/runbook.md#holdfastleaderchanges
 
+  - name: the leader is suspended briefly after a failover, and later for good
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_standby{job="kv",instance="n1"}', values: '0x20'}
+      - {series: 'holdfast_suspended{job="kv",instance="n1"}', values: '0 1 0 1x5'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: HoldfastSuspended}
+      - eval_time: 5m
+        alertname: HoldfastSuspended
+        exp_alerts:
+          - exp_labels: {severity: critical, job: kv}
+            exp_annotations:
+              summary: 'the cluster serves no writes or linearizable reads: its leader is waiting for the backup repository'
+              runbook: docs/runbook.md#holdfastsuspended
+
   - name: alarms are raised
     interval: 1m
     input_series:

@@ -85,8 +85,7 @@ static void check_member(const struct check *c, const struct top_member *m)
              "%s is in maintenance mode", m->name);
     if (is_set(m, "holdfast_suspended"))
         note(c, DOCTOR_FAILED,
-             "The leader's /readyz says what it is waiting for (runbook: "
-             "HoldfastFenceCheckFailing).",
+             "The leader's /readyz says what it is waiting for (runbook: HoldfastSuspended).",
              "the cluster serves no clients: %s is waiting for the backup repository", m->name);
     if (is_set(m, "holdfast_witness_wanted") && !is_set(m, "holdfast_witness_usable"))
         note(c, DOCTOR_FAILED,
