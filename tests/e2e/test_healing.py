@@ -217,6 +217,16 @@ def test_a_member_cannot_send_escape_sequences_to_a_terminal():
         assert rb"n\x1b[2J" in added and b"\x1b" not in added
 
 
+def test_member_add_quotes_the_initial_cluster_as_one_string():
+    with Cluster(1) as cluster:
+        node = cluster.nodes[0]
+        node.name = 'n";reboot;"'
+        node.flags = ["--initial-cluster", f"{node.name}={node.peer_url}"]
+        cluster.start()
+        added = holdfastctl(node.endpoint, "member", "add", "n2", "--learner", "--peer-urls=http://127.0.0.1:1").stdout
+        assert rb'n\";reboot;\"=' in added
+
+
 def test_a_spare_is_visible_and_answers_probes():
     with Cluster(3, flags=["--replace-after=1h"]) as cluster:
         endpoints, leader = cluster.start().endpoints, leader_of(cluster)

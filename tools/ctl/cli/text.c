@@ -65,9 +65,8 @@ static bool is_printable(uint32_t point)
     return utf8 != NULL && iswprint_l((wint_t)point, utf8) && !is_invisible(point);
 }
 
-void text_print_quoted(FILE *out, struct slice bytes)
+void text_print_escaped(FILE *out, struct slice bytes)
 {
-    fputc('"', out);
     while (bytes.size > 0) {
         uint32_t point = 0;
         size_t size = utf8_decode(bytes, &point);
@@ -87,6 +86,12 @@ void text_print_quoted(FILE *out, struct slice bytes)
         }
         bytes = slice_of(bytes.data + size, bytes.size - size);
     }
+}
+
+void text_print_quoted(FILE *out, struct slice bytes)
+{
+    fputc('"', out);
+    text_print_escaped(out, bytes);
     fputc('"', out);
 }
 

@@ -14,6 +14,9 @@ void text_print(FILE *out, struct slice bytes);
 /* Prints "a\x01\n" with the quotes, as Go's %q does. */
 void text_print_quoted(FILE *out, struct slice bytes);
 
+/* Likewise without the quotes, for one part of a quoted string. */
+void text_print_escaped(FILE *out, struct slice bytes);
+
 /* For reports: quotes bytes that contain control characters or invalid UTF-8, which could forge or
  * erase lines. */
 void text_print_safe(FILE *out, struct slice bytes);

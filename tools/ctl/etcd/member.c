@@ -205,9 +205,9 @@ static void add_simple(const struct ctl *ctl, const void *result)
         for (size_t url = 0; url < m->n_peerurls; url++) {
             fputs(separator, ctl->out);
             separator = ",";
-            text_print_safe(ctl->out, m->id == r->member->id ? name : slice_of_text(m->name));
+            text_print_escaped(ctl->out, m->id == r->member->id ? name : slice_of_text(m->name));
             fputc('=', ctl->out);
-            text_print_safe(ctl->out, slice_of_text(m->peerurls[url]));
+            text_print_escaped(ctl->out, slice_of_text(m->peerurls[url]));
         }
     }
     fputs("\"\nETCD_INITIAL_ADVERTISE_PEER_URLS=", ctl->out);
