@@ -205,7 +205,8 @@ def test_an_earlier_deletion_is_pointed_out(registry, bases):
     assert "Restored  2 of 2" in registry.undelete(f"--revision={intact}")
 
 
-def test_a_gap_that_may_hide_a_later_deletion_needs_an_explicit_target(registry):
+@pytest.mark.parametrize("log_resumes", [True, False])
+def test_a_gap_that_may_hide_a_later_deletion_needs_an_explicit_target(registry, log_resumes):
     root = pathlib.Path(registry.repository.removeprefix("file://"))
     earlier = registry.delete_namespace()
     registry.put("namespaces/shop", uid="another")
@@ -215,7 +216,7 @@ def test_a_gap_that_may_hide_a_later_deletion_needs_an_explicit_target(registry)
     wait_archived(registry.cluster)
     lost = set(root.glob("*/*/log/*.seg")) - kept
     add_base_backup(registry.cluster, registry.repository)
-    for segment in lost:
+    for segment in lost if log_resumes else set(root.glob("*/*/log/*.seg")) - kept:
         segment.unlink()
     refusal = registry.refusal()
     assert f"right deletion, pass --revision {earlier}\n" in refusal and f"restored: --revision {intact}" in refusal

@@ -111,8 +111,10 @@ static bool timeline_search(struct source *s, struct search *search, struct reco
                     s->error.message);
         }
         if (!s->replayed.is_broken && s->replayed_index < until.index)
-            fprintf(s->ctl->errors, "Warning: a later deletion may be missing: the log ends before "
-                                    "the next base backup\n");
+            fprintf(s->ctl->errors,
+                    "Warning: a later deletion may be missing: the log ends before the next base "
+                    "backup; everything before that can be restored: --revision %" PRId64 "\n",
+                    s->replayed_revision);
         search->has_gap |= s->replayed.is_broken || s->replayed_index < until.index;
         until = (struct recovery_target){ .kind = RECOVERY_TARGET_ENTRY,
                                           .index = c->bases[i - 1].pos.index };

@@ -263,6 +263,7 @@ bool source_replay_continue(struct source *s, struct replay *replay,
     };
     bool ok = redo_run(replay, &options, &s->replayed, &s->error);
     s->replayed_index = replay_state(replay)->applied.index;
+    s->replayed_revision = replay_state(replay)->revision;
     ctl_progress_end(&s->progress);
     return ok || fail(s, ret_error);
 }

@@ -36,6 +36,7 @@ struct source {
     uint64_t log_bytes;              /* total for the progress display */
     struct redo_result replayed;     /* result of the last replay */
     uint64_t replayed_index;         /* last entry that it applied */
+    int64_t replayed_revision;       /* after that entry */
     char scratch[SOURCE_PATH_BYTES]; /* temporary directory for replays; "": not created */
     struct error gap;                /* changes that source_open_parent skipped; unset: none */
     struct error error;
