@@ -206,24 +206,15 @@ def test_a_spare_cannot_send_escape_sequences_to_a_terminal():
         assert line in holdfastctl(node.endpoint, "member", "list").stderr
 
 
-def test_a_member_cannot_send_escape_sequences_to_a_terminal():
+def test_a_members_name_cannot_control_a_terminal_or_end_a_quoted_string():
     with Cluster(1) as cluster:
         node = cluster.nodes[0]
-        node.name = "n\x1b[2J"
+        node.name = 'n\x1b[2J n";reboot;"'
         node.flags = ["--initial-cluster", f"{node.name}={node.peer_url}"]
         cluster.start()
-        assert b", n?[2J, " in holdfastctl(node.endpoint, "member", "list").stdout
+        assert b', n?[2J n";reboot;", ' in holdfastctl(node.endpoint, "member", "list").stdout
         added = holdfastctl(node.endpoint, "member", "add", "n2", "--learner", "--peer-urls=http://127.0.0.1:1").stdout
         assert rb"n\x1b[2J" in added and b"\x1b" not in added
-
-
-def test_member_add_quotes_the_initial_cluster_as_one_string():
-    with Cluster(1) as cluster:
-        node = cluster.nodes[0]
-        node.name = 'n";reboot;"'
-        node.flags = ["--initial-cluster", f"{node.name}={node.peer_url}"]
-        cluster.start()
-        added = holdfastctl(node.endpoint, "member", "add", "n2", "--learner", "--peer-urls=http://127.0.0.1:1").stdout
         assert rb'n\";reboot;\"=' in added
 
 
