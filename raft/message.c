@@ -14,19 +14,25 @@ static bool is_append_result_valid(const struct raft *r, const struct raft_msg *
            result->hint.index <= result->rejected_prev && result->hint.term <= r->term;
 }
 
+static bool is_from_second_leader(const struct raft *r, const struct raft_msg *msg)
+{
+    return msg->term == r->term && r->term_leader != 0 && r->term_leader != msg->from;
+}
+
 /* A heartbeat's commit index never exceeds what the receiver has acknowledged in this term, which
- * is durable here. In a new term, nothing has been acknowledged yet. */
+ * is durable here, however late the heartbeat arrives. In a new term, nothing has been acknowledged
+ * yet. A node that awaits repair knows of its loss, and raft_on_heartbeat caps the index. */
+bool raft_proves_lost_log(const struct raft *r, const struct raft_msg *msg)
+{
+    if (msg->type != RAFT_MSG_HEARTBEAT || msg->term < r->term || is_from_second_leader(r, msg) ||
+        r->awaits_repair || msg->heartbeat.commit <= r->log.commit)
+        return false;
+    return msg->term > r->term || msg->heartbeat.commit > r->log.durable;
+}
+
 static bool is_heartbeat_valid(const struct raft *r, const struct raft_msg *msg)
 {
-    if (msg->term < r->term)
-        return true;
-    if (msg->term > r->term)
-        return msg->heartbeat.commit <= r->log.commit || r->awaits_repair;
-    if (r->term_leader != 0 && r->term_leader != msg->from)
-        return false;
-    if (r->awaits_repair)
-        return true; /* acknowledged entries were lost; raft_on_heartbeat caps the index */
-    return msg->heartbeat.commit <= r->log.durable || msg->heartbeat.commit <= r->log.commit;
+    return !is_from_second_leader(r, msg) && !raft_proves_lost_log(r, msg);
 }
 
 static bool is_heartbeat_result_valid(const struct raft *r, const struct raft_msg *msg)

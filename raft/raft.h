@@ -466,6 +466,11 @@ enum raft_err raft_snapshot_check(const struct raft *r, struct raft_pos pos,
 
 bool raft_awaits_repair(const struct raft *r);
 
+/* Returns whether the message shows that this node has acknowledged entries that it no longer has.
+ * raft_step rejects such a message. The node may have lost a term or vote too, so it cannot be
+ * repaired, and must never take part again under its ID (I7a). */
+bool raft_proves_lost_log(const struct raft *r, const struct raft_msg *msg);
+
 /* Returns whether a witness whose newest vote is `newest` grants the request. Needs no core, so any
  * thread may call it. */
 bool raft_witness_grants(const struct raft_witness_vote *newest,

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log.h"
@@ -27,6 +28,8 @@ struct node_conflict {
     uint64_t blank_until_ms[RAFT_MEMBERS_MAX];
     struct error refusal;
     struct node_dial dial;
+    /* From the last accepted Hello. An old copy may know none of the current members. */
+    char peer_url[PEER_URL_BYTES_MAX + 1];
 };
 
 /* Both sides log this text, so it says neither "we" nor "you". */
@@ -261,6 +264,30 @@ static const char *on_misaddressed(void *owner, const struct peer_hello *hello,
     return node_refusal_if_removed(node, hello, ret_why);
 }
 
+static void conflict_on_hello(struct node *node, const struct peer_hello *hello)
+{
+    if (hello->peer_url_count > 0)
+        snprintf(node->conflict->peer_url, sizeof node->conflict->peer_url, "%s",
+                 hello->peer_urls[0]);
+}
+
+/* While a new cluster is due, the log is still that of its predecessor (force.c). */
+static void conflict_on_raft_refused(struct node *node, const struct raft_msg *msg)
+{
+    if (node->has_failed || node->new_cluster_due || !raft_proves_lost_log(node->raft, msg))
+        return;
+    struct error why;
+    error_set(&why,
+              "it acknowledged entry %" PRIu64 " to member %" PRIx64 " in term %" PRIu64
+              ", but its log ends at entry %" PRIu64 " of term %" PRIu64
+              ". The data directory is an old copy, such as a virtual machine snapshot, or the "
+              "disk has lost synced writes. It can only rejoin under a new ID",
+              msg->heartbeat.commit, msg->from, msg->term, raft_last_pos(node->raft).index,
+              raft_last_pos(node->raft).term);
+    yield_record(node, node->conflict->peer_url);
+    node_fail(node, EXIT_CODE_BLANK_DISK, "this member has lost acknowledged entries", why.message);
+}
+
 static void fill_hello(void *owner, struct peer_hello *hello)
 {
     const struct node *node = owner;
@@ -293,11 +320,10 @@ static enum exit_code conflict_check_directory(struct node *node, struct error *
     return node_error_set(
         error, got < 0 ? EXIT_CODE_IO : EXIT_CODE_BLANK_DISK, "cannot use the data directory",
         node->options.data_dir,
-        got < 0
-            ? strerror((int)-got)
-            : "it has yielded to an older cluster with the same ID; move its contents elsewhere "
-              "and start the member again. To read its data, delete the file \"yielded\" and "
-              "listen on other URLs");
+        got < 0 ? strerror((int)-got)
+                : "it has yielded to a cluster with the same ID; move its contents elsewhere "
+                  "and start the member again. To read its data, delete the file \"yielded\" and "
+                  "listen on other URLs");
 }
 
 static bool conflict_open(struct node *node)
@@ -316,5 +342,7 @@ const struct node_module node_conflict_module = {
     .before_recovery = conflict_check_directory,
     .configure_peers = conflict_configure_peers,
     .check_hello = conflict_check_hello,
+    .on_hello = conflict_on_hello,
+    .on_raft_refused = conflict_on_raft_refused,
     .done = conflict_done,
 };

@@ -1,6 +1,9 @@
 /* conflict.h: keeps two histories apart in the peer handshake, by executing the decisions of
  * server/members/history_conflict.h.
  *
+ * A member also yields if its leader proves that it has lost acknowledged entries
+ * (raft_proves_lost_log), as after a virtual machine was reverted to a snapshot.
+ *
  * A member that yields writes the file "yielded", which prevents any later start from its data
  * directory, and fails with EXIT_CODE_BLANK_DISK. Its owner should then set the directory aside,
  * and start again.

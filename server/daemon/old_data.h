@@ -1,7 +1,7 @@
 /* old_data.h: former data directories that this member has set aside next to its own.
  *
  * A standby that has diverged restarts with a new copy, a removed member restarts as an empty
- * spare, and a member that bootstrapped a second cluster yields to the first. The old data is kept
+ * spare, and one that bootstrapped a second cluster or was reverted yields. The old data is kept
  * as DATA_DIR/member.diverged-TIME, DATA_DIR/member.removed-TIME or DATA_DIR/member.yielded-TIME,
  * in case it is needed. DATA_DIR/member.unused-TIME has what an empty member obtained from the
  * archive but did not need, because its cluster was still running, or whatever was in the way of

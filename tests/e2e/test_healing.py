@@ -419,6 +419,24 @@ def test_a_member_rejoins_while_the_repository_of_its_witness_hangs():
         node.kill()
 
 
+def test_a_member_that_is_reverted_to_an_old_copy_is_replaced():
+    with Cluster(3) as cluster:
+        leader = leader_of(cluster.start())
+        node = next(node for node in cluster.nodes if node is not leader)
+        old_id = status(node)["header"]["member_id"]
+        node.kill()
+        copy = shutil.copytree(node.data_dir, f"{node.data_dir}.copy", ignore=shutil.ignore_patterns("*.sock"))
+        put(cluster, "key", "after the copy")
+        node.start().wait_ready()
+        wait_healthy(cluster)
+        shutil.move(copy, wipe(node).data_dir)
+        node.start().wait_for("this member has lost acknowledged entries")
+        assert get(node.wait_ready(), "key") == "after the copy"
+        wait_healthy(cluster)
+        assert status(node)["header"]["member_id"] != old_id and glob.glob(f"{node.member_dir}.yielded-*/yielded")
+        assert leader.log.count("lost the connection to member") < 20
+
+
 def test_a_yield_that_was_interrupted_is_completed():
     with Cluster(3) as cluster:
         node, other, _ = cluster.start().nodes

@@ -40,6 +40,8 @@ void sim_check_free(struct sim_check *check)
 void sim_check_on_start(struct sim_host *h)
 {
     h->sim->check->nodes[h->index] = (struct node_view){ 0 };
+    if (h->is_reverted)
+        h->sim->check->promises[h->index] = (struct sim_promise){ 0 };
     if (sim_host_inspect(h) && !h->has_other_history)
         sim_promise_on_start(&h->sim->check->promises[h->index], h, sim_host_inspect(h));
 }

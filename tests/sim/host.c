@@ -583,7 +583,7 @@ void sim_host_wipe(struct sim_host *h)
     h->window = calloc(1, sizeof *h->window);
     ASSERT(h->window);
     h->disk = fake_disk_new();
-    h->could_vote = false;
+    h->could_vote = h->is_reverted = false;
     store_remove(h);
     store_dir_make(h);
 }

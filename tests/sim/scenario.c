@@ -13,15 +13,18 @@
 enum { EXIT_GOOD, EXIT_BAD, EXIT_USAGE, JOBS_MAX = 16, STANDBYS = 3 };
 
 static const struct scenario *const tables[] = {
-    scenarios_of_writes,    scenarios_of_reads,    scenarios_of_elections,   scenarios_of_disks,
-    scenarios_of_members,   scenarios_of_watches,  scenarios_of_alarms,      scenarios_of_locks,
-    scenarios_of_leases,    scenarios_of_users,    scenarios_of_root_user,   scenarios_of_standbys,
-    scenarios_of_regions,   scenarios_of_spares,   scenarios_of_streaming,   scenarios_of_groups,
-    scenarios_of_upgrades,  scenarios_of_fences,   scenarios_of_blank_disks, scenarios_of_histories,
-    scenarios_of_archiving, scenarios_of_forcing,  scenarios_of_switchovers, scenarios_of_aborts,
-    scenarios_of_operators, scenarios_of_healing,  scenarios_of_sites,       scenarios_of_restores,
-    scenarios_of_storage,   scenarios_of_rebuilds, scenarios_of_gaps,        scenarios_of_budgets,
-    scenarios_of_returns,
+    scenarios_of_writes,      scenarios_of_reads,       scenarios_of_elections,
+    scenarios_of_disks,       scenarios_of_members,     scenarios_of_watches,
+    scenarios_of_alarms,      scenarios_of_locks,       scenarios_of_leases,
+    scenarios_of_users,       scenarios_of_root_user,   scenarios_of_standbys,
+    scenarios_of_regions,     scenarios_of_spares,      scenarios_of_streaming,
+    scenarios_of_groups,      scenarios_of_upgrades,    scenarios_of_fences,
+    scenarios_of_blank_disks, scenarios_of_histories,   scenarios_of_archiving,
+    scenarios_of_forcing,     scenarios_of_switchovers, scenarios_of_aborts,
+    scenarios_of_operators,   scenarios_of_healing,     scenarios_of_sites,
+    scenarios_of_restores,    scenarios_of_storage,     scenarios_of_rebuilds,
+    scenarios_of_gaps,        scenarios_of_budgets,     scenarios_of_returns,
+    scenarios_of_stale_disks,
 };
 
 static const char FAILOVER[] = "failover";

@@ -86,6 +86,31 @@ Test(raft_message, invalid_for_a_follower)
     rig_close(&rig);
 }
 
+Test(raft_message, only_a_commit_beyond_the_acknowledged_entries_proves_a_lost_log)
+{
+    static const struct {
+        const char *what;
+        uint64_t from, term, commit;
+        bool proves;
+    } rows[] = {
+        { "the durable entries", 2, 5, 5, false },
+        { "one more", 2, 5, 6, true },
+        { "a delayed heartbeat of an earlier term", 2, 4, 9, false },
+        { "a second leader", 3, 5, 6, false },
+        { "a new leader", 3, 6, 0, false },
+        { "a leader whose term this node has forgotten", 3, 6, 4, true },
+    };
+    struct rig rig = follower();
+    for (size_t i = 0; i < COUNT(rows); i++) {
+        struct raft_msg msg = { .type = RAFT_MSG_HEARTBEAT,
+                                .from = rows[i].from,
+                                .term = rows[i].term,
+                                .heartbeat = { .commit = rows[i].commit } };
+        cr_assert_eq(raft_proves_lost_log(rig.raft, &msg), rows[i].proves, "%s", rows[i].what);
+    }
+    rig_close(&rig);
+}
+
 static const struct {
     const char *what;
     uint64_t term;
