@@ -46,7 +46,7 @@ auto-compaction-retention: 24h
 
 # Puts are refused once the keys occupy this much of the disk, since a full disk would stop the member.
 # A member that receives a snapshot, after a long outage or during a repair, needs space for two copies
-# of the keys. If two do not fit, snapshots fail until you enlarge the disk or replace the member
+# of the keys. If two do not fit, it deletes its stale copy once the other members form a quorum
 # (HoldfastSnapshotsFail in runbook.md). Set the quota to 40% to ensure that two always fit.
 quota-backend-bytes: 80%
 

@@ -178,7 +178,7 @@ static void check_repair(const struct raft *r)
         return;
     ASSERT(r->repair_id != 0);
     ASSERT(r->role == RAFT_FOLLOWER);
-    ASSERT(r->pending_vote == 0);
+    ASSERT(r->pending_vote == 0 || !raft_repair_abstains(r));
     ASSERT(!r->repair_has_target || r->term_leader != 0);
 }
 

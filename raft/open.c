@@ -168,7 +168,7 @@ enum raft_err raft_open(struct raft **ret_r, void *memory, const struct raft_opt
     r->campaign_floor = start->campaign_floor;
     r->restored_commit = start->hard.commit;
     if (start->awaits_repair) {
-        raft_repair_begin(r);
+        raft_repair_begin(r, start->discarded);
         r->restored_commit = 0; /* may refer to overwritten entries (repair.c) */
     }
     open_log(r, start);

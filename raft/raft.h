@@ -371,6 +371,9 @@ struct raft_start {
     /* Durable data other than the term and vote was lost (I7). Until RAFT_EV_REPAIRED, this node
      * grants no votes and does not count toward quorums. */
     bool awaits_repair;
+    /* With awaits_repair: the end of the log, if it was discarded on purpose. The node then votes
+     * as if it still had that log, and counts toward quorums. {0, 0}: unknown. */
+    struct raft_pos discarded;
     struct raft_pos campaign_floor; /* do not campaign with a log less up-to-date than this */
     uint64_t now_ms;
 };
@@ -465,6 +468,14 @@ enum raft_err raft_snapshot_check(const struct raft *r, struct raft_pos pos,
                                   const struct raft_config_at *config);
 
 bool raft_awaits_repair(const struct raft *r);
+
+/* Returns the position that a candidate's log must have reached to get this node's vote, which is
+ * what raft_start.discarded has to preserve. It is {0, 0} during a repair without that position. */
+struct raft_pos raft_vote_pos(const struct raft *r);
+
+/* Returns whether this node leads, and a quorum without `member` is active and has all committed
+ * entries. */
+bool raft_can_spare(const struct raft *r, uint64_t member);
 
 /* Returns whether the message shows that this node has acknowledged entries that it no longer has.
  * raft_step rejects such a message. The node may have lost a term or vote too, so it cannot be

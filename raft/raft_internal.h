@@ -170,6 +170,7 @@ struct raft {
 
     /* repair.c */
     bool awaits_repair;
+    struct raft_pos discarded; /* as in raft_start */
     uint64_t repair_id;
     uint64_t repair_start_term;
     bool repair_has_target; /* a target was set in this term */
@@ -323,8 +324,9 @@ void raft_on_snapshot_installed(struct raft *r, struct raft_pos pos,
                                 const struct raft_config_at *config, uint64_t hash);
 
 /* repair.c */
-void raft_repair_begin(struct raft *r);
-uint64_t raft_repair_id(const struct raft *r); /* 0: not awaiting repair */
+void raft_repair_begin(struct raft *r, struct raft_pos discarded);
+bool raft_repair_abstains(const struct raft *r); /* it does not know what it has lost */
+uint64_t raft_repair_id(const struct raft *r);   /* 0: this node counts toward quorums */
 void raft_repair_on_heartbeat(struct raft *r, const struct raft_msg_heartbeat *heartbeat);
 void raft_repair_advance(struct raft *r);
 void raft_on_repaired(struct raft *r);

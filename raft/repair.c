@@ -30,12 +30,32 @@
  * The surviving part of the log may consist of entries that had been overwritten, so the persisted
  * commit index cannot be trusted:
  *   1. the journal has 6..8 of term 1, then a write replaces them with 6..7 of term 2 and commit 7
- *   2. the second write is corrupted, leaving 6..8 of term 1, none of which is committed. */
+ *   2. the second write is corrupted, leaving 6..8 of term 1, none of which is committed.
+ *
+ * A node that has discarded its log on purpose knows where it ended, and needs no target. A vote
+ * depends only on the term, the vote and that position, so the node votes exactly as it would have,
+ * and its responses count. It does not campaign until its durable log is as up-to-date as the
+ * discarded one, and thus has every entry of that log that can be committed (Raft §5.4.3). */
 #include "raft/raft_internal.h"
 
+bool raft_repair_abstains(const struct raft *r)
+{
+    return r->awaits_repair && r->discarded.index == 0;
+}
+
+/* A node that has discarded its log reports that only until the leader has reset its match. */
 uint64_t raft_repair_id(const struct raft *r)
 {
-    return r->awaits_repair ? r->repair_id : 0;
+    return raft_repair_abstains(r) || (r->awaits_repair && !r->repair_has_target) ? r->repair_id
+                                                                                  : 0;
+}
+
+struct raft_pos raft_vote_pos(const struct raft *r)
+{
+    if (raft_repair_abstains(r))
+        return (struct raft_pos){ 0 };
+    bool is_behind = r->awaits_repair && !raft_pos_is_up_to_date(r->discarded, r->log.last);
+    return is_behind ? r->discarded : r->log.last;
 }
 
 bool raft_awaits_repair(const struct raft *r)
@@ -43,9 +63,10 @@ bool raft_awaits_repair(const struct raft *r)
     return r->awaits_repair;
 }
 
-void raft_repair_begin(struct raft *r)
+void raft_repair_begin(struct raft *r, struct raft_pos discarded)
 {
     r->awaits_repair = true;
+    r->discarded = discarded;
     r->repair_id = r->read_seq_base | 1; /* random and nonzero */
     r->repair_start_term = r->term;
 }
@@ -62,13 +83,19 @@ void raft_repair_on_heartbeat(struct raft *r, const struct raft_msg_heartbeat *h
     r->repair_target = heartbeat->last_index;
 }
 
+static bool has_caught_up(const struct raft *r)
+{
+    struct raft_pos durable = { .term = raft_term_at(r, r->log.durable), .index = r->log.durable };
+    if (!raft_repair_abstains(r))
+        return raft_pos_is_up_to_date(r->discarded, durable);
+    uint64_t matched = r->verified > r->log.commit ? r->verified : r->log.commit;
+    return r->repair_has_target && matched >= r->repair_target && durable.index >= r->repair_target;
+}
+
 /* Called at the end of each step, and whenever a write becomes durable. */
 void raft_repair_advance(struct raft *r)
 {
-    if (!r->awaits_repair || r->repair_is_caught_up || !r->repair_has_target)
-        return;
-    uint64_t matched = r->verified > r->log.commit ? r->verified : r->log.commit;
-    if (matched < r->repair_target || r->log.durable < r->repair_target)
+    if (!r->awaits_repair || r->repair_is_caught_up || !has_caught_up(r))
         return;
     r->repair_is_caught_up = r->repair_caught_up_now = true;
 }
@@ -87,6 +114,19 @@ void raft_on_repaired(struct raft *r)
 }
 
 /* ---- the leader ---- */
+
+bool raft_can_spare(const struct raft *r, uint64_t member)
+{
+    uint64_t values[RAFT_MEMBERS_MAX] = { 0 };
+    if (r->role != RAFT_LEADER || r->log.commit < r->term_first_index)
+        return false;
+    for (uint32_t i = 0; i < r->member_count; i++) {
+        const struct raft_progress *p = &r->members[i];
+        if (p->id != member && (p->id == r->options.id || raft_progress_is_active(r, p)))
+            values[i] = raft_progress_quorum_index(p);
+    }
+    return raft_quorum_value(r, values) >= r->log.commit;
+}
 
 /* Called before each response is processed. Returns false if the member is excluded from quorums.
  * Its match index is reset when it first reports that it is awaiting repair.

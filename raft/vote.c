@@ -48,7 +48,7 @@ static bool is_grantable(const struct raft *r, const struct raft_msg *msg)
 {
     bool is_free =
         msg->term > r->term || r->vote == msg->from || (r->vote == 0 && r->term_leader == 0);
-    return is_free && raft_pos_is_up_to_date(r->log.last, msg->vote.last);
+    return is_free && raft_pos_is_up_to_date(raft_vote_pos(r), msg->vote.last);
 }
 
 /* Handles a vote request. Our term is msg->term by now, or lower for a pre-vote.
@@ -64,7 +64,7 @@ void raft_on_vote(struct raft *r, const struct raft_msg *msg)
 {
     /* Do not even reject. When the leader is known to be dead, a single rejection can decide an
      * election (raft_quorum_vote), and this node would reject every attempt. */
-    if (r->awaits_repair)
+    if (raft_repair_abstains(r))
         return;
     if (!is_grantable(r, msg)) {
         raft_vote_reject(r, msg);

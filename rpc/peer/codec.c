@@ -513,6 +513,7 @@ struct peer_out *peer_encode_snapshot_chunk(const struct peer_snapshot_chunk *ch
     pb.seq = chunk->seq;
     pb.pos = &pos;
     pb.last = chunk->last;
+    pb.may_discard = chunk->may_discard;
     struct peer_out *out =
         out_with(&PEER_MESSAGE(SNAPSHOT_CHUNK, snapshot_chunk, &pb), chunk->bytes, frame_bytes_max);
     if (out)
@@ -532,6 +533,7 @@ bool peer_decode_snapshot_chunk(const Holdfastpb__SnapshotChunk *pb, struct bloc
         .seq = pb->seq,
         .pos = { pb->pos->term, pb->pos->index },
         .last = pb->last,
+        .may_discard = pb->may_discard,
         .bytes = attachment,
         .block = block,
     };
@@ -544,6 +546,8 @@ struct peer_out *peer_encode_snapshot_ack(const struct peer_snapshot_ack *ack)
     pb.snapshot_id = ack->snapshot_id;
     pb.next_seq = ack->next_seq;
     pb.status = (Holdfastpb__SnapshotAck__Status)ack->status;
+    pb.lacks_space = ack->lacks_space;
+    pb.has_discarded = ack->has_discarded;
     return out_of_head(&PEER_MESSAGE(SNAPSHOT_ACK, snapshot_ack, &pb));
 }
 
@@ -561,6 +565,8 @@ bool peer_decode_snapshot_ack(const Holdfastpb__SnapshotAck *pb, struct peer_sna
         .snapshot_id = pb->snapshot_id,
         .next_seq = pb->next_seq,
         .status = (enum peer_snapshot_status)pb->status,
+        .lacks_space = pb->lacks_space,
+        .has_discarded = pb->has_discarded,
     };
     return true;
 }

@@ -189,6 +189,7 @@ struct peer_snapshot_chunk {
     uint64_t seq;        /* starts at 0 */
     struct raft_pos pos; /* the position of the whole snapshot */
     bool last;
+    bool may_discard; /* server/node/replica/discard.h */
     struct slice bytes;
     struct block *block; /* on receipt, holds the bytes and may be referenced */
 };
@@ -205,6 +206,8 @@ struct peer_snapshot_ack {
     uint64_t snapshot_id;
     uint64_t next_seq; /* all earlier chunks have been accepted */
     enum peer_snapshot_status status;
+    bool lacks_space; /* server/node/replica/discard.h */
+    bool has_discarded;
 };
 
 /* The role that a joining process requests (join.h). */

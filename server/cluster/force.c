@@ -60,7 +60,8 @@ struct node_force {
  * node can acknowledge anything. */
 static enum exit_code mark_unverified_data(struct node *node, struct error *error)
 {
-    const struct repair_marker marker = { REPAIR_QUARANTINE, REPAIR_CAUSE_UNVERIFIED };
+    const struct repair_marker marker = { .state = REPAIR_QUARANTINE,
+                                          .cause = REPAIR_CAUSE_UNVERIFIED };
     struct role role = role_load_at(node->io, node->dir_fd);
     if (role.kind != ROLE_INITIAL_MEMBER)
         return node_error_set(error, EXIT_CODE_IO, "cannot read the file \"role\" in",

@@ -170,7 +170,8 @@ static uint64_t wanted_id(const struct node *node)
  * Recovery then acts on the repair marker. */
 static enum exit_code invalidate_standby(struct node *node, struct error *error)
 {
-    const struct repair_marker marker = { REPAIR_QUARANTINE, REPAIR_CAUSE_UNVERIFIED };
+    const struct repair_marker marker = { .state = REPAIR_QUARANTINE,
+                                          .cause = REPAIR_CAUSE_UNVERIFIED };
     int err = node_auth_state_reset(node);
     enum repair_marker_err marked = REPAIR_MARKER_OK;
     if (err == 0 && node->options.start.kind == START_LATE_JOIN)

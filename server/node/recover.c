@@ -103,6 +103,12 @@ static enum exit_code marker_error(const struct node *node, enum repair_marker_e
                           repair_marker_strerror(err));
 }
 
+/* Whether this start has to delete the data, instead of keeping it (replica/discard.h). */
+static bool is_discarding(const struct node *node)
+{
+    return node->repair.state == REPAIR_QUARANTINE && node->repair.cause == REPAIR_CAUSE_NO_SPACE;
+}
+
 /* Saves the repair marker, then quarantines the store. */
 static enum exit_code quarantine_store(struct node *node, enum repair_cause cause,
                                        struct error *error)
@@ -112,7 +118,7 @@ static enum exit_code quarantine_store(struct node *node, enum repair_cause caus
             error, EXIT_CODE_CORRUPT, "cannot use the store in", node->options.data_dir,
             "it is damaged, and there is no other voter to repair it from; restore a backup, or "
             "delete the file \"repair\" to start with the damaged data");
-    struct repair_marker marker = { REPAIR_QUARANTINE, cause };
+    struct repair_marker marker = { .state = REPAIR_QUARANTINE, .cause = cause };
     if (node->repair.state != REPAIR_QUARANTINE) {
         enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &marker);
         if (err != REPAIR_MARKER_OK)
@@ -120,6 +126,8 @@ static enum exit_code quarantine_store(struct node *node, enum repair_cause caus
         node->repair = marker;
     }
     enum store_err err = store_quarantine(node->store_parent);
+    if (err == STORE_OK && is_discarding(node))
+        err = store_quarantine_remove(node->store_parent);
     return err == STORE_OK ? EXIT_CODE_OK
                            : node_error_set(error, exit_code_of_store(err),
                                             "cannot discard the damaged store in",
@@ -179,6 +187,12 @@ static void repair_log(const struct node *node)
                   "it has caught up, it cannot become the leader and the old data is kept");
         return;
     }
+    if (node->repair.cause == REPAIR_CAUSE_NO_SPACE) {
+        LOG_WARNF("this member has deleted its stale store to make space for a snapshot. Do not "
+                  "delete the file \"repair\": there is no data to go back to",
+                  log_number("last-index", node->repair.discarded.index));
+        return;
+    }
     LOG_WARNF("this member's data is damaged and will be repaired from the leader. Until then, the "
               "member does not vote or count towards a quorum, and the damaged data is kept. If "
               "too few members remain to elect a leader, stop this member, delete the file "
@@ -192,6 +206,12 @@ static enum exit_code marker_advance(struct node *node, struct error *error)
 {
     if (node->repair.state == REPAIR_NONE)
         return EXIT_CODE_OK;
+    enum journal_err removed =
+        is_discarding(node) ? journal_quarantine_remove(node->io, node->dir_fd) : JOURNAL_OK;
+    if (removed != JOURNAL_OK)
+        return node_error_set(error, exit_code_of_journal(removed),
+                              "cannot delete the old journal in", node->options.data_dir,
+                              journal_strerror(removed));
     repair_log(node);
     node->counters.repairs_started++;
     if (node->repair.state == REPAIR_CATCH_UP)
@@ -227,7 +247,7 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
 static enum journal_err salvage(struct node *node, struct journal_options *options,
                                 struct raft_pos flushed, struct journal_recovery *recovery)
 {
-    struct repair_marker marker = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
+    struct repair_marker marker = { .state = REPAIR_CATCH_UP, .cause = REPAIR_CAUSE_JOURNAL };
     LOG_WARNF("the journal is damaged", log_text("why", recovery->error.message));
     if (repair_marker_save(node->io, node->dir_fd, &marker) != REPAIR_MARKER_OK)
         return JOURNAL_E_IO;
@@ -241,9 +261,11 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
                                    struct journal_recovery *recovery, struct error *error)
 {
     struct journal_options options = journal_options_of(node);
-    options.drops_entries =
-        node->repair.state == REPAIR_QUARANTINE && node->repair.cause == REPAIR_CAUSE_UNVERIFIED;
-    options.salvage = options.drops_entries || node_repair_is_needed(node);
+    options.drops_entries = is_discarding(node) || (node->repair.state == REPAIR_QUARANTINE &&
+                                                    node->repair.cause == REPAIR_CAUSE_UNVERIFIED);
+    /* Acknowledgements count after a discard, so a salvage must not drop entries unnoticed. */
+    options.salvage =
+        options.drops_entries || (node_repair_is_needed(node) && node->repair.discarded.index == 0);
     enum journal_err err = journal_open(&node->journal, &options, flushed, recovery);
     if (err == JOURNAL_E_CORRUPT && !options.salvage && !is_sole_member(node))
         err = salvage(node, &options, flushed, recovery);

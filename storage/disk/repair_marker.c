@@ -13,6 +13,9 @@ enum {
     AT_STATE = 20,
     AT_CAUSE = 24,
     AT_ZERO = 28,
+    AT_TERM = 32,
+    AT_INDEX = 40,
+    BYTES_MAX = 48,
 };
 
 enum { REPAIR_MARKER_FORMAT = 1, MAGIC_BYTES = 8 };
@@ -39,28 +42,42 @@ static enum repair_marker_err err_of(int64_t negative_errno)
                                                                   : REPAIR_MARKER_E_IO;
 }
 
-static uint64_t checksum_of(const uint8_t *bytes)
+static uint64_t checksum_of(const uint8_t *bytes, size_t size)
 {
-    return checksum(slice_of(bytes + AT_MAGIC, REPAIR_MARKER_BYTES - AT_MAGIC), 0);
+    return checksum(slice_of(bytes + AT_MAGIC, size - AT_MAGIC), 0);
 }
 
-void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *marker)
+/* Earlier builds reject the longer form, and so repair the node without the position. */
+static size_t encode(uint8_t to[BYTES_MAX], const struct repair_marker *marker)
 {
+    size_t size = marker->discarded.index > 0 ? BYTES_MAX : REPAIR_MARKER_BYTES;
     ASSERT(marker->state != REPAIR_NONE);
     memcpy(to + AT_MAGIC, magic, MAGIC_BYTES);
     put_le32(to + AT_FORMAT, REPAIR_MARKER_FORMAT);
     put_le32(to + AT_STATE, marker->state);
     put_le32(to + AT_CAUSE, marker->cause);
     put_le32(to + AT_ZERO, 0);
-    put_le64(to + AT_CHECKSUM, checksum_of(to));
+    put_le64(to + AT_TERM, marker->discarded.term);
+    put_le64(to + AT_INDEX, marker->discarded.index);
+    put_le64(to + AT_CHECKSUM, checksum_of(to, size));
+    return size;
+}
+
+void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *marker)
+{
+    uint8_t bytes[BYTES_MAX];
+    size_t size = encode(bytes, marker);
+    ASSERT(size == REPAIR_MARKER_BYTES);
+    memcpy(to, bytes, size);
 }
 
 /* An unknown cause, written by a newer version, is accepted and treated as damage. */
 static enum repair_marker_err decode(struct slice in, struct repair_marker *ret)
 {
-    *ret = (struct repair_marker){ REPAIR_QUARANTINE, REPAIR_CAUSE_UNKNOWN };
-    if (in.size != REPAIR_MARKER_BYTES || memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
-        get_le64(in.data + AT_CHECKSUM) != checksum_of(in.data))
+    *ret = (struct repair_marker){ .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_UNKNOWN };
+    if ((in.size != REPAIR_MARKER_BYTES && in.size != BYTES_MAX) ||
+        memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
+        get_le64(in.data + AT_CHECKSUM) != checksum_of(in.data, in.size))
         return REPAIR_MARKER_OK;
     uint32_t state = get_le32(in.data + AT_STATE);
     uint32_t cause = get_le32(in.data + AT_CAUSE);
@@ -68,15 +85,18 @@ static enum repair_marker_err decode(struct slice in, struct repair_marker *ret)
         state > REPAIR_CATCH_UP)
         return REPAIR_MARKER_E_VERSION;
     ret->state = (enum repair_state)state;
-    if (cause <= REPAIR_CAUSE_UNVERIFIED)
+    if (cause <= REPAIR_CAUSE_NO_SPACE)
         ret->cause = (enum repair_cause)cause;
+    if (in.size == BYTES_MAX)
+        ret->discarded = (struct raft_pos){ .term = get_le64(in.data + AT_TERM),
+                                            .index = get_le64(in.data + AT_INDEX) };
     return REPAIR_MARKER_OK;
 }
 
 enum repair_marker_err repair_marker_load(struct io *io, int dir_fd, struct repair_marker *ret)
 {
     *ret = (struct repair_marker){ .state = REPAIR_NONE };
-    uint8_t bytes[REPAIR_MARKER_BYTES + 1]; /* one extra byte, to reject an oversized file */
+    uint8_t bytes[BYTES_MAX + 1]; /* one extra byte, to reject an oversized file */
     int64_t got = whole_file_load(io, dir_fd, REPAIR_MARKER_NAME, bytes, sizeof bytes);
     if (got == -ENOENT)
         return REPAIR_MARKER_OK;
@@ -85,10 +105,9 @@ enum repair_marker_err repair_marker_load(struct io *io, int dir_fd, struct repa
 
 enum repair_marker_err repair_marker_save(struct io *io, int dir_fd, const struct repair_marker *m)
 {
-    uint8_t bytes[REPAIR_MARKER_BYTES];
-    repair_marker_encode(bytes, m);
+    uint8_t bytes[BYTES_MAX];
     int err = whole_file_replace(io, dir_fd, REPAIR_MARKER_NAME, REPAIR_MARKER_TEMP,
-                                 slice_of(bytes, sizeof bytes));
+                                 slice_of(bytes, encode(bytes, m)));
     return err == 0 ? REPAIR_MARKER_OK : err_of(err);
 }
 

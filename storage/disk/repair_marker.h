@@ -12,11 +12,12 @@
  * The marker is saved before the damaged store or journal is quarantined (as store.lost or
  * journal.lost), and is cleared only after the repair is complete and those directories are
  * removed. Such a directory without a marker therefore means that the operator deleted the marker,
- * and startup puts the directory back into use.
+ * and startup puts the directory back into use. With REPAIR_CAUSE_NO_SPACE, startup deletes them
+ * before it saves CATCH_UP, and the marker keeps the log's position (raft_start.discarded).
  *
  * The file `repair` is little-endian and replaced atomically:
  *   0 checksum of the rest (8) | 8 magic "HFREPAIR" (8) | 16 format, 1 (4) | 20 state (4) |
- *   24 cause (4) | 28 zero (4)
+ *   24 cause (4) | 28 zero (4) | only if there is such a position: 32 term (8) | 40 index (8)
  * A file that fails verification is read as QUARANTINE.
  *
  * Thread: one at a time. Blocking: call before the loop starts, or from a job.
@@ -27,8 +28,9 @@
 #include "base/assert.h"
 #include "base/error.h"
 #include "base/io.h"
+#include "raft/types.h"
 
-enum { REPAIR_MARKER_BYTES = 32 };
+enum { REPAIR_MARKER_BYTES = 32 }; /* without a position */
 
 #define REPAIR_MARKER_NAME "repair"
 #define REPAIR_MARKER_TEMP "repair.new"
@@ -49,15 +51,16 @@ enum repair_state {
     REPAIR_CATCH_UP = 2,
 };
 
-/* Except for the last one, causes are purely informational. */
-#define REPAIR_CAUSES(X)                                                     \
-    X(REPAIR_CAUSE_UNKNOWN, 0, "unknown")                                    \
-    X(REPAIR_CAUSE_ROW, 1, "a row in the store has a bad checksum")          \
-    X(REPAIR_CAUSE_FAULT, 2, "the process crashed while reading the store")  \
-    X(REPAIR_CAUSE_OPEN, 3, "the store is damaged and could not be opened")  \
-    X(REPAIR_CAUSE_JOURNAL, 4, "durable journal entries are damaged")        \
-    X(REPAIR_CAUSE_DIVERGED, 5, "it has changes that its new cluster lacks") \
-    X(REPAIR_CAUSE_UNVERIFIED, 6, "its data could not be verified against the promoted standby")
+/* Except for the last two, causes are purely informational. */
+#define REPAIR_CAUSES(X)                                                                         \
+    X(REPAIR_CAUSE_UNKNOWN, 0, "unknown")                                                        \
+    X(REPAIR_CAUSE_ROW, 1, "a row in the store has a bad checksum")                              \
+    X(REPAIR_CAUSE_FAULT, 2, "the process crashed while reading the store")                      \
+    X(REPAIR_CAUSE_OPEN, 3, "the store is damaged and could not be opened")                      \
+    X(REPAIR_CAUSE_JOURNAL, 4, "durable journal entries are damaged")                            \
+    X(REPAIR_CAUSE_DIVERGED, 5, "it has changes that its new cluster lacks")                     \
+    X(REPAIR_CAUSE_UNVERIFIED, 6, "its data could not be verified against the promoted standby") \
+    X(REPAIR_CAUSE_NO_SPACE, 7, "a snapshot did not fit next to its stale store")
 
 #define REPAIR_CAUSE_ENUM_ENTRY(name, number, text) name = number,
 enum repair_cause { REPAIR_CAUSES(REPAIR_CAUSE_ENUM_ENTRY) };
@@ -68,9 +71,10 @@ const char *repair_cause_text(enum repair_cause cause);
 struct repair_marker {
     enum repair_state state;
     enum repair_cause cause;
+    struct raft_pos discarded; /* {0, 0}: unknown */
 };
 
-/* Encodes the file's contents. state must not be REPAIR_NONE. */
+/* Encodes the file's contents. state must not be REPAIR_NONE, and there must be no position. */
 void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *marker);
 
 /* Loads the marker, syncing it before it is relied on (I6). The state is REPAIR_NONE if the file

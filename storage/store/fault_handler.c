@@ -281,7 +281,7 @@ bool store_fault_handler_install(const struct store_fault_handler_options *optio
     ASSERT(!atomic_load(&is_installed));
     config = *options;
     library_locate();
-    const struct repair_marker mark = { REPAIR_QUARANTINE, REPAIR_CAUSE_FAULT };
+    const struct repair_marker mark = { .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_FAULT };
     repair_marker_encode(marker, &mark);
     struct sigaction action = { .sa_sigaction = on_fault, .sa_flags = SA_SIGINFO };
     sigemptyset(&action.sa_mask);

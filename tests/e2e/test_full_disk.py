@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from harness.cluster import BUILD, etcdctl, leader_of, run, wait_until
-from harness.disks import has_exited, lacks_space, on_small_disks, restart_and_recover
+from harness.cluster import BUILD, etcdctl, leader_of, run, status, wait_until
+from harness.disks import damage_store, has_exited, lacks_space, on_small_disks, restart_and_recover
 from harness.faults import Writers, fill, flush
 from harness.rpc import Client, Put, pb, send_all
 from harness.small_machine import REQUEST_MEMORY
@@ -33,6 +33,32 @@ def test_disks_that_fill_together():
             node.wait_ready()
             writers.verify(node)
         assert etcdctl(cluster.endpoints, "del", "k").stdout == b"1\n"
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_a_member_deletes_its_stale_store_if_a_snapshot_does_not_fit(is_damaged):
+    with on_small_disks([0, 0, 600], ["--snapshot-count=10", "--snapshot-catchup-entries=10"]) as (cluster, disks):
+        stale, others = cluster.nodes[2], cluster.nodes[:2]
+        member_id = status(stale)["header"]["member_id"]
+        with Client(stale.endpoint) as client:
+            for i in range(80):
+                client.put(b"%d" % i, os.urandom(1 << 20))
+        stale.stop()
+        with open(os.path.join(disks[2], "filler"), "wb") as file:
+            os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(disks[2]).free - (20 << 20))  # and the reserve
+        if is_damaged:
+            damage_store(f"{stale.member_dir}/snap/db", "meta pages")
+        with Client(others[0].endpoint) as client:
+            for _ in range(300):
+                client.put(b"k", b"v")
+        for node in others:  # empties the log in memory
+            node.stop()
+            node.start().wait_ready()
+        stale.start().wait_for("has deleted its stale store")
+        stale.wait_for("repaired: ")
+        assert etcdctl(stale.wait_ready().endpoint, "get", "k").stdout == b"k\nv\n"
+        assert status(stale)["header"]["member_id"] == member_id
+        assert not {"repair", "store.lost", "journal.lost"} & set(os.listdir(stale.member_dir))
 
 
 @pytest.mark.parametrize("members, quota", [(3, 64 << 20), (1, -1)])

@@ -469,7 +469,7 @@ static void repair_marker_run(struct slice input)
 
 static void repair_marker_seeds(fuzz_seed_fn *add, void *owner)
 {
-    const struct repair_marker mark = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
+    const struct repair_marker mark = { .state = REPAIR_CATCH_UP, .cause = REPAIR_CAUSE_JOURNAL };
     uint8_t bytes[REPAIR_MARKER_BYTES];
     repair_marker_encode(bytes, &mark);
     add_sealed(add, owner, "catch-up", slice_of(bytes, sizeof bytes));

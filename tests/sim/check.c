@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "proto/config.h"
+#include "raft/raft_internal.h"
 #include "server/members/epoch.h"
 #include "tests/sim/check_internal.h"
 #include "tests/sim/lease_clients.h"
@@ -251,7 +252,9 @@ static void damage_clear_if_repaired(struct sim_host *h, const struct node_debug
     bool heals =
         h->damage == DAMAGE_JOURNAL || h->damage == DAMAGE_STORE || h->damage == DAMAGE_VOTE;
     if (raft_awaits_repair(node->raft)) {
-        if (!heals && !h->changes_role)
+        bool has_discarded =
+            !raft_repair_abstains(node->raft) && h->disk_faults.has_refused_snapshot;
+        if (!heals && !h->changes_role && !has_discarded)
             sim_fail(h->sim, "%s is repairing data that was not damaged", h->name);
         h->was_repairing = heals;
     } else if (heals && (h->was_repairing || h->damage != DAMAGE_STORE) && !node->needs_repair) {

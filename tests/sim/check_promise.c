@@ -58,7 +58,7 @@ void sim_promise_turn(struct sim_promise *promise, struct sim_host *h,
         return;
     promise->member = r->options.id;
     note_vote(promise, h, r);
-    if (!r->awaits_repair)
+    if (!raft_repair_abstains(r))
         note_match(promise, h, r);
 }
 
@@ -81,8 +81,10 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
                  h->name, promise->vote, promise->term, r->vote, r->term);
     uint64_t index = promise->acked.index;
     uint64_t term;
-    if (r->awaits_repair || index < r->log.start.index)
+    if (raft_repair_abstains(r) || index < r->log.start.index)
         promise->acked = (struct raft_pos){ 0 };
+    else if (r->awaits_repair && raft_pos_is_up_to_date(promise->acked, r->discarded))
+        return; /* it has discarded the entry, but votes as if it had not */
     else if (index > 0 && (!raft_log_term(&r->log, index, &term) || term != promise->acked.term))
         sim_fail(h->sim,
                  "promises: %s acknowledged %" PRIu64 " of term %" PRIu64

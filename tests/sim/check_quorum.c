@@ -1,7 +1,7 @@
 /* Verifies quorums independently of the Raft core. Every applied entry must have been durable on a
  * majority of voters while they were intact, and every leader must have won a majority of the
- * votes. A member that awaits repair (I7) does not count. The witness counts if its repository
- * holds a vote whose whole half does.
+ * votes. A member that awaits repair (I7) does not count, unless it has kept its log position. The
+ * witness counts if its repository holds a vote whose whole half does.
  *
  * Past promises remain valid: an entry that a member later lost to damage may already have been
  * counted. */
@@ -187,7 +187,7 @@ static void note_vote(struct sim_host *h, struct check_member *m, const struct r
 {
     if (r->vote == 0 || has_voted(m, r->term, r->vote))
         return;
-    if (r->awaits_repair && !is_first)
+    if (raft_repair_abstains(r) && !is_first)
         sim_fail(h->sim, "%s voted in term %" PRIu64 " while it awaits repair", h->name, r->term);
     m->votes[m->vote_count % CHECK_VOTES].term = r->term;
     m->votes[m->vote_count++ % CHECK_VOTES].vote = r->vote;
@@ -213,7 +213,7 @@ void check_promises(struct sim_host *h, const struct node_debug_state *node, boo
     note_vote(h, m, r, is_first);
     if (is_first)
         m->up_to = r->log.start.index;
-    if (r->awaits_repair)
+    if (raft_repair_abstains(r))
         return;
     if (m->base < r->log.start.index)
         m->base = r->log.start.index;

@@ -2,8 +2,11 @@
  * commits are real, but atomic with respect to a crash. */
 #include <errno.h>
 #include <lmdb.h>
+#include <stdio.h>
+#include <unistd.h>
 
 #include "base/assert.h"
+#include "storage/snapshot/switch.h"
 #include "tests/sim/host.h"
 
 enum {
@@ -214,6 +217,19 @@ int sim_disk_dir_sync(struct io *io, int dir_fd)
 
 /* ---- LMDB ---- */
 
+static bool refuses_snapshot(struct sim_host *h, MDB_txn *txn)
+{
+    const char *path;
+    char lost[SIM_PATH_BYTES + sizeof "/../" STORE_DIR_QUARANTINE];
+    const struct node_debug_state *node = h->disk_faults.is_half_full ? sim_host_inspect(h) : NULL;
+    if (!node || mdb_env_get_path(mdb_txn_env(txn), &path) != 0 || !strstr(path, STORE_DIR_NEW))
+        return false;
+    snprintf(lost, sizeof lost, "%s/../" STORE_DIR_QUARANTINE, h->store_path);
+    bool refuses = store_published(node->store)->applied.index > 0 || access(lost, F_OK) == 0;
+    h->disk_faults.has_refused_snapshot |= refuses;
+    return refuses;
+}
+
 int __real_mdb_txn_commit(MDB_txn *txn);
 int __wrap_mdb_txn_commit(MDB_txn *txn);
 
@@ -226,7 +242,7 @@ int __wrap_mdb_txn_commit(MDB_txn *txn)
         return __real_mdb_txn_commit(txn);
     bool was_dead = p->is_dead;
     int error = 0;
-    if (!was_dead && sim_disk_is_full(p->host))
+    if (!was_dead && (sim_disk_is_full(p->host) || refuses_snapshot(p->host, txn)))
         error = ENOSPC;
     else if (!was_dead && sim_disk_has_error(p->host, p->host->disk_faults.write_errors_ppm))
         error = EIO;

@@ -276,6 +276,8 @@ static void begin_disk(struct fault_state *p, struct sim_host *h)
         h->disk_faults.write_errors_ppm = (uint32_t)f->size;
     if (f->kind == FAULT_DISK_FULL)
         h->disk_faults.is_full = true;
+    if (f->kind == FAULT_HALF_FULL)
+        h->disk_faults.is_half_full = true;
 }
 
 static void begin_clock_jump(struct fault_state *p, struct sim_host *h)
@@ -324,6 +326,7 @@ static const struct {
     [FAULT_DISK_SLOW] = { .node = begin_disk },
     [FAULT_DISK_ERRORS] = { .node = begin_disk },
     [FAULT_DISK_FULL] = { .node = begin_disk },
+    [FAULT_HALF_FULL] = { .node = begin_disk },
     [FAULT_CLOCK_JUMP] = { .node = begin_clock_jump },
     [FAULT_ROT] = { .node = fault_damage },
     [FAULT_LOST_WRITE] = { .node = fault_damage },
@@ -395,6 +398,7 @@ static void disk_back(struct sim_host *h)
     h->disk_faults.write_errors_ppm = 0;
     h->disk_faults.read_errors_ppm = 0;
     h->disk_faults.is_full = false;
+    h->disk_faults.is_half_full = false;
 }
 
 static void end_node(struct fault_state *p, struct sim_host *h)
@@ -409,6 +413,7 @@ static void end_node(struct fault_state *p, struct sim_host *h)
     case FAULT_DISK_SLOW:
     case FAULT_DISK_ERRORS:
     case FAULT_DISK_FULL:
+    case FAULT_HALF_FULL:
         disk_back(h);
         break;
     case FAULT_KILL:

@@ -60,6 +60,7 @@ enum sim_fault_kind {
     FAULT_MEMBER_REPLACE, /* replaces a member that lost its disk; retried until it succeeds */
     FAULT_MEMBER_URLS,
     FAULT_TRANSFER,
+    FAULT_HALF_FULL, /* no space for a snapshot next to the store */
     FAULT_KINDS
 };
 

@@ -390,7 +390,7 @@ bool sim_host_exit_is_justified(const struct sim_host *h)
     case EXIT_CODE_OK:
         return true;
     case EXIT_CODE_REPAIR:
-        return h->damage == DAMAGE_STORE || h->changes_role;
+        return h->damage == DAMAGE_STORE || h->changes_role || h->disk_faults.has_refused_snapshot;
     case EXIT_CODE_IO:
         return h->disk_faults.has_failed;
     case EXIT_CODE_NO_SPACE:
@@ -463,6 +463,7 @@ bool sim_host_start(struct sim_host *h)
     h->exit_code = EXIT_CODE_OK;
     error_clear(&h->exit_text);
     h->proc = sim_proc_new(h, on_turn_end, h);
+    h->proc->crash_after = h->start_crash_after;
     struct daemon_options options = {
         .io = &h->proc->io,
         .flags = &h->flags,

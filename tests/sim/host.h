@@ -29,9 +29,11 @@ struct sim_disk_faults {
     uint32_t slow_us;          /* added to each operation */
     uint32_t write_errors_ppm; /* EIO */
     uint32_t read_errors_ppm;
-    bool is_full;    /* ENOSPC */
-    bool has_failed; /* it has failed at least once, which justifies some exit codes */
+    bool is_full;      /* ENOSPC */
+    bool is_half_full; /* a snapshot gets ENOSPC if there is another store with data */
+    bool has_failed;   /* it has failed at least once, which justifies some exit codes */
     bool was_full;
+    bool has_refused_snapshot;
 };
 
 /* What a standby's data directory passes on to the copy that replaces it. */
@@ -90,7 +92,8 @@ struct sim_host {
     char peer_urls[SIM_PEER_PORTS][SIM_URL_BYTES]; /* it listens on all of these */
     bool starts_again;                             /* restart it once it has exited */
     bool wants_power_cut;                          /* cut the power when the process dies */
-    enum exit_code exit_code;                      /* of the last process that exited on its own */
+    uint64_t start_crash_after; /* as in sim_host_kill_within, from the start; 0: never */
+    enum exit_code exit_code;   /* of the last process that exited on its own */
     struct error exit_text;
     const struct staged_restore_ops *staging; /* for --restore-if-empty */
     void *staging_owner;

@@ -122,6 +122,7 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .term_start_count = state->term_start_count,
         .now_ms = io_now_ms(node->io),
         .awaits_repair = awaits_repair,
+        .discarded = node->repair.discarded,
         .campaign_floor =
             node_promoted_group(node) ? node->options.start.promoted.point : (struct raft_pos){ 0 },
     };

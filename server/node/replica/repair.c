@@ -72,7 +72,7 @@ static void fail_marked(struct node *node, enum repair_cause cause, const char *
     node->has_failed = true; /* stop all output now, before the marker is written */
     error_set(&node->repairing->text,
               "%s: %s; restarting this node to repair its data from the other members", what, why);
-    node->repair = (struct repair_marker){ REPAIR_QUARANTINE, cause };
+    node->repair = (struct repair_marker){ .state = REPAIR_QUARANTINE, .cause = cause };
     if (!node->repairing->is_saving)
         job_begin(node, mark_run, mark_done); /* otherwise clear_done starts it */
 }

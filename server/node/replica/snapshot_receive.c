@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "proto/config.h"
 #include "server/node/replica/config.h"
+#include "server/node/replica/discard.h"
 #include "server/node/replica/snapshot_send.h"
 #include "server/node/replica/state.h"
 
@@ -37,6 +38,7 @@ struct node_snapshot_receive {
     struct snapshot_add add;
     bool is_adding;
     bool must_close;   /* close the sink once the current chunk is added */
+    bool lacks_space;  /* the last snapshot did not fit, and discarding the store would help */
     uint64_t next_seq; /* the next chunk to accept */
     uint64_t heard_ms;
     struct chunk chunks[NODE_SNAPSHOT_WINDOW]; /* the first one is being added */
@@ -48,7 +50,11 @@ static void receive_pump(struct node *node);
 static void send_ack(struct node *node, uint64_t member, uint64_t id, uint64_t next_seq,
                      enum peer_snapshot_status status)
 {
-    struct peer_snapshot_ack ack = { .snapshot_id = id, .next_seq = next_seq, .status = status };
+    struct peer_snapshot_ack ack = { .snapshot_id = id,
+                                     .next_seq = next_seq,
+                                     .status = status,
+                                     .lacks_space = node->snapshot_receive->lacks_space,
+                                     .has_discarded = node_has_discarded(node) };
     peer_net_send_snapshot_ack(node->peers, member, &ack);
 }
 
@@ -148,12 +154,15 @@ static void on_complete(struct node *node)
     node_want_turn(node);
 }
 
-static const char *why_of(enum snapshot_err err)
+static const char *why_of(const struct node_snapshot_receive *r, enum snapshot_err err)
 {
     if (err != SNAPSHOT_E_NOSPACE)
         return snapshot_strerror(err);
-    return "not enough disk space to hold it next to the old data; enlarge the disk, or replace "
-           "this member (runbook.md, HoldfastSnapshotsFail)";
+    if (r->lacks_space)
+        return "not enough disk space to hold it next to the stale store, which will be deleted "
+               "as soon as the other members can spare this one";
+    return "not enough disk space; free some, or enlarge the disk (runbook.md, "
+           "HoldfastSnapshotsFail)";
 }
 
 static void on_added(struct snapshot_add *add)
@@ -170,7 +179,8 @@ static void on_added(struct snapshot_add *add)
         return;
     }
     if (add->err != SNAPSHOT_OK) {
-        receive_fail(node, why_of(add->err));
+        r->lacks_space = add->err == SNAPSHOT_E_NOSPACE && node_discard_would_help(node);
+        receive_fail(node, why_of(r, add->err));
         return;
     }
     r->heard_ms = io_now_ms(node->io);
@@ -236,6 +246,7 @@ static void receive_begin(struct node *node, uint64_t member,
     r->term = chunk->term;
     r->pos = chunk->pos;
     r->must_close = false;
+    r->lacks_space = false;
     r->next_seq = 0;
     r->chunk_count = 0;
     if (snapshot_sink_open(&r->sink, &options) != SNAPSHOT_OK) {
@@ -263,7 +274,9 @@ static void on_unknown(struct node *node, uint64_t member, const struct peer_sna
 {
     struct node_snapshot_receive *r = node->snapshot_receive;
     bool is_idle = r->state == RECEIVE_NONE;
-    if (is_idle && chunk->seq == 0) {
+    if (is_idle && r->lacks_space && chunk->may_discard) {
+        node_discard_store(node);
+    } else if (is_idle && chunk->seq == 0) {
         receive_begin(node, member, chunk);
     } else if (is_idle) {
         send_ack(node, member, chunk->snapshot_id, 0, PEER_SNAPSHOT_FAILED); /* start was lost */

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
+#include "server/node/replica/discard.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
 #include "storage/snapshot/source.h"
@@ -192,6 +193,7 @@ static void on_read(struct snapshot_read *read)
         .seq = read->seq,
         .pos = s->pos,
         .last = read->last,
+        .may_discard = node_discard_is_allowed(node, s->member),
         .bytes = read->chunk,
     };
     bool is_sent = peer_net_send_snapshot_chunk(node->peers, s->member, &chunk);
@@ -327,6 +329,7 @@ void node_on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapsh
     struct node_snapshot_send *s = send_find(node, member);
     if (!s || s->state != SEND_RUNNING || s->id != ack->snapshot_id || node->has_failed)
         return; /* belongs to an earlier session */
+    node_discard_on_ack(node, member, ack);
     switch (ack->status) {
     case PEER_SNAPSHOT_OK:
         on_acked(s, ack->next_seq);
@@ -338,7 +341,8 @@ void node_on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapsh
         send_end(s, "the member is receiving another snapshot");
         return;
     case PEER_SNAPSHOT_FAILED:
-        send_end(s, "the member rejected the snapshot");
+        send_end(s, ack->lacks_space ? "the member lacks disk space"
+                                     : "the member rejected the snapshot");
         return;
     case PEER_SNAPSHOT_INSTALLED:
         send_end(s, NULL);

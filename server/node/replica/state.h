@@ -39,6 +39,12 @@ struct suspension {
     uint32_t read_count;
 };
 
+/* Managed by discard.c, on the leader. */
+struct discard_permit {
+    uint64_t member;
+    uint64_t until_ms;
+};
+
 struct node {
     struct node_options options;
     struct io *io;
@@ -64,6 +70,7 @@ struct node {
     struct requests requests;
     struct reads reads;
     struct suspension suspension;
+    struct discard_permit discard_permit;
     struct node_witness witness;
 
     struct work_tracker work;

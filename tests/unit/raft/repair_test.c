@@ -58,6 +58,60 @@ Test(raft_repair, node_neither_votes_nor_campaigns)
     rig_close(&rig);
 }
 
+/* A node in term 3 that has discarded a log which ended at entry 2 of term 2. */
+static struct rig discarded(void)
+{
+    struct rig rig = rig_defaults();
+    rig.start.hard = (struct raft_hard_state){ .term = 3 };
+    rig.start.awaits_repair = true;
+    rig.start.discarded = (struct raft_pos){ .term = 2, .index = 2 };
+    rig_open(&rig, "");
+    rig_tick(&rig, 0);
+    return rig;
+}
+
+static bool grants(struct rig *rig, struct raft_pos last)
+{
+    rig_receive(rig, (struct raft_msg){
+                         .type = RAFT_MSG_VOTE,
+                         .term = 4,
+                         .vote = { .pre_vote = true, .leader_is_dead = true, .last = last } });
+    return rig_message(rig, RAFT_MSG_VOTE_RESULT, 2)->vote_result.granted;
+}
+
+Test(raft_repair, a_discarded_log_still_decides_votes)
+{
+    struct rig rig = discarded();
+    rig_tick(&rig, 1000);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "no campaign");
+    cr_assert_not(grants(&rig, (struct raft_pos){ 2, 1 }));
+    cr_assert_not(grants(&rig, (struct raft_pos){ 1, 9 }));
+    cr_assert(grants(&rig, (struct raft_pos){ 2, 2 }));
+    rig_append(&rig, 3, (struct raft_pos){ 0, 0 }, "122", 0, 10);
+    cr_assert_not(grants(&rig, (struct raft_pos){ 2, 2 }), "the new log is longer");
+    rig_close(&rig);
+}
+
+Test(raft_repair, a_node_without_its_log_counts_once_the_leader_knows)
+{
+    struct rig rig = discarded();
+    struct raft_msg old = { .type = RAFT_MSG_HEARTBEAT, .term = 3, .heartbeat = { .commit = 2 } };
+    cr_assert_not(raft_proves_lost_log(rig.raft, &old));
+    cr_assert_eq(rig_receive(&rig, old), RAFT_OK);
+    uint64_t id = repair_id_of(&rig);
+    cr_assert_neq(id, 0);
+    heartbeat(&rig, 3, 9, id);
+    cr_assert_eq(repair_id_of(&rig), 0);
+    rig_append(&rig, 3, (struct raft_pos){ 0, 0 }, "1", 0, 10);
+    rig_durable(&rig);
+    cr_assert_not(rig.ready.repair_caught_up);
+    rig_append(&rig, 3, (struct raft_pos){ 1, 1 }, "2", 0, 10);
+    cr_assert_not(rig.ready.repair_caught_up, "not durable yet");
+    rig_durable(&rig);
+    cr_assert(rig.ready.repair_caught_up, "it has all that it discarded");
+    rig_close(&rig);
+}
+
 /* In the term of the restart, only a heartbeat that echoes the repair_id is recent enough. */
 Test(raft_repair, an_old_heartbeat_sets_no_target)
 {

@@ -526,7 +526,8 @@ Test(peer_codec, snapshot_chunks_round_trip)
 Test(peer_codec, snapshot_acks_round_trip)
 {
     for (int status = PEER_SNAPSHOT_OK; status <= PEER_SNAPSHOT_INSTALLED; status++) {
-        struct peer_snapshot_ack ack = { 7, 5, (enum peer_snapshot_status)status };
+        struct peer_snapshot_ack ack = { 7, 5, (enum peer_snapshot_status)status, status & 1,
+                                         status & 2 };
         struct peer_out *out = peer_encode_snapshot_ack(&ack);
         struct received r = receive(out);
         struct peer_snapshot_ack back;
@@ -534,6 +535,7 @@ Test(peer_codec, snapshot_acks_round_trip)
         cr_assert_eq(back.snapshot_id, 7);
         cr_assert_eq(back.next_seq, 5);
         cr_assert_eq(back.status, ack.status);
+        cr_assert(back.lacks_space == ack.lacks_space && back.has_discarded == ack.has_discarded);
         r.message->snapshot_ack->status = 0;
         cr_assert_not(peer_decode_snapshot_ack(r.message->snapshot_ack, &back));
         received_done(&r);
@@ -661,8 +663,9 @@ Test(peer_codec, decoders_survive_corrupt_input)
     decode_corrupted(peer_encode_forward(&forward, FRAME_MAX), &prng);
     struct peer_snapshot_chunk chunk = chunk_sample();
     decode_corrupted(peer_encode_snapshot_chunk(&chunk, FRAME_MAX), &prng);
-    decode_corrupted(
-        peer_encode_snapshot_ack(&(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY }), &prng);
+    decode_corrupted(peer_encode_snapshot_ack(
+                         &(struct peer_snapshot_ack){ 7, 3, PEER_SNAPSHOT_BUSY, true, true }),
+                     &prng);
     decode_corrupted(peer_encode_forward_query(&(struct peer_forward_query){ 7, 3 }), &prng);
     decode_corrupted(
         peer_encode_forward_query_result(&(struct peer_forward_query_result){ 7, 3, 9 }), &prng);

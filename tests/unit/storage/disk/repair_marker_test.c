@@ -30,8 +30,9 @@ static void teardown(void)
 
 TestSuite(repair_marker, .init = setup, .fini = teardown);
 
-static const struct repair_marker lost = { REPAIR_QUARANTINE, REPAIR_CAUSE_ROW };
-static const struct repair_marker catch_up = { REPAIR_CATCH_UP, REPAIR_CAUSE_JOURNAL };
+static const struct repair_marker lost = { .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_ROW };
+static const struct repair_marker catch_up = { .state = REPAIR_CATCH_UP,
+                                               .cause = REPAIR_CAUSE_JOURNAL };
 
 /* Format 1. */
 static const uint8_t golden[REPAIR_MARKER_BYTES] = {
@@ -79,6 +80,16 @@ Test(repair_marker, each_state_is_durable)
     cr_assert_eq(load().state, REPAIR_NONE);
     cr_assert_eq(repair_marker_clear(io, root_fd), REPAIR_MARKER_OK,
                  "clearing a missing mark succeeds");
+}
+
+Test(repair_marker, keeps_the_position_of_a_discarded_log)
+{
+    const struct repair_marker mark = { REPAIR_CATCH_UP, REPAIR_CAUSE_NO_SPACE, { 7, 1000 } };
+    cr_assert_eq(repair_marker_save(io, root_fd, &mark), REPAIR_MARKER_OK);
+    cr_assert_eq(load().cause, REPAIR_CAUSE_NO_SPACE);
+    cr_assert(load().discarded.term == 7 && load().discarded.index == 1000);
+    cr_assert_eq(repair_marker_save(io, root_fd, &lost), REPAIR_MARKER_OK);
+    cr_assert_eq(load().discarded.index, 0, "later damage makes it unknown");
 }
 
 static void file_write(const uint8_t *bytes, size_t size)

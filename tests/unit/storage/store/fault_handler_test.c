@@ -86,7 +86,7 @@ static bool has_marker(void)
 {
     uint8_t got[REPAIR_MARKER_BYTES + 1];
     uint8_t expected[REPAIR_MARKER_BYTES];
-    const struct repair_marker mark = { REPAIR_QUARANTINE, REPAIR_CAUSE_FAULT };
+    const struct repair_marker mark = { .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_FAULT };
     repair_marker_encode(expected, &mark);
     int fd = openat(dir_fd, REPAIR_MARKER_NAME, O_RDONLY | O_CLOEXEC);
     if (fd < 0)

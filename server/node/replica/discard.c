@@ -1,0 +1,63 @@
+#include "server/node/replica/discard.h"
+
+#include "server/node/replica/state.h"
+
+/* A permit must outlast the holder's restart, and the longest pause between two snapshots. */
+enum { PERMIT_MS = 30000, PERMIT_TIMEOUTS = 8 };
+
+/* ---- the leader ---- */
+
+void node_discard_on_ack(struct node *node, uint64_t member, const struct peer_snapshot_ack *ack)
+{
+    struct discard_permit *permit = &node->discard_permit;
+    uint64_t now_ms = io_now_ms(node->io);
+    bool is_taken = permit->member != member && now_ms < permit->until_ms;
+    if (is_taken && !ack->has_discarded)
+        return;
+    *permit = (struct discard_permit){ .member = member };
+    if (ack->lacks_space || ack->has_discarded)
+        permit->until_ms =
+            now_ms + PERMIT_MS + PERMIT_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
+}
+
+bool node_discard_is_allowed(const struct node *node, uint64_t member)
+{
+    const struct discard_permit *permit = &node->discard_permit;
+    return permit->member == member && io_now_ms(node->io) < permit->until_ms &&
+           raft_can_spare(node->raft, member);
+}
+
+/* ---- the receiver ---- */
+
+static bool has_store(const struct node *node)
+{
+    return store_published(node->store)->applied.index > 0;
+}
+
+bool node_has_discarded(const struct node *node)
+{
+    return node->repair.state != REPAIR_NONE && node->repair.cause == REPAIR_CAUSE_NO_SPACE &&
+           !has_store(node);
+}
+
+bool node_discard_would_help(const struct node *node)
+{
+    return (has_store(node) || node->repair.state != REPAIR_NONE) && !node_has_discarded(node) &&
+           !node->new_cluster_due;
+}
+
+/* The write blocks the loop, which must not acknowledge anything beyond that position anyway. For
+ * the same reason the node stops even if it fails, since the marker may still have been saved. */
+void node_discard_store(struct node *node)
+{
+    const struct repair_marker marker = { .state = REPAIR_QUARANTINE,
+                                          .cause = REPAIR_CAUSE_NO_SPACE,
+                                          .discarded = raft_vote_pos(node->raft) };
+    enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &marker);
+    if (err == REPAIR_MARKER_OK)
+        node_fail(node, EXIT_CODE_REPAIR, "a snapshot does not fit next to the stale store",
+                  "the leader allows deleting that store, which takes a restart");
+    else
+        node_fail(node, err == REPAIR_MARKER_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
+                  "cannot delete the stale store", repair_marker_strerror(err));
+}
