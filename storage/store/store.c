@@ -82,6 +82,9 @@ static int map_register(struct store *s)
     size_t size;
     MDB_envinfo info;
     int rc = mdb_env_get_fd(s->env, &fd);
+    /* LMDB lets this one survive an exec, where it would keep a deleted store's space in use. */
+    if (rc == MDB_SUCCESS && fcntl(fd, F_SETFD, FD_CLOEXEC) != 0)
+        rc = errno;
     if (rc == MDB_SUCCESS)
         rc = mdb_env_info(s->env, &info);
     if (rc == MDB_SUCCESS)

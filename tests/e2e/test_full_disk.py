@@ -59,6 +59,8 @@ def test_a_member_deletes_its_stale_store_if_a_snapshot_does_not_fit(is_damaged)
         assert etcdctl(stale.wait_ready().endpoint, "get", "k").stdout == b"k\nv\n"
         assert status(stale)["header"]["member_id"] == member_id
         assert not {"repair", "store.lost", "journal.lost"} & set(os.listdir(stale.member_dir))
+        descriptors = run(["ls", "-l", f"/proc/{stale.process.pid}/fd"], check=False).stdout
+        assert b"store.lost" not in descriptors, "the deleted store still takes its space"
 
 
 @pytest.mark.parametrize("members, quota", [(3, 64 << 20), (1, -1)])
