@@ -46,7 +46,6 @@ struct kv_view {
     MDB_cursor *counts;           /* reused cursor on the count tree */
     MDB_cursor *values;           /* reused cursor on the rev tree; stays at the last value */
     bool values_are_bound;        /* `values` is bound to the current transaction */
-    uint64_t verified_end;        /* see end_verify in rows.c; kept while the view is idle */
     bool is_scanning;
     struct arena decrypted; /* decrypted system table rows, until the view is closed */
 };

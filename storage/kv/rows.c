@@ -1,7 +1,6 @@
 /* Table rows. Changes since the last flush are read from the memtables, and the rest from the table
  * tree. */
 #include "base/assert.h"
-#include "base/checksum.h"
 #include "storage/kv/internal.h"
 #include "storage/tree/table.h"
 
@@ -152,24 +151,6 @@ static enum store_err sources_advance(struct kv_rows *walk, struct slice key)
                            &walk->row, &walk->row_found);
 }
 
-/* Verifies the first tree row beyond the prefix, because a damaged key could otherwise end the scan
- * early. Only the key matters, so the view caches the result: scans of many empty prefixes end at
- * the same row, which may be large. */
-static enum store_err end_verify(struct kv_rows *walk)
-{
-    if (!walk->row_found)
-        return STORE_OK;
-    walk->row_found = false;
-    uint64_t end = checksum(walk->row.key, (uint64_t)walk->row.mod.main);
-    if (end == walk->view->verified_end)
-        return STORE_OK;
-    steps_charge(walk, &walk->row);
-    enum store_err err = row_load(walk, &walk->row);
-    if (err == STORE_OK)
-        walk->view->verified_end = end;
-    return err;
-}
-
 enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct slice *ret_row,
                          bool *ret_found)
 {
@@ -194,5 +175,5 @@ enum kv_err kv_rows_next(struct kv_rows *walk, struct slice *ret_key, struct sli
         *ret_found = true;
         return KV_OK;
     }
-    return kv_err_of_store(end_verify(walk));
+    return KV_OK;
 }

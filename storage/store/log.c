@@ -101,8 +101,8 @@ static enum store_err entry_write(struct store_writer *w, const struct raft_entr
         enum store_err err = store_writer_reserve(w, store_row_dirty_bytes(w->store, size));
         uint8_t *to_row;
         if (err == STORE_OK)
-            err = store_row_append(w->txn, w->store->trees.log, slice_of(key, sizeof key), size,
-                                   &to_row);
+            err = store_row_append(w->txn, w->store->trees.log, NULL, slice_of(key, sizeof key),
+                                   size, &to_row);
         if (err != STORE_OK)
             return err;
         memcpy(to_row, bytes.data + offset, size);

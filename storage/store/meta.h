@@ -20,7 +20,7 @@
 /* The format version of all six trees. It changes whenever any row format does, so that an older
  * program rejects the store instead of mistaking new rows for damage. */
 enum {
-    STORE_FORMAT = 7,
+    STORE_FORMAT = 8,
     STORE_FORMAT_MIN = 5, /* the oldest that can be opened, and is then upgraded */
     STORE_META_BYTES_MAX = 1 << 20,
 };

@@ -6,7 +6,7 @@
 
 #include "storage/store/write.h"
 
-enum { ROW_BYTES = 32 }; /* overhead beyond key and value */
+enum { ROW_BYTES = 36 }; /* overhead beyond key and value */
 
 /* Skips the older changes of a key, which follow the newest. */
 static const struct memtable_node *next_row(const struct memtable_node *node)

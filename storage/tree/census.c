@@ -1,6 +1,7 @@
 #include "storage/tree/census.h"
 
 #include "storage/tree/rev.h"
+#include "storage/tree/row.h"
 
 static enum store_err subtract(struct census *c, uint64_t rows)
 {
@@ -47,11 +48,12 @@ enum store_err census_of_tree(MDB_txn *txn, MDB_dbi dbi)
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
     size_t rows = 0;
-    while (rows <= stat.ms_entries &&
-           (rc = mdb_cursor_get(cursor, &key, NULL, MDB_NEXT)) == MDB_SUCCESS)
-        rows++;
+    MDB_val row;
+    rc = mdb_cursor_get(cursor, &key, &row, MDB_FIRST);
+    bool found = rc == MDB_SUCCESS;
+    enum store_err err = rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
+    for (; err == STORE_OK && found; rows++)
+        err = store_row_step(cursor, NULL, MDB_NEXT, &key, &row, &found);
     mdb_cursor_close(cursor);
-    if (rc != MDB_SUCCESS && rc != MDB_NOTFOUND)
-        return store_err_of_mdb(rc);
-    return rows == stat.ms_entries ? STORE_OK : STORE_E_CORRUPT;
+    return err == STORE_OK && rows != stat.ms_entries ? STORE_E_CORRUPT : err;
 }

@@ -27,8 +27,8 @@ enum store_err census_add(struct census *c, MDB_txn *txn, MDB_dbi rev, struct kv
     MUST_USE;
 enum store_err census_end(const struct census *c) MUST_USE;
 
-/* Counts the rows of any tree in one transaction. To bound the time on a cold store, a tree with
- * more than this many bytes of leaves is not checked. */
+/* Counts the rows of any tree in one transaction, and checks their order. To bound the time on a
+ * cold store, a tree with more than this many bytes of leaves is not checked. */
 enum { CENSUS_TREE_BYTES_MAX = 64 << 20 };
 enum store_err census_of_tree(MDB_txn *txn, MDB_dbi dbi) MUST_USE;
 

@@ -41,6 +41,8 @@ enum {
 /* flags: MDB_CREATE or 0. */
 enum store_err count_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi) MUST_USE;
 
+store_row_verify_fn count_tree_verify;
+
 /* Initializes the tree for a store without keys, with only the empty boundary. */
 enum store_err count_tree_reset(MDB_txn *txn, MDB_dbi dbi) MUST_USE;
 

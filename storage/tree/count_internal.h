@@ -45,7 +45,7 @@ enum store_err count_row_seek(MDB_cursor *rows, int level, struct slice boundary
 enum store_err count_row_floor(MDB_cursor *rows, int level, struct slice key, bool is_before,
                                struct count_row *ret_row) MUST_USE;
 
-/* Finds the level's next row after the cursor. */
+/* Finds the level's next row after `row`, which is at the cursor. */
 enum store_err count_row_next(MDB_cursor *rows, const struct count_row *row,
                               struct count_row *ret_next, bool *ret_found) MUST_USE;
 

@@ -103,20 +103,23 @@ enum store_err count_tree_reset(MDB_txn *txn, MDB_dbi dbi)
 
 /* ---- cursor operations ---- */
 
-static enum store_err row_load(int code, const MDB_val *k, const MDB_val *v, int level,
+enum store_err count_tree_verify(MDB_cursor *cursor, const MDB_val *key, const MDB_val *row)
+{
+    (void)cursor;
+    struct count_row decoded;
+    return count_row_decode(key_tree_slice(key), key_tree_slice(row), &decoded);
+}
+
+/* Clears *ret_found if the row belongs to another level. */
+static enum store_err row_load(const MDB_val *k, const MDB_val *v, int level,
                                struct count_row *ret_row, bool *ret_found)
 {
-    *ret_found = false;
-    if (code != 0)
-        return code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
     struct count_row row;
     enum store_err err = count_row_decode(key_tree_slice(k), key_tree_slice(v), &row);
-    if (err != STORE_OK)
-        return err;
-    *ret_found = row.level == level;
+    *ret_found = err == STORE_OK && row.level == level;
     if (*ret_found)
         *ret_row = row;
-    return STORE_OK;
+    return err;
 }
 
 enum store_err count_row_seek(MDB_cursor *rows, int level, struct slice boundary,
@@ -126,12 +129,8 @@ enum store_err count_row_seek(MDB_cursor *rows, int level, struct slice boundary
     count_row_key_encode(level, boundary, &key);
     MDB_val k = count_row_key_val(&key);
     MDB_val v;
-    int code = mdb_cursor_get(rows, &k, &v, MDB_SET_RANGE);
-    enum store_err err = row_load(code, &k, &v, level, ret_row, ret_found);
-    /* Damaged pages can make a search go backwards. */
-    if (err == STORE_OK && *ret_found && slice_compare(ret_row->boundary, boundary) < 0)
-        return STORE_E_CORRUPT;
-    return err;
+    enum store_err err = store_row_seek(rows, count_tree_verify, &k, &v, ret_found);
+    return err == STORE_OK && *ret_found ? row_load(&k, &v, level, ret_row, ret_found) : err;
 }
 
 /* Truncates a key that is too long to be a boundary. The prefix is in the same block, possibly as
@@ -152,27 +151,23 @@ enum store_err count_row_floor(MDB_cursor *rows, int level, struct slice key, bo
     count_row_key_encode(level, prefix, &encoded);
     MDB_val k = count_row_key_val(&encoded);
     MDB_val v;
-    int code = mdb_cursor_get(rows, &k, &v, MDB_SET_RANGE);
-    bool is_at = code == 0 && !is_before &&
-                 slice_equal(key_tree_slice(&k), slice_of(encoded.bytes, encoded.size));
-    if (!is_at && (code == 0 || code == MDB_NOTFOUND))
-        code = mdb_cursor_get(rows, &k, &v, code == 0 ? MDB_PREV : MDB_LAST);
     bool found;
-    enum store_err err = row_load(code, &k, &v, level, ret_row, &found);
-    if (err == STORE_OK && (!found || slice_compare(ret_row->boundary, prefix) > 0))
-        return STORE_E_CORRUPT;
-    return err;
+    enum store_err err = store_row_seek(rows, count_tree_verify, &k, &v, &found);
+    if (err != STORE_OK)
+        return err;
+    if (!found || is_before ||
+        !slice_equal(key_tree_slice(&k), slice_of(encoded.bytes, encoded.size)))
+        err = store_err_of_mdb(mdb_cursor_get(rows, &k, &v, found ? MDB_PREV : MDB_LAST));
+    if (err == STORE_OK)
+        err = row_load(&k, &v, level, ret_row, &found);
+    return err == STORE_OK && !found ? STORE_E_CORRUPT : err;
 }
 
 enum store_err count_row_next(MDB_cursor *rows, const struct count_row *row,
                               struct count_row *ret_next, bool *ret_found)
 {
-    MDB_val k;
+    MDB_val k = key_tree_val(slice_of(row->boundary.data - 1, row->boundary.size + 1));
     MDB_val v;
-    struct slice before = row->boundary;
-    int code = mdb_cursor_get(rows, &k, &v, MDB_NEXT);
-    enum store_err err = row_load(code, &k, &v, row->level, ret_next, ret_found);
-    if (err == STORE_OK && *ret_found && slice_compare(ret_next->boundary, before) <= 0)
-        return STORE_E_CORRUPT;
-    return err;
+    enum store_err err = store_row_next(rows, NULL, &k, &v, ret_found);
+    return err == STORE_OK && *ret_found ? row_load(&k, &v, row->level, ret_next, ret_found) : err;
 }

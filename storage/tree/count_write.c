@@ -48,7 +48,7 @@ static enum store_err block_write(struct count_tree_writer *w, int level)
     count_row_encode(&row, &key, bytes);
     MDB_val k = count_row_key_val(&key);
     MDB_val v = { .mv_size = sizeof bytes, .mv_data = bytes };
-    return store_err_of_mdb(mdb_cursor_put(w->rows, &k, &v, 0));
+    return store_row_put(w->rows, count_tree_verify, k, &v, 0);
 }
 
 /* Loads the block that contains the key, or with is_before the block that ends at it. */

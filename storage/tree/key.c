@@ -21,6 +21,57 @@ enum store_err key_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi)
     return STORE_OK;
 }
 
+/* ---- verified access ---- */
+
+enum store_err key_tree_row_find(MDB_txn *txn, MDB_dbi dbi, MDB_val *row_key, MDB_val *ret_row,
+                                 bool *ret_found)
+{
+    MDB_cursor *cursor;
+    *ret_found = false;
+    int code = mdb_cursor_open(txn, dbi, &cursor);
+    if (code != 0)
+        return store_err_of_mdb(code);
+    enum store_err err = store_row_seek(cursor, key_tree_verify, row_key, ret_row, ret_found);
+    mdb_cursor_close(cursor);
+    return err;
+}
+
+/* Steps back from the row with this key. */
+static enum store_err row_before(MDB_cursor *cursor, struct key_tree_row_key *key,
+                                 MDB_val *ret_before)
+{
+    MDB_val row;
+    bool found;
+    *ret_before = key_tree_row_key_val(key);
+    enum store_err err =
+        store_row_step(cursor, key_tree_verify, MDB_PREV, ret_before, &row, &found);
+    if (!found)
+        ret_before->mv_size = 0;
+    return err;
+}
+
+/* Checking afterwards saves a second search. An error aborts the transaction. */
+enum store_err key_tree_row_put(MDB_cursor *cursor, struct key_tree_row_key *key, struct slice row,
+                                MDB_val *ret_before)
+{
+    MDB_val k = key_tree_row_key_val(key);
+    MDB_val v = key_tree_val(row);
+    int code = mdb_cursor_put(cursor, &k, &v, MDB_NOOVERWRITE);
+    if (code == MDB_KEYEXIST) {
+        if (key_tree_verify(cursor, &k, &v) != STORE_OK)
+            return STORE_E_CORRUPT;
+        v = key_tree_val(row);
+        code = mdb_cursor_put(cursor, &k, &v, 0);
+    }
+    if (code != 0)
+        return store_err_of_mdb(code);
+    bool has_next;
+    enum store_err err = store_row_step(cursor, key_tree_verify, MDB_NEXT, &k, &v, &has_next);
+    if (err == STORE_OK && has_next)
+        err = store_err_of_mdb(mdb_cursor_get(cursor, &k, &v, MDB_PREV));
+    return err == STORE_OK ? row_before(cursor, key, ret_before) : err;
+}
+
 /* ---- layers ---- */
 
 void key_tree_layer_row_key(const struct key_tree_position *p, struct key_tree_row_key *ret_key)
@@ -59,20 +110,19 @@ enum store_err key_tree_descend(MDB_txn *txn, MDB_dbi dbi, struct key_tree_posit
     key_tree_layer_row_key(p, &key);
     MDB_val row_key = key_tree_row_key_val(&key);
     MDB_val row;
-    int code = mdb_get(txn, dbi, &row_key, &row);
-    *ret_found = code == 0;
-    if (code != 0)
-        return code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
+    enum store_err err = key_tree_row_find(txn, dbi, &row_key, &row, ret_found);
+    *ret_found = *ret_found && slice_equal(key_tree_slice(&row_key), slice_of(key.bytes, key.size));
+    if (err != STORE_OK || !*ret_found)
+        return err;
     uint64_t child;
-    enum store_err err =
-        key_tree_child(key_tree_slice(&row_key), key_tree_slice(&row), p->layer, &child);
+    err = key_tree_child(key_tree_slice(&row_key), key_tree_slice(&row), p->layer, &child);
     if (err == STORE_OK)
         position_descend(p, child);
     return err;
 }
 
 /* Creates a child layer for the position's segment and descends into it. */
-static enum store_err layer_create(MDB_txn *txn, MDB_dbi dbi, struct key_tree_position *p,
+static enum store_err layer_create(MDB_cursor *cursor, struct key_tree_position *p,
                                    uint64_t *next_layer_id)
 {
     /* An empty store's counter may be 0, which is the root's ID. */
@@ -83,11 +133,10 @@ static enum store_err layer_create(MDB_txn *txn, MDB_dbi dbi, struct key_tree_po
     key_tree_layer_row_key(p, &key);
     uint8_t bytes[KEY_TREE_LAYER_ROW_BYTES];
     key_tree_layer_encode(slice_of(key.bytes, key.size), child, bytes);
-    MDB_val row_key = key_tree_row_key_val(&key);
-    MDB_val row = { .mv_size = sizeof bytes, .mv_data = bytes };
-    int code = mdb_put(txn, dbi, &row_key, &row, MDB_NOOVERWRITE);
-    if (code != 0)
-        return store_err_of_mdb(code);
+    MDB_val before;
+    enum store_err err = key_tree_row_put(cursor, &key, slice_of(bytes, sizeof bytes), &before);
+    if (err != STORE_OK)
+        return err;
     *next_layer_id = child + 1;
     position_descend(p, child);
     return STORE_OK;
@@ -133,14 +182,15 @@ void key_tree_writer_close(struct key_tree_writer *w)
 }
 
 /* Descends to the layer of the key's last segment, creating any missing layers. */
-static enum store_err layers_descend(MDB_txn *txn, MDB_dbi dbi, struct key_tree_position *p,
+static enum store_err layers_descend(MDB_cursor *cursor, struct key_tree_position *p,
                                      uint64_t *next_layer_id)
 {
     while (!key_tree_is_last_segment(p)) {
         bool found;
-        enum store_err err = key_tree_descend(txn, dbi, p, &found);
+        enum store_err err =
+            key_tree_descend(mdb_cursor_txn(cursor), mdb_cursor_dbi(cursor), p, &found);
         if (err == STORE_OK && !found)
-            err = layer_create(txn, dbi, p, next_layer_id);
+            err = layer_create(cursor, p, next_layer_id);
         if (err != STORE_OK)
             return err;
     }
@@ -163,22 +213,19 @@ static bool is_in_run(const MDB_val *row_key, const struct key_tree_fields *fiel
            slice_equal(at.segment, fields->segment) && at.revision <= newest;
 }
 
-/* Steps back from the row just written, removing rows that overlap its run. An interrupted flush
- * may have left them. They sort before the new row, and would shadow it. */
-static enum store_err overlaps_remove(const struct key_tree_writer *w,
+/* Removes the rows before the one just written that overlap its run. An interrupted flush may have
+ * left them, and they would shadow it. */
+static enum store_err overlaps_remove(MDB_cursor *cursor, struct key_tree_row_key *key,
                                       const struct key_tree_fields *fields, int64_t newest,
-                                      bool *ret_is_adjacent)
+                                      MDB_val *before)
 {
-    MDB_val row_key;
-    MDB_val row;
-    int code = mdb_cursor_get(w->cursor, &row_key, &row, MDB_PREV);
-    while (code == 0 && fields->revision < newest && is_in_run(&row_key, fields, newest)) {
-        code = mdb_cursor_del(w->cursor, 0); /* leaves the cursor at the next row */
-        if (code == 0)
-            code = mdb_cursor_get(w->cursor, &row_key, &row, MDB_PREV);
+    enum store_err err = STORE_OK;
+    while (err == STORE_OK && fields->revision < newest && is_in_run(before, fields, newest)) {
+        err = store_err_of_mdb(mdb_cursor_del(cursor, 0)); /* leaves the cursor at the next row */
+        if (err == STORE_OK)
+            err = row_before(cursor, key, before);
     }
-    *ret_is_adjacent = code == 0 && is_last_written(w, &row_key);
-    return code == 0 || code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
+    return err;
 }
 
 enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *records,
@@ -189,7 +236,7 @@ enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *r
     MDB_txn *txn = mdb_cursor_txn(w->cursor);
     struct kv_record encrypted[KEY_TREE_RUN_MAX];
     struct key_tree_position p = key_tree_start(records[0].key);
-    enum store_err err = layers_descend(txn, mdb_cursor_dbi(w->cursor), &p, next_layer_id);
+    enum store_err err = layers_descend(w->cursor, &p, next_layer_id);
     if (err != STORE_OK)
         return err;
     struct key_tree_fields fields = { .layer = p.layer,
@@ -201,13 +248,12 @@ enum store_err key_tree_put(struct key_tree_writer *w, const struct kv_record *r
     records = key_tree_checksums_encrypt(txn, records, count, encrypted);
     uint8_t bytes[KEY_TREE_RUN_ROW_BYTES_MAX];
     size_t size = key_tree_run_encode(slice_of(key.bytes, key.size), records, count, bytes);
-    MDB_val row_key = key_tree_row_key_val(&key);
-    MDB_val row = { .mv_size = size, .mv_data = bytes };
-    int code = mdb_cursor_put(w->cursor, &row_key, &row, 0);
-    if (code != 0)
-        return store_err_of_mdb(code);
+    MDB_val before;
+    err = key_tree_row_put(w->cursor, &key, slice_of(bytes, size), &before);
+    if (err == STORE_OK)
+        err = overlaps_remove(w->cursor, &key, &fields, records[0].mod.main, &before);
     *ret_row_bytes = size;
-    err = overlaps_remove(w, &fields, records[0].mod.main, ret_is_adjacent);
+    *ret_is_adjacent = err == STORE_OK && is_last_written(w, &before);
     memcpy(w->last, key.bytes, key.size);
     w->last_bytes = key.size;
     return err;
@@ -228,7 +274,7 @@ static enum store_err record_at(struct slice row_key, struct slice row,
     if (!*ret_found)
         return STORE_OK;
     struct key_tree_run run;
-    err = key_tree_run_decode(row_key, row, fields.revision, &run);
+    err = key_tree_run_decode(row, fields.revision, &run);
     if (err == STORE_OK)
         *ret_record = run.records[key_tree_run_find(&run, revision)];
     return err;
@@ -252,17 +298,11 @@ enum store_err key_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64_t
     key_tree_row_key_encode(&fields, &encoded);
     MDB_val row_key = key_tree_row_key_val(&encoded);
     MDB_val row;
-    MDB_cursor *cursor;
-    int code = mdb_cursor_open(txn, dbi, &cursor);
-    if (code != 0)
-        return store_err_of_mdb(code);
-    code = mdb_cursor_get(cursor, &row_key, &row, MDB_SET_RANGE);
-    mdb_cursor_close(cursor);
-    *ret_found = false;
-    if (code != 0)
-        return code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
+    enum store_err err = key_tree_row_find(txn, dbi, &row_key, &row, ret_found);
+    if (err != STORE_OK || !*ret_found)
+        return err;
     struct kv_record record;
-    enum store_err err =
+    err =
         record_at(key_tree_slice(&row_key), key_tree_slice(&row), &p, revision, &record, ret_found);
     if (err == STORE_OK && *ret_found) {
         key_tree_checksum_decrypt(txn, &record);

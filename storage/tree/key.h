@@ -22,7 +22,7 @@
 #include "base/assert.h"
 #include "storage/memory/key_interval.h"
 #include "storage/memory/record.h"
-#include "storage/tree/err.h"
+#include "storage/tree/row.h"
 
 enum {
     KEY_TREE_SEGMENT_BYTES = 448,
@@ -35,6 +35,8 @@ enum {
 
 /* Opens the tree and sets its comparator. Each process must call this before using the database. */
 enum store_err key_tree_open(MDB_txn *txn, MDB_dbi *ret_dbi) MUST_USE;
+
+store_row_verify_fn key_tree_verify;
 
 /* Puts many records in key order, finding neighbors without a search from the root. Valid within
  * one write transaction. */

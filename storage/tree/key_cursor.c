@@ -126,47 +126,35 @@ void key_tree_cursor_close(struct key_tree_cursor *c)
 
 /* ---- rows ---- */
 
-static enum store_err row_load(struct key_tree_cursor *c, int code, const MDB_val *row_key,
-                               const MDB_val *row)
+/* Takes the result of a move, which has verified the row. */
+static enum store_err row_load(struct key_tree_cursor *c, enum store_err err, bool found,
+                               const MDB_val *row_key, const MDB_val *row)
 {
-    c->at_end = code != 0;
-    if (code != 0)
-        return code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
-    c->row_key = key_tree_slice(row_key);
-    c->row = key_tree_slice(row);
-    enum store_err err = key_tree_row_key_decode(c->row_key, &c->fields);
-    c->at_end = err != STORE_OK;
+    if (err == STORE_OK && found) {
+        c->row_key = key_tree_slice(row_key);
+        c->row = key_tree_slice(row);
+        err = key_tree_row_key_decode(c->row_key, &c->fields);
+    }
+    c->at_end = err != STORE_OK || !found;
     return err;
-}
-
-/* Detects a step backwards, which damaged pages can cause and which would make a scan loop
- * forever. */
-static bool is_backwards(const MDB_val *row_key, const MDB_val *before)
-{
-    return row_key->mv_size >= KEY_TREE_SUFFIX_BYTES && key_tree_compare(row_key, before) < 0;
 }
 
 static enum store_err row_next(struct key_tree_cursor *c)
 {
-    MDB_val before = { .mv_size = c->row_key.size,
-                       .mv_data = (void *)(uintptr_t)c->row_key.data }; /* LMDB does not write */
-    MDB_val row_key;
+    MDB_val row_key = key_tree_val(c->row_key);
     MDB_val row;
-    int code = mdb_cursor_get(c->rows, &row_key, &row, MDB_NEXT);
-    if (code == 0 && is_backwards(&row_key, &before))
-        return STORE_E_CORRUPT;
-    return row_load(c, code, &row_key, &row);
+    bool found;
+    enum store_err err = store_row_next(c->rows, key_tree_verify, &row_key, &row, &found);
+    return row_load(c, err, found, &row_key, &row);
 }
 
 static enum store_err row_seek(struct key_tree_cursor *c, struct key_tree_row_key *key)
 {
-    const MDB_val target = key_tree_row_key_val(key);
-    MDB_val row_key = target;
+    MDB_val row_key = key_tree_row_key_val(key);
     MDB_val row;
-    int code = mdb_cursor_get(c->rows, &row_key, &row, MDB_SET_RANGE);
-    if (code == 0 && is_backwards(&row_key, &target))
-        return STORE_E_CORRUPT;
-    return row_load(c, code, &row_key, &row);
+    bool found;
+    enum store_err err = store_row_seek(c->rows, key_tree_verify, &row_key, &row, &found);
+    return row_load(c, err, found, &row_key, &row);
 }
 
 static enum store_err row_seek_record(struct key_tree_cursor *c, struct slice segment,
@@ -291,7 +279,7 @@ static struct kv_record current_record(struct key_tree_cursor *c)
 /* Returns the row's first record that is visible to the scan. At least the oldest one is. */
 static enum store_err run_load(struct key_tree_cursor *c, struct kv_record *ret_record)
 {
-    enum store_err err = key_tree_run_decode(c->row_key, c->row, c->fields.revision, &c->run);
+    enum store_err err = key_tree_run_decode(c->row, c->fields.revision, &c->run);
     if (err != STORE_OK)
         return err;
     c->run_at = key_tree_run_find(&c->run, c->revision);

@@ -75,10 +75,9 @@ int key_tree_compare(const MDB_val *a, const MDB_val *b);
 /* Returns the row's size. */
 size_t key_tree_record_encode(struct slice row_key, const struct kv_record *record,
                               uint8_t ret_row[KEY_TREE_RECORD_ROW_BYTES_MAX]);
-/* Decodes everything except key and mod.main, which come from the row's key. The caller must set
- * mod.main first. */
-enum store_err key_tree_record_decode(struct slice row_key, struct slice row,
-                                      struct kv_record *record) MUST_USE;
+/* Decodes a verified row, except for key and mod.main, which come from the row's key. The caller
+ * must set mod.main first. */
+enum store_err key_tree_record_decode(struct slice row, struct kv_record *record) MUST_USE;
 
 /* The contents of a row: changes to one key, newest first. */
 struct key_tree_run {
@@ -89,9 +88,9 @@ struct key_tree_run {
 /* A run of one is encoded as a record. Returns the row's size. */
 size_t key_tree_run_encode(struct slice row_key, const struct kv_record *records, size_t count,
                            uint8_t ret_row[KEY_TREE_RUN_ROW_BYTES_MAX]);
-/* Decodes everything except the keys. `oldest` is the revision in the row's key. */
-enum store_err key_tree_run_decode(struct slice row_key, struct slice row, int64_t oldest,
-                                   struct key_tree_run *ret_run) MUST_USE;
+/* Decodes a verified row, except for the keys. `oldest` is the revision in the row's key. */
+enum store_err key_tree_run_decode(struct slice row, int64_t oldest, struct key_tree_run *ret_run)
+    MUST_USE;
 
 /* In an encrypted store, these encrypt the records' checksums before encoding (cipher_encrypt_u64)
  * and decrypt them after decoding. The first returns the records to encode, which are in `scratch`
@@ -120,6 +119,17 @@ void key_tree_layer_encode(struct slice row_key, uint64_t layer_id,
                            uint8_t ret_row[KEY_TREE_LAYER_ROW_BYTES]);
 enum store_err key_tree_layer_decode(struct slice row_key, struct slice row, uint64_t *ret_layer_id)
     MUST_USE;
+
+/* ---- verified access (row.h) ---- */
+
+/* Finds the first row at or after *row_key, without a cursor. */
+enum store_err key_tree_row_find(MDB_txn *txn, MDB_dbi dbi, MDB_val *row_key, MDB_val *ret_row,
+                                 bool *ret_found) MUST_USE;
+
+/* Puts a row, and verifies its neighbors and any row that it replaces. The cursor ends at the row
+ * before it, whose key is *ret_before, or has size 0 if there is none. */
+enum store_err key_tree_row_put(MDB_cursor *cursor, struct key_tree_row_key *key, struct slice row,
+                                MDB_val *ret_before) MUST_USE;
 
 /* ---- layers ---- */
 

@@ -56,20 +56,19 @@ static enum store_err records_report(const struct prune *prune, struct key_tree_
 
 /* Replaces the cursor's row with one that holds only its first `kept` records. Their checksums stay
  * in stored form. */
-static int row_truncate(const struct prune *prune, struct key_tree_fields fields,
-                        const struct key_tree_run *run, uint32_t kept)
+static enum store_err row_truncate(const struct prune *prune, struct key_tree_fields fields,
+                                   const struct key_tree_run *run, uint32_t kept)
 {
     int code = mdb_cursor_del(prune->cursor, 0);
     if (code != 0 || kept == 0)
-        return code;
+        return store_err_of_mdb(code);
     fields.revision = run->records[kept - 1].mod.main;
     struct key_tree_row_key key;
     key_tree_row_key_encode(&fields, &key);
     uint8_t bytes[KEY_TREE_RUN_ROW_BYTES_MAX];
     size_t size = key_tree_run_encode(slice_of(key.bytes, key.size), run->records, kept, bytes);
-    MDB_val row_key = key_tree_row_key_val(&key);
-    MDB_val row = { .mv_size = size, .mv_data = bytes };
-    return mdb_cursor_put(prune->cursor, &row_key, &row, 0);
+    MDB_val before;
+    return key_tree_row_put(prune->cursor, &key, slice_of(bytes, size), &before);
 }
 
 /* Finds the row with the newest removable revision and removes its removable records. */
@@ -83,12 +82,11 @@ static enum store_err prune_row(const struct prune *prune, const struct key_tree
     key_tree_row_key_encode(&want, &encoded);
     MDB_val row_key = key_tree_row_key_val(&encoded);
     MDB_val row;
-    int code = mdb_cursor_get(prune->cursor, &row_key, &row, MDB_SET_RANGE);
-    *ret_found = false;
-    if (code != 0)
-        return code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
+    enum store_err err = store_row_seek(prune->cursor, key_tree_verify, &row_key, &row, ret_found);
+    if (err != STORE_OK || !*ret_found)
+        return err;
     struct key_tree_fields fields;
-    enum store_err err = key_tree_row_key_decode(key_tree_slice(&row_key), &fields);
+    err = key_tree_row_key_decode(key_tree_slice(&row_key), &fields);
     if (err != STORE_OK)
         return err;
     *ret_found = fields.layer == p->layer && fields.kind == KEY_TREE_RECORD &&
@@ -96,16 +94,13 @@ static enum store_err prune_row(const struct prune *prune, const struct key_tree
     if (!*ret_found)
         return STORE_OK;
     struct key_tree_run run;
-    err =
-        key_tree_run_decode(key_tree_slice(&row_key), key_tree_slice(&row), fields.revision, &run);
+    err = key_tree_run_decode(key_tree_slice(&row), fields.revision, &run);
     if (err != STORE_OK)
         return err;
-    if (fields.revision > prune->newest)
-        return STORE_E_CORRUPT; /* a search cannot land there */
     uint32_t kept = key_tree_run_find(&run, prune->newest);
     err = records_report(prune, &run, kept);
     fields.segment = p->rest; /* rewriting the row invalidates its memory */
-    return err == STORE_OK ? store_err_of_mdb(row_truncate(prune, fields, &run, kept)) : err;
+    return err == STORE_OK ? row_truncate(prune, fields, &run, kept) : err;
 }
 
 static enum store_err prune_records(MDB_txn *txn, MDB_dbi dbi, struct prune *prune,
@@ -132,20 +127,14 @@ static enum store_err layer_is_empty(MDB_txn *txn, MDB_dbi dbi, uint64_t layer, 
                                      .revision = INT64_MAX };
     struct key_tree_row_key encoded;
     key_tree_row_key_encode(&first, &encoded);
-    MDB_cursor *cursor;
-    int code = mdb_cursor_open(txn, dbi, &cursor);
-    if (code != 0)
-        return store_err_of_mdb(code);
     MDB_val row_key = key_tree_row_key_val(&encoded);
     MDB_val row;
-    code = mdb_cursor_get(cursor, &row_key, &row, MDB_SET_RANGE);
-    mdb_cursor_close(cursor);
-    *ret_empty = code == MDB_NOTFOUND;
-    if (code != 0)
-        return code == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(code);
+    bool found;
     struct key_tree_fields fields;
-    enum store_err err = key_tree_row_key_decode(key_tree_slice(&row_key), &fields);
-    *ret_empty = fields.layer != layer;
+    enum store_err err = key_tree_row_find(txn, dbi, &row_key, &row, &found);
+    if (err == STORE_OK && found)
+        err = key_tree_row_key_decode(key_tree_slice(&row_key), &fields);
+    *ret_empty = err == STORE_OK && (!found || fields.layer != layer);
     return err;
 }
 

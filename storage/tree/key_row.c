@@ -105,12 +105,18 @@ uint32_t key_row_checksum(struct slice row_key, const uint8_t *row, size_t size)
  * damage. */
 enum store_err key_tree_row_verify(struct slice row_key, struct slice row)
 {
-    if (row.size < ROW_BYTES_MIN)
+    if (row.size < ROW_BYTES_MIN || row.size > KEY_TREE_RUN_ROW_BYTES_MAX)
         return STORE_E_CORRUPT;
     if (get_le32(row.data + row.size - ROW_CHECK_BYTES) !=
         key_row_checksum(row_key, row.data, row.size))
         return STORE_E_CORRUPT;
     return STORE_OK;
+}
+
+enum store_err key_tree_verify(MDB_cursor *cursor, const MDB_val *key, const MDB_val *row)
+{
+    (void)cursor;
+    return key_tree_row_verify(key_tree_slice(key), key_tree_slice(row));
 }
 
 size_t key_tree_record_encode(struct slice row_key, const struct kv_record *record,
@@ -122,15 +128,12 @@ size_t key_tree_record_encode(struct slice row_key, const struct kv_record *reco
     return size;
 }
 
-enum store_err key_tree_record_decode(struct slice row_key, struct slice row,
-                                      struct kv_record *record)
+enum store_err key_tree_record_decode(struct slice row, struct kv_record *record)
 {
-    enum store_err err = key_tree_row_verify(row_key, row);
-    if (err != STORE_OK)
-        return err;
     size_t check_at = row.size - ROW_CHECK_BYTES;
     size_t size;
-    err = record_row_decode(slice_of(row.data, check_at), record, &record->mod.sub, &size);
+    enum store_err err =
+        record_row_decode(slice_of(row.data, check_at), record, &record->mod.sub, &size);
     if (err == STORE_E_VERSION && get_le32(row.data + LAYER_FORMAT_AND_ZERO) == LAYER_FORMAT)
         return STORE_E_CORRUPT; /* a layer row where a record belongs */
     if (err != STORE_OK)

@@ -165,15 +165,12 @@ static enum store_err run_get(struct slice row, int64_t oldest, struct key_tree_
     return is_complete ? STORE_OK : STORE_E_CORRUPT;
 }
 
-enum store_err key_tree_run_decode(struct slice row_key, struct slice row, int64_t oldest,
-                                   struct key_tree_run *ret_run)
+enum store_err key_tree_run_decode(struct slice row, int64_t oldest, struct key_tree_run *ret_run)
 {
-    if (row.size == 0 || row.data[AT_FORMAT] != FORMAT) {
-        ret_run->count = 1;
-        ret_run->records[0].key = slice_of(NULL, 0);
-        ret_run->records[0].mod.main = oldest;
-        return key_tree_record_decode(row_key, row, &ret_run->records[0]);
-    }
-    enum store_err err = key_tree_row_verify(row_key, row);
-    return err == STORE_OK ? run_get(row, oldest, ret_run) : err;
+    if (row.data[AT_FORMAT] == FORMAT)
+        return run_get(row, oldest, ret_run);
+    ret_run->count = 1;
+    ret_run->records[0].key = slice_of(NULL, 0);
+    ret_run->records[0].mod.main = oldest;
+    return key_tree_record_decode(row, &ret_run->records[0]);
 }

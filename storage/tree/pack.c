@@ -269,6 +269,29 @@ static void row_remove(struct packer *p, MDB_val key, MDB_val row)
     p->previous = key;
 }
 
+/* A damaged key near the range can misdirect the insertions, which would put intact rows on the
+ * wrong side of it. No search could then tell. */
+static int range_check(MDB_txn *txn, MDB_dbi dbi, const struct pack_range *range)
+{
+    MDB_cursor *cursor;
+    MDB_val key;
+    MDB_val row;
+    int rc = mdb_cursor_open(txn, dbi, &cursor);
+    if (rc != MDB_SUCCESS)
+        return rc;
+    uint64_t rows = 0;
+    for (rc = row_seek(cursor, &range->first, &key, &row);
+         rc == MDB_SUCCESS && rows < range->row_count; rows++)
+        rc = row_next(cursor, &key, &row);
+    mdb_cursor_close(cursor);
+    if (rc != MDB_SUCCESS && rc != MDB_NOTFOUND)
+        return rc;
+    size_t size = rc == MDB_SUCCESS ? key.mv_size : 0;
+    bool is_at_next = size == range->next.size &&
+                      (size == 0 || memcmp(key.mv_data, range->next.bytes, size) == 0);
+    return rows == range->row_count && is_at_next ? MDB_SUCCESS : MDB_CORRUPTED;
+}
+
 enum store_err pack_rewrite(MDB_cursor *reader, MDB_txn *txn, size_t page_bytes,
                             const struct pack_range *range)
 {
@@ -281,6 +304,8 @@ enum store_err pack_rewrite(MDB_cursor *reader, MDB_txn *txn, size_t page_bytes,
     range_each(&p, reader, range, row_append);
     spacer_delete(&p);
     row_delete(&p, val_of(&p.wedge[1]));
+    if (p.rc == MDB_SUCCESS)
+        p.rc = range_check(txn, p.dbi, range);
     /* The reader has exactly the rows that the tree should have. */
     return p.rc == MDB_NOTFOUND || p.rc == MDB_KEYEXIST ? STORE_E_CORRUPT : store_err_of_mdb(p.rc);
 }

@@ -78,6 +78,8 @@ static uint32_t key_check(struct kv_revision mod, struct slice header, struct sl
 
 /* ---- writing ---- */
 
+static store_row_verify_fn row_verify;
+
 /* Replaces the blob (header, key and value) with its ciphertext, preceded by its size. */
 static bool blob_encrypt(struct cipher *cipher, struct kv_revision mod, struct slice parts[3],
                          uint8_t size[SIZE_PREFIX_BYTES])
@@ -135,7 +137,9 @@ static enum store_err blob_put(MDB_txn *txn, MDB_dbi dbi, const struct kv_record
         uint8_t key[ROW_KEY_BYTES];
         row_key_put(key, record->mod, chunk++);
         uint8_t *to_row;
-        enum store_err err = store_row_append(txn, dbi, slice_of(key, sizeof key), size, &to_row);
+        /* The record is incomplete until its last chunk, so only the first can be verified. */
+        enum store_err err = store_row_append(txn, dbi, offset == 0 ? row_verify : NULL,
+                                              slice_of(key, sizeof key), size, &to_row);
         if (err != STORE_OK)
             return err;
         blob_copy(parts, offset, to_row, size);
@@ -391,13 +395,70 @@ enum store_err rev_tree_get(MDB_cursor *cursor, struct kv_revision mod, struct a
     return err == STORE_OK ? rev_tree_load(cursor, mod, row, arena, ret_record) : err;
 }
 
-/* Finds the first row at or after mod; MDB_NOTFOUND at the end. */
-static int row_seek(MDB_cursor *cursor, struct kv_revision mod, MDB_val *ret_key, MDB_val *ret_row)
+static struct kv_revision revision_of(const MDB_val *row_key)
+{
+    const uint8_t *key = row_key->mv_data;
+    return (struct kv_revision){ .main = (int64_t)get_be64(key),
+                                 .sub = get_be32(key + ROW_AT_SUB) };
+}
+
+static uint32_t chunk_of(const MDB_val *row_key)
+{
+    return get_be32((const uint8_t *)row_key->mv_data + ROW_AT_CHUNK);
+}
+
+static bool is_chunk_of(const MDB_val *row_key, struct kv_revision mod)
+{
+    return row_key->mv_size == ROW_KEY_BYTES && revision_of(row_key).main == mod.main &&
+           revision_of(row_key).sub == mod.sub;
+}
+
+/* Verifies the key of the row's record, with a cursor of its own. */
+static enum store_err row_verify(MDB_cursor *cursor, const MDB_val *row_key, const MDB_val *row)
+{
+    MDB_cursor *chunks;
+    if (row_key->mv_size != ROW_KEY_BYTES)
+        return STORE_E_CORRUPT;
+    int rc = mdb_cursor_open(mdb_cursor_txn(cursor), mdb_cursor_dbi(cursor), &chunks);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    struct kv_revision mod = revision_of(row_key);
+    struct slice first = slice_of(row->mv_data, row->mv_size);
+    struct kv_record record;
+    struct arena arena;
+    arena_init(&arena, 3 * REV_TREE_RECORD_BYTES_MAX);
+    enum store_err err = chunk_of(row_key) > 0 ? row_get(chunks, mod, 0, &first) : STORE_OK;
+    if (err == STORE_OK)
+        err = record_load(chunks, mod, first, WANT_KEY, &arena, &record);
+    arena_done(&arena);
+    mdb_cursor_close(chunks);
+    return err;
+}
+
+/* Finds the first row at or after mod. Checks only the order of the rows. */
+static enum store_err row_seek(MDB_cursor *cursor, struct kv_revision mod, MDB_val *ret_key,
+                               MDB_val *ret_row, bool *ret_found)
 {
     uint8_t key[ROW_KEY_BYTES];
     row_key_put(key, mod, 0);
-    *ret_key = (MDB_val){ .mv_size = sizeof key, .mv_data = key };
-    return mdb_cursor_get(cursor, ret_key, ret_row, MDB_SET_RANGE);
+    MDB_val k = { .mv_size = sizeof key, .mv_data = key };
+    enum store_err err = store_row_seek(cursor, NULL, &k, ret_row, ret_found);
+    *ret_key = *ret_found ? k : (MDB_val){ .mv_size = 0 };
+    return err == STORE_OK && *ret_found && k.mv_size != ROW_KEY_BYTES ? STORE_E_CORRUPT : err;
+}
+
+/* Verifies the row before the result of a seek to mod. In a scan, that is the record which was just
+ * read, unless it is a damaged row with the same key. Their order tells, without a second read. */
+static enum store_err predecessor_verify(MDB_cursor *cursor, struct kv_revision mod, bool found)
+{
+    MDB_val k;
+    MDB_val v;
+    int rc = mdb_cursor_get(cursor, &k, &v, found ? MDB_PREV : MDB_LAST);
+    if (rc != MDB_SUCCESS)
+        return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
+    bool was_read = mod.sub > 0 && is_chunk_of(&k, (struct kv_revision){ mod.main, mod.sub - 1 });
+    enum store_err err = was_read ? STORE_OK : row_verify(cursor, &k, &v);
+    return err == STORE_OK ? store_row_step(cursor, NULL, MDB_PREV, &k, &v, &found) : err;
 }
 
 /* Reads the record whose chunk 0 is the first row at or after mod. */
@@ -407,21 +468,16 @@ static enum store_err record_seek(MDB_cursor *cursor, struct kv_revision mod, en
 {
     MDB_val k;
     MDB_val v;
-    int rc = row_seek(cursor, mod, &k, &v);
-    *ret_found = rc == MDB_SUCCESS;
-    if (rc == MDB_NOTFOUND)
-        return STORE_OK;
-    if (rc != MDB_SUCCESS)
-        return store_err_of_mdb(rc);
-    const uint8_t *key = k.mv_data;
-    if (k.mv_size != ROW_KEY_BYTES || get_be32(key + ROW_AT_CHUNK) != 0)
-        return STORE_E_CORRUPT;
-    struct kv_revision at = { .main = (int64_t)get_be64(key), .sub = get_be32(key + ROW_AT_SUB) };
-    /* A damaged branch page could lead backwards and make a scan loop forever. */
-    if (at.main < mod.main || (at.main == mod.main && at.sub < mod.sub))
+    enum store_err err = row_seek(cursor, mod, &k, &v, ret_found);
+    if (err == STORE_OK && !is_chunk_of(&k, mod))
+        err = predecessor_verify(cursor, mod, *ret_found);
+    if (err != STORE_OK || !*ret_found)
+        return err;
+    if (chunk_of(&k) != 0)
         return STORE_E_CORRUPT;
     readahead_on_row(v.mv_data);
-    return record_load(cursor, at, slice_of(v.mv_data, v.mv_size), wanted, arena, ret_record);
+    return record_load(cursor, revision_of(&k), slice_of(v.mv_data, v.mv_size), wanted, arena,
+                       ret_record);
 }
 
 enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
@@ -473,30 +529,39 @@ enum store_err rev_tree_count_rows(MDB_txn *txn, MDB_dbi dbi, struct kv_revision
         return store_err_of_mdb(rc);
     row_key_put(end, last, UINT32_MAX);
     *ret_count = 0;
-    for (rc = row_seek(cursor, first, &k, &v);
-         rc == MDB_SUCCESS && k.mv_size == ROW_KEY_BYTES && memcmp(k.mv_data, end, sizeof end) <= 0;
-         rc = mdb_cursor_get(cursor, &k, &v, MDB_NEXT))
+    bool found;
+    enum store_err err = row_seek(cursor, first, &k, &v, &found);
+    while (err == STORE_OK && found && k.mv_size == ROW_KEY_BYTES &&
+           memcmp(k.mv_data, end, sizeof end) <= 0) {
         ++*ret_count;
+        err = store_row_step(cursor, NULL, MDB_NEXT, &k, &v, &found);
+    }
     mdb_cursor_close(cursor);
-    return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
+    return err;
 }
 
 /* ---- removing ---- */
 
-static int chunks_remove(MDB_cursor *cursor, struct kv_revision mod)
+/* The value is not verified, because nothing needs it any more. A damaged row with the same key
+ * repeats a chunk's number, and must not disappear with the record. */
+static enum store_err chunks_remove(MDB_cursor *cursor, struct kv_revision mod)
 {
-    uint8_t want[ROW_KEY_BYTES];
-    row_key_put(want, mod, 0);
-    MDB_val k;
-    MDB_val v;
-    int rc = row_seek(cursor, mod, &k, &v);
-    while (rc == MDB_SUCCESS && k.mv_size == ROW_KEY_BYTES &&
-           memcmp(k.mv_data, want, ROW_AT_CHUNK) == 0) {
-        rc = mdb_cursor_del(cursor, 0);
-        if (rc == MDB_SUCCESS)
-            rc = row_seek(cursor, mod, &k, &v);
+    for (uint32_t chunk = 0;; chunk++) {
+        MDB_val k;
+        MDB_val v;
+        bool found;
+        enum store_err err = row_seek(cursor, mod, &k, &v, &found);
+        if (err != STORE_OK)
+            return err;
+        if (!is_chunk_of(&k, mod)) {
+            if (chunk == 0 && found)
+                err = row_verify(cursor, &k, &v);
+            return err == STORE_OK && chunk == 0 ? predecessor_verify(cursor, mod, found) : err;
+        }
+        err = chunk_of(&k) == chunk ? store_err_of_mdb(mdb_cursor_del(cursor, 0)) : STORE_E_CORRUPT;
+        if (err != STORE_OK)
+            return err;
     }
-    return rc == MDB_NOTFOUND ? MDB_SUCCESS : rc;
 }
 
 enum store_err rev_tree_remove(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod)
@@ -505,7 +570,7 @@ enum store_err rev_tree_remove(MDB_txn *txn, MDB_dbi dbi, struct kv_revision mod
     int rc = mdb_cursor_open(txn, dbi, &cursor);
     if (rc != MDB_SUCCESS)
         return store_err_of_mdb(rc);
-    rc = chunks_remove(cursor, mod);
+    enum store_err err = chunks_remove(cursor, mod);
     mdb_cursor_close(cursor);
-    return store_err_of_mdb(rc);
+    return err;
 }

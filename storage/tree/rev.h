@@ -51,7 +51,9 @@ enum store_err rev_tree_find(MDB_cursor *cursor, struct kv_revision mod, struct 
 enum store_err rev_tree_load(MDB_cursor *cursor, struct kv_revision mod, struct slice row,
                              struct arena *arena, struct kv_record *ret_record) MUST_USE;
 
-/* Reads the first record at or after mod, like rev_tree_get. *ret_found is false at the end. */
+/* Reads the first record at or after mod, like rev_tree_get. *ret_found is false at the end. The
+ * record before it is verified too, except for the one at mod.sub - 1, which a scan has just read.
+ */
 enum store_err rev_tree_seek(MDB_cursor *cursor, struct kv_revision mod, struct arena *arena,
                              struct kv_record *ret_record, bool *ret_found) MUST_USE;
 

@@ -1,11 +1,11 @@
 #include "storage/tree/table.h"
 
 #include "base/bytes.h"
-#include "storage/tree/row.h"
+#include "base/checksum.h"
 
 enum { INDEX_BYTES = 8, CLEANUP_PREFIX_BYTES = 1 + INDEX_BYTES };
-enum { AT_SUM = 0, AT_FLAGS = 8, AT_ROW = 9 };
-enum { FLAG_TOMBSTONE = 1 };
+enum { AT_SUM = 0, AT_FLAGS = 8, AT_KEY_CHECK = 9, AT_ROW = 13 };
+enum { FLAG_TOMBSTONE = 1, FLAG_KEY_CHECK = 2 };
 
 /* An LMDB key. */
 struct db_key {
@@ -72,15 +72,9 @@ enum store_err table_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi)
 
 /* ---- reading ---- */
 
-/* Returns STORE_OK with *ret_found false if LMDB finds nothing. */
-static enum store_err cursor_get(MDB_cursor *cursor, MDB_val *db_key, MDB_val *value,
-                                 MDB_cursor_op op, bool *ret_found)
+static uint32_t key_check(const MDB_val *db_key)
 {
-    int rc = mdb_cursor_get(cursor, db_key, value, op);
-    *ret_found = rc == MDB_SUCCESS;
-    if (rc == MDB_SUCCESS && db_key->mv_size <= INDEX_BYTES)
-        return STORE_E_CORRUPT;
-    return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
+    return (uint32_t)checksum(slice_of(db_key->mv_data, db_key->mv_size), 0);
 }
 
 /* Decrypts the row's value and checksum. */
@@ -106,12 +100,14 @@ static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *db_key, cons
 {
     const struct cipher *cipher = store_row_cipher(mdb_cursor_txn(cursor));
     const uint8_t *bytes = value->mv_data;
-    if (value->mv_size < AT_ROW ||
-        value->mv_size > AT_ROW + TABLE_TREE_ROW_BYTES_MAX + CIPHER_BYTES)
+    if (value->mv_size <= AT_FLAGS)
+        return STORE_E_CORRUPT;
+    size_t at = (bytes[AT_FLAGS] & FLAG_KEY_CHECK) != 0 ? AT_ROW : AT_KEY_CHECK;
+    if (value->mv_size < at || value->mv_size > at + TABLE_TREE_ROW_BYTES_MAX + CIPHER_BYTES)
         return STORE_E_CORRUPT;
     struct kv_record row = {
         .key = key_of(db_key),
-        .value = slice_of(bytes + AT_ROW, value->mv_size - AT_ROW),
+        .value = slice_of(bytes + at, value->mv_size - at),
         .tombstone = (bytes[AT_FLAGS] & FLAG_TOMBSTONE) != 0,
         .checksum = get_le64(bytes + AT_SUM),
     };
@@ -124,6 +120,26 @@ static enum store_err row_decode(MDB_cursor *cursor, const MDB_val *db_key, cons
     row.value_bytes = (uint32_t)row.value.size;
     *ret_row = row;
     return STORE_OK;
+}
+
+/* A cleanup row has no checksum. With a damaged key, it only cleans up at the wrong time. */
+enum store_err table_tree_verify(MDB_cursor *cursor, const MDB_val *key, const MDB_val *row)
+{
+    const uint8_t *bytes = row->mv_data;
+    if (key->mv_size <= INDEX_BYTES || key->mv_size > TABLE_TREE_DB_KEY_BYTES_MAX)
+        return STORE_E_CORRUPT;
+    if (*(const uint8_t *)key->mv_data == 0)
+        return row->mv_size == 0 && key->mv_size > CLEANUP_PREFIX_BYTES + INDEX_BYTES
+                   ? STORE_OK
+                   : STORE_E_CORRUPT;
+    if (row->mv_size >= AT_ROW && (bytes[AT_FLAGS] & FLAG_KEY_CHECK) != 0)
+        return get_le32(bytes + AT_KEY_CHECK) == key_check(key) ? STORE_OK : STORE_E_CORRUPT;
+    struct kv_record decoded;
+    struct arena arena;
+    arena_init(&arena, 2 * TABLE_TREE_ROW_BYTES_MAX);
+    enum store_err err = row_decode(cursor, key, row, &arena, &decoded);
+    arena_done(&arena);
+    return err;
 }
 
 /* Scans from the cursor's row for the first key whose newest change up to `index` is not a
@@ -142,7 +158,7 @@ static enum store_err scan(MDB_cursor *cursor, MDB_val db_key, MDB_val value, bo
                 break;
             deleted = ret_row->key;
         }
-        err = cursor_get(cursor, &db_key, &value, MDB_NEXT, &found);
+        err = store_row_next(cursor, table_tree_verify, &db_key, &value, &found);
     }
     *ret_found = err == STORE_OK && found;
     return err;
@@ -157,7 +173,7 @@ enum store_err table_tree_seek(MDB_cursor *cursor, struct slice key, enum table_
     MDB_val db_key = val_of(&at);
     MDB_val value;
     bool found;
-    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, &found);
+    enum store_err err = store_row_seek(cursor, table_tree_verify, &db_key, &value, &found);
     return err == STORE_OK ? scan(cursor, db_key, value, found, index, arena, ret_row, ret_found)
                            : err;
 }
@@ -170,7 +186,7 @@ static enum store_err change_find(MDB_cursor *cursor, struct slice key, int64_t 
     db_key_build(&at, key, index);
     MDB_val db_key = val_of(&at);
     MDB_val value;
-    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, ret_found);
+    enum store_err err = store_row_seek(cursor, table_tree_verify, &db_key, &value, ret_found);
     if (err != STORE_OK || !*ret_found)
         return err;
     *ret_row = (struct kv_record){ .key = key_of(&db_key),
@@ -215,7 +231,7 @@ enum store_err table_tree_get(MDB_txn *txn, MDB_dbi dbi, struct slice key, int64
     db_key_build(&at, key, index);
     MDB_val db_key = val_of(&at);
     MDB_val value;
-    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, ret_found);
+    enum store_err err = store_row_seek(cursor, table_tree_verify, &db_key, &value, ret_found);
     *ret_found = *ret_found && err == STORE_OK && slice_equal(key_of(&db_key), key);
     if (*ret_found)
         err = row_decode(cursor, &db_key, &value, arena, ret_row);
@@ -240,23 +256,23 @@ static enum store_err row_write(MDB_cursor *cursor, const struct kv_record *row)
             return STORE_E_NOMEM;
     }
     MDB_val value = { .mv_size = AT_ROW + stored.size };
-    int rc = mdb_cursor_put(cursor, &db_key, &value, MDB_RESERVE);
-    if (rc != MDB_SUCCESS)
-        return store_err_of_mdb(rc);
+    enum store_err err = store_row_put(cursor, table_tree_verify, db_key, &value, MDB_RESERVE);
+    if (err != STORE_OK)
+        return err;
     uint8_t *bytes = value.mv_data;
     put_le64(bytes + AT_SUM, checksum);
-    bytes[AT_FLAGS] = row->tombstone ? FLAG_TOMBSTONE : 0;
+    bytes[AT_FLAGS] = FLAG_KEY_CHECK | (row->tombstone ? FLAG_TOMBSTONE : 0);
+    put_le32(bytes + AT_KEY_CHECK, key_check(&db_key));
     slice_copy(bytes + AT_ROW, stored);
     return STORE_OK;
 }
 
-static enum store_err cleanup_write(MDB_txn *txn, MDB_dbi dbi, const struct kv_record *row)
+static enum store_err cleanup_write(MDB_cursor *cursor, const struct kv_record *row)
 {
     struct db_key cleanup;
     cleanup_build(&cleanup, row->key, row->mod.main);
-    MDB_val db_key = val_of(&cleanup);
     MDB_val nothing = { 0 };
-    return store_err_of_mdb(mdb_put(txn, dbi, &db_key, &nothing, 0));
+    return store_row_put(cursor, table_tree_verify, val_of(&cleanup), &nothing, 0);
 }
 
 /* Checks whether the tree has any version of the row. The cursor is left at the row, or after where
@@ -267,7 +283,7 @@ static enum store_err row_exists(MDB_cursor *cursor, struct slice key, bool *ret
     db_key_build(&at, key, INT64_MAX);
     MDB_val db_key = val_of(&at);
     MDB_val value;
-    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, ret_found);
+    enum store_err err = store_row_seek(cursor, table_tree_verify, &db_key, &value, ret_found);
     *ret_found = *ret_found && err == STORE_OK && slice_equal(key_of(&db_key), key);
     return err;
 }
@@ -278,13 +294,12 @@ static enum store_err adjacency_check(struct table_tree_writer *w, MDB_cursor *c
 {
     MDB_val db_key;
     MDB_val value;
-    bool found;
-    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_PREV, &found);
-    *ret_is_adjacent = err == STORE_OK && found && w->last_bytes > 0 &&
+    int rc = mdb_cursor_get(cursor, &db_key, &value, MDB_PREV);
+    *ret_is_adjacent = rc == MDB_SUCCESS && w->last_bytes > 0 &&
                        slice_equal(key_of(&db_key), slice_of(w->last, w->last_bytes));
     memcpy(w->last, row->key.data, row->key.size);
     w->last_bytes = row->key.size;
-    return err;
+    return rc == MDB_NOTFOUND ? STORE_OK : store_err_of_mdb(rc);
 }
 
 enum store_err table_tree_put(struct table_tree_writer *w, MDB_txn *txn, MDB_dbi dbi,
@@ -304,8 +319,10 @@ enum store_err table_tree_put(struct table_tree_writer *w, MDB_txn *txn, MDB_dbi
         err = row_write(cursor, row);
     if (err == STORE_OK && is_written)
         err = adjacency_check(w, cursor, row, ret_is_adjacent);
+    if (err == STORE_OK && exists)
+        err = cleanup_write(cursor, row);
     mdb_cursor_close(cursor);
-    return err == STORE_OK && exists ? cleanup_write(txn, dbi, row) : err;
+    return err;
 }
 
 /* ---- cleanup ---- */
@@ -320,7 +337,7 @@ static enum store_err row_clean(MDB_cursor *cursor, struct slice key, int64_t li
     MDB_val value;
     struct kv_record newest = { 0 };
     bool found;
-    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_SET_RANGE, &found);
+    enum store_err err = store_row_seek(cursor, table_tree_verify, &db_key, &value, &found);
     for (bool is_first = true; err == STORE_OK && found; is_first = false) {
         if (!slice_equal(key_of(&db_key), key))
             break;
@@ -330,8 +347,9 @@ static enum store_err row_clean(MDB_cursor *cursor, struct slice key, int64_t li
             err = store_err_of_mdb(mdb_cursor_del(cursor, 0));
             (*removed)++;
         }
-        if (err == STORE_OK) /* after a delete, this yields the following row */
-            err = cursor_get(cursor, &db_key, &value, MDB_NEXT, &found);
+        db_key = val_of(&at); /* a delete invalidates the row's key */
+        if (err == STORE_OK)  /* after a delete, this yields the following row */
+            err = store_row_step(cursor, table_tree_verify, MDB_NEXT, &db_key, &value, &found);
     }
     return err;
 }
@@ -345,13 +363,14 @@ enum store_err table_tree_clean(MDB_txn *txn, MDB_dbi dbi, int64_t limit, uint32
         return store_err_of_mdb(rc);
     MDB_val db_key;
     MDB_val value;
-    bool found;
-    enum store_err err = cursor_get(cursor, &db_key, &value, MDB_FIRST, &found);
+    rc = mdb_cursor_get(cursor, &db_key, &value, MDB_FIRST);
+    bool found = rc == MDB_SUCCESS;
+    enum store_err err = found                ? table_tree_verify(cursor, &db_key, &value)
+                         : rc == MDB_NOTFOUND ? STORE_OK
+                                              : store_err_of_mdb(rc);
     const uint8_t *bytes = found ? db_key.mv_data : NULL;
-    bool is_due = err == STORE_OK && found && bytes[0] == 0 &&
-                  db_key.mv_size > CLEANUP_PREFIX_BYTES + INDEX_BYTES &&
-                  db_key.mv_size <= TABLE_TREE_DB_KEY_BYTES_MAX &&
-                  (int64_t)get_be64(bytes + 1) <= limit;
+    bool is_due =
+        err == STORE_OK && found && bytes[0] == 0 && (int64_t)get_be64(bytes + 1) <= limit;
     if (is_due) {
         uint8_t key[TABLE_TREE_KEY_BYTES_MAX]; /* copied, because the page changes */
         size_t key_bytes = db_key.mv_size - CLEANUP_PREFIX_BYTES - INDEX_BYTES;

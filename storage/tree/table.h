@@ -6,7 +6,10 @@
  * does not interpret.
  *
  *   LMDB key:  row key | inverted log index (8, BE), so that the newest change comes first
- *   value:     checksum (8) | flags (1): 1 tombstone | the row's bytes
+ *   value:     checksum (8) | flags (1): 1 tombstone, 2 key check | key check (4) | the row's bytes
+ *
+ * The key check covers the LMDB key, so that a search can verify its neighbors without reading
+ * them. Rows written before store format 8 lack it, and nothing protects their log index.
  *
  * In an encrypted store, the checksum and the bytes are encrypted, the latter with the LMDB key as
  * associated data (storage/disk/cipher.h).
@@ -29,7 +32,7 @@
 #include "base/arena.h"
 #include "base/assert.h"
 #include "storage/memory/record.h"
-#include "storage/tree/err.h"
+#include "storage/tree/row.h"
 
 enum {
     TABLE_TREE_KEY_BYTES_MAX = 480,
@@ -39,6 +42,8 @@ enum {
 
 /* Opens the tree and sets its comparator. Each process must call this before using the database. */
 enum store_err table_tree_open(MDB_txn *txn, unsigned flags, MDB_dbi *ret_dbi) MUST_USE;
+
+store_row_verify_fn table_tree_verify;
 
 /* Puts rows in key order, and the changes of one row oldest first. Zero-initialize it. */
 struct table_tree_writer {
@@ -66,7 +71,7 @@ enum store_err table_tree_seek(MDB_cursor *cursor, struct slice key, enum table_
                                bool *ret_found) MUST_USE;
 
 /* Like table_tree_seek, but takes bounded time: it stops at the first key that has any version, and
- * does not read the row. Until table_tree_load, only the key of *ret_row may be used. */
+ * verifies only that key. Until table_tree_load, only the key of *ret_row may be used. */
 enum store_err table_tree_find(MDB_cursor *cursor, struct slice key, enum table_tree_from from,
                                int64_t index, struct kv_record *ret_row, bool *ret_found) MUST_USE;
 

@@ -38,7 +38,9 @@ static void key_row_run(int64_t revision, uint8_t *row, size_t size, bool seals)
     if (seals)
         check_seal(row_key, row, size);
     struct key_tree_run run;
-    enum store_err err = key_tree_run_decode(row_key, slice_of(row, size), revision, &run);
+    enum store_err err = key_tree_row_verify(row_key, slice_of(row, size));
+    if (err == STORE_OK)
+        err = key_tree_run_decode(slice_of(row, size), revision, &run);
     ASSERT(err == STORE_OK || err == STORE_E_CORRUPT || err == STORE_E_VERSION);
     if (err != STORE_OK || row[0] < FORMAT_WRITTEN)
         return;

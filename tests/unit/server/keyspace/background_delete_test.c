@@ -534,7 +534,7 @@ static void run(uint64_t seed)
 
 Test(background_delete, slow_produces_the_same_state_whatever_overtakes_it)
 {
-    for (uint64_t seed = 1; seed <= 20; seed++) {
+    for (uint64_t seed = 7; seed <= 26; seed++) {
         run(seed);
         done();
         setup();

@@ -242,9 +242,8 @@ Test(long_keys, a_range_ends_exactly_at_its_end)
     kv_view_close(context.view);
 }
 
-/* Scanning a lease's keys verifies the row that follows them. Here each lease is followed by a
- * different row, because the same row would not be loaded again. */
-Test(long_keys, leases_without_keys_are_charged_for_a_long_key_after_them)
+/* Scanning a lease's keys verifies only the key of the row that follows them. */
+Test(long_keys, leases_without_keys_do_not_load_a_long_key_after_them)
 {
     enum { EMPTY = 5 };
     int64_t ids[EMPTY];
@@ -265,7 +264,7 @@ Test(long_keys, leases_without_keys_are_charged_for_a_long_key_after_them)
     revoke.n_ids = EMPTY;
     command.command_case = HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
     command.lease_revoke = &revoke;
-    cr_assert_eq(slices_of(&command, ETCD_OK), EMPTY);
+    cr_assert_eq(slices_of(&command, ETCD_OK), 1);
     cr_assert_eq(keyspace_counts(rig.keyspace)->leases_ended, EMPTY);
 }
 

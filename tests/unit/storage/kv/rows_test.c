@@ -190,7 +190,7 @@ Test(kv_rows, prefix_scan_does_not_step_over_tombstones_after_the_prefix)
     kv_view_close(view);
 }
 
-Test(kv_rows, empty_prefixes_do_not_each_load_the_next_row)
+Test(kv_rows, empty_prefixes_do_not_load_the_next_row)
 {
     static uint8_t value[100000];
     struct kv_record large = { .key = slice_of_text("\1z"),
@@ -211,7 +211,7 @@ Test(kv_rows, empty_prefixes_do_not_each_load_the_next_row)
         kv_rows_set_prefix(&walk, slice_of(prefix, 2));
         cr_assert_eq(kv_rows_next(&walk, &key, &row, &found), KV_OK);
         cr_assert_not(found);
-        cr_assert_eq(steps < 1000, letter == 'a');
+        cr_assert_eq(steps, 1000);
         kv_rows_close(&walk);
         kv_view_close(view);
     }

@@ -33,11 +33,17 @@ static struct kv_record deleted(void)
                                .checksum = 0x531a866d6f1a8bc6 };
 }
 
+static enum store_err record_read(struct slice key, struct slice row, struct kv_record *record)
+{
+    enum store_err err = key_tree_row_verify(key, row);
+    return err == STORE_OK ? key_tree_record_decode(row, record) : err;
+}
+
 static void decode_expect(const struct key_tree_row_key *key, struct slice row,
                           const struct kv_record *want)
 {
     struct kv_record got = { .mod = { .main = want->mod.main } };
-    cr_assert_eq(key_tree_record_decode(key_slice(key), row, &got), STORE_OK);
+    cr_assert_eq(record_read(key_slice(key), row, &got), STORE_OK);
     record_expect_metadata(&got, want);
 }
 
@@ -147,20 +153,17 @@ static void damage_expect(struct key_tree_row_key *key, const uint8_t *row, size
     struct kv_record record = { .mod = { .main = 7 } };
     for (size_t bit = 0; bit < size * 8; bit++) {
         bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        cr_assert_eq(key_tree_record_decode(key_slice(key), slice_of(bytes, size), &record),
-                     STORE_E_CORRUPT);
+        cr_assert_eq(record_read(key_slice(key), slice_of(bytes, size), &record), STORE_E_CORRUPT);
         bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
     for (size_t bit = 0; bit < key->size * 8; bit++) {
         key->bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
-        cr_assert_eq(key_tree_record_decode(key_slice(key), slice_of(bytes, size), &record),
-                     STORE_E_CORRUPT);
+        cr_assert_eq(record_read(key_slice(key), slice_of(bytes, size), &record), STORE_E_CORRUPT);
         key->bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
     }
     for (size_t cut = 0; cut < size; cut++)
-        cr_assert_eq(key_tree_record_decode(key_slice(key), slice_of(bytes, cut), &record),
-                     STORE_E_CORRUPT);
-    cr_assert_eq(key_tree_record_decode(key_slice(key), slice_of(bytes, size), &record), STORE_OK);
+        cr_assert_eq(record_read(key_slice(key), slice_of(bytes, cut), &record), STORE_E_CORRUPT);
+    cr_assert_eq(record_read(key_slice(key), slice_of(bytes, size), &record), STORE_OK);
 }
 
 Test(key_tree_row, detects_every_bit_flip_and_truncation)
@@ -186,9 +189,8 @@ Test(key_tree_row, rejects_a_row_of_the_wrong_kind)
     uint64_t id;
     cr_assert_neq(key_tree_layer_decode(key_slice(&key), slice_of(row, size), &id), STORE_OK);
     key_tree_layer_encode(key_slice(&key), 5, row);
-    cr_assert_eq(
-        key_tree_record_decode(key_slice(&key), slice_of(row, KEY_TREE_LAYER_ROW_BYTES), &record),
-        STORE_E_CORRUPT);
+    cr_assert_eq(record_read(key_slice(&key), slice_of(row, KEY_TREE_LAYER_ROW_BYTES), &record),
+                 STORE_E_CORRUPT);
 }
 
 /* Valid rows in an unknown format. */
@@ -202,14 +204,13 @@ Test(key_tree_row, reports_a_newer_format)
                                        { 0x02, 0x04, 0x00, 0x00, 0x2b, 0x6f, 0x78, 0xf4 } };
     struct kv_record record = { 0 };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++)
-        cr_assert_eq(key_tree_record_decode(slice_of(key, sizeof key),
-                                            slice_of(rows[i], sizeof rows[i]), &record),
-                     STORE_E_VERSION);
+        cr_assert_eq(
+            record_read(slice_of(key, sizeof key), slice_of(rows[i], sizeof rows[i]), &record),
+            STORE_E_VERSION);
     /* Format 2 with a valid checksum, but too short. */
     static const uint8_t cut[] = { 0x02, 0x00, 0x00, 0x00, 0x89, 0x00, 0x4e, 0xca };
-    cr_assert_eq(
-        key_tree_record_decode(slice_of(key, sizeof key), slice_of(cut, sizeof cut), &record),
-        STORE_E_CORRUPT);
+    cr_assert_eq(record_read(slice_of(key, sizeof key), slice_of(cut, sizeof cut), &record),
+                 STORE_E_CORRUPT);
 }
 
 Test(key_tree_row, rejects_malformed_row_keys)

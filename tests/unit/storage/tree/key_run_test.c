@@ -44,8 +44,8 @@ static void run_expect(const struct kv_record *records, size_t count)
     size_t size = key_tree_run_encode(key_slice(&key), records, count, row);
     cr_assert_leq(size, sizeof row);
     struct key_tree_run run;
-    cr_assert_eq(key_tree_run_decode(key_slice(&key), slice_of(row, size),
-                                     records[count - 1].mod.main, &run),
+    cr_assert_eq(key_tree_row_verify(key_slice(&key), slice_of(row, size)), STORE_OK);
+    cr_assert_eq(key_tree_run_decode(slice_of(row, size), records[count - 1].mod.main, &run),
                  STORE_OK);
     cr_assert_eq(run.count, count);
     for (size_t i = 0; i < count; i++)
@@ -104,7 +104,8 @@ static enum store_err decode(struct slice row)
 {
     struct key_tree_row_key key = key_at(98);
     struct key_tree_run run;
-    return key_tree_run_decode(key_slice(&key), row, 98, &run);
+    enum store_err err = key_tree_row_verify(key_slice(&key), row);
+    return err == STORE_OK ? key_tree_run_decode(row, 98, &run) : err;
 }
 
 Test(key_tree_run, detects_every_bit_flip_and_truncation)

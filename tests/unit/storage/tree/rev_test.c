@@ -116,6 +116,7 @@ Test(rev_tree, golden_bytes)
                                       0x28, 0x27, 0x26, 0x25, 0x24, 0x23, 0x22, 0x21, /* sum */
                                       'k',  'e',  'y',  'v',  'a',  'l',  'u',  'e' };
     cr_assert(slice_equal(row_raw(key), slice_of(golden, sizeof golden)));
+    cr_assert_eq(rev_tree_remove(txn, dbi, record.mod), STORE_OK);
     record.tombstone = true;
     record.lease = 0;
     record.create_revision = 0x11;
@@ -498,7 +499,8 @@ Test(rev_tree, leftover_chunks_are_ignored_and_removed)
     struct kv_record got;
     bool found;
     struct kv_record record = compressible(2000, 2);
-    for (uint8_t chunk = 0; chunk < 5; chunk++)
+    record_put(&record);
+    for (uint8_t chunk = (uint8_t)row_count(); chunk < 5; chunk++)
         row_replace((uint8_t[16]){ [7] = 2, [15] = chunk }, slice_of_text("leftover"));
     record_put(&record);
     cr_assert_eq(record_get(record.mod, &arena, &got), STORE_OK);
