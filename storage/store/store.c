@@ -256,6 +256,18 @@ static bool trees_are_complete(MDB_txn *txn)
            mdb_stat(txn, names, &stat) == MDB_SUCCESS && stat.ms_entries == STORE_TREES;
 }
 
+/* Flags would change how LMDB orders and stores the rows. */
+static bool trees_are_plain(const struct store *s, MDB_txn *txn)
+{
+    const MDB_dbi trees[STORE_TREES] = { s->trees.meta, s->trees.log,   s->trees.rev,
+                                         s->trees.key,  s->trees.count, s->trees.table };
+    unsigned flags = 0;
+    for (size_t i = 0; i < STORE_TREES; i++)
+        if (mdb_dbi_flags(txn, trees[i], &flags) != MDB_SUCCESS || flags != 0)
+            return false;
+    return true;
+}
+
 static enum store_err trees_find(struct store *s, MDB_txn *txn, struct store_meta *ret_meta,
                                  struct error *error)
 {
@@ -272,6 +284,9 @@ static enum store_err trees_find(struct store *s, MDB_txn *txn, struct store_met
     if (!trees_are_complete(txn))
         return FAIL(error, STORE_E_CORRUPT, "a tree is missing from the store");
     err = trees_open(s, txn, 0);
+    /* If a tree's name is damaged, that has created one more. */
+    if (err == STORE_OK && !(trees_are_complete(txn) && trees_are_plain(s, txn)))
+        err = STORE_E_CORRUPT;
     return err == STORE_OK ? err : FAIL(error, err, "a tree of the store cannot be opened");
 }
 
