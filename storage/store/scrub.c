@@ -11,7 +11,8 @@
 #include "storage/tree/table.h"
 
 enum {
-    ROW_BYTES = 512, /* allowed for the searches that each row takes */
+    ROW_BYTES = 512,     /* allowed for the searches that each row takes */
+    TREE_ROW_BYTES = 64, /* the same for a row that takes one search, on cached pages */
     LOG_ENTRIES_MAX = 256,
     ARENA_BYTES_MAX = 3 * REV_TREE_RECORD_BYTES_MAX,
 };
@@ -192,10 +193,8 @@ static enum store_err tables_verify(struct step *t)
         err = table_tree_find(t->cursor, is_first ? slice_of(&first_table, 1) : position(t->scrub),
                               is_first ? TABLE_TREE_AT : TABLE_TREE_AFTER,
                               (int64_t)t->state.applied.index, &row, &found);
-        if (err == STORE_OK && !found) {
-            err = census_of_tree(t->txn, t->store->trees.table);
-            return err == STORE_OK ? phase_end(t->scrub) : err;
-        }
+        if (err == STORE_OK && !found)
+            return phase_end(t->scrub);
         if (err == STORE_OK)
             err = table_tree_load(t->cursor, &t->arena, &row);
         if (err != STORE_OK)
@@ -231,6 +230,68 @@ static enum store_err log_verify(struct step *t)
     return STORE_OK;
 }
 
+/* ---- the structure of the trees ---- */
+
+/* A search from the root verifies the branch pages on its way. */
+static enum store_err search_check(struct step *t, MDB_dbi dbi, MDB_val key, const MDB_val *row)
+{
+    MDB_val found;
+    int rc = mdb_get(t->txn, dbi, &key, &found);
+    return rc == MDB_SUCCESS && found.mv_data != row->mv_data ? STORE_E_CORRUPT
+                                                              : store_err_of_mdb(rc);
+}
+
+static enum store_err tree_begin(struct step *t, MDB_dbi dbi)
+{
+    MDB_stat stat;
+    int rc = mdb_stat(t->txn, dbi, &stat);
+    if (rc != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    t->scrub->rows_left = 2 * (uint64_t)stat.ms_entries;
+    return census_of_tree(t->txn, dbi);
+}
+
+/* Includes the rows that the other phases pass over, which a search may still have to verify. */
+static enum store_err trees_verify(struct step *t)
+{
+    const struct store *s = t->store;
+    const struct {
+        MDB_dbi dbi;
+        store_row_verify_fn *verify; /* NULL: an earlier phase has read the rows */
+    } trees[] = { { s->trees.rev, NULL },
+                  { s->trees.log, NULL },
+                  { s->trees.key, key_tree_verify },
+                  { s->trees.count, count_tree_verify },
+                  { s->trees.table, table_tree_verify } };
+    struct store_scrub *scrub = t->scrub;
+    MDB_dbi dbi = trees[scrub->tree].dbi;
+    store_row_verify_fn *verify = trees[scrub->tree].verify;
+    uint8_t lowest = 0; /* a key that precedes all others */
+    MDB_val key = { .mv_size = scrub->key_bytes, .mv_data = scrub->key };
+    MDB_val row;
+    bool found = false;
+    enum store_err err = store_err_of_mdb(mdb_cursor_open(t->txn, dbi, &t->cursor));
+    if (err == STORE_OK && scrub->key_bytes == 0) {
+        key = (MDB_val){ .mv_size = 1, .mv_data = &lowest };
+        err = tree_begin(t, dbi);
+    }
+    if (err == STORE_OK)
+        err = store_row_seek(t->cursor, verify, &key, &row, &found);
+    while (err == STORE_OK && found && scrub->rows_left > 0) {
+        if (scrub->bytes >= t->end_bytes)
+            return position_set(scrub, slice_of(key.mv_data, key.mv_size));
+        scrub->bytes += TREE_ROW_BYTES + key.mv_size;
+        err = search_check(t, dbi, key, &row);
+        if (err == STORE_OK)
+            err = store_row_step(t->cursor, verify, MDB_NEXT, &key, &row, &found);
+        scrub->rows_left -= err == STORE_OK;
+    }
+    if (err != STORE_OK)
+        return err;
+    scrub->key_bytes = 0;
+    return ++scrub->tree == sizeof trees / sizeof trees[0] ? phase_end(scrub) : STORE_OK;
+}
+
 /* ---- steps ---- */
 
 static const struct {
@@ -241,6 +302,7 @@ static const struct {
     [STORE_SCRUB_KEYS] = { keys_verify, "the index of the keys" },
     [STORE_SCRUB_TABLES] = { tables_verify, "the tables of leases, users and alarms" },
     [STORE_SCRUB_LOG] = { log_verify, "the Raft log" },
+    [STORE_SCRUB_TREES] = { trees_verify, "the structure of the trees" },
 };
 
 static void step_run(void *owner)

@@ -2,8 +2,9 @@
  *
  * Reads detect damage only in the rows that they use, and a follower may never use most of them. A
  * pass reads every record, checks that the key and rev trees agree, recounts the live keys, and
- * reads the current table rows and the log. Each step has its own read transaction, so nothing is
- * pinned in between, and the store may change or be replaced.
+ * reads the current table rows and the log. Finally it searches for every row of every tree, so
+ * that it finds whatever damage a read can detect. Each step has its own read transaction, so
+ * nothing is pinned in between, and the store may change or be replaced.
  *
  * Owner:    the caller; zero-initialise it, and call store_scrub_done.
  * Thread:   any, one at a time. Blocks.
@@ -20,6 +21,7 @@ enum store_scrub_phase {
     STORE_SCRUB_KEYS,
     STORE_SCRUB_TABLES,
     STORE_SCRUB_LOG,
+    STORE_SCRUB_TREES,
     STORE_SCRUB_COMPLETE
 };
 
@@ -33,6 +35,8 @@ struct store_scrub {
     size_t key_bytes;
     uint64_t index;
     uint64_t end_index; /* like end_revision */
+    uint32_t tree;
+    uint64_t rows_left; /* in that tree, which may grow faster than it is scanned */
 };
 
 /* Verifies about bytes_max more. The phase must not be STORE_SCRUB_COMPLETE. */
