@@ -45,7 +45,7 @@ enum sim_fault_kind {
     FAULT_CLOCK_JUMP,
     FAULT_ROT,        /* flips bits in the durable part of the journal */
     FAULT_LOST_WRITE, /* a lost or misdirected write in the same part */
-    FAULT_ROW,        /* flips a bit in a row of the store */
+    FAULT_ROW,        /* flips a bit in a key or value of the store */
     FAULT_LOSE_VOTE,  /* damages both slots of term and vote */
     FAULT_WIPE,       /* a blank disk under the old name */
     FAULT_ZONE_POWER, /* a minority loses power simultaneously */

@@ -1,18 +1,22 @@
 /* Silently corrupts or removes a node's durable data.
  *
  * In the journal, bits flip or whole blocks change, as after a lost or misdirected write, below the
- * position that later writes record as durable. In the store, one bit of a row flips while no
- * process has it open; LMDB's own structure stays intact. The damage surfaces on the next read. */
+ * position that later writes record as durable. In the store, one bit of a key or value flips while
+ * no process has it open; LMDB's own structure stays intact. The damage surfaces on the next read.
+ */
+#include <errno.h>
 #include <lmdb.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/assert.h"
 #include "server/node/inspect.h"
 #include "storage/journal/internal.h"
+#include "storage/store/fault_handler.h"
 #include "tests/sim/fault_internal.h"
 
-enum { TREES = 5, ROW_BYTES_MAX = 1 << 20 };
+enum { TREES = 6, ROW_BYTES_MAX = 1 << 20, MAP_BYTES = 1 << 30 };
 
 /* ---- the journal ---- */
 
@@ -93,10 +97,35 @@ static void lose_vote(struct fault_state *p, struct sim_host *h)
 
 /* ---- the store ---- */
 
-/* Flips one bit of the value in the nth row. */
-static int row_flip(MDB_txn *txn, MDB_dbi dbi, uint64_t nth, struct prng *rng)
+/* Flips a bit of the row's key. LMDB would move the row, so this writes to the file instead. */
+static int key_flip(MDB_env *env, const MDB_val *key, struct prng *rng)
+{
+    int fd;
+    const void *map;
+    size_t map_bytes;
+    int rc = mdb_env_get_fd(env, &fd);
+    ASSERT(rc == MDB_SUCCESS && store_fault_handler_find_map(fd, MAP_BYTES, &map, &map_bytes));
+    /* Prefer the revision or index at its end. */
+    size_t span = prng_below(rng, 2) == 0 && key->mv_size > 8 ? 8 : key->mv_size;
+    const uint8_t *at = (const uint8_t *)key->mv_data + key->mv_size - 1 - prng_below(rng, span);
+    uint8_t byte = *at ^ (uint8_t)(1u << prng_below(rng, 8));
+    return pwrite(fd, &byte, 1, at - (const uint8_t *)map) == 1 ? MDB_SUCCESS : errno;
+}
+
+static int value_flip(MDB_cursor *cursor, MDB_val *key, MDB_val *value, struct prng *rng)
 {
     static uint8_t bytes[ROW_BYTES_MAX];
+    if (value->mv_size == 0 || value->mv_size > sizeof bytes)
+        return MDB_NOTFOUND;
+    memcpy(bytes, value->mv_data, value->mv_size);
+    bytes[prng_below(rng, value->mv_size)] ^= (uint8_t)(1u << prng_below(rng, 8));
+    value->mv_data = bytes;
+    return mdb_cursor_put(cursor, key, value, MDB_CURRENT);
+}
+
+/* Flips one bit of the key or value in the nth row. */
+static int row_flip(MDB_txn *txn, MDB_dbi dbi, uint64_t nth, struct prng *rng)
+{
     MDB_cursor *cursor;
     MDB_val key, value;
     int rc = mdb_cursor_open(txn, dbi, &cursor);
@@ -105,14 +134,9 @@ static int row_flip(MDB_txn *txn, MDB_dbi dbi, uint64_t nth, struct prng *rng)
     rc = mdb_cursor_get(cursor, &key, &value, MDB_FIRST);
     for (; rc == MDB_SUCCESS && nth > 0; nth--)
         rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT);
-    if (rc == MDB_SUCCESS && (value.mv_size == 0 || value.mv_size > sizeof bytes))
-        rc = MDB_NOTFOUND;
-    if (rc == MDB_SUCCESS) {
-        memcpy(bytes, value.mv_data, value.mv_size);
-        bytes[prng_below(rng, value.mv_size)] ^= (uint8_t)(1u << prng_below(rng, 8));
-        value.mv_data = bytes;
-        rc = mdb_cursor_put(cursor, &key, &value, MDB_CURRENT);
-    }
+    if (rc == MDB_SUCCESS)
+        rc = prng_below(rng, 2) == 0 ? key_flip(mdb_txn_env(txn), &key, rng)
+                                     : value_flip(cursor, &key, &value, rng);
     mdb_cursor_close(cursor);
     return rc;
 }
@@ -139,14 +163,14 @@ static int row_flip_in(MDB_env *env, const char *tree, struct prng *rng)
 
 static void damage_row(struct fault_state *p, struct sim_host *h)
 {
-    static const char *const trees[TREES] = { "rev", "key", "log", "meta", "count" };
+    static const char *const trees[TREES] = { "rev", "key", "log", "meta", "count", "part" };
     const char *tree = trees[p->fault->size % TREES];
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/db", h->store_path);
     MDB_env *env;
     int rc = mdb_env_create(&env);
     ASSERT(rc == MDB_SUCCESS);
-    if (mdb_env_set_mapsize(env, (size_t)1 << 30) == MDB_SUCCESS &&
+    if (mdb_env_set_mapsize(env, MAP_BYTES) == MDB_SUCCESS &&
         mdb_env_set_maxdbs(env, TREES) == MDB_SUCCESS &&
         mdb_env_open(env, path, MDB_NOSUBDIR | MDB_NOTLS | MDB_NOSYNC, 0600) == MDB_SUCCESS &&
         row_flip_in(env, tree, &p->rng) == MDB_SUCCESS) {
