@@ -1,11 +1,12 @@
-/* Flips bits anywhere in LMDB's file, running each case in a child process. Whatever happens to the
- * pages, a read either returns the row that was written or fails with STORE_E_CORRUPT, and if LMDB
- * itself crashes, the fault handler saves a repair marker. (A page with a damaged row count can
- * hide rows; comparing state hashes between members detects that.) */
+/* Flips one bit at a time in each kind of page, and then compares reads, a snapshot and a flush
+ * with a model, in a child process. A flip in a key or value must yield the right answer or an
+ * error. A flip in LMDB's own structure can hide rows, which the scrub must then detect.
+ * docs/limits.md has the figures that --verbose prints. */
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -13,23 +14,42 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/checksum.h"
+#include "storage/kv/changes.h"
 #include "storage/store/access.h"
 #include "storage/store/fault_handler.h"
-#include "storage/store/scrub.h"
-#include "storage/tree/key.h"
-#include "storage/tree/rev.h"
 #include "tests/support/snapshot_rig.h"
 #include "tests/support/store_model.h"
 
-enum { INTACT = 50, CORRUPT = 51, MARKED = 52, WRONG = 53, OTHER_ERROR = 54, OUTCOMES = 5 };
-enum { ENTRIES = 30, RUNS = 300, CPU_S_MAX = 60 };
+enum { FLUSHES = 4, KEYS = STORE_MODEL_KEYS + 150, TABLE_ROWS = 100, RANGE_KEYS = 3 };
+enum { RUNS = 150, CPU_S_MAX = 60, PAGE = 4096 };
 
 static struct store_rig rig;
 static struct store_model model;
-static struct raft_entry entries[ENTRIES];
+static struct slice keys[KEYS];   /* sorted */
+static uint8_t table[TABLE_ROWS]; /* every byte of the row's value; 0: deleted */
+static struct raft_entry entries[FLUSHES + 1];
 static uint8_t *file;
 static size_t file_bytes;
 static char file_path[2 * STORE_RIG_PATH_BYTES];
+
+/* What the child has seen, in shared memory. */
+static struct outcome {
+    bool is_open;
+    bool scrub_fails;
+    bool read_fails;
+    bool is_wrong;
+    bool is_snapshot_wrong;
+    bool write_fails;
+    bool is_written; /* the next three are about the time after that */
+    bool later_read_fails;
+    bool is_later_wrong;
+    bool later_scrub_fails;
+    bool has_other_error; /* one that does not report damage */
+    uint64_t hashes[2];   /* of the history and of a snapshot */
+} * seen, intact;
+
+/* ---- the store ---- */
 
 static void file_get(void)
 {
@@ -38,274 +58,506 @@ static void file_get(void)
     struct stat stat;
     cr_assert_eq(fstat(fd, &stat), 0);
     file_bytes = (size_t)stat.st_size;
-    free(file);
     file = malloc(file_bytes);
     cr_assert_eq(read(fd, file, file_bytes), (ssize_t)file_bytes);
     close(fd);
 }
 
-static void setup(void)
+static void file_put(void)
 {
-    store_rig_init(&rig);
-    store_model_init(&model, 11);
-    cr_assert_eq(store_rig_open(&rig), STORE_OK);
+    int fd = open(file_path, O_WRONLY | O_CLOEXEC);
+    ASSERT(write(fd, file, file_bytes) == (ssize_t)file_bytes);
+    ASSERT(ftruncate(fd, (off_t)file_bytes) == 0);
+    close(fd);
+}
+
+static struct kv_record table_row(uint8_t i)
+{
+    static uint8_t key[3] = { 1, 'r' };
+    static uint8_t value[3000];
+    size_t size = table[i] == 0 ? 0 : i == 7 ? sizeof value : 20;
+    key[2] = i;
+    memset(value, table[i], size);
+    return (struct kv_record){ .key = slice_of(key, sizeof key),
+                               .value = slice_of(value, size),
+                               .tombstone = table[i] == 0 };
+}
+
+/* Changes keys and table rows. The last flush also compacts, repacks and trims the log. */
+static enum store_err flush(uint8_t index)
+{
     struct memtable *memtable = memtable_new(hash_seed_fixed(1));
-    for (int i = 0; i < 150; i++)
+    for (int i = 0; i < 15; i++)
         store_model_change(&model, memtable);
-    for (uint64_t i = 0; i < ENTRIES; i++)
-        entries[i] = store_rig_entry((struct raft_pos){ .term = 1, .index = i + 1 }, 3000);
-    struct store_flush flush = store_rig_flush_of(&rig, memtable, entries, ENTRIES);
-    flush.state.revision = model.revision;
-    cr_assert_eq(store_rig_flush(&rig, &flush), STORE_OK);
+    for (int i = 0; i < 70; i++)
+        store_model_put(&model, memtable, keys[prng_below(&model.prng, KEYS)]);
+    for (uint8_t i = 0; i < TABLE_ROWS; i++) {
+        if (prng_below(&model.prng, 2) == 0)
+            continue;
+        table[i] = prng_below(&model.prng, 4) == 0 ? 0 : index;
+        struct kv_record row = table_row(i);
+        row.checksum = kv_record_checksum(&row);
+        row.mod.main = index;
+        ASSERT(memtable_insert_row(memtable, &row));
+    }
+    struct store_flush f = store_rig_flush_of(&rig, memtable, &entries[index - 1], 1);
+    f.state.revision = model.revision;
+    if (index > FLUSHES) {
+        f.state.compact_revision = model.revision - 100;
+        f.log_keep_index = FLUSHES;
+        f.reclaim = true;
+        f.compact_rows_max = 20000; /* a damaged number of rows can make repacking endless */
+    }
+    enum store_err err = store_rig_flush(&rig, &f);
     memtable_unref(memtable);
+    return err;
+}
+
+static int key_order(const void *a, const void *b)
+{
+    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+static void store_build(const struct cipher_keys *cipher_keys)
+{
+    static char names[KEYS][16];
+    store_rig_init(&rig);
+    rig.options.keys = cipher_keys;
+    store_model_init(&model, 11);
+    for (int i = 0; i < KEYS; i++) {
+        snprintf(names[i], sizeof names[i], "key/%d", i);
+        keys[i] = i < STORE_MODEL_KEYS ? model.keys[i] : slice_of_text(names[i]);
+    }
+    qsort(keys, KEYS, sizeof keys[0], key_order);
+    for (uint64_t i = 0; i <= FLUSHES; i++)
+        entries[i] = store_rig_entry((struct raft_pos){ .term = 1, .index = i + 1 }, 5000);
+    cr_assert_eq(store_rig_open(&rig), STORE_OK);
+    struct store_pin pin = { .until_ms = UINT64_MAX }; /* keeps old versions of table rows */
+    list_init(&pin.link);
+    cr_assert(store_pin_add(rig.store, &pin));
+    for (uint8_t index = 1; index <= FLUSHES; index++)
+        cr_assert_eq(flush(index), STORE_OK);
+    store_pin_remove(rig.store, &pin);
     store_rig_close(&rig);
     file_get();
+    seen = mmap(NULL, sizeof *seen, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 }
 
 static void teardown(void)
 {
-    for (uint64_t i = 0; i < ENTRIES; i++)
+    for (uint64_t i = 0; i <= FLUSHES; i++)
         block_unref(entries[i].block);
     free(file);
     store_model_done(&model);
     store_rig_done(&rig);
 }
 
-TestSuite(store_damage, .init = setup, .fini = teardown);
+TestSuite(store_damage, .fini = teardown);
 
-static void file_put(void)
+/* ---- in the child: each read returns whether its answer is right ---- */
+
+static struct arena arena;
+static enum kv_err read_err;
+static int64_t revision;
+static const struct kv_record *live[KEYS]; /* at that revision; NULL: absent */
+
+static bool fails(enum kv_err err)
 {
-    int fd = open(file_path, O_WRONLY | O_TRUNC | O_CLOEXEC);
-    ASSERT(write(fd, file, file_bytes) == (ssize_t)file_bytes);
-    close(fd);
+    read_err = err;
+    return err != KV_OK;
 }
 
-/* ---- in the child ---- */
+static bool is_same(const struct kv_record *got, const struct kv_record *want)
+{
+    return got->mod.main == want->mod.main && got->version == want->version &&
+           got->checksum == want->checksum && slice_equal(got->key, want->key);
+}
+
+static bool key_read(struct kv_view *view, size_t i)
+{
+    struct kv_record got;
+    bool found;
+    if (fails(kv_view_get(view, keys[i], revision, false, &arena, &got, &found)))
+        return true;
+    if (found != (live[i] != NULL) || (found && !is_same(&got, live[i])))
+        return false;
+    return !found || fails(kv_view_get(view, keys[i], revision, true, &arena, &got, &found)) ||
+           slice_equal(got.value, live[i]->value);
+}
+
+static bool range_read(struct kv_view *view, size_t i)
+{
+    const struct kv_range range = { keys[i], keys[i + RANGE_KEYS], .revision = revision };
+    struct kv_cursor *cursor;
+    struct kv_record got;
+    bool found;
+    bool is_right = true;
+    if (fails(kv_cursor_open(view, &range, &arena, &cursor)))
+        return true;
+    for (size_t at = i; is_right && at <= i + RANGE_KEYS; at++) {
+        bool is_end = at == i + RANGE_KEYS;
+        if (!is_end && live[at] == NULL)
+            continue;
+        if (fails(kv_cursor_next(cursor, &got, &found)))
+            break;
+        is_right = is_end ? !found : found && is_same(&got, live[at]);
+    }
+    kv_cursor_close(cursor);
+    return is_right;
+}
+
+static bool count_read(struct kv_view *view, size_t i)
+{
+    const struct kv_range range = { keys[i], .end_is_open = true, .revision = revision };
+    struct kv_counting counting = { .steps_left = UINT64_MAX };
+    uint64_t count;
+    bool is_known;
+    if (fails(kv_view_count(view, &range, &counting, &count, &is_known)))
+        return true;
+    for (; i < KEYS; i++)
+        count -= live[i] != NULL;
+    return count == 0;
+}
+
+/* Reads the revision that starts at this record, as a watch does. */
+static bool changes_read(struct kv_view *view, size_t i)
+{
+    int64_t at = model.records[i].mod.main;
+    struct kv_changes changes;
+    struct kv_record got;
+    bool found;
+    if (model.records[i].mod.sub > 0 || at <= store_published(rig.store)->compact_revision)
+        return true;
+    kv_changes_begin(&changes, view, at, at);
+    for (; !fails(kv_changes_next(&changes, &arena, &got, &found)); i++) {
+        if (i == model.record_count || model.records[i].mod.main != at)
+            return !found;
+        if (!found || !is_same(&got, &model.records[i]))
+            return false;
+    }
+    return true;
+}
+
+static bool table_read(struct kv_view *view, size_t i)
+{
+    struct kv_record want = table_row((uint8_t)i);
+    struct slice got;
+    bool found;
+    return fails(kv_view_row(view, want.key, &got, &found)) ||
+           (found ? !want.tombstone && slice_equal(got, want.value) : want.tombstone);
+}
+
+static bool table_scan(struct kv_view *view, size_t i)
+{
+    struct kv_rows rows;
+    struct slice key;
+    struct slice got;
+    bool found;
+    if (fails(kv_rows_open(&rows, view, table_row((uint8_t)i).key, NULL)))
+        return true;
+    while (i < TABLE_ROWS && table[i] == 0)
+        i++;
+    bool is_right = fails(kv_rows_next(&rows, &key, &got, &found)) ||
+                    (i == TABLE_ROWS ? !found
+                                     : found && slice_equal(key, table_row((uint8_t)i).key) &&
+                                           slice_equal(got, table_row((uint8_t)i).value));
+    kv_rows_close(&rows);
+    return is_right;
+}
+
+static bool log_read(struct kv_view *view, size_t i)
+{
+    (void)view;
+    struct raft_entry got;
+    size_t count;
+    struct block *block;
+    enum store_err err = store_log_read(rig.store, i + 1, 1, &got, 1, &count, &block);
+    if (err == STORE_E_GONE)
+        return seen->is_written ? i + 1 < FLUSHES : i == FLUSHES;
+    return fails(err == STORE_OK ? KV_OK : KV_E_CORRUPT) ||
+           slice_equal(got.bytes, entries[i].bytes);
+}
+
+/* The first child has an intact store, and provides the expected values. */
+static bool hash_is_right(size_t i, uint64_t hash)
+{
+    seen->hashes[i] = hash;
+    return !intact.is_open || hash == intact.hashes[i];
+}
+
+static bool history_read(struct kv_view *view, size_t i)
+{
+    uint64_t hash;
+    return fails(kv_view_hash(view, 0, model.revision, NULL, &hash)) || hash_is_right(i, hash);
+}
+
+static void snapshot_check(void)
+{
+    struct snapshot_source *source = snapshot_rig_source(&rig, 30000);
+    struct snapshot_read read = { .err = SNAPSHOT_OK };
+    uint64_t hash = 0;
+    for (uint64_t seq = 0, sent = 0; !read.last; seq++) {
+        read = snapshot_rig_read(source, seq);
+        if (read.err != SNAPSHOT_OK)
+            break;
+        size_t size = snapshot_source_progress(source).bytes - sent;
+        hash = checksum(slice_of(read.chunk.data + read.chunk.size - size, size), hash);
+        sent += size;
+        ASSERT(snapshot_source_ack(source, seq + 1));
+    }
+    snapshot_source_close(source);
+    seen->read_fails |= read.err != SNAPSHOT_OK;
+    seen->is_snapshot_wrong = read.err == SNAPSHOT_OK && !hash_is_right(1, hash);
+}
+
+/* Continues after an error, because a member may keep serving. */
+static void each(struct kv *kv, bool (*read)(struct kv_view *view, size_t i), size_t count,
+                 size_t stride)
+{
+    for (size_t i = 0; i < count; i += stride) {
+        struct kv_view *view = NULL;
+        arena_reset(&arena);
+        if (!fails(kv_view_open(kv, &view)) && !read(view, i))
+            *(seen->is_written ? &seen->is_later_wrong : &seen->is_wrong) = true;
+        kv_view_close(view);
+        *(seen->is_written ? &seen->later_read_fails : &seen->read_fails) |= read_err != KV_OK;
+        seen->has_other_error |= read_err != KV_OK && read_err != KV_E_CORRUPT;
+    }
+}
+
+static void reads_run(struct kv *kv)
+{
+    for (int64_t age = 0; age <= 10; age += 10) {
+        revision = model.revision - age;
+        memset(live, 0, sizeof live);
+        for (size_t i = 0; i < model.record_count && model.records[i].mod.main <= revision; i++) {
+            const struct kv_record *r = &model.records[i];
+            const struct slice *key = bsearch(&r->key, keys, KEYS, sizeof keys[0], key_order);
+            live[key - keys] = r->tombstone ? NULL : r;
+        }
+        each(kv, key_read, KEYS, 1);
+        each(kv, range_read, KEYS - RANGE_KEYS, 2);
+        each(kv, count_read, KEYS, 20);
+    }
+    each(kv, changes_read, model.record_count, 1);
+    each(kv, table_read, TABLE_ROWS, 1);
+    each(kv, table_scan, TABLE_ROWS, 1);
+    each(kv, log_read, FLUSHES + 1, 1);
+}
+
+static bool is_error(enum store_err err)
+{
+    seen->has_other_error |= err != STORE_OK && err != STORE_E_CORRUPT && err != STORE_E_VERSION;
+    return err != STORE_OK;
+}
 
 static void on_fault(enum store_fault fault)
 {
-    _exit(fault == STORE_FAULT_MARKED ? MARKED : OTHER_ERROR);
+    seen->has_other_error |= fault != STORE_FAULT_MARKED;
+    seen->read_fails |= !seen->write_fails && !seen->is_written;
+    seen->later_read_fails |= seen->is_written;
+    _exit(0);
 }
 
-static void exit_unless_ok(enum store_err err)
-{
-    if (err != STORE_OK)
-        _exit(err == STORE_E_CORRUPT || err == STORE_E_VERSION ? CORRUPT : OTHER_ERROR);
-}
-
-static const struct kv_record *model_find(struct kv_revision mod)
-{
-    for (size_t i = 0; i < model.record_count; i++)
-        if (model.records[i].mod.main == mod.main && model.records[i].mod.sub == mod.sub)
-            return &model.records[i];
-    return NULL;
-}
-
-static void record_check(const struct kv_record *got, bool has_value)
-{
-    const struct kv_record *expected = model_find(got->mod);
-    if (expected == NULL || !slice_equal(got->key, expected->key) ||
-        got->checksum != expected->checksum || got->version != expected->version ||
-        got->tombstone != expected->tombstone ||
-        (has_value && !slice_equal(got->value, expected->value)))
-        _exit(WRONG);
-}
-
-static void revs_walk(MDB_txn *txn, MDB_dbi dbi, struct arena *arena)
-{
-    struct kv_revision at = { 0 };
-    for (;;) {
-        struct kv_record record;
-        bool found;
-        arena_reset(arena);
-        exit_unless_ok(rev_tree_next(txn, dbi, at, arena, &record, &found));
-        if (!found)
-            return;
-        record_check(&record, true);
-        if (record.mod.main < at.main)
-            _exit(CORRUPT); /* the tree is out of order */
-        at = (struct kv_revision){ record.mod.main, record.mod.sub + 1 };
-    }
-}
-
-static void keys_walk(MDB_txn *txn, MDB_dbi dbi)
-{
-    struct key_tree_cursor *cursor;
-    struct kv_record record;
-    bool found;
-    exit_unless_ok(key_tree_cursor_open(txn, dbi, model.revision, true, &cursor));
-    exit_unless_ok(key_tree_cursor_seek(cursor, slice_of(NULL, 0), &record, &found));
-    for (size_t i = 0; found; i++) {
-        record_check(&record, false);
-        if (i > 4 * model.record_count)
-            _exit(CORRUPT); /* the cursor is in a cycle */
-        exit_unless_ok(key_tree_cursor_next(cursor, &record, &found));
-    }
-}
-
-static void log_read(void)
-{
-    struct raft_entry got[ENTRIES];
-    size_t count;
-    struct block *block;
-    exit_unless_ok(store_log_read(rig.store, 1, UINT32_MAX, got, ENTRIES, &count, &block));
-    for (size_t i = 0; i < count; i++)
-        if (!slice_equal(got[i].bytes, entries[i].bytes))
-            _exit(WRONG);
-}
-
-static enum store_err change_more(uint64_t log_keep_index)
-{
-    struct memtable *memtable = memtable_new(hash_seed_fixed(1));
-    for (int i = 0; i < 30; i++)
-        store_model_change(&model, memtable);
-    struct store_flush flush = store_rig_flush_of(&rig, memtable, NULL, 0);
-    flush.state.revision = model.revision;
-    flush.state.compact_revision = model.revision - 5;
-    flush.log_keep_index = log_keep_index;
-    enum store_err err = store_rig_flush(&rig, &flush);
-    memtable_unref(memtable);
-    return err;
-}
-
-static bool scrubs; /* instead of reading the rows itself */
-
-static void scrub_run(void)
-{
-    struct store_scrub scrub = { .phase = STORE_SCRUB_RECORDS };
-    while (scrub.phase != STORE_SCRUB_COMPLETE)
-        exit_unless_ok(store_scrub_step(rig.store, &scrub, 20000));
-    store_scrub_done(&scrub);
-}
-
-static _Noreturn void child(bool writes)
+static void child(void)
 {
     IGNORE(freopen("/dev/null", "w", stderr) == NULL, "that only adds noise");
     /* Detect infinite loops by CPU time, which does not depend on the machine's load. */
-    cr_assert_eq(setrlimit(RLIMIT_CPU, &(struct rlimit){ CPU_S_MAX, CPU_S_MAX }), 0);
+    ASSERT(setrlimit(RLIMIT_CPU, &(struct rlimit){ CPU_S_MAX, CPU_S_MAX }) == 0);
     int dir_fd = open(snapshot_rig_dir(&rig), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     const struct store_fault_handler_options options = { .dir_fd = dir_fd, .on_fault = on_fault };
-    if (!store_fault_handler_install(&options))
-        _exit(OTHER_ERROR);
-    exit_unless_ok(store_rig_open(&rig));
-    if (scrubs) {
-        scrub_run();
-        _exit(INTACT);
-    }
-    MDB_txn *txn;
-    struct arena arena;
-    struct store_handles handles = store_handles(rig.store);
+    ASSERT(store_fault_handler_install(&options));
+    /* LMDB may fall back to its previous commit. Recovery then compares it with the journal. */
+    if (is_error(store_rig_open(&rig)) || rig.state.applied.index < FLUSHES)
+        return;
+    struct kv *kv;
+    ASSERT(kv_open(&kv, rig.store, 1) == KV_OK);
     arena_init(&arena, 1 << 28);
-    exit_unless_ok(store_err_of_mdb(mdb_txn_begin(handles.env, NULL, MDB_RDONLY, &txn)));
-    revs_walk(txn, handles.rev, &arena);
-    keys_walk(txn, handles.key);
-    log_read();
-    mdb_txn_abort(txn);
-    if (writes)
-        exit_unless_ok(change_more(20));
-    _exit(INTACT);
+    seen->is_open = true;
+    seen->scrub_fails = is_error(store_rig_scrub(rig.store));
+    snapshot_check();
+    reads_run(kv);
+    each(kv, history_read, 1, 1);
+    seen->write_fails = true; /* if it crashes */
+    if (is_error(flush(FLUSHES + 1)))
+        return;
+    seen->write_fails = false;
+    seen->is_written = true;
+    seen->later_scrub_fails = is_error(store_rig_scrub(rig.store));
+    reads_run(kv);
+}
+
+static void child_run(void)
+{
+    *seen = (struct outcome){ .is_open = false };
+    file_put();
+    pid_t pid = fork();
+    if (pid == 0) {
+        child();
+        _exit(0);
+    }
+    int status;
+    cr_assert_eq(waitpid(pid, &status, 0), pid);
+    seen->has_other_error |= status != 0;
+}
+
+/* ---- the bytes of an LMDB 0.9 file (see MDB_page, MDB_node, MDB_meta and MDB_db in mdb.c) ---- */
+
+enum part { UNUSED, KEY, VALUE, OVERFLOW, SEPARATOR, LEAF, BRANCH, META, FREE_LIST, PARTS };
+static const char *const part_names[PARTS] = {
+    [KEY] = "keys",
+    [VALUE] = "values",
+    [OVERFLOW] = "overflow pages",
+    [SEPARATOR] = "branch keys",
+    [LEAF] = "leaf structure",
+    [BRANCH] = "branch structure",
+    [META] = "meta pages",
+    [FREE_LIST] = "free list",
+};
+enum { AT_FLAGS = 10, AT_LOWER = 12, AT_NODES = 16, NODE_FLAGS = 4, NODE_KEY_SIZE = 6, NODE = 8 };
+enum { META_FREE_ROOT = 80, META_MAIN_ROOT = 128, META_TXN = 144, META_END = 152, DB_ROOT = 40 };
+enum { P_BRANCH = 1, F_BIGDATA = 1, F_SUBDATA = 2 };
+
+static uint8_t *parts; /* of each byte of the file */
+
+static void mark(const uint8_t *at, size_t size, enum part part, enum part owner)
+{
+    memset(parts + (at - file), (int)(owner != UNUSED ? owner : part), size);
+}
+
+/* All bytes of LMDB's own trees belong to `owner`. */
+static void tree_mark(uint64_t number, enum part owner)
+{
+    const uint8_t *page = file + number * PAGE;
+    bool is_branch = (page[AT_FLAGS] & P_BRANCH) != 0;
+    enum part structure = is_branch ? BRANCH : LEAF;
+    mark(page, get_le16(page + AT_LOWER), structure, owner);
+    for (size_t at = AT_NODES; at < get_le16(page + AT_LOWER); at += 2) {
+        const uint8_t *node = page + get_le16(page + at);
+        const uint8_t *value = node + NODE + get_le16(node + NODE_KEY_SIZE);
+        mark(node, NODE, structure, owner);
+        mark(node + NODE, get_le16(node + NODE_KEY_SIZE), is_branch ? SEPARATOR : KEY, owner);
+        if (is_branch) {
+            tree_mark(get_le32(node), owner);
+        } else if (node[NODE_FLAGS] & F_BIGDATA) {
+            mark(value, 8, LEAF, owner);
+            mark(file + get_le64(value) * PAGE, AT_NODES, LEAF, owner);
+            mark(file + get_le64(value) * PAGE + AT_NODES, get_le32(node), OVERFLOW, owner);
+        } else {
+            mark(value, get_le32(node), VALUE, owner);
+            if (node[NODE_FLAGS] & F_SUBDATA)
+                tree_mark(get_le64(value + DB_ROOT), UNUSED);
+        }
+    }
+}
+
+static const uint8_t *newest_meta(void)
+{
+    return file + (get_le64(file + PAGE + META_TXN) > get_le64(file + META_TXN) ? PAGE : 0);
 }
 
 /* ---- the runs ---- */
 
-static int outcome_of(bool writes)
+/* Long keys would otherwise get most flips, far from the revision at their end. */
+static size_t byte_pick(struct prng *prng, enum part part)
 {
-    pid_t pid = fork();
-    if (pid == 0)
-        child(writes);
-    int status;
-    cr_assert_eq(waitpid(pid, &status, 0), pid);
-    cr_assert(WIFEXITED(status), "signal %d", WTERMSIG(status));
-    return WEXITSTATUS(status);
+    for (;;) {
+        size_t at = prng_below(prng, file_bytes - 16);
+        if (parts[at] == part && (part != KEY || parts[at + 16] != KEY))
+            return at;
+    }
 }
 
-static void runs(uint64_t seed, bool writes, bool anywhere)
+static void runs(enum part part, int count)
 {
-    struct prng prng = prng_seeded(seed);
-    size_t seen[OUTCOMES] = { 0 };
-    for (int i = 0; i < RUNS; i++) {
-        /* Flip either any byte or one in a page header, where damage matters most. */
-        size_t page = prng_below(&prng, file_bytes / 4096);
-        size_t at = page * 4096 + prng_below(&prng, anywhere ? 4096 : 64);
+    struct prng prng = prng_seeded(part);
+    int errors = 0, wrong = 0;
+    for (int i = 0; i < count; i++) {
+        size_t at = byte_pick(&prng, part);
         uint8_t mask = (uint8_t)(1u << prng_below(&prng, 8));
         file[at] ^= mask;
-        file_put();
-        int outcome = outcome_of(writes);
-#ifdef __SANITIZE_ADDRESS__
-        if (writes && outcome == 1)
-            outcome = MARKED; /* the sanitizer reports LMDB's heap corruption first */
-#endif
-        cr_assert(outcome >= INTACT && outcome < INTACT + OUTCOMES, "exit %d at %zu", outcome, at);
-        cr_assert_neq(outcome, WRONG, "byte %zu, mask %02x", at, mask);
-        cr_assert_neq(outcome, OTHER_ERROR, "byte %zu, mask %02x", at, mask);
-        seen[outcome - INTACT]++;
+        child_run();
         file[at] ^= mask;
+        bool is_wrong = seen->is_wrong || seen->is_later_wrong;
+        bool is_missed =
+            (seen->is_open && (seen->is_wrong || seen->read_fails) && !seen->scrub_fails) ||
+            ((seen->is_later_wrong || seen->later_read_fails) && !seen->later_scrub_fails);
+        bool is_row = part <= SEPARATOR;
+        const char *name = part_names[part];
+        cr_expect(!is_missed && !seen->is_snapshot_wrong, "%s: byte %zu ^ %02x", name, at, mask);
+        cr_expect(!is_wrong || !(is_row || (part == BRANCH && at % PAGE >= AT_NODES)),
+                  "%s: byte %zu ^ %02x", name, at, mask);
+        /* LMDB may overrun the heap, or run out of space, when it copies a damaged page. */
+        cr_expect(!seen->has_other_error || part == META || (!is_row && seen->write_fails),
+                  "%s: byte %zu ^ %02x", name, at, mask);
+        wrong += is_wrong;
+        errors += !is_wrong && (!seen->is_written || seen->scrub_fails || seen->later_scrub_fails);
     }
-    cr_assert_gt(seen[CORRUPT - INTACT], RUNS / 20);
+    cr_log_info("%s: %d harmless, %d detected, %d wrong", part_names[part], count - errors - wrong,
+                errors, wrong);
+    cr_assert_gt(errors, 0);
 }
 
-Test(store_damage, slow_bit_flips_never_yield_wrong_data)
+static void parts_run(const struct cipher_keys *cipher_keys, enum part first, enum part last,
+                      int count)
 {
-    file_put();
-    cr_assert_eq(outcome_of(true), INTACT);
-    runs(1, false, true);
+    store_build(cipher_keys);
+    if (get_le32(newest_meta() + META_FREE_ROOT - DB_ROOT) != PAGE)
+        cr_skip_test("the test knows only pages of 4 KiB");
+    child_run();
+    intact = *seen;
+    cr_assert(intact.is_written && !intact.is_wrong && !intact.is_later_wrong);
+    cr_assert(!intact.read_fails && !intact.later_read_fails && !intact.later_scrub_fails);
+    parts = calloc(file_bytes, 1);
+    mark(file, META_END, META, META);
+    mark(file + PAGE, META_END, META, META);
+    tree_mark(get_le64(newest_meta() + META_MAIN_ROOT), META);
+    tree_mark(get_le64(newest_meta() + META_FREE_ROOT), FREE_LIST);
+    for (enum part part = first; part <= last; part++)
+        runs(part, count);
+    free(parts);
 }
 
-/* Page headers are left alone, because a damaged row count can hide rows from any reader. */
-Test(store_damage, slow_a_scrub_finds_the_bit_flips_that_reads_find)
+Test(store_damage, slow_flips_in_rows_never_yield_a_wrong_answer)
 {
-    struct prng prng = prng_seeded(4);
-    for (int i = 0; i < RUNS; i++) {
-        size_t at = prng_below(&prng, file_bytes / 4096) * 4096 + 2048 + prng_below(&prng, 2048);
-        file[at] ^= 1;
+    parts_run(NULL, KEY, SEPARATOR, RUNS);
+}
+
+Test(store_damage, slow_flips_in_encrypted_rows_never_yield_a_wrong_answer)
+{
+    parts_run(&store_rig_keys, KEY, VALUE, RUNS / 2);
+}
+
+Test(store_damage, slow_the_scrub_detects_flips_in_the_structure)
+{
+    parts_run(NULL, LEAF, FREE_LIST, RUNS);
+}
+
+/* Opening the store must not create an empty tree in its place. */
+Test(store_damage, damaged_name_or_flags_of_a_tree_are_corruption)
+{
+    enum { DB_FLAGS = 4, DUPSORT = 4 };
+    store_build(NULL);
+    uint8_t *name = memmem(file + get_le64(newest_meta() + META_MAIN_ROOT) * PAGE, PAGE, "key", 3);
+    uint8_t *bytes[] = { name + 2, name + 3 + DB_FLAGS };
+    for (size_t i = 0; i < 2; i++) {
+        *bytes[i] ^= DUPSORT;
         file_put();
-        scrubs = false;
-        bool reads_fail = outcome_of(false) != INTACT;
-        scrubs = true;
-        int outcome = outcome_of(false);
-        cr_assert(outcome == CORRUPT || outcome == MARKED || (outcome == INTACT && !reads_fail),
-                  "exit %d at %zu", outcome, at);
-        file[at] ^= 1;
+        cr_assert_eq(store_rig_open(&rig), STORE_E_CORRUPT);
+        *bytes[i] ^= DUPSORT;
     }
-}
-
-Test(store_damage, slow_damaged_page_headers_never_yield_wrong_data)
-{
-    runs(2, false, false);
-}
-
-Test(store_damage, slow_write_reports_damage_or_marks_the_store_lost)
-{
-    runs(3, true, false);
-}
-
-/* Returns the location of a free page number in an LMDB 0.9 file (see MDB_page, MDB_meta and MDB_db
- * in mdb.c). The newest meta page has the root of the free list, whose first row ends with such a
- * number. */
-static uint8_t *free_page_find(void)
-{
-    enum { META_FREE_ROOT = 80, META_TXN = 144, PAGE_NODES = 16, NODE_HEADER = 8, TXN_BYTES = 8 };
-    uint8_t *metas[] = { file, file + 4096 };
-    bool second = get_le64(metas[1] + META_TXN) > get_le64(metas[0] + META_TXN);
-    uint64_t root = get_le64(metas[second] + META_FREE_ROOT);
-    cr_assert_lt(root, file_bytes / 4096);
-    uint8_t *node = file + root * 4096 + get_le16(file + root * 4096 + PAGE_NODES);
-    uint8_t *list = node + NODE_HEADER + TXN_BYTES;
-    uint64_t count = get_le64(list);
-    cr_assert(count > 0 && count < 500, "%lu", (unsigned long)count);
-    return list + 8 * count;
 }
 
 Test(store_damage, out_of_range_free_page_is_corruption)
 {
-    cr_assert_eq(store_rig_open(&rig), STORE_OK);
-    for (int i = 0; i < 3; i++)
-        cr_assert_eq(change_more(1), STORE_OK);
-    store_rig_close(&rig);
-    file_get();
-    uint8_t *page = free_page_find();
-    put_le64(page, ~get_le64(page));
-    file_put();
-    int outcome = outcome_of(true);
-    cr_assert_eq(outcome, CORRUPT, "exit %d", outcome);
+    enum { TXN_BYTES = 8 };
+    store_build(NULL);
+    /* The first row of the free list ends with a page number. */
+    uint8_t *root = file + get_le64(newest_meta() + META_FREE_ROOT) * PAGE;
+    uint8_t *list = root + get_le16(root + AT_NODES) + NODE + TXN_BYTES;
+    uint64_t count = get_le64(list);
+    cr_assert(count > 0 && count < 500, "%lu", (unsigned long)count);
+    put_le64(list + 8 * count, ~get_le64(list + 8 * count));
+    child_run();
+    cr_assert(seen->write_fails && !seen->has_other_error);
 }
