@@ -103,7 +103,7 @@ groups:
           runbook: docs/runbook.md#holdfaststorefillsup
 
       - alert: HoldfastDiskLow
-        expr: holdfast_disk_free_bytes{job!=""} < 2e9
+        expr: holdfast_disk_free_bytes{job!=""} > 0 < 2e9
         for: 1m
         labels: {severity: warning}
         annotations:

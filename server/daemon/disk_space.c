@@ -59,7 +59,7 @@ static void update_alarm(struct disk_space *r)
 {
     uint64_t self = node_status(r->node).member_id;
     bool is_on = machine_alarm_is_on(node_alarms(r->node), self, MACHINE_ALARM_DISK);
-    if (r->measured_bytes < 0 || is_on == r->is_low || r->alarm.is_running)
+    if (is_on == r->is_low || r->alarm.is_running)
         return;
     if (r->is_low)
         LOG_WARNF("the disk is nearly full", log_number("free-bytes", (uint64_t)r->measured_bytes),
@@ -97,7 +97,8 @@ static void measure_done(struct io_job *job)
         return; /* stopped */
     r->free_bytes = r->measured_bytes;
     r->usable_bytes = r->measured_bytes - (int64_t)node_reserved_bytes(r->node);
-    r->is_low = r->usable_bytes < (r->is_low ? RECOVERED_BYTES : LOW_BYTES);
+    r->is_low =
+        r->measured_bytes >= 0 && r->usable_bytes < (r->is_low ? RECOVERED_BYTES : LOW_BYTES);
     if (r->measured_bytes >= 0)
         node_flush_on_disk_space(r->node, r->measured_bytes > KEPT_FREE_BYTES
                                               ? (uint64_t)(r->measured_bytes - KEPT_FREE_BYTES)
@@ -125,7 +126,7 @@ static void on_check(void *owner)
 /* Measures immediately if the store has grown enough that space may be low. */
 static void measure_if_grown(struct disk_space *r)
 {
-    if (!r->measure || r->is_measuring || r->is_low ||
+    if (!r->measure || r->is_measuring || r->is_low || r->free_bytes < 0 ||
         allotted_bytes(r) <= r->allotted_bytes + (uint64_t)(r->usable_bytes - LOW_BYTES))
         return;
     io_timer_cancel(r->io, &r->timer);

@@ -107,7 +107,7 @@ static const struct metric metrics[] = {
       "Whether the cluster rejects puts because of the NOSPACE alarm." },
     { "holdfast_disk_low", GAUGE, AT(disk_low), "Whether this member's disk is nearly full." },
     { "holdfast_disk_free_bytes", GAUGE, AT(disk_free_bytes),
-      "Free space on the disk that holds the data directory." },
+      "Free space on the disk that holds the data directory; 0 if unknown." },
     { "holdfast_old_data_bytes", GAUGE, AT(old_data_bytes),
       "Disk space used by former data directories that were set aside and not yet deleted." },
     { "holdfast_writes_waiting", GAUGE, AT(writes_waiting), "Number of pending writes." },

@@ -106,8 +106,8 @@ void metrics_values_read(const struct monitor *p, struct values *v)
     v->is_learner = self && (self->roles & RAFT_LEARNER);
     v->is_spare = p->joins_as_spare && node_is_blank(node) && node_blank_only_joins(node);
     v->peer_failures = v->node.peers.dials_failed + v->node.peers.connections_timed_out;
-    if (p->disk_free_bytes && *p->disk_free_bytes > 0)
-        v->disk_free_bytes = (uint64_t)*p->disk_free_bytes;
+    if (p->disk_free_bytes && *p->disk_free_bytes >= 0) /* 0 stands for unknown */
+        v->disk_free_bytes = *p->disk_free_bytes > 0 ? (uint64_t)*p->disk_free_bytes : 1;
     v->old_data_bytes = p->old_data_bytes ? *p->old_data_bytes : 0;
     read_archive(v, p->archive);
     read_standby(v, p->standby);

@@ -2,10 +2,10 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/statvfs.h>
 
 #include "base/assert.h"
 #include "base/block.h"
+#include "base/file_system.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/restore/build.h"
 #include "server/backup/restore/wait.h"
@@ -56,8 +56,8 @@ struct replay {
 /* Returns UINT64_MAX if unknown. */
 static uint64_t free_space(const struct replay *r)
 {
-    struct statvfs disk;
-    return statvfs(r->options.dir, &disk) == 0 ? disk.f_bavail * disk.f_frsize : UINT64_MAX;
+    int64_t bytes = file_system_free_bytes(r->options.dir);
+    return bytes >= 0 ? (uint64_t)bytes : UINT64_MAX;
 }
 
 static bool space_check(struct replay *r, uint64_t bytes)

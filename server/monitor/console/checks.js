@@ -64,7 +64,8 @@ function checkMember(m) {
   if (quota > 0 && used / quota > 0.8)
     found.push(warn("HoldfastStoreFillsUp", `The store on ${m.name} uses ${bytes(used)} of its ${bytes(quota)} quota.`));
   const free = m.now.values.get("holdfast_disk_free_bytes");
-  if (free < DISK_BYTES) found.push(warn("HoldfastDiskLow", `${m.name} has only ${bytes(free)} of free disk space.`));
+  if (free > 0 && free < DISK_BYTES)
+    found.push(warn("HoldfastDiskLow", `${m.name} has only ${bytes(free)} of free disk space.`));
   if (median(m, "sync") > SYNC_US)
     found.push(warn("HoldfastDiskSlow", `p99 journal fsync latency on ${m.name} is ${duration(median(m, "sync"))}.`));
   if (median(m, "rtt") > RTT_US)
