@@ -2,12 +2,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/file_system.h"
 #include "tools/ctl/backup/source.h"
 
 const struct flag key_files_recipient_flag =
@@ -182,16 +182,6 @@ bool key_files_create(const struct backup_keys *keys, const char *path, struct c
     return false;
 }
 
-/* Modifies `path`. */
-static bool parent_sync(char *path)
-{
-    int fd = open(dirname(path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool ok = fd >= 0 && fsync(fd) == 0;
-    if (fd >= 0)
-        close(fd);
-    return ok;
-}
-
 bool key_files_save_recovery_key(const struct ctl *ctl, const struct backup_keys *recovery,
                                  const char *path, struct ctl_error *ret_error)
 {
@@ -208,7 +198,7 @@ bool key_files_save_recovery_key(const struct ctl *ctl, const struct backup_keys
     } else {
         close(fd);
     }
-    if (ok && realpath(path, target) != NULL && parent_sync(target))
+    if (ok && realpath(path, target) != NULL && file_system_sync_parent(target))
         return true;
     write_failed(path, ret_error);
     unlink(path);
@@ -230,7 +220,7 @@ bool key_files_replace(const struct backup_keys *keys, const char *path,
     if (!ok)
         close(fd);
     if (ok && file_write(keys, fd) && rename(temporary, target) == 0)
-        return parent_sync(target) || write_failed(path, ret_error);
+        return file_system_sync_parent(target) || write_failed(path, ret_error);
     write_failed(path, ret_error);
     unlink(temporary);
     return false;

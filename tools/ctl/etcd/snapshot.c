@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/file_system.h"
 #include "rpc/loop/plain_files.h"
 #include "storage/snapshot/trailer.h"
 #include "tools/client/stream.h"
@@ -198,6 +199,10 @@ static bool save_to(struct save *save, const char *part, const char *path)
     if (ok && rename(part, path) != 0)
         ok = ctl_fail(save->error, CTL_EXIT_INTERRUPTED, "could not rename %s to %s (%s)", part,
                       path, strerror(errno));
+    /* A drop box may be writable but not readable, and some file systems cannot sync directories.
+     */
+    if (ok && !file_system_sync_parent(path) && errno != EACCES && errno != EINVAL)
+        ok = save_fail(save, "fsync the directory of the");
     close(save->fd);
     if (!ok)
         IGNORE(unlink(part) != 0, "the earlier error is reported");
