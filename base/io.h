@@ -96,7 +96,7 @@ enum io_open_flags {
 
 enum io_write_flags {
     IO_WRITE_DURABLE = 1, /* completes when the data, and the metadata needed to find it, are on
-                           * stable storage */
+                           * stable storage; after an error, the range's contents are undefined */
 };
 
 enum { IO_ALIGN_BYTES = 4096 };

@@ -258,7 +258,7 @@ class Testbed:
         self.network = Network(last_host, seed)
         self.network.join(last_host)
         self.tls = Tls(directory, last_host) if has_tls else Plain
-        self.disk = FaultFs(directory) if has_faulty_disk else None
+        self.disk = FaultFs(directory, only_fsync=seed % 2 == 1) if has_faulty_disk else None
         self.data = self.disk.mount if self.disk else directory
         self.witness = Witness(self) if len(set(zones or "")) == 2 else None
         self.nodes = [Host(self, i + 1, zones[i] if zones else "") for i in range(size)]

@@ -1,10 +1,12 @@
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/file_system.h"
 #include "base/log.h"
 #include "base/shortage.h"
 #include "rpc/loop/internal.h"
@@ -13,6 +15,36 @@
 enum { FILE_MODE = 0600, DIR_MODE = 0700 };
 
 enum { LOCK_RETRY_US = 5000, LOCK_LOG_AFTER_MS = 1000 };
+
+/* One bit per descriptor, so that the event loop need not ask the file system, which may block.
+ * Relaxed: the thread that opens a file hands it over under a lock. */
+enum { DSYNC_FDS_MAX = 1 << 20 };
+static atomic_uchar dsync_fds[DSYNC_FDS_MAX / 8];
+
+static void dsync_set(int fd, bool is_honoured)
+{
+    if (fd < 0 || fd >= DSYNC_FDS_MAX)
+        return;
+    unsigned char bit = (unsigned char)(1 << fd % 8);
+    if (is_honoured)
+        atomic_fetch_or_explicit(&dsync_fds[fd / 8], bit, memory_order_relaxed);
+    else
+        atomic_fetch_and_explicit(&dsync_fds[fd / 8], (unsigned char)~bit, memory_order_relaxed);
+}
+
+bool loop_file_honours_dsync(int fd)
+{
+    return fd >= 0 && fd < DSYNC_FDS_MAX &&
+           (atomic_load_explicit(&dsync_fds[fd / 8], memory_order_relaxed) >> fd % 8 & 1);
+}
+
+bool loop_file_drop_direct(int fd, int error)
+{
+    if (error != EINVAL)
+        return false;
+    int flags = fcntl(fd, F_GETFL);
+    return flags >= 0 && (flags & O_DIRECT) && fcntl(fd, F_SETFL, flags & ~O_DIRECT) == 0;
+}
 
 static int open_retrying(int dir_fd, const char *name, int flags)
 {
@@ -41,23 +73,25 @@ static int lock_wait(struct io *io, int fd, const char *name)
 
 int loop_file_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags)
 {
-    int mode = O_RDWR | (flags & IO_OPEN_CREATE ? O_CREAT : 0);
-    int fd = -EINVAL;
+    int fd = open_retrying(dir_fd, name, O_RDWR | (flags & IO_OPEN_CREATE ? O_CREAT : 0));
+    if (fd < 0)
+        return fd;
+    /* Not a flag of open, from where it could not be taken back: a FUSE server such as mergerfs
+     * would pass it on to its own file, and then fail every write from its unaligned buffers. */
     if (flags & IO_OPEN_DIRECT)
-        fd = open_retrying(dir_fd, name, mode | O_DIRECT);
-    /* Fall back to the page cache if the file system lacks O_DIRECT (FUSE, older tmpfs). */
-    if (fd == -EINVAL)
-        fd = open_retrying(dir_fd, name, mode);
-    int err = fd >= 0 && (flags & IO_OPEN_LOCK) ? lock_wait(io, fd, name) : 0;
+        IGNORE(fcntl(fd, F_SETFL, O_DIRECT) != 0, "the page cache is only slower");
+    dsync_set(fd, (flags & IO_OPEN_DIRECT) && file_system_of(fd).honours_dsync);
+    int err = flags & IO_OPEN_LOCK ? lock_wait(io, fd, name) : 0;
     if (err == 0)
         return fd;
-    close(fd);
+    loop_file_close(io, fd);
     return err;
 }
 
 void loop_file_close(struct io *io, int fd)
 {
     (void)io;
+    dsync_set(fd, false);
     IGNORE(close(fd) < 0, "Linux releases the descriptor even on error");
 }
 
@@ -75,10 +109,11 @@ int64_t loop_file_read(struct io *io, int fd, void *to, size_t size, uint64_t of
     size_t done = 0;
     while (done < size) {
         ssize_t n = pread(fd, (uint8_t *)to + done, size - done, (off_t)(offset + done));
-        if (n < 0 && errno == EINTR)
+        int error = errno;
+        if (n < 0 && (error == EINTR || loop_file_drop_direct(fd, error)))
             continue;
         if (n < 0)
-            return -errno;
+            return -error;
         done += (size_t)n;
         /* Stop at end of file: if it is unaligned, another O_DIRECT read would fail with EINVAL. */
         int64_t file_size = n == 0 || done == size ? 0 : loop_file_size(io, fd);
@@ -97,10 +132,11 @@ int loop_file_write_now(struct io *io, int fd, struct slice bytes, uint64_t offs
         return -EINVAL;
     for (size_t done = 0; done < bytes.size;) {
         ssize_t n = pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(offset + done));
-        if (n < 0 && errno == EINTR)
+        int error = errno;
+        if (n < 0 && (error == EINTR || loop_file_drop_direct(fd, error)))
             continue;
         if (n <= 0)
-            return n < 0 ? -errno : -EIO;
+            return n < 0 ? -error : -EIO;
         done += (size_t)n;
     }
     return 0;

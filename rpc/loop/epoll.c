@@ -110,7 +110,7 @@ static void disk_run(struct io_job *job)
     } else {
         const struct loop_transfer *t = &op->body.transfer;
         rc = syscall_pwrite(op->fd, loop_transfer_rest(t), t->offset + t->done_bytes,
-                            t->flags & IO_WRITE_DURABLE);
+                            t->durability == LOOP_DURABLE_BY_FLAG);
     }
     op->body.disk.result = rc < 0 ? -errno : (int32_t)rc;
 }

@@ -46,13 +46,20 @@ enum loop_op_kind {
 
 enum loop_op_state { LOOP_OP_ARMED, LOOP_OP_WAITING, LOOP_OP_BACKOFF };
 
+enum loop_durability {
+    LOOP_NOT_DURABLE,
+    LOOP_DURABLE_BY_FLAG, /* RWF_DSYNC */
+    LOOP_DURABLE_BY_SYNC, /* once written, the op becomes a LOOP_OP_SYNC */
+};
+
 /* The state of a send or a write. */
 struct loop_transfer {
     const uint8_t *data;
     uint32_t size;
     uint32_t done_bytes;
     uint64_t offset; /* file offset */
-    enum io_write_flags flags;
+    enum loop_durability durability;
+    int32_t sync_error; /* if negative, this transfer erases a write whose sync has failed */
 };
 
 /* A write or sync that the epoll engine runs on a thread. */
@@ -262,8 +269,8 @@ void loop_recv_on_result(struct loop *l, struct loop_op *op, const struct loop_r
 /* Handles the result of a send or write, which continues until all bytes are written. */
 void loop_transfer_on_result(struct loop *l, struct loop_op *op, int32_t result);
 
-/* Handles the result of a connect or sync, which needs only one request. */
-void loop_single_on_result(struct loop *l, struct loop_op *op, int32_t result);
+void loop_write_on_result(struct loop *l, struct loop_op *op, int32_t result);
+void loop_sync_on_result(struct loop *l, struct loop_op *op, int32_t result);
 
 int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound);
 int loop_accept(struct io *io, int fd, io_accept_fn *fn, void *owner, struct io_ref *ret_ref);
@@ -284,6 +291,14 @@ int loop_file_write(struct io *io, int fd, struct slice bytes, uint64_t offset,
 int loop_file_sync(struct io *io, int fd, io_done_fn *fn, void *owner, struct io_ref *ret_ref);
 
 /* ---- disk.c: blocking calls that use no loop state, safe on any thread ---- */
+
+/* True only for a file that is open with IO_OPEN_DIRECT on a file system that honours RWF_DSYNC.
+ * Does not block. */
+bool loop_file_honours_dsync(int fd);
+
+/* Switches to the page cache if `error`, an errno from a read or write, may be a rejection of
+ * O_DIRECT. Returns whether it did, in which case the call should be retried. */
+bool loop_file_drop_direct(int fd, int error);
 
 int loop_file_open(struct io *io, int dir_fd, const char *name, enum io_open_flags flags);
 void loop_file_close(struct io *io, int fd);

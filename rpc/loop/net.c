@@ -287,15 +287,6 @@ int loop_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void
     return err;
 }
 
-void loop_single_on_result(struct loop *l, struct loop_op *op, int32_t result)
-{
-    /* Never retry a connect: the second result would refer to the first attempt (EALREADY). */
-    if (op->kind == LOOP_OP_SYNC && loop_is_transient(result))
-        loop_op_requeue(l, op);
-    else
-        loop_op_finish(l, op, result);
-}
-
 /* ---- receive ---- */
 
 int loop_recv(struct io *io, int fd, io_recv_fn *fn, void *owner, struct io_ref *ret_ref)

@@ -188,12 +188,17 @@ void loop_op_on_result(struct loop *l, struct loop_op *op, const struct loop_res
         loop_recv_on_result(l, op, result);
         break;
     case LOOP_OP_SEND:
-    case LOOP_OP_WRITE:
         loop_transfer_on_result(l, op, result->value);
         break;
+    case LOOP_OP_WRITE:
+        loop_write_on_result(l, op, result->value);
+        break;
     case LOOP_OP_CONNECT:
+        /* Never retried: the second result would refer to the first attempt (EALREADY). */
+        loop_op_finish(l, op, result->value);
+        break;
     case LOOP_OP_SYNC:
-        loop_single_on_result(l, op, result->value);
+        loop_sync_on_result(l, op, result->value);
         break;
     case LOOP_OP_WATCH:
         watch_on_result(l, op, result);

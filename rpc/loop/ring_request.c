@@ -26,7 +26,7 @@ static void write_prepare(struct loop_op *op, struct io_uring_sqe *sqe)
     const struct loop_transfer *t = &op->body.transfer;
     struct slice rest = loop_transfer_rest(t);
     io_uring_prep_write(sqe, op->fd, rest.data, (unsigned)rest.size, t->offset + t->done_bytes);
-    if (t->flags & IO_WRITE_DURABLE)
+    if (t->durability == LOOP_DURABLE_BY_FLAG)
         sqe->rw_flags = RWF_DSYNC;
 }
 

@@ -9,10 +9,10 @@
 #include <stdlib.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/file_system.h"
 #include "base/log.h"
 #include "rpc/loop/loop.h"
 #include "rpc/peer/join.h"
@@ -407,10 +407,11 @@ static void install_fault_handler(struct main *m)
                   "process instead of starting a repair");
 }
 
-static int64_t disk_space(const char *path)
+static void file_system_log(int dir_fd)
 {
-    struct statvfs disk;
-    return statvfs(path, &disk) == 0 ? (int64_t)(disk.f_bavail * disk.f_frsize) : -1;
+    struct file_system disk = file_system_of(dir_fd);
+    LOG_INFOF("selected the sync method for the data directory", log_text("file-system", disk.name),
+              log_text("sync-method", disk.honours_dsync ? "RWF_DSYNC" : "fdatasync"));
 }
 
 /* A core dump would contain the keys that this process reads. */
@@ -484,7 +485,7 @@ static enum exit_code open_daemon(struct main *m)
         .sizes = m->sizes,
         .join = m->join.cluster_id != 0 ? &m->join : NULL,
         .loop = loop_counters(m->loop),
-        .disk_space = disk_space,
+        .disk_space = file_system_free_bytes,
         .old_data = old_data_bytes,
         .open_repository = repository_open,
         .staging = &staged_restore_on_disk,
@@ -608,6 +609,8 @@ static enum exit_code start(struct main *m)
     notify_send(&m->notify, "STATUS=Waiting for a leader and a quorum");
     reopening_inherit(m);
     code = m->must_reopen ? reopen_daemon(m) : open_daemon(m);
+    if (code == EXIT_CODE_OK)
+        file_system_log(m->data_dir_fd);
     if (code == EXIT_CODE_OK && loop_watch(m->loop, m->signal_fd, on_signal, m) < 0) {
         fail("cannot watch for signals");
         code = EXIT_CODE_FAILURE;

@@ -172,7 +172,7 @@ static enum store_err new_file_write(struct store *s, const struct store_options
         return store_err_of_mdb(rc);
     enum store_err err = trees_create(s, txn);
     if (err == STORE_OK)
-        return store_err_of_mdb(mdb_txn_commit(txn));
+        return store_err_of_mdb(store_txn_commit(s, txn));
     mdb_txn_abort(txn);
     return err;
 }

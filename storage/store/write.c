@@ -1,8 +1,8 @@
 #include "storage/store/write.h"
 
 #include <errno.h>
-#include <sys/statvfs.h>
 
+#include "base/file_system.h"
 #include "storage/disk/cipher.h"
 #include "storage/store/lmdb_write.h"
 
@@ -39,11 +39,19 @@ static enum store_err err_of_commit(const struct store_writer *w, int rc)
     if (rc == EINVAL)
         return STORE_E_CORRUPT;
     int fd;
-    struct statvfs disk;
-    if (rc == EIO && mdb_env_get_fd(w->store->env, &fd) == MDB_SUCCESS &&
-        fstatvfs(fd, &disk) == 0 && disk.f_bavail < DISK_FULL_BYTES / disk.f_frsize)
-        return STORE_E_NOSPACE;
-    return store_err_of_mdb(rc);
+    if (rc != EIO || mdb_env_get_fd(w->store->env, &fd) != MDB_SUCCESS)
+        return store_err_of_mdb(rc);
+    int64_t free_bytes = file_system_free_bytes_of(fd);
+    return free_bytes >= 0 && free_bytes < DISK_FULL_BYTES ? STORE_E_NOSPACE : store_err_of_mdb(rc);
+}
+
+int store_txn_commit(const struct store *s, MDB_txn *txn)
+{
+    int fd;
+    int rc = mdb_txn_commit(txn);
+    if (rc == MDB_SUCCESS)
+        rc = mdb_env_get_fd(s->env, &fd);
+    return rc != MDB_SUCCESS || file_system_of(fd).honours_dsync ? rc : mdb_env_sync(s->env, 1);
 }
 
 static void step_done(void *owner)
@@ -58,7 +66,7 @@ static int commit_in_steps(struct store_writer *w)
     uint64_t began_us = s->io->ops->now_us(s->io);
     uint64_t paused_us = s->pace.paused_us;
     lmdb_write_steps_begin(step_done, s);
-    int rc = mdb_txn_commit(w->txn);
+    int rc = store_txn_commit(s, w->txn);
     lmdb_write_steps_end();
     uint64_t took_us = s->io->ops->now_us(s->io) - began_us;
     paused_us = s->pace.paused_us - paused_us;

@@ -96,6 +96,10 @@ enum { STORE_CLEANUP_US = 250000 };
 
 bool store_cleanup_is_overdue(const struct store_writer *w);
 
+/* Commits durably, and returns LMDB's result. LMDB syncs its data pages, but relies on O_DSYNC for
+ * the meta page, so this syncs once more where that flag may be ignored. */
+int store_txn_commit(const struct store *s, MDB_txn *txn) MUST_USE;
+
 enum store_err store_writer_begin(struct store_writer *w, struct store *s) MUST_USE;
 
 /* Estimates the bytes dirtied by a row of the log or rev tree, which may share a page with its

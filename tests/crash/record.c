@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/magic.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +11,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -331,6 +333,13 @@ int fallocate(int fd, int mode, off_t offset, off_t size)
 }
 
 /* ---- syncs ---- */
+
+int fstatfs(int fd, struct statfs *to)
+{
+    int rc = fail_with(syscall(SYS_fstatfs, fd, to));
+    to->f_type = dropped == RECORD_DROP_AS_FUSE ? FUSE_SUPER_MAGIC : EXT4_SUPER_MAGIC;
+    return rc;
+}
 
 static void sync_record(int fd)
 {

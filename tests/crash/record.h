@@ -35,6 +35,9 @@ enum record_drop {
     RECORD_DROP_SYNC = 1,    /* file syncs */
     RECORD_DROP_DURABLE = 2, /* the sync implied by a durable write */
     RECORD_DROP_NAMES = 4,   /* directory syncs */
+    /* Like RECORD_DROP_DURABLE, but the file system admits to being FUSE, so nothing may be lost.
+     * Otherwise it claims to be ext4. */
+    RECORD_DROP_AS_FUSE = 8 | RECORD_DROP_DURABLE,
 };
 void record_drop(enum record_drop what); /* 0: omit nothing */
 

@@ -10,7 +10,7 @@ import time
 import grpc
 import pytest
 
-from harness.cluster import WAIT_S, Cluster, leader_of, wait_until
+from harness.cluster import WAIT_S, Cluster, holdfastctl, leader_of, wait_until
 from harness.disks import reads_everything
 from harness.faultfs import FaultFs
 from harness.faults import FAST, Rpc, Writers, flush, verify_all
@@ -48,6 +48,53 @@ def test_a_start_waits_for_the_last_write_of_the_previous_process():
                 writers.verify(node.wait_ready())
             leader.start().wait_ready()
             verify_all(cluster, writers)
+
+
+def cut_power(disk, nodes):
+    for node in nodes:
+        node.kill()
+    disk.send("cut *")
+    for node in nodes:
+        node.start()
+    for node in nodes:
+        node.wait_ready()
+
+
+@pytest.mark.parametrize("engine", ["auto", "epoll"])
+@pytest.mark.parametrize("only_fsync", [False, True])
+def test_a_power_cut_loses_no_acknowledged_write(only_fsync, engine):
+    with FaultFs(only_fsync=only_fsync) as disk, \
+            Cluster(3, [*FAST, f"--io-engine={engine}"], directory=disk.mount) as cluster, \
+            Writers(cluster.start().nodes) as writers:
+        writers.run().wait(100)
+        flush(cluster.nodes[0])
+        writers.wait(100)
+        cut_power(disk, cluster.nodes)
+        writers.stop()
+        verify_all(cluster, writers)
+
+
+def test_a_write_whose_sync_failed_is_not_recovered_from_the_cache():
+    """It would never reach the disk, and a power cut would leave a hole before the later writes."""
+    with FaultFs(only_fsync=True) as disk, Cluster(1, FAST, directory=disk.mount) as cluster, \
+            Writers(cluster.start().nodes) as writers:
+        node, = cluster.nodes
+        writers.run().wait(100)
+        disk.send("fail sync n1/member/journal/0*.seg EIO 1")
+        assert node.wait_exit() == EXIT_IO
+        writers.stop()
+        node.start().wait_ready()
+        writers.run().wait(100)
+        writers.stop()
+        cut_power(disk, [node])
+        writers.verify(node)
+
+
+def test_snapshot_save_syncs_the_name_of_its_file():
+    with FaultFs() as disk, Cluster(1) as cluster:
+        disk.send("fail sync . EIO")
+        saved = holdfastctl(cluster.start().endpoints, "snapshot", "save", f"{disk.mount}/saved", check=False)
+        assert saved.returncode != 0 and b"Input/output error" in saved.stderr
 
 
 def test_a_snapshot_sends_keepalives_while_the_disk_is_slow():

@@ -1,11 +1,13 @@
-/* faultfs DIRECTORY MOUNTPOINT: a passthrough FUSE filesystem for fault injection. Commands written
- * to its file ".faults" make it block calls, fail them, or discard unsynced data. It runs in the
- * foreground, prints "mounted" when it is ready, and exits on unmount or SIGTERM.
+/* faultfs DIRECTORY MOUNTPOINT [--only-fsync]: a passthrough FUSE filesystem for fault injection.
+ * Commands written to its file ".faults" make it block calls, fail them, or discard unsynced data.
+ * It runs in the foreground, prints "mounted" when it is ready, and exits on unmount or SIGTERM.
  *
  *   echo 'hold write n1*.seg' >MOUNTPOINT/.faults
  *   echo 'fail read n1/snap/db EIO 3s' >MOUNTPOINT/.faults
  *   echo 'fail grow n1* ENOSPC' >MOUNTPOINT/.faults       (a full disk)
  *   echo 'cut n1*' >MOUNTPOINT/.faults                    (a power cut; kill the process first)
+ *
+ * With --only-fsync it ignores O_DSYNC and RWF_DSYNC, as virtiofs and fuse-overlayfs do.
  *
  * rules.h and passthrough.h list the commands. O_DIRECT, io_uring, mmap and flock work as on other
  * filesystems. In particular, a held write stays in flight after its process is killed. */
@@ -13,6 +15,7 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
 
 enum { THREADS = 256 }; /* each held call occupies a thread */
 
@@ -33,8 +36,9 @@ static int serve(struct fuse *fuse)
 
 int main(int argc, char **argv)
 {
-    if (argc != 3) {
-        fprintf(stderr, "usage: faultfs DIRECTORY MOUNTPOINT\n");
+    bool is_only_fsync = argc == 4 && strcmp(argv[3], "--only-fsync") == 0;
+    if (argc != 3 && !is_only_fsync) {
+        fprintf(stderr, "usage: faultfs DIRECTORY MOUNTPOINT [--only-fsync]\n");
         return 2;
     }
     int backing = open(argv[1], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -48,7 +52,7 @@ int main(int argc, char **argv)
         fuse_new(&args, &passthrough_operations, sizeof passthrough_operations, NULL);
     if (!fuse)
         return 1;
-    passthrough_setup(fuse, backing);
+    passthrough_setup(fuse, backing, !is_only_fsync);
     int rc = fuse_mount(fuse, argv[2]) == 0 ? serve(fuse) : 1;
     fuse_unmount(fuse);
     fuse_destroy(fuse);

@@ -18,11 +18,13 @@ enum { COMMAND_BYTES = 4096, WORDS_MAX = 8 };
 
 static struct fuse *mounted;
 static int backing = -1;
+static int durable_flags; /* of a write */
 
-void passthrough_setup(struct fuse *fuse, int backing_fd)
+void passthrough_setup(struct fuse *fuse, int backing_fd, bool honours_dsync)
 {
     mounted = fuse;
     backing = backing_fd;
+    durable_flags = honours_dsync ? O_DSYNC : 0;
 }
 
 static int result_of(int rc)
@@ -174,7 +176,7 @@ static int on_write(const char *path, const char *from, size_t size, off_t offse
         err = rules_apply(CALL_WRITE, file_path(file));
     if (err == 0 && file_cuts(file) != cuts)
         err = -EIO;
-    bool is_durable = (fi->flags & O_DSYNC) != 0;
+    bool is_durable = (fi->flags & durable_flags) != 0;
     return err != 0 ? err : (int)file_write(file, from, size, offset, is_durable);
 }
 

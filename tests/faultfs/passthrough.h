@@ -9,12 +9,13 @@
 
 #define FUSE_USE_VERSION 312
 #include <fuse3/fuse.h>
+#include <stdbool.h>
 
 #define CONTROL_NAME ".faults"
 
 extern const struct fuse_operations passthrough_operations;
 
 /* Sets the backing directory. Call this before starting the FUSE loop. */
-void passthrough_setup(struct fuse *fuse, int backing_fd);
+void passthrough_setup(struct fuse *fuse, int backing_fd, bool honours_dsync);
 
 #endif

@@ -28,7 +28,8 @@ def why_unavailable():
 
 
 class FaultFs:
-    def __init__(self, directory=None):
+    def __init__(self, directory=None, only_fsync=False):
+        """With only_fsync, the file system ignores O_DSYNC and RWF_DSYNC."""
         reason = why_unavailable()
         if reason:
             pytest.skip(reason)
@@ -37,7 +38,7 @@ class FaultFs:
         self.mount = os.path.join(self.directory, "mount")
         os.mkdir(self.backing)
         os.mkdir(self.mount)
-        self.process = subprocess.Popen([PROGRAM, self.backing, self.mount],
+        self.process = subprocess.Popen([PROGRAM, self.backing, self.mount, *["--only-fsync"] * only_fsync],
                                         stdout=subprocess.PIPE)
         assert self.process.stdout.readline() == b"mounted\n", "faultfs cannot mount"
 

@@ -81,10 +81,6 @@ LOOP_TEST(loop_file, direct_io_is_block_aligned)
 {
     struct file_rig r = rig_open();
     int fd = r.io->ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_CREATE | IO_OPEN_DIRECT);
-    if (fd == -EINVAL) {
-        rig_close(&r, (const char *[]){ NULL });
-        cr_skip_test("this file system does not support O_DIRECT");
-    }
     cr_assert_geq(fd, 0);
     uint8_t *block = NULL;
     cr_assert_eq(posix_memalign((void **)&block, IO_ALIGN_BYTES, 4 * IO_ALIGN_BYTES), 0);
@@ -99,6 +95,24 @@ LOOP_TEST(loop_file, direct_io_is_block_aligned)
     r.io->ops->file_close(r.io, fd);
     rig_close(&r, (const char *[]){ "a", NULL });
     free(block);
+}
+
+/* Misaligned memory stands in for a file system that accepts O_DIRECT and then rejects it. */
+LOOP_TEST(loop_file, rejected_direct_io_falls_back_to_the_page_cache)
+{
+    struct file_rig r = rig_open();
+    const struct io_ops *ops = r.io->ops;
+    int fds[3];
+    for (size_t i = 0; i < 3; i++)
+        fds[i] = ops->file_open(r.io, r.dir_fd, "a", IO_OPEN_CREATE | IO_OPEN_DIRECT);
+    char in[4];
+    cr_expect_eq(ops->file_write_now(r.io, fds[0], slice_of("ab", 2), 0), 0);
+    cr_expect_eq(write_and_wait(&r, fds[1], slice_of("cd", 2), 2, IO_WRITE_DURABLE), 2);
+    cr_assert_eq(ops->file_read(r.io, fds[2], in, sizeof in, 0), sizeof in);
+    cr_expect_arr_eq(in, "abcd", sizeof in);
+    for (size_t i = 0; i < 3; i++)
+        ops->file_close(r.io, fds[i]);
+    rig_close(&r, (const char *[]){ "a", NULL });
 }
 
 /* The kernel releases the lock once nothing refers to the descriptor, including writes in flight.
