@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 enum {
     META_PAGES = 2,
@@ -122,12 +124,21 @@ static uint64_t run_next(const struct free_pages *pages, uint64_t *at)
     return 0;
 }
 
+/* XFS preallocates as much as the file's own size beyond its end, and keeps that for minutes.
+ * Truncating the file to its current size releases it. */
+static void preallocation_release(int fd)
+{
+    struct stat file;
+    IGNORE(fstat(fd, &file) != 0 || ftruncate(fd, file.st_size) != 0, "XFS releases it later");
+}
+
 /* Punches holes from where the last call stopped to the end of the file. */
 static void holes_punch(struct store *s, const struct free_pages *pages, struct store_flush *flush)
 {
     int fd;
     if (mdb_env_get_fd(s->env, &fd) != MDB_SUCCESS)
         return;
+    preallocation_release(fd);
     uint64_t at = s->reclaim_page;
     s->reclaim_page = 0;
     for (int holes = 0; holes < HOLES_MAX; holes++) {
@@ -137,6 +148,7 @@ static void holes_punch(struct store *s, const struct free_pages *pages, struct 
         if (fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)(at * s->page_bytes),
                       (off_t)(count * s->page_bytes)) != 0) {
             flush->reclaim_errno = errno;
+            s->lacks_holes = errno == EOPNOTSUPP;
             return;
         }
         at += count;

@@ -23,12 +23,15 @@ static uint64_t free_pages_count(MDB_txn *txn)
     return pages;
 }
 
-/* Reclaimed pages are holes in the file, and take no disk space. */
+/* Reclaimed pages are holes in the file, and take no disk space. Free pages that can never be
+ * reclaimed do not count either: operators and their scripts defragment until they are gone. */
 static uint64_t disk_bytes(const struct store *s, uint64_t file_bytes, uint64_t in_use_bytes)
 {
     enum { BLOCK_BYTES = 512 }; /* the unit of st_blocks */
     int fd;
     struct stat file;
+    if (s->lacks_holes)
+        return in_use_bytes;
     if (mdb_env_get_fd(s->env, &fd) != MDB_SUCCESS || fstat(fd, &file) != 0)
         return file_bytes;
     uint64_t bytes = (uint64_t)file.st_blocks * BLOCK_BYTES;

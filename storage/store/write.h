@@ -77,6 +77,7 @@ struct store {
     struct store_repack repack;
     bool is_reclaiming;    /* a reclaim has begun, and is not complete */
     uint64_t reclaim_page; /* where it resumes (reclaim.h) */
+    bool lacks_holes;      /* the file system has refused to punch one */
     struct store_state next;
     struct store_usage next_usage;
     struct histogram next_commit_times;
