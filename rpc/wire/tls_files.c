@@ -58,18 +58,22 @@ static void refresh_run(struct io_job *job)
 {
     struct tls_refresh *r = LIST_ENTRY(job, struct tls_refresh, job);
     stamps_take(&r->new_stamps, &r->tls->settings);
-    r->has_changed = memcmp(&r->new_stamps, &r->stamps, sizeof r->stamps) != 0;
-    if (r->has_changed)
+    /* The cause of a failure, such as a wrong owner, can go away without changing the stamps. */
+    r->is_due = r->has_failed || memcmp(&r->new_stamps, &r->stamps, sizeof r->stamps) != 0;
+    if (r->is_due)
         r->is_good = tls_contexts_read(&r->contexts, &r->tls->settings, &r->error);
 }
 
 static void refresh_apply(struct tls *t)
 {
     struct tls_refresh *r = &t->refresh;
+    bool is_retry = memcmp(&r->new_stamps, &r->stamps, sizeof r->stamps) == 0;
     r->stamps = r->new_stamps;
-    if (!r->is_good) {
-        LOG_ERRORF("cannot reload the changed TLS files; keeping the previous ones",
-                   log_text("for", t->settings.name), log_text("reason", r->error.message));
+    r->has_failed = !r->is_good;
+    if (r->has_failed) {
+        if (!is_retry)
+            LOG_ERRORF("cannot reload the changed TLS files; keeping the previous ones",
+                       log_text("for", t->settings.name), log_text("reason", r->error.message));
         return;
     }
     struct tls_contexts old = t->contexts;
@@ -88,7 +92,7 @@ void tls_refresh(struct tls *t)
     if (!t)
         return;
     refresh_run(&t->refresh.job);
-    if (t->refresh.has_changed)
+    if (t->refresh.is_due)
         refresh_apply(t);
 }
 
@@ -105,12 +109,12 @@ static void refresh_done(struct io_job *job)
     struct tls *t = r->tls;
     r->is_running = false;
     if (t->is_closed) {
-        if (r->has_changed && r->is_good)
+        if (r->is_due && r->is_good)
             tls_contexts_free(&r->contexts);
         tls_free(t);
         return;
     }
-    if (r->has_changed)
+    if (r->is_due)
         refresh_apply(t);
     warn_of_expiry(t);
     refresh_schedule(t);

@@ -53,8 +53,9 @@ struct tls_refresh {
     struct timer timer;
     bool is_running;
     struct tls_stamps stamps;     /* of the files last read, whether or not they were usable */
+    bool has_failed;              /* they were not, so each check reads them again */
     struct tls_stamps new_stamps; /* written by the job, like all fields below */
-    bool has_changed;
+    bool is_due;
     bool is_good;
     struct tls_contexts contexts;
     struct error error;

@@ -1,14 +1,17 @@
 /* TLS between two streams on one loop, with self-signed certificates. */
 #include <criterion/criterion.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <openssl/ssl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "rpc/wire/stream.h"
 #include "rpc/wire/tls_auto.h"
 #include "tests/support/loop_fixture.h"
@@ -370,6 +373,38 @@ Test(tls, a_job_may_dial_while_the_certificates_are_reloaded, .timeout = 600)
     cr_assert_eq(pthread_join(thread, NULL), 0);
     cr_assert_not(dialler.has_failed);
     cr_assert_eq(tls_counters(tls)->reloads, RELOADS);
+    tls_close(tls);
+    rig_close(&r);
+}
+
+/* Like chown, leaves the same modification time, size and inode each time. */
+static void first_byte_set(const char *path, char byte)
+{
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    cr_assert_eq(write(fd, &byte, 1), 1);
+    cr_assert_eq(futimes(fd, (const struct timeval[2]){ 0 }), 0);
+    close(fd);
+}
+
+Test(tls, a_failed_reload_is_retried_and_logged_once)
+{
+    struct rig r;
+    const struct tls_settings settings = rig_init(&r);
+    struct tls *tls = tls_new(&r, &settings);
+    int log = memfd_create("log", MFD_CLOEXEC);
+    log_setup(&(struct log_options){ .fds = { log }, .fd_count = 1 });
+    first_byte_set(settings.key_file, 'x');
+    tls_refresh(tls);
+    off_t logged = lseek(log, 0, SEEK_CUR);
+    cr_assert_gt(logged, 0);
+    tls_refresh(tls);
+    cr_assert_eq(lseek(log, 0, SEEK_CUR), logged);
+    cr_assert_eq(tls_counters(tls)->reloads, 0);
+    first_byte_set(settings.key_file, '-');
+    for (int i = 0; i < 2; i++) {
+        tls_refresh(tls);
+        cr_assert_eq(tls_counters(tls)->reloads, 1);
+    }
     tls_close(tls);
     rig_close(&r);
 }
