@@ -1,7 +1,10 @@
 /* Serves lagging watchers from history. One pass serves several watchers that need roughly the same
  * revisions, and scans those revisions once. A short pass over data in memory runs inline; any
  * other runs as a job. Each pass starts at the revision needed by the watcher that has waited
- * longest. */
+ * longest.
+ *
+ * A revision is never split, so a pass may need much more memory than usual. Its watchers then wait
+ * for an oversize pass, of which there is only one at a time. */
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -41,6 +44,7 @@ struct hub_pass {
     uint32_t watcher_count;
     size_t keys_bytes;
     int64_t first;
+    bool is_oversize;
     struct arena arena; /* of ranges */
     struct watch_batch batch;
     enum watch_batch_result result;
@@ -97,8 +101,9 @@ static void cancel_watcher(struct hub *hub, struct watcher *w, int64_t compact_r
 
 static bool has_capacity(const struct hub_pass *pass)
 {
-    return pass->watcher_count < pass->hub->pass_watchers_max &&
-           pass->keys_bytes < PASS_KEYS_BYTES_MAX;
+    uint32_t count_max =
+        pass->is_oversize ? pass->hub->oversize_watchers_max : HUB_PASS_WATCHERS_MAX;
+    return pass->watcher_count < count_max && pass->keys_bytes < PASS_KEYS_BYTES_MAX;
 }
 
 /* Selects watchers from the front of the queue, where they have waited longest. Those that do not
@@ -134,6 +139,8 @@ static void watchers_select(struct hub_pass *pass, struct list *queue, struct hu
  * keys. */
 static void pass_free(struct hub_pass *pass)
 {
+    if (pass->is_oversize)
+        pass->hub->has_oversize_pass = false;
     kv_view_close(pass->view);
     for (struct hub_pass_range *r = pass->ranges; r; r = r->next)
         hub_group_unref(pass->hub, r->group);
@@ -146,8 +153,10 @@ static void pass_free(struct hub_pass *pass)
 static void deliver_one(struct hub_pass *pass, struct hub_pass_range *r, struct watcher *w)
 {
     struct hub *hub = pass->hub;
-    if (pass->result == WATCH_BATCH_FULL && pass->watcher_count == 1)
+    if (pass->result == WATCH_BATCH_FULL && pass->is_oversize && pass->watcher_count == 1)
         cancel_watcher(hub, w, 0);
+    else if (pass->result == WATCH_BATCH_FULL)
+        list_push_back(&hub->oversize, &w->link);
     else if (pass->result != WATCH_BATCH_DONE ||
              hub_deliver(hub, w, &r->range, pass->batch.revision))
         hub_enqueue(hub, w);
@@ -184,6 +193,18 @@ static bool ready_deliver(struct hub *hub, struct hub_slice *slice)
     return true;
 }
 
+/* A revision that does not fit for many watchers may still fit for fewer. */
+static void oversize_width_adjust(const struct hub_pass *pass)
+{
+    struct hub *hub = pass->hub;
+    if (pass->result == WATCH_BATCH_FULL)
+        hub->oversize_watchers_max = (pass->watcher_count + 1) / 2;
+    else if (hub->oversize_watchers_max <= HUB_PASS_WATCHERS_MAX / 2)
+        hub->oversize_watchers_max *= 2;
+    else
+        hub->oversize_watchers_max = HUB_PASS_WATCHERS_MAX;
+}
+
 /* Called once the pass has been read. Its events are copies, so the view can be closed. */
 static void pass_end(struct hub_pass *pass)
 {
@@ -194,12 +215,8 @@ static void pass_end(struct hub_pass *pass)
     pass->view = NULL;
     while (watch_batch_take(&pass->batch)) {
     }
-    if (pass->result == WATCH_BATCH_FULL)
-        hub->pass_watchers_max = (pass->watcher_count + 1) / 2;
-    else if (hub->pass_watchers_max <= HUB_PASS_WATCHERS_MAX / 2)
-        hub->pass_watchers_max *= 2;
-    else
-        hub->pass_watchers_max = HUB_PASS_WATCHERS_MAX;
+    if (pass->is_oversize)
+        oversize_width_adjust(pass);
     pass->unserved = pass->ranges;
     list_push_back(&hub->ready, &pass->link);
 }
@@ -219,12 +236,15 @@ static void pass_done(struct io_job *job)
     hub_want_turn(pass->hub);
 }
 
-static struct hub_pass *pass_new(struct hub *hub)
+static struct hub_pass *pass_new(struct hub *hub, bool is_oversize)
 {
     struct hub_pass *pass = calloc(1, sizeof *pass);
     if (!pass)
         return NULL;
     pass->hub = hub;
+    pass->is_oversize = is_oversize;
+    hub->has_oversize_pass |= is_oversize;
+    size_t memory_max = hub->options.memory_max / (is_oversize ? 1 : HUB_ALLOWANCE_PARTS);
     pass->job = (struct io_job){ .run = pass_run, .done = pass_done, .pool = IO_POOL_CHUNK };
     list_init(&pass->job.link);
     arena_init(&pass->arena, PASS_ARENA_BYTES_MAX);
@@ -234,7 +254,7 @@ static struct hub_pass *pass_new(struct hub *hub)
                                                     .matches_max = HUB_MATCHES_MAX,
                                                     .bytes_max = PASS_BYTES_MAX,
                                                     .range_bytes_max = PASS_RANGE_BYTES_MAX,
-                                                    .memory_max = hub->options.memory_max });
+                                                    .memory_max = memory_max });
     return pass;
 }
 
@@ -251,7 +271,7 @@ static void pass_abort(struct hub_pass *pass, struct list *queue)
 
 static void pass_begin(struct hub *hub, struct list *queue, struct hub_slice *slice)
 {
-    struct hub_pass *pass = pass_new(hub);
+    struct hub_pass *pass = pass_new(hub, queue == &hub->oversize);
     if (!pass)
         return;
     watchers_select(pass, queue, slice);
@@ -289,7 +309,8 @@ static bool resumed_enqueue(struct hub *hub, struct hub_slice *slice)
 
 static bool may_begin(const struct hub *hub, const struct list *queue)
 {
-    return !list_is_empty(queue) && hub->pass_count < HUB_PASSES_MAX;
+    return !list_is_empty(queue) && hub->pass_count < HUB_PASSES_MAX &&
+           !(queue == &hub->oversize && hub->has_oversize_pass);
 }
 
 /* Each stage makes some progress even if an earlier one has used up the slice. */
@@ -297,6 +318,8 @@ void hub_history_advance(struct hub *hub)
 {
     struct hub_slice slice = hub_slice_begin(hub);
     bool is_placed = resumed_enqueue(hub, &slice);
+    if (may_begin(hub, &hub->oversize))
+        pass_begin(hub, &hub->oversize, &slice);
     struct list *queues[] = { &hub->near, &hub->far };
     size_t first = hub->counters.history_reads % 2; /* alternate, to share the last free pass */
     for (size_t i = first; i < first + 2; i++) {
@@ -304,7 +327,7 @@ void hub_history_advance(struct hub *hub)
             pass_begin(hub, queues[i % 2], &slice);
     }
     if (!ready_deliver(hub, &slice) || !is_placed || may_begin(hub, &hub->near) ||
-        may_begin(hub, &hub->far))
+        may_begin(hub, &hub->far) || may_begin(hub, &hub->oversize))
         hub_want_turn(hub);
 }
 

@@ -370,19 +370,20 @@ struct hub *hub_open(const struct hub_options *options)
     hub->options = *options;
     hub->revision = keyspace_gapless(options->keyspace)->revision;
     range_index_init(&hub->index, buckets, POINT_BUCKETS, hash_seed_random(options->io));
-    watch_batch_init(&hub->live.batch,
-                     &(struct watch_batch_options){ .records_max = LIVE_RECORDS_MAX,
-                                                    .matches_max = HUB_MATCHES_MAX,
-                                                    .bytes_max = LIVE_BYTES_MAX,
-                                                    .range_bytes_max = LIVE_BYTES_MAX,
-                                                    .memory_max = options->memory_max,
-                                                    .on_first_event = on_first_event });
+    watch_batch_init(&hub->live.batch, &(struct watch_batch_options){
+                                           .records_max = LIVE_RECORDS_MAX,
+                                           .matches_max = HUB_MATCHES_MAX,
+                                           .bytes_max = LIVE_BYTES_MAX,
+                                           .range_bytes_max = LIVE_BYTES_MAX,
+                                           .memory_max = options->memory_max / HUB_ALLOWANCE_PARTS,
+                                           .on_first_event = on_first_event });
     list_init(&hub->live_groups);
     list_init(&hub->near);
     list_init(&hub->far);
+    list_init(&hub->oversize);
     list_init(&hub->resumed);
     list_init(&hub->ready);
-    hub->pass_watchers_max = HUB_PASS_WATCHERS_MAX;
+    hub->oversize_watchers_max = HUB_PASS_WATCHERS_MAX;
     return hub;
 }
 

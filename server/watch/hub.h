@@ -42,13 +42,17 @@ struct hub_events {
     int64_t revision; /* there are no other events up to this revision */
 };
 
+enum { HUB_ALLOWANCE_PARTS = 8 };
+
 struct hub_options {
     struct io *io;
     struct node *node; /* for reporting store errors */
     const struct keyspace *keyspace;
     uint32_t watchers_max;
     uint64_t keys_bytes_max; /* of all watched ranges together; a single key can be 1 MB */
-    size_t memory_max;       /* for the events of one revision */
+    /* For the events of one revision. Only one read of history at a time may use this much. The
+     * other three, and the batch of new events, get 1/HUB_ALLOWANCE_PARTS of it each. */
+    size_t memory_max;
     /* Consumes whole revisions from the front, and returns the first revision that it did not
      * consume. Must not add or remove watchers. */
     int64_t (*on_events)(struct watcher *watcher, const struct hub_events *events);

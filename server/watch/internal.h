@@ -71,10 +71,12 @@ struct hub {
      * `far`. */
     struct list near;
     struct list far;
-    struct list resumed; /* previously parked watchers, not yet enqueued */
-    struct list ready;   /* passes whose events await delivery */
+    struct list oversize; /* watchers whose next revision did not fit in an ordinary pass */
+    struct list resumed;  /* previously parked watchers, not yet enqueued */
+    struct list ready;    /* passes whose events await delivery */
     uint32_t pass_count;
-    uint32_t pass_watchers_max; /* shrinks while revisions do not fit in a pass */
+    bool has_oversize_pass;
+    uint32_t oversize_watchers_max; /* per oversize pass; shrinks while revisions do not fit */
     bool is_paused;
 };
 

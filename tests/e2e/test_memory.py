@@ -4,6 +4,7 @@ import os
 import subprocess
 
 import pytest
+from etcd3 import etcdrpc as pb
 
 from harness.cluster import BUILD, WAIT_S, Cluster, Node, leader_of, revision_of, wait_until
 from harness.metrics import MB, anon_bytes
@@ -94,3 +95,26 @@ def test_a_background_delete_and_its_replay_stay_under_a_data_limit():
         node.kill()
         with Client(node.start().wait_ready().endpoint) as client:
             assert client.range(b"0", range_end=b":", count_only=True).count == 0
+
+
+@pytest.mark.native("adds its own memory to the member's")
+def test_watches_of_a_large_revision_share_one_memory_limit():
+    """The revision is too large for any of them, which each finds out only when it reaches the limit."""
+    limit = 64 * MB
+    with Cluster(1, ["--max-response-memory-bytes", str(limit)]) as c, Client(c.start().endpoints) as client:
+        node = c.nodes[0]
+        for i in range(limit // MB):
+            client.put(b"k%d" % i, bytes(MB))
+        revision = client.delete(b"k", range_end=b"l").header.revision
+        node.stop()
+        node.start().wait_ready()
+        before = peak = anon_bytes(node)
+        with Client(node.endpoint) as watcher:
+            streams = [pb.WatchStub(watcher.channel).Watch(iter([pb.WatchRequest(create_request=pb.WatchCreateRequest(
+                key=b"k", range_end=b"l%d" % i, start_revision=revision, prev_kv=True))]), timeout=WAIT_S)
+                for i in range(12)]
+            assert all(next(stream).created for stream in streams)
+            while not all(stream.done() for stream in streams):
+                peak = max(peak, anon_bytes(node))
+            assert {stream.code().name for stream in streams} == {"RESOURCE_EXHAUSTED"}
+        assert peak < before + 2 * limit
