@@ -159,8 +159,10 @@ extern const struct loop_engine loop_epoll_engine;
 struct loop_pool {
     struct loop_jobs *jobs;
     pthread_cond_t has_work;
-    struct list queued; /* protected by jobs->lock */
+    uint32_t thread_count_max;
+    struct list queued; /* protected by jobs->lock, like both counts */
     uint32_t thread_count;
+    uint32_t idle_count;
     pthread_t threads[LOOP_THREADS_MAX];
 };
 
@@ -171,8 +173,9 @@ struct loop_jobs {
     bool yield;           /* run jobs at a lower CPU priority than the loop */
     pthread_mutex_t lock; /* held only for list operations (I10) */
     struct loop_pool pools[LOOP_POOL_COUNT];
-    struct list finished; /* protected by lock */
-    bool stopping;        /* protected by lock */
+    struct list finished;     /* protected by lock */
+    bool stopping;            /* protected by lock */
+    uint64_t threads_refused; /* protected by lock */
     bool is_open;
     int wake_fd;
     uint32_t unfinished; /* loop thread only: offloaded jobs whose `done` has not run */

@@ -1,10 +1,16 @@
+/* The thread pools. Each starts with one thread, and a thread that takes a job first starts another
+ * if none would be left idle. The event loop therefore never waits for a thread to be created, and
+ * new threads inherit their pool's priority and signal mask, as well as the sandbox. If the system
+ * has no more threads, jobs wait for those that their pool already has. */
 #include <signal.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/log.h"
 #include "base/thread.h"
 #include "rpc/loop/internal.h"
 
@@ -19,6 +25,22 @@ static void wake(struct loop_jobs *j)
     ASSERT(n == sizeof one); /* would block only after 2^64 - 1 unread wake-ups */
 }
 
+static void *thread_main(void *arg);
+
+/* The caller holds the lock, which is released meanwhile. The new thread counts as idle from the
+ * start, so no other is added to the pool until this call has succeeded or failed. */
+static int thread_add(struct loop_pool *pool)
+{
+    pthread_t *thread = &pool->threads[pool->thread_count++];
+    pool->idle_count++;
+    pthread_mutex_unlock(&pool->jobs->lock);
+    int err = thread_start(thread, STACK_BYTES, thread_main, pool);
+    pthread_mutex_lock(&pool->jobs->lock);
+    pool->thread_count -= err != 0;
+    pool->idle_count -= err != 0;
+    return err;
+}
+
 /* Waits for a job. Returns NULL once the loop is closing and the queue is empty. */
 static struct io_job *job_next(struct loop_pool *pool)
 {
@@ -27,7 +49,14 @@ static struct io_job *job_next(struct loop_pool *pool)
     while (list_is_empty(&pool->queued) && !j->stopping)
         pthread_cond_wait(&pool->has_work, &j->lock);
     struct list *link = list_pop_front(&pool->queued);
+    bool grows = link && --pool->idle_count == 0 && pool->thread_count < pool->thread_count_max;
+    int err = grows ? thread_add(pool) : 0;
+    bool is_first_refusal = err != 0 && j->threads_refused++ == 0;
     pthread_mutex_unlock(&j->lock);
+    if (is_first_refusal)
+        LOG_WARNF("cannot start another thread, so jobs may have to wait; raise the limit on "
+                  "processes (ulimit -u, TasksMax or pids.max)",
+                  log_text("why", strerror(err)));
     return link ? LIST_ENTRY(link, struct io_job, link) : NULL;
 }
 
@@ -54,6 +83,7 @@ static void *thread_main(void *arg)
     for (struct io_job *job = job_next(pool); job; job = job_next(pool)) {
         job->run(job);
         pthread_mutex_lock(&j->lock);
+        pool->idle_count++;
         bool first = list_is_empty(&j->finished);
         list_push_back(&j->finished, &job->link);
         pthread_mutex_unlock(&j->lock);
@@ -67,19 +97,19 @@ static void *thread_main(void *arg)
  * delivered to the thread that caused it. If it were blocked, it would kill the process without
  * running the handler that distinguishes store corruption from disk errors
  * (storage/store/fault_handler.h). */
-static int threads_start(struct loop_pool *pool, uint32_t count)
+static int pool_start(struct loop_pool *pool, uint32_t thread_count_max)
 {
+    pool->thread_count_max = thread_count_max;
     sigset_t all, before;
     sigfillset(&all);
     static const int faults[] = { SIGSEGV, SIGBUS, SIGABRT, SIGFPE, SIGILL };
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++)
         sigdelset(&all, faults[i]);
     int err = pthread_sigmask(SIG_SETMASK, &all, &before);
-    while (err == 0 && pool->thread_count < count) {
-        err = thread_start(&pool->threads[pool->thread_count], STACK_BYTES, thread_main, pool);
-        if (err == 0)
-            pool->thread_count++;
-    }
+    pthread_mutex_lock(&pool->jobs->lock);
+    if (err == 0 && thread_count_max > 0)
+        err = thread_add(pool);
+    pthread_mutex_unlock(&pool->jobs->lock);
     IGNORE(pthread_sigmask(SIG_SETMASK, &before, NULL), "fails only for an invalid first argument");
     return -err;
 }
@@ -107,15 +137,27 @@ int loop_jobs_open(struct loop *l, const char **ret_call)
     *ret_call = "pthread_create";
     int err = 0;
     for (size_t i = 0; i < IO_POOL_COUNT && err == 0; i++)
-        err = threads_start(&j->pools[i], l->options.thread_counts[i]);
+        err = pool_start(&j->pools[i], l->options.thread_counts[i]);
     if (err == 0)
-        err = threads_start(&j->pools[LOOP_POOL_FILE], l->engine->disk_threads);
+        err = pool_start(&j->pools[LOOP_POOL_FILE], l->engine->disk_threads);
     if (err < 0)
         return err;
     *ret_call = "watching the eventfd";
     struct loop_op *op;
     err = loop_op_alloc(l, LOOP_OP_WAKE, j->wake_fd, NULL, &op);
     return err < 0 ? err : loop_op_begin(l, op, NULL);
+}
+
+/* A thread is started by one that precedes it, so it is in the array by the time we get there. */
+static void pool_join(struct loop_pool *pool)
+{
+    pthread_mutex_lock(&pool->jobs->lock);
+    for (uint32_t i = 0; i < pool->thread_count; i++) {
+        pthread_mutex_unlock(&pool->jobs->lock);
+        pthread_join(pool->threads[i], NULL);
+        pthread_mutex_lock(&pool->jobs->lock);
+    }
+    pthread_mutex_unlock(&pool->jobs->lock);
 }
 
 void loop_jobs_close(struct loop *l)
@@ -129,8 +171,7 @@ void loop_jobs_close(struct loop *l)
         pthread_cond_broadcast(&j->pools[i].has_work);
     pthread_mutex_unlock(&j->lock);
     for (size_t i = 0; i < LOOP_POOL_COUNT; i++) {
-        for (uint32_t k = 0; k < j->pools[i].thread_count; k++)
-            pthread_join(j->pools[i].threads[k], NULL);
+        pool_join(&j->pools[i]);
         pthread_cond_destroy(&j->pools[i].has_work);
     }
     pthread_mutex_destroy(&j->lock);
@@ -178,12 +219,14 @@ void loop_jobs_pause(struct io *io, uint32_t us)
 
 /* Completes the jobs that have finished so far. Any that finish meanwhile signal the eventfd
  * again. */
-static void jobs_finish(struct loop_jobs *j)
+static void jobs_finish(struct loop *l)
 {
+    struct loop_jobs *j = &l->jobs;
     struct list done;
     list_init(&done);
     pthread_mutex_lock(&j->lock);
     list_move_all(&done, &j->finished);
+    l->counters.threads_refused = j->threads_refused;
     pthread_mutex_unlock(&j->lock);
     for (struct list *link = list_pop_front(&done); link; link = list_pop_front(&done)) {
         struct io_job *job = LIST_ENTRY(link, struct io_job, link);
@@ -203,5 +246,5 @@ void loop_wake_on_result(struct loop *l, struct loop_op *op, const struct loop_r
      * between. */
     if (!result->more)
         loop_op_requeue(l, op);
-    jobs_finish(&l->jobs);
+    jobs_finish(l);
 }

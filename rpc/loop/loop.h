@@ -46,7 +46,7 @@ struct loop_options {
     uint32_t timer_count_max;
     uint32_t recv_buffer_count;            /* power of two, [1, 32768]; shared by all connections */
     uint32_t recv_buffer_bytes;            /* [16, 1 << 20] */
-    uint32_t thread_counts[IO_POOL_COUNT]; /* for jobs, [1, 64] per pool */
+    uint32_t thread_counts[IO_POOL_COUNT]; /* at most, for jobs; [1, 64] per pool */
     bool is_offline; /* no clients are served, so jobs run at normal priority */
     /* Optional. Runs after each batch of completions, timers and jobs, to send the proposals,
      * frames and responses that accumulated during the turn. */
@@ -66,6 +66,7 @@ struct loop_counters {
     uint64_t recv_without_buffer; /* receives that found no free buffer in the ring */
     uint64_t accept_pauses;       /* backoffs after a failed accept, such as EMFILE */
     uint64_t jobs_started;
+    uint64_t threads_refused; /* by the system, when a pool tried to grow */
 };
 
 /* Returns options for an offline tool, which has no connections and works on files in jobs.

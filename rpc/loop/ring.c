@@ -104,6 +104,27 @@ static uint64_t ring_memory_bytes(const struct loop_options *options)
            loop_buffers_memory_bytes(options) + options->recv_buffer_bytes;
 }
 
+/* The kernel runs syncs and some writes on threads that count against the limit on processes, and
+ * cancels a request if it cannot start any. It keeps the last one, so we make it start that before
+ * our own pools can use up the limit. */
+static enum loop_err kernel_worker_start(struct io_uring *uring, struct error *error)
+{
+    struct io_uring_sqe *sqe = io_uring_get_sqe(uring);
+    struct io_uring_cqe *cqe = NULL;
+    io_uring_prep_nop(sqe);
+    io_uring_sqe_set_flags(sqe, IOSQE_ASYNC);
+    int rc = io_uring_submit(uring);
+    while (rc > 0 || rc == -EINTR)
+        rc = io_uring_wait_cqe(uring, &cqe);
+    if (rc == 0 && cqe) {
+        rc = cqe->res;
+        io_uring_cqe_seen(uring, cqe);
+    }
+    return rc == 0
+               ? LOOP_OK
+               : FAIL(error, LOOP_E_SYSTEM, "io_uring cannot start a thread: %s", strerror(-rc));
+}
+
 static enum loop_err ring_open(struct loop *l, struct error *error)
 {
     struct loop_ring *r = l->ring = calloc(1, sizeof *r);
@@ -126,7 +147,7 @@ static enum loop_err ring_open(struct loop *l, struct error *error)
         error_set(error, "provided buffer ring: %s", strerror(-rc));
         return rc == -EINVAL ? LOOP_E_UNSUPPORTED : LOOP_E_SYSTEM;
     }
-    return LOOP_OK;
+    return kernel_worker_start(&r->uring, error);
 }
 
 static void ring_close(struct loop *l)

@@ -355,6 +355,8 @@ static const struct metric metrics[] = {
       "Times the event loop backed off after a failed accept." },
     { "holdfast_loop_jobs_total", COUNTER, AT(loop.jobs_started),
       "Jobs started on worker threads." },
+    { "holdfast_loop_threads_refused_total", COUNTER, AT(loop.threads_refused),
+      "Times the system refused another worker thread." },
 };
 
 static uint64_t value_of(const struct values *v, const struct metric *m)
