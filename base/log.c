@@ -1,7 +1,11 @@
 #include "base/log.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
+#include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -12,6 +16,9 @@
 static struct log_options log_config = { .level_min = LOG_INFO,
                                          .fds = { STDERR_FILENO },
                                          .fd_count = 1 };
+
+static _Atomic uint64_t lines_dropped;
+static atomic_bool has_unreported_drops;
 
 struct line {
     struct buffer text;
@@ -196,8 +203,31 @@ static void line_add_console(struct line *l, enum log_level level, const char *f
     }
 }
 
-void log_event(enum log_level level, const char *file, int line, const char *msg,
-               const struct log_field *fields)
+/* Returns whether all of the text was written. The descriptor may be a blocking one: a socket is
+ * told not to wait, and a pipe that is ready has space for a line. */
+static bool output_write(int fd, struct slice text, int wait_ms)
+{
+    bool is_ready = poll(&(struct pollfd){ .fd = fd, .events = POLLOUT }, 1, wait_ms) != 0;
+    ssize_t n = send(fd, text.data, text.size, MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (n < 0 && errno == ENOTSOCK && is_ready)
+        n = write(fd, text.data, text.size);
+    return n == (ssize_t)text.size;
+}
+
+void log_fatal_text(const char *text)
+{
+    IGNORE(!output_write(STDERR_FILENO, slice_of_text(text), LOG_FATAL_WAIT_MS),
+           "there is nowhere else to report it");
+}
+
+uint64_t log_lines_dropped(void)
+{
+    return lines_dropped;
+}
+
+/* Returns whether every output took the line. */
+static bool line_write(enum log_level level, const char *file, int line, const char *msg,
+                       const struct log_field *fields)
 {
     char storage[LOG_LINE_BYTES_MAX];
     struct line l = { .text = buffer_fixed(storage, sizeof storage) };
@@ -208,7 +238,23 @@ void log_event(enum log_level level, const char *file, int line, const char *msg
         line_add_console(&l, level, file, line, msg, fields);
     bool has_brace = json || fields->type != LOG_FIELD_END;
     buffer_add_text(&l.text, has_brace ? "}\n" : "\n");
+    bool is_written = true;
     for (size_t i = 0; i < log_config.fd_count; i++)
-        IGNORE(write(log_config.fds[i], l.text.data, l.text.size) < 0,
-               "there is nowhere to report a failure to log");
+        is_written &= output_write(log_config.fds[i], buffer_slice(&l.text),
+                                   level == LOG_FATAL ? LOG_FATAL_WAIT_MS : 0);
+    return is_written;
+}
+
+void log_event(enum log_level level, const char *file, int line, const char *msg,
+               const struct log_field *fields)
+{
+    if (!line_write(level, file, line, msg, fields)) {
+        lines_dropped++;
+        has_unreported_drops = true;
+    } else if (level != LOG_FATAL && atomic_exchange(&has_unreported_drops, false)) {
+        const struct log_field total[] = { log_number("total", lines_dropped), { 0 } };
+        if (!line_write(LOG_WARN, __FILE__, __LINE__,
+                        "dropped log lines because an output was full or failed", total))
+            has_unreported_drops = true;
+    }
 }

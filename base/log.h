@@ -4,13 +4,15 @@
  * and layout follow etcd's (zap): level, ts, caller, msg, then the fields.
  * Thread:   any; each line is a single write(2).
  * Bounds:   a line has at most LOG_LINE_BYTES_MAX bytes. Text that does not fit ends with "..." and
- *           later fields are omitted, but the line is still a valid JSON object. */
+ *           later fields are omitted, but the line is still a valid JSON object.
+ * Errors:   a line that a pipe, socket or terminal cannot take immediately is dropped and counted
+ *           (I10). Only a fatal one waits, for up to LOG_FATAL_WAIT_MS. */
 #ifndef BASE_LOG_H
 #define BASE_LOG_H
 
 #include "base/slice.h"
 
-enum { LOG_LINE_BYTES_MAX = 4096, LOG_OUTPUTS_MAX = 16 };
+enum { LOG_LINE_BYTES_MAX = 4096, LOG_OUTPUTS_MAX = 16, LOG_FATAL_WAIT_MS = 1000 };
 
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARN, LOG_ERROR, LOG_FATAL };
 enum log_format { LOG_JSON, LOG_CONSOLE };
@@ -48,6 +50,13 @@ void log_time_format(uint64_t wall_ms, char to[LOG_TIME_BYTES]);
 
 void log_setup(const struct log_options *options);
 bool log_is_on(enum log_level level);
+
+/* Returns the number of lines that at least one output did not take. */
+uint64_t log_lines_dropped(void);
+
+/* Writes plain text to stderr before the process exits, and waits like a fatal line. Safe in a
+ * signal handler. */
+void log_fatal_text(const char *text);
 
 static inline struct log_field log_text(const char *name, const char *text)
 {

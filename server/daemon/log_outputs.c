@@ -2,8 +2,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "rpc/wire/addr.h"
@@ -41,6 +43,20 @@ static int output_open(const char *output)
     return open(output, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
 }
 
+/* The log checks that a pipe or terminal has space, but another writer may take it first. Setting
+ * O_NONBLOCK would affect every process that shares the descriptor, so open it again instead. That
+ * fails without /proc, or if the pipe belongs to another user, and then the check has to do. */
+static int nonblocking_open(int fd)
+{
+    struct stat st;
+    char path[32];
+    if (fstat(fd, &st) != 0 || !(S_ISFIFO(st.st_mode) || isatty(fd)))
+        return fd;
+    snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
+    int own = open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    return own >= 0 ? own : fd;
+}
+
 bool log_outputs_open(const struct options_urls *outputs, struct log_options *log,
                       struct error *error)
 {
@@ -52,5 +68,7 @@ bool log_outputs_open(const struct options_urls *outputs, struct log_options *lo
             return error_set(error, "--log-outputs: cannot open %.300s: %s", outputs->texts[i],
                              strerror(errno));
     }
+    for (size_t i = 0; i < log->fd_count; i++)
+        log->fds[i] = nonblocking_open(log->fds[i]);
     return true;
 }

@@ -84,7 +84,9 @@ struct main {
 
 static void fail(const char *text)
 {
-    fprintf(stderr, "holdfastd: %s\n", text);
+    char line[LOG_LINE_BYTES_MAX];
+    snprintf(line, sizeof line, "holdfastd: %.4000s\n", text);
+    log_fatal_text(line);
 }
 
 /* ---- shutdown and restart ---- */
@@ -200,8 +202,7 @@ static void on_store_fault(enum store_fault fault)
                                "was left unchanged; restart this node once the disk is fixed\n",
                                EXIT_CODE_IO },
     };
-    const char *text = outcomes[fault].text;
-    IGNORE(write(STDERR_FILENO, text, strlen(text)) < 0, "there is nowhere else to report it");
+    log_fatal_text(outcomes[fault].text);
     if (outcomes[fault].code == EXIT_CODE_REPAIR)
         reexec();
     _exit((int)outcomes[fault].code);

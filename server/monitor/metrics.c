@@ -246,6 +246,8 @@ static const struct metric metrics[] = {
     { "holdfast_calls_cancelled_total", COUNTER, AT(grpc.calls_cancelled),
       "RPCs that ended without a response: cancelled, timed out or disconnected." },
 
+    { "holdfast_log_lines_dropped_total", COUNTER, AT(log_lines_dropped),
+      "Log lines dropped because an output was full or failed." },
     { "holdfast_audit_lines_total", COUNTER, AT(audit.lines), "Audit log lines written." },
     { "holdfast_audit_lines_lost_total", COUNTER, AT(audit.lost),
       "Audit log lines dropped because they could not be written." },

@@ -1,5 +1,6 @@
 #include "server/monitor/metrics_values.h"
 
+#include "base/log.h"
 #include "server/backup/standby/standby.h"
 #include "server/cluster/blank.h"
 #include "server/cluster/forming.h"
@@ -93,6 +94,7 @@ void metrics_values_read(const struct monitor *p, struct values *v)
         .health_passed = p->probes.health_passed,
         .health_failed = p->probes.health_failed,
         .started_s = p->started_s,
+        .log_lines_dropped = log_lines_dropped(),
     };
     read_alarms(v, node_alarms(node));
     if (p->loop)

@@ -81,6 +81,7 @@ struct values {
     uint64_t archive_seen_s;
     struct process_usage process;
     uint64_t started_s;
+    uint64_t log_lines_dropped;
 };
 
 void metrics_values_read(const struct monitor *p, struct values *v);

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 static uint64_t fixed_clock(void *owner)
@@ -155,4 +156,28 @@ Test(log, a_truncated_line_is_still_valid_json)
     const char *line = line_from(fd);
     cr_expect(is_complete_object(line));
     cr_expect(strstr(line, "aaa...\"}\n"));
+}
+
+/* Logs to a blocking descriptor until a line is dropped. */
+static void fill(int fd)
+{
+    log_setup(&(struct log_options){ .fds = { fd }, .fd_count = 1 });
+    for (uint64_t before = log_lines_dropped(); log_lines_dropped() == before;)
+        LOG_INFOF("nobody reads this");
+}
+
+Test(log, a_full_output_drops_lines_and_reports_them_later, .timeout = 60)
+{
+    int fds[2][2];
+    cr_assert_eq(pipe2(fds[0], O_CLOEXEC), 0);
+    cr_assert_eq(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds[1]), 0);
+    for (size_t i = 0; i < 2; i++) {
+        fill(fds[i][1]);
+        cr_assert_eq(fcntl(fds[i][0], F_SETFL, O_NONBLOCK), 0);
+        while (line_from(fds[i][0])[0] != '\0') {
+        }
+        LOG_INFOF("read again");
+        cr_assert(strstr(line_from(fds[i][0]), "dropped log lines"));
+        cr_assert_eq(log_lines_dropped(), i + 1);
+    }
 }
