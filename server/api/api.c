@@ -214,8 +214,11 @@ static void enforce_fence(struct api *api)
 
 void api_turn_end(struct api *api, struct grpc_server *grpc)
 {
-    if (node_auth_is_known(api->options.node))
+    if (node_auth_is_known(api->options.node)) {
         sessions_track_keys(&api->sessions, api_auth(api));
+        if (api_auth(api)->is_enabled && !api->options.jwt)
+            cluster_clock_poll(&api->sessions.clock, api->options.node, api->options.io);
+    }
     enforce_auth_changes(api, grpc);
     enforce_fence(api);
     streams_check(api);

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "base/number.h"
+
 /* The sessions of one user. Freed with the last of them. */
 struct session_owner {
     uint64_t key;
@@ -74,6 +76,7 @@ void sessions_done(struct sessions *s)
 {
     while (s->io && !list_is_empty(&s->used))
         session_forget(s, LIST_ENTRY(s->used.next, struct session, link));
+    cluster_clock_done(&s->clock);
     map_done(&s->by_token);
     map_done(&s->owners);
 }
@@ -83,14 +86,15 @@ void sessions_done(struct sessions *s)
 /* A key may arrive long after its creation, on a standby or after a partition. Only wall clocks
  * reveal this, and they may be skewed, so a small delay is ignored. At startup the whole delay
  * counts, or a restart would revive expired tokens. */
-static uint64_t arrival_age_ms(const struct sessions *s, const struct auth_token_key *key)
+static uint64_t late_after_ms(const struct sessions *s, const struct auth_token_key *key)
 {
-    uint64_t wall_ms = s->io->ops->wall_ms(s->io);
-    uint64_t age_ms = wall_ms > key->created_ms ? wall_ms - key->created_ms : 0;
-    uint64_t skew_ms = s->ttl_ms / 2 < SESSIONS_SKEW_MS_MAX ? s->ttl_ms / 2 : SESSIONS_SKEW_MS_MAX;
-    if (!s->has_seen_keys)
-        return age_ms;
-    return age_ms > skew_ms ? age_ms - skew_ms : 0;
+    return key->created_ms + (s->has_seen_keys ? min_u64(s->ttl_ms / 2, SESSIONS_SKEW_MS_MAX) : 0);
+}
+
+static uint64_t arrival_age_ms(const struct sessions *s, size_t i, uint64_t wall_ms)
+{
+    uint64_t late_ms = s->keys[i].late_after_ms + (io_now_ms(s->io) - s->keys[i].seen_ms);
+    return wall_ms > late_ms ? wall_ms - late_ms : 0;
 }
 
 void sessions_track_keys(struct sessions *s, const struct auth_status *auth)
@@ -104,7 +108,8 @@ void sessions_track_keys(struct sessions *s, const struct auth_status *auth)
         s->keys[1] = s->keys[0];
         s->keys[0].id = key->id;
         s->keys[0].seen_ms = io_now_ms(s->io);
-        s->keys[0].arrival_age_ms = arrival_age_ms(s, key);
+        s->keys[0].late_after_ms = late_after_ms(s, key);
+        s->keys[0].arrival_age_ms = arrival_age_ms(s, 0, cluster_clock_ms(&s->clock, s->io));
     }
     s->has_seen_keys = true;
 }
@@ -114,8 +119,14 @@ static uint64_t key_age_ms(struct sessions *s, const struct auth_status *auth, u
 {
     sessions_track_keys(s, auth); /* the key may have been applied in this turn */
     for (size_t i = 0; i < AUTH_TOKEN_KEYS; i++) {
-        if (id != 0 && s->keys[i].id == id)
-            return io_now_ms(s->io) - s->keys[i].seen_ms + s->keys[i].arrival_age_ms;
+        if (id == 0 || s->keys[i].id != id)
+            continue;
+        /* At startup, keys are seen before the others can tell us that our clock is ahead. */
+        uint64_t wall_ms = cluster_clock_ms(&s->clock, s->io);
+        if (wall_ms + CLUSTER_CLOCK_TOLERANCE_MS < s->io->ops->wall_ms(s->io))
+            s->keys[i].arrival_age_ms =
+                min_u64(s->keys[i].arrival_age_ms, arrival_age_ms(s, i, wall_ms));
+        return io_now_ms(s->io) - s->keys[i].seen_ms + s->keys[i].arrival_age_ms;
     }
     return UINT64_MAX;
 }
@@ -125,7 +136,7 @@ static uint64_t key_age_ms(struct sessions *s, const struct auth_status *auth, u
 uint32_t sessions_key_age_s(struct sessions *s, const struct auth_status *auth)
 {
     const struct auth_token_key *key = &auth->token_keys[0];
-    uint64_t wall_ms = s->io->ops->wall_ms(s->io);
+    uint64_t wall_ms = cluster_clock_ms(&s->clock, s->io);
     uint64_t age_ms = key_age_ms(s, auth, key->id);
     if (wall_ms > key->created_ms && wall_ms - key->created_ms > age_ms)
         age_ms = wall_ms - key->created_ms;

@@ -8,7 +8,8 @@
  * token records how old its key was at login, and the member knows how old the key is now. A key
  * signs for one TTL and is accepted for at most two. When a member first sees a key, it computes
  * the key's age from its creation time, allowing for clock skew of up to SESSIONS_SKEW_MS_MAX or
- * half a TTL, whichever is less. From then on, it tracks the age with the monotonic clock.
+ * half a TTL, whichever is less. From then on, it tracks the age with the monotonic clock. Wall
+ * clock times come from cluster_clock.h, so one wrong clock does not matter.
  *
  * Owner:    struct services.
  * Thread:   the event loop.
@@ -21,6 +22,7 @@
 
 #include "base/io.h"
 #include "base/map.h"
+#include "server/auth/cluster_clock.h"
 #include "server/auth/jwt.h"
 #include "server/auth/token.h"
 
@@ -47,15 +49,17 @@ struct sessions {
     struct io *io;
     const struct jwt *jwt; /* NULL: tokens are simple */
     uint64_t ttl_ms;
-    struct map by_token; /* by map_key_of the token */
-    struct list used;    /* least recently used first */
-    struct map owners;   /* by map_key_of the user name */
+    struct cluster_clock clock; /* polled by the owner */
+    struct map by_token;        /* by map_key_of the token */
+    struct list used;           /* least recently used first */
+    struct map owners;          /* by map_key_of the user name */
     struct list owners_by_size[SESSIONS_SIZE_CLASSES];
     struct {
         uint64_t id;
         uint64_t seen_ms;
         uint64_t arrival_age_ms;
-    } keys[AUTH_TOKEN_KEYS]; /* newest first */
+        uint64_t late_after_ms; /* Unix time: its creation, plus the allowance for skew */
+    } keys[AUTH_TOKEN_KEYS];    /* newest first */
     bool has_seen_keys;
     struct rejected_token {
         uint64_t key;     /* map_key_of the token, which also selects the slot */

@@ -98,7 +98,7 @@ static void key_propose(struct login *l)
         secret[i] = io->ops->random(io);
     Holdfastpb__TokenKey key = HOLDFASTPB__TOKEN_KEY__INIT;
     key.id = api_auth(l->call->api)->token_keys[0].id + 1;
-    key.created_ms = io->ops->wall_ms(io);
+    key.created_ms = cluster_clock_ms(&l->call->api->sessions.clock, io);
     key.secret = (ProtobufCBinaryData){ sizeof secret, (uint8_t *)secret };
     Holdfastpb__Command command = PB_COMMAND(TOKEN_KEY, token_key, &key);
     if (!pb_arena_pack(l->call->arena, &command.base, &l->key_request.command)) {

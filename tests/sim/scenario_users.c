@@ -642,7 +642,36 @@ static void test_shared_token(struct scenario_run *s)
         scenario_advance(s, 10);
 }
 
+static void expect_tokens_work_everywhere(struct scenario_run *s)
+{
+    for (uint32_t issuer = 0; issuer < s->sim->options.node_count; issuer++) {
+        scenario_login(s, issuer, true);
+        for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+            scenario_put(s, i, "k", "v");
+    }
+}
+
+/* The member with the wrong clock may or may not be the one that creates the token key. */
+static void test_one_wrong_clock(struct scenario_run *s)
+{
+    enum { SKEW_MS = 7 * 60 * 1000 };
+    uint32_t wrong = (uint32_t)prng_below(&s->rng, s->sim->options.node_count);
+    scenario_host(s, wrong)->clock_offset_ms = prng_below(&s->rng, 2) ? SKEW_MS : -SKEW_MS;
+    scenario_start(s);
+    scenario_enable_auth(s);
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+    expect_tokens_work_everywhere(s);
+    sim_host_kill(scenario_host(s, wrong));
+    scenario_advance(s, 100);
+    scenario_start_node(s, wrong);
+    scenario_advance(s, 5 * SCENARIO_ELECTION_MS);
+    scenario_reconnect(s);
+    expect_tokens_work_everywhere(s);
+}
+
 const struct scenario scenarios_of_users[] = {
+    { "one-wrong-clock", "tokens work on all members although one clock is seven minutes off",
+      test_one_wrong_clock, 0 },
     { "first-catch-up", "a member that has never caught up serves no client", test_first_catch_up,
       0 },
     { "early-request", "a request waits for a cluster that is bootstrapping", test_early_request,

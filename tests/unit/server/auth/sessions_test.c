@@ -146,6 +146,45 @@ Test(sessions, skewed_clocks_do_not_reject_a_new_token)
     cr_assert(is_valid_after((uint64_t)-100 * TTL_MS)); /* the creator's clock is ahead */
 }
 
+/* Records that another member's clock differs from ours by this much. */
+static void peer_clock_set(size_t i, int64_t offset_ms)
+{
+    sessions.clock.peers[i] = (struct cluster_clock_peer){
+        .member = i + 1,
+        .last = { io_now_ms(fake_io_io(io)), wall_ms(), wall_ms() + (uint64_t)offset_ms },
+    };
+}
+
+Test(sessions, a_majority_overrules_a_clock_that_is_ahead)
+{
+    enum { AHEAD_MS = 42 * TTL_MS };
+    cr_assert_not(is_valid_after(AHEAD_MS)); /* at startup, before any reading */
+    peer_clock_set(0, -AHEAD_MS);
+    sessions.clock.peers[1].member = 2;
+    cr_assert(sessions_need_key(&sessions, &auth), "one of three is no majority");
+    peer_clock_set(1, -AHEAD_MS);
+    cr_assert_not(sessions_need_key(&sessions, &auth));
+    cr_assert_eq(sessions_key_age_s(&sessions, &auth), 0);
+    cr_assert(is_valid_after(AHEAD_MS));
+    cr_assert_not(is_valid_after(AHEAD_MS + TTL_MS + TTL_MS / 2), "a late key is still old");
+}
+
+Test(sessions, only_a_majority_changes_the_time)
+{
+    static const int64_t rows[][3] = {
+        /* two peers, and the result */
+        { -60000, 0, 0 },           { 60000, 0, 0 },         { -60000, 60000, 0 },
+        { -60000, -90000, -60000 }, { 90000, 60000, 60000 }, { 4000, 4000, 0 },
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        peer_clock_set(0, rows[i][0]);
+        peer_clock_set(1, rows[i][1]);
+        fake_io_advance(io, TTL_MS);
+        cr_assert_eq(cluster_clock_ms(&sessions.clock, fake_io_io(io)),
+                     wall_ms() + (uint64_t)rows[i][2], "row %zu", i);
+    }
+}
+
 /* The monotonic clock starts at boot. */
 Test(sessions, a_key_may_be_older_than_the_uptime)
 {
