@@ -123,6 +123,7 @@ struct grpc_counters {
     uint64_t calls_too_large;
     uint64_t calls_refused;     /* over a limit on calls, streams, or request or response bytes */
     uint64_t calls_malformed;   /* reset for invalid headers or length */
+    uint64_t calls_delayed;     /* waited for request memory */
     uint64_t calls_stalled;     /* streams that timed out without progress */
     uint64_t calls_anonymous;   /* timed out after GRPC_ANONYMOUS_CALL_MS */
     uint64_t responses_refused; /* over response_bytes_max or GRPC_MESSAGE_BYTES_MAX */

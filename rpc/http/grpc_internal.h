@@ -1,10 +1,11 @@
 /* grpc_internal.h: shared by grpc_server.c (listeners, connections), grpc_recv.c (requests),
- * grpc_upload.c (their timeouts) and grpc.c (the functions that a handler may call). */
+ * grpc_upload.c (their pacing) and grpc.c (the functions that a handler may call). */
 #ifndef RPC_HTTP_GRPC_INTERNAL_H
 #define RPC_HTTP_GRPC_INTERNAL_H
 
 #include "rpc/http/grpc.h"
 #include "rpc/http/grpc_codec.h"
+#include "rpc/http/grpc_local.h"
 #include "rpc/http/http1.h"
 #include "rpc/http/http2_request.h"
 
@@ -66,6 +67,7 @@ struct grpc_call {
 
     struct grpc_prefix prefix;
     struct grpc_in in;
+    struct grpc_reservation reservation;
     struct slice message; /* of a unary call, kept until the request has ended */
     bool message_seen;
     bool message_borrowed; /* the message is in the receive buffer, until on_batch_end */
@@ -97,6 +99,7 @@ struct grpc_server {
     size_t spare_count;
     struct list uploads; /* ordered by last progress, oldest first */
     struct timer upload_timer;
+    struct list reservations;  /* waiting, oldest first */
     uint64_t deadlines_end_us; /* end of this turn's slice for expiring calls; 0: not started */
 
     bool closing;
@@ -148,6 +151,15 @@ void grpc_call_on_deadline(void *owner);
 
 /* Tracks upload progress, since a stalled upload holds memory that other clients need. */
 void grpc_call_track_upload(struct grpc_call *call);
+
+/* Reserves memory for a unary call's message, whose prefix has just arrived. */
+void grpc_call_reserve_message(struct grpc_call *call);
+
+/* Resumes the requests for which there is memory now. */
+void grpc_server_grant_reservations(struct grpc_server *server);
+
+/* Rejects the call because it does not fit in its budget. */
+void grpc_call_refuse_over_budget(struct grpc_call *call);
 
 /* Fails requests whose clients have stopped sending. */
 void grpc_server_on_upload_time(void *owner);

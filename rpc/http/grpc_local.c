@@ -112,6 +112,12 @@ void grpc_local_release(struct conn *c, size_t bytes)
     budget_release(conn_account(c), BUDGET_REQUEST_BYTES, bytes);
 }
 
+void grpc_local_transfer(struct grpc_local *l, uint64_t *charged_bytes)
+{
+    ((struct grpc_call *)l->stream)->in.charged_bytes += *charged_bytes;
+    *charged_bytes = 0;
+}
+
 static size_t left_bytes(const struct http2_out *out, size_t status_bytes)
 {
     return out->size - out->sent - status_bytes;

@@ -56,9 +56,40 @@ enum grpc_caller grpc_local_identify(struct grpc_server *server, struct conn *c,
  * GRPC_ANONYMOUS_MESSAGE_BYTES_MAX in another encoding. */
 void grpc_local_refuse_anonymous(struct grpc_local *l);
 
+/* Memory for a large request, which is charged in full before the request is received. Requests
+ * that were admitted piecemeal could use up the budget without any of them being complete. */
+struct grpc_reservation {
+    struct conn *conn;
+    uint64_t *charged_bytes; /* the owner's charge of BUDGET_REQUEST_BYTES, which it releases */
+    /* Tells the owner to stop or resume receiving. */
+    void (*set_paused)(struct grpc_reservation *r, bool is_paused);
+    void *owner;
+    /* Internal. */
+    uint64_t wanted_bytes; /* 0: not waiting */
+    struct list link;      /* in server->reservations, while waiting */
+};
+
+/* Reserves memory if the request is larger than HTTP2_INITIAL_WINDOW_BYTES, and pauses the request
+ * until that is possible. Meanwhile the owner may buffer that many bytes without charging for them.
+ * If too many requests are waiting already, it reserves nothing and does not pause. */
+void grpc_reservation_begin(struct grpc_reservation *r, struct grpc_server *server,
+                            uint64_t request_bytes);
+
+/* Stops waiting. Safe to call twice, or on a zeroed struct. */
+void grpc_reservation_end(struct grpc_reservation *r);
+
+static inline bool grpc_reservation_is_waiting(const struct grpc_reservation *r)
+{
+    return r->wanted_bytes > 0;
+}
+
 /* Charges for a request that is being buffered, as over HTTP/2. Returns false if over budget. */
 bool grpc_local_reserve(struct grpc_server *server, struct conn *c, size_t bytes);
 void grpc_local_release(struct conn *c, size_t bytes);
+
+/* Passes such a charge, or a reservation, on to the call before its request is sent, and zeroes
+ * *charged_bytes. A charge that is released might not be available again. */
+void grpc_local_transfer(struct grpc_local *l, uint64_t *charged_bytes);
 
 /* Gets the next response. Returns false if none is available yet. */
 bool grpc_local_next(struct grpc_local *l, struct slice *ret_message);

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "rpc/http/grpc_internal.h"
 #include "rpc/http/gunzip.h"
 
@@ -124,6 +125,15 @@ static void in_release(struct grpc_call *call)
     in_free(call);
 }
 
+/* Frees the message of a pending request, and releases the unused part of its reservation. */
+static void in_trim(struct grpc_call *call, size_t message_bytes)
+{
+    uint64_t bytes = max_u64(message_bytes, arena_charge(call, call->arena.total_bytes));
+    if (bytes < call->in.charged_bytes)
+        budget_adjust(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.charged_bytes, bytes);
+    in_free(call);
+}
+
 /* Clears everything but the memory that the next call may reuse. */
 static void call_clear(struct grpc_call *call)
 {
@@ -131,6 +141,7 @@ static void call_clear(struct grpc_call *call)
     struct http2_out out = call->stream.out;
     call->arena.meter = NULL;
     struct arena arena = call->arena;
+    grpc_reservation_end(&call->reservation);
     in_release(call);
     buffer_done(&call->head);
     budget_release(grpc_account_of(call), BUDGET_HEADER_BYTES, call->header_bytes);
@@ -306,14 +317,6 @@ static void refuse_path(struct grpc_call *call)
                          text_size(service), (const char *)service.data);
 }
 
-static void refuse_over_budget(struct grpc_call *call)
-{
-    struct grpc_server *server = call->server;
-    const char *text = server->options.request_bytes_full;
-    server->counters.calls_refused++;
-    grpc_call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED, "%s", text ? text : "too many requests");
-}
-
 /* Streams stay open indefinitely. If they could use up a connection's calls, its other requests
  * would all get REFUSED_STREAM, which clients retry without reporting an error. */
 static void refuse_stream(struct grpc_call *call)
@@ -350,7 +353,7 @@ static void call_drop_arena(struct grpc_call *call)
 
 static void headers_refuse(struct grpc_call *call)
 {
-    refuse_over_budget(call);
+    grpc_call_refuse_over_budget(call);
     call_drop_arena(call);
 }
 
@@ -417,7 +420,7 @@ static bool in_charge(struct grpc_call *call, uint64_t bytes)
     if (bytes <= call->in.charged_bytes ||
         budget_resize(grpc_account_of(call), BUDGET_REQUEST_BYTES, &call->in.charged_bytes, bytes))
         return true;
-    refuse_over_budget(call);
+    grpc_call_refuse_over_budget(call);
     return false;
 }
 
@@ -426,13 +429,17 @@ static bool in_append(struct grpc_call *call, struct slice bytes, size_t message
 {
     struct grpc_in *in = &call->in;
     size_t need = in->size + bytes.size;
+    /* Flow control keeps a waiting call within the window, which is charged already. */
+    if (grpc_reservation_is_waiting(&call->reservation))
+        message_bytes = HTTP2_INITIAL_WINDOW_BYTES;
+    bool is_charged = grpc_reservation_is_waiting(&call->reservation) && need <= message_bytes;
     if (need > in->capacity) {
         size_t capacity = in->capacity * 2 > IN_BYTES_MIN ? in->capacity * 2 : IN_BYTES_MIN;
         if (capacity > message_bytes)
             capacity = message_bytes;
         if (capacity < need)
             capacity = need;
-        if (!in_charge(call, capacity))
+        if (!is_charged && !in_charge(call, capacity))
             return false;
         uint8_t *data = realloc(in->data, capacity);
         if (!data) {
@@ -487,7 +494,7 @@ static void call_dispatch(struct grpc_call *call, struct slice message)
 {
     /* The handler checks the credentials against the current state, so the budget must too. */
     if (!grpc_call_reidentify(call)) {
-        refuse_over_budget(call);
+        grpc_call_refuse_over_budget(call);
         return;
     }
     call->server->method_counters[call->method - call->server->options.methods].received++;
@@ -588,6 +595,7 @@ static bool on_prefix_bytes(struct grpc_call *call, struct slice *bytes)
                          "non-client-streaming RPC");
         return false;
     }
+    grpc_call_reserve_message(call);
     return true;
 }
 
@@ -638,7 +646,7 @@ static void on_request_end(struct http2_stream *s)
         if (s->finished)
             in_release(call);
         else
-            in_free(call);
+            in_trim(call, message.size);
     }
 }
 

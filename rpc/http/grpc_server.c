@@ -230,6 +230,7 @@ enum grpc_err grpc_server_open(struct grpc_server **ret_s, const struct grpc_opt
     list_init(&s->in_batch);
     list_init(&s->drained);
     list_init(&s->uploads);
+    list_init(&s->reservations);
     timer_init(&s->upload_timer, grpc_server_on_upload_time, s);
     list_init(&s->ready_locals);
     list_init(&s->spare);
@@ -420,6 +421,7 @@ void grpc_server_flush(struct grpc_server *s)
     run_drained(s);
     run_ready_locals(s);
     conn_set_flush(&s->conns);
+    grpc_server_grant_reservations(s); /* calls release their memory as they are flushed */
     if (!s->closing || !listeners_are_closed(s) || s->conns.count > 0)
         return;
     io_timer_cancel(s->options.io, &s->grace);

@@ -1,5 +1,106 @@
-/* Times out gRPC requests whose clients have stopped sending. */
+/* Makes large requests wait for memory, and times out those whose clients have stopped sending. */
 #include "rpc/http/grpc_internal.h"
+
+enum {
+    HEADROOM_BYTES = 256 << 10, /* left for small requests, which cannot wait */
+    /* Waiting requests leave this much of the backlog, since a connection that exceeds it is
+     * closed. */
+    BACKLOG_FREE_BYTES_MIN = 4 << 20,
+};
+
+void grpc_call_refuse_over_budget(struct grpc_call *call)
+{
+    struct grpc_server *server = call->server;
+    const char *text = server->options.request_bytes_full;
+    server->counters.calls_refused++;
+    grpc_call_refuse(call, "200", GRPC_RESOURCE_EXHAUSTED, "%s", text ? text : "too many requests");
+}
+
+/* ---- reservations ---- */
+
+static bool try_charge(struct grpc_reservation *r, uint64_t bytes)
+{
+    struct budget_account *account = conn_account(r->conn);
+    if (budget_available(account, BUDGET_REQUEST_BYTES) < bytes + HEADROOM_BYTES)
+        return false;
+    budget_adjust(account, BUDGET_REQUEST_BYTES, r->charged_bytes, *r->charged_bytes + bytes);
+    return true;
+}
+
+/* What a waiting request has received counts as unprocessed input. If it were request memory, the
+ * waiting requests could keep each other from ever being admitted. */
+void grpc_reservation_begin(struct grpc_reservation *r, struct grpc_server *server,
+                            uint64_t request_bytes)
+{
+    if (request_bytes <= HTTP2_INITIAL_WINDOW_BYTES)
+        return;
+    struct budget_account *account = conn_account(r->conn);
+    /* A write is held both decoded and as a command, in an arena that has some unused space. */
+    uint64_t bytes = 2 * request_bytes + request_bytes / 4;
+    /* A connection's share is little more than a third of the limit. */
+    bool can_fit = bytes + HEADROOM_BYTES <= server->options.request_bytes_max / 3;
+    bool waits = can_fit && !try_charge(r, bytes) &&
+                 budget_available(account, BUDGET_BACKLOG_BYTES) >= BACKLOG_FREE_BYTES_MIN &&
+                 budget_take(account, BUDGET_BACKLOG_BYTES, HTTP2_INITIAL_WINDOW_BYTES);
+    if (waits) {
+        r->wanted_bytes = bytes;
+        list_init(&r->link);
+        list_push_back(&server->reservations, &r->link);
+        server->counters.calls_delayed++;
+    }
+    r->set_paused(r, waits);
+}
+
+void grpc_reservation_end(struct grpc_reservation *r)
+{
+    if (!grpc_reservation_is_waiting(r))
+        return;
+    r->wanted_bytes = 0;
+    list_remove(&r->link);
+    budget_release(conn_account(r->conn), BUDGET_BACKLOG_BYTES, HTTP2_INITIAL_WINDOW_BYTES);
+}
+
+/* The limit on the backlog keeps this list to a few hundred. */
+void grpc_server_grant_reservations(struct grpc_server *server)
+{
+    for (struct list *at = server->reservations.next; at != &server->reservations;) {
+        struct grpc_reservation *r = LIST_ENTRY(at, struct grpc_reservation, link);
+        at = at->next;
+        if (r->conn->ending || !try_charge(r, r->wanted_bytes))
+            continue;
+        grpc_reservation_end(r);
+        r->set_paused(r, false);
+        io_wake_at(server->options.io, io_now_ms(server->options.io));
+    }
+}
+
+static void call_set_paused(struct grpc_reservation *r, bool is_paused)
+{
+    struct grpc_call *call = r->owner;
+    http2_stream_set_paused(&call->stream, is_paused);
+    call->upload_bytes = GRPC_PROGRESS_BYTES; /* the wait does not count as a stall */
+    grpc_call_track_upload(call);
+}
+
+void grpc_call_reserve_message(struct grpc_call *call)
+{
+    struct http2 *session = call->stream.session;
+    uint32_t bytes = grpc_prefix_message_bytes(&call->prefix);
+    if (!session->ng) /* a local call has its message already */
+        return;
+    if (call->method->client_streams) { /* it cannot wait: its window may be large by now */
+        if (bytes > HTTP2_INITIAL_WINDOW_BYTES)
+            http2_stream_set_paused(&call->stream, false);
+        return;
+    }
+    call->reservation = (struct grpc_reservation){ .conn = session->conn,
+                                                   .charged_bytes = &call->in.charged_bytes,
+                                                   .set_paused = call_set_paused,
+                                                   .owner = call };
+    grpc_reservation_begin(&call->reservation, call->server, bytes);
+}
+
+/* ---- timeouts ---- */
 
 /* Returns whether the client has yet to send part of a message. */
 static bool is_uploading(const struct grpc_call *call)
@@ -40,6 +141,10 @@ void grpc_server_on_upload_time(void *owner)
         list_remove(&call->upload_link);
         if (!is_uploading(call))
             continue;
+        if (grpc_reservation_is_waiting(&call->reservation)) {
+            grpc_call_refuse_over_budget(call);
+            continue;
+        }
         server->counters.calls_stalled++;
         grpc_call_refuse(call, "200", GRPC_UNAVAILABLE, "request timed out: no progress for %d s",
                          GRPC_UPLOAD_STALL_MS / 1000);

@@ -191,6 +191,15 @@ static void abort_request(struct http_request *request, enum conn_end why)
     conn_fail(request->conn, why);
 }
 
+/* The body waits in the connection's backlog, and then in the kernel. */
+static void set_paused(struct http_request *request, bool is_paused)
+{
+    if (is_paused)
+        conn_suspend_input(request->conn);
+    else
+        conn_resume_input(request->conn);
+}
+
 static bool to_websocket(struct http_request *request)
 {
     struct http1 *h = http1_of_request(request);
@@ -199,7 +208,7 @@ static bool to_websocket(struct http_request *request)
     return h->websocket != NULL;
 }
 
-static const struct http_transport transport = { wake, abort_request, to_websocket };
+static const struct http_transport transport = { wake, abort_request, set_paused, to_websocket };
 
 /* ---- receiving ---- */
 
@@ -279,7 +288,7 @@ size_t http1_recv(struct http1 *h, struct slice bytes)
     bool was_open = h->is_open;
     while (bytes.size > 0 && takes_bytes(h)) {
         parse(h, &bytes);
-        if (bytes.size > 0 && h->is_open && conn_must_yield(h->conn))
+        if (bytes.size > 0 && h->is_open && (h->conn->suspended || conn_must_yield(h->conn)))
             break;
     }
     size_t taken = size - bytes.size;

@@ -31,6 +31,17 @@ int http2_stream_reset(struct http2_stream *s, uint32_t error_code)
     return nghttp2_submit_rst_stream(s->session->ng, NGHTTP2_FLAG_NONE, s->id, error_code);
 }
 
+/* nghttp2 grants no credit for a window of 0, but accepts the data that it has already allowed. */
+void http2_stream_set_paused(struct http2_stream *s, bool is_paused)
+{
+    struct http2 *h = s->session;
+    s->is_paused = is_paused;
+    if (nghttp2_session_set_local_window_size(h->ng, NGHTTP2_FLAG_NONE, s->id,
+                                              is_paused ? 0 : HTTP2_WINDOW_BYTES) != 0)
+        conn_fail(h->conn, CONN_END_NOMEM);
+    conn_mark_dirty(h->conn);
+}
+
 /* Resets a malformed stream (RFC 9113 §8.1.1) without executing its request. */
 static int stream_drop(struct http2 *h, struct http2_stream *s, uint32_t error_code)
 {
@@ -128,6 +139,8 @@ static int on_data(nghttp2_session *ng, uint8_t flags, int32_t id, const uint8_t
         return 0;
     if (!http2_fields_take_body(&s->fields, size))
         return stream_drop(h, s, NGHTTP2_PROTOCOL_ERROR);
+    if (s->is_paused) /* a late acknowledgement of our SETTINGS enlarges every window */
+        http2_stream_set_paused(s, true);
     http2_stream_events(s)->data(s, slice_of(data, size));
     return 0;
 }
@@ -320,7 +333,7 @@ static bool settings_submit(struct http2 *h)
     uint32_t stream_count_max = h->env->options.stream_count_max;
     const nghttp2_settings_entry settings[] = {
         { NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, stream_count_max },
-        { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, HTTP2_WINDOW_BYTES },
+        { NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, HTTP2_INITIAL_WINDOW_BYTES },
         { NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, HTTP2_HEADER_BYTES_MAX },
         /* Without this setting nghttp2 keeps each closed stream for the priority tree. */
         { NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1 },

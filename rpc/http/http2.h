@@ -31,7 +31,8 @@
 #include "rpc/wire/conn.h"
 
 enum {
-    HTTP2_WINDOW_BYTES = 1 << 20, /* per stream and per connection: fits a full request */
+    HTTP2_WINDOW_BYTES = 1 << 20, /* per connection, and for a stream that has been resumed */
+    HTTP2_INITIAL_WINDOW_BYTES = 128 * 1024, /* per stream: all that a paused one may receive */
     HTTP2_HEADER_BYTES_MAX = 16 * 1024,
     /* A header list this long closes the connection. It is no accident: a few bytes of HPACK table
      * references can expand to megabytes. */
@@ -69,6 +70,7 @@ struct http2_stream {
     bool is_interleaved;    /* interleaved with other streams, frame by frame */
     bool reports_drained;   /* call events->drained once all output is sent */
     bool closed;
+    bool is_paused;  /* by http2_stream_set_paused */
     bool is_dropped; /* being reset, and further input is ignored */
     uint8_t status;
     size_t status_bytes; /* size of the status text at the end of `out` */
@@ -213,5 +215,9 @@ static inline size_t http2_stream_waiting_bytes(const struct http2_stream *s)
 
 /* Frees the buffer of a closed stream that will not be reused. */
 void http2_stream_done(struct http2_stream *s);
+
+/* Stops or resumes granting flow control credit for the request. Resuming also enlarges its
+ * window. */
+void http2_stream_set_paused(struct http2_stream *s, bool is_paused);
 
 #endif

@@ -51,7 +51,12 @@ static void abort_request(struct http_request *h, enum conn_end why)
     conn_mark_dirty(h->conn);
 }
 
-static const struct http_transport transport = { .wake = wake, .abort = abort_request };
+static void set_paused(struct http_request *h, bool is_paused)
+{
+    http2_stream_set_paused(request_of(h)->stream, is_paused);
+}
+
+static const struct http_transport transport = { wake, abort_request, set_paused, NULL };
 
 /* ---- timeouts ---- */
 

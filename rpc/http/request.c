@@ -85,6 +85,11 @@ void http_handle(struct http_request *h, const struct http_handler *handler, voi
     h->data = data;
 }
 
+void http_set_paused(struct http_request *h, bool is_paused)
+{
+    h->transport->set_paused(h, is_paused);
+}
+
 /* Searches a header's token list, case-insensitively. */
 static bool header_has(const struct http_request *h, const char *name, const char *token)
 {

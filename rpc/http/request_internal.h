@@ -10,6 +10,7 @@ struct http_transport {
     void (*wake)(struct http_request *h);
     /* Abandons the request. It is closed later, never within this call. */
     void (*abort)(struct http_request *h, enum conn_end why);
+    void (*set_paused)(struct http_request *h, bool is_paused);
     bool (*to_websocket)(struct http_request *h); /* NULL: not supported */
 };
 

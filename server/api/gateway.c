@@ -26,9 +26,10 @@ struct gateway_call {
     bool is_anonymous;
     /* JSON that has not been converted to a message yet. */
     struct buffer text;
-    size_t text_reserved_bytes; /* with grpc_local_reserve */
-    struct json_scan scan;      /* of a stream's incomplete value */
-    bool ignores_input;         /* discard further input */
+    uint64_t text_reserved_bytes; /* with grpc_local_reserve, or by `reservation` */
+    struct grpc_reservation reservation;
+    struct json_scan scan; /* of a stream's incomplete value */
+    bool ignores_input;    /* discard further input */
     /* The response message being written. */
     struct json_write response_writer;
     bool is_writing;
@@ -102,6 +103,7 @@ static void refuse(struct http_request *h, enum grpc_status status, struct slice
 static void text_clear(struct http_request *h)
 {
     struct gateway_call *g = h->data;
+    grpc_reservation_end(&g->reservation);
     buffer_done(&g->text);
     grpc_local_release(h->conn, g->text_reserved_bytes);
     g->text_reserved_bytes = 0;
@@ -192,7 +194,10 @@ static bool text_add(struct http_request *h, struct slice bytes)
         return false;
     }
     bool fits = buffer_add(&g->text, bytes);
-    size_t grown_bytes = g->text.capacity - g->text_reserved_bytes;
+    bool is_charged =
+        g->text.capacity <= g->text_reserved_bytes ||
+        (grpc_reservation_is_waiting(&g->reservation) && size <= HTTP2_INITIAL_WINDOW_BYTES);
+    size_t grown_bytes = is_charged ? 0 : g->text.capacity - g->text_reserved_bytes;
     if (!fits || (grown_bytes > 0 && !grpc_local_reserve(grpc, h->conn, grown_bytes))) {
         text_clear(h);
         refuse(h, GRPC_RESOURCE_EXHAUSTED, slice_of_text("etcdserver: too many requests"));
@@ -200,6 +205,26 @@ static bool text_add(struct http_request *h, struct slice bytes)
     }
     g->text_reserved_bytes += grown_bytes;
     return true;
+}
+
+static void text_set_paused(struct grpc_reservation *r, bool is_paused)
+{
+    http_set_paused(r->owner, is_paused);
+}
+
+/* A body of unknown length cannot wait for memory, and is charged as it arrives. */
+static void text_reserve(struct http_request *h)
+{
+    struct gateway_call *g = h->data;
+    struct slice length = http_header(h, "content-length");
+    uint64_t bytes = length.data ? strtoull((const char *)length.data, NULL, 10) : 0;
+    if (g->is_anonymous || h->is_websocket || bytes > g->text.size_max)
+        return;
+    g->reservation = (struct grpc_reservation){ .conn = h->conn,
+                                                .charged_bytes = &g->text_reserved_bytes,
+                                                .set_paused = text_set_paused,
+                                                .owner = h };
+    grpc_reservation_begin(&g->reservation, g->gateway->grpc, bytes);
 }
 
 /* Converts the JSON to a packed message, which the caller frees. On failure, returns false and sets
@@ -241,6 +266,8 @@ static void unary_on_end(struct http_request *h)
     if (!message_from_json(g, &wire, &size, error)) {
         refuse(h, GRPC_INVALID_ARGUMENT, slice_of_text(error));
     } else if (call_begin(h)) {
+        if (g->text.size > HTTP2_INITIAL_WINDOW_BYTES)
+            grpc_local_transfer(&g->call, &g->text_reserved_bytes);
         text_clear(h);
         grpc_local_send(&g->call, slice_of(wire, size));
         grpc_local_half_close(&g->call);
@@ -448,5 +475,8 @@ void gateway_on_request(struct gateway *gateway, struct http_request *h)
     g->text = buffer_growable((size_t)gateway->message_bytes_max * GATEWAY_TEXT_FACTOR);
     json_scan_begin(&g->scan);
     http_handle(h, handler_of(method), g);
-    g->ignores_input = (method->traits & API_CLIENT_STREAMS) && !call_begin(h);
+    if (method->traits & API_CLIENT_STREAMS)
+        g->ignores_input = !call_begin(h);
+    else
+        text_reserve(h);
 }

@@ -239,6 +239,8 @@ static const struct metric metrics[] = {
       "Limit on holdfast_response_bytes." },
     { "holdfast_calls_malformed_total", COUNTER, AT(grpc.calls_malformed),
       "Requests reset because of invalid headers or an invalid length." },
+    { "holdfast_calls_delayed_total", COUNTER, AT(grpc.calls_delayed),
+      "Large requests that had to wait for request memory." },
     { "holdfast_calls_stalled_total", COUNTER, AT(grpc.calls_stalled),
       "Requests aborted because the client stopped sending them." },
     { "holdfast_calls_anonymous_expired_total", COUNTER, AT(grpc.calls_anonymous),

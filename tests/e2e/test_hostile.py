@@ -68,15 +68,14 @@ def streams(scenario):
     scenario.attacker().call(25000, fields("Watch/Watch"))
 
 
-def uploads(scenario, count=80):
-    """Each announces 2 MB, and sends just over half of it."""
+def uploads(scenario, count=500):
+    """Each announces 2 MB, and sends what the initial window allows. Most wait, until no more may."""
     attacker = scenario.attacker()
     attacker.send(frame(SETTINGS, flags=ACK))  # the node's larger window applies from here
     for _ in range(count):
         attacker.call(1, fields("KV/Put"))
         attacker.send(frame(DATA, struct.pack(">BI", 0, 2 * MB), 0, attacker.stream))
-        for _ in range(4):  # within the node's window
-            attacker.send(frame(DATA, bytes(16384), 0, attacker.stream) * 17)
+        attacker.send(frame(DATA, bytes(16384), 0, attacker.stream) * 7)
 
 
 def gzip_bombs(scenario):
@@ -135,7 +134,7 @@ def test_cap(node, scenario, attack):
 
 def test_uploads_that_never_end(node, scenario):
     before = metric(node, "holdfast_calls_stalled_total")
-    uploads(scenario, 40)
+    uploads(scenario, 20)
     with Rpc(node) as rpc:
         rpc.put(b"witness", bytes(MB))
     wait_until(lambda: metric(node, "holdfast_request_bytes") == 0, "their memory was not released")

@@ -1,13 +1,17 @@
 """A node's memory use during and after bursts of load."""
 
+import base64
+import json
 import os
 import subprocess
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from etcd3 import etcdrpc as pb
 
 from harness.cluster import BUILD, WAIT_S, Cluster, Node, leader_of, revision_of, wait_until
-from harness.metrics import MB, anon_bytes
+from harness.metrics import MB, anon_bytes, metric
 from harness.rpc import Client, Put
 
 DATA_BYTES = 170 * MB
@@ -95,6 +99,27 @@ def test_a_background_delete_and_its_replay_stay_under_a_data_limit():
         node.kill()
         with Client(node.start().wait_ready().endpoint) as client:
             assert client.range(b"0", range_end=b":", count_only=True).count == 0
+
+
+@pytest.mark.parametrize("protocol", ["grpc", "json", "json-http2"])
+def test_large_puts_wait_for_request_memory(protocol):
+    count = 30
+    body = json.dumps({"key": "aw==", "value": base64.b64encode(bytes(MB)).decode()}).encode()
+    with Cluster(1, ["--sizing-memory-bytes", str(512 * MB)]) as c, Client(c.start().endpoints) as client:
+        node = c.nodes[0]
+        url = node.client_url + "/v3/kv/put"
+        if protocol == "json-http2":  # on one connection
+            path = os.path.join(c.directory, "body")
+            with open(path, "wb") as file:
+                file.write(body)
+            subprocess.run(["nghttp", "-n", f"-m{count}", "-d", path, url], check=True, timeout=WAIT_S)
+        else:
+            put = {"grpc": lambda _: client.put(b"k", bytes(MB)),
+                   "json": lambda _: urllib.request.urlopen(url, body, WAIT_S).close()}[protocol]
+            with ThreadPoolExecutor(count) as threads:
+                list(threads.map(put, range(count)))
+        assert client.range(b"k").kvs[0].version == count
+        wait_until(lambda: metric(node, "holdfast_request_bytes") == 0)
 
 
 @pytest.mark.native("adds its own memory to the member's")

@@ -577,6 +577,31 @@ Test(grpc_call_bounds, small_pending_requests_keep_their_memory)
     cr_assert_eq(teardown_counters().calls_refused, 1);
 }
 
+/* Only one of these fits. The others wait, with no more than their initial windows received. */
+Test(grpc_call_bounds, large_requests_wait_for_memory)
+{
+    enum { BYTES = 1 << 20, COUNT = 12 };
+    struct grpc_options o = grpc_fixture_options();
+    o.request_bytes_max = 9 * BYTES;
+    setup_with(&o);
+    static uint8_t bytes[GRPC_PREFIX_BYTES + BYTES];
+    struct slice message =
+        slice_of(bytes, h2_message(bytes, 0, slice_of(bytes + GRPC_PREFIX_BYTES, BYTES)));
+    int32_t ids[COUNT];
+    for (int i = 0; i < COUNT; i++) {
+        struct h2_request q = { .path = i == 0 ? "/test.Echo/Hold" : "/test.Echo/Unary" };
+        ids[i] = h2_client_call(client, &q, message, true);
+    }
+    cr_assert_eq(call_path("/test.Echo/Unary", message_of("x"))->grpc_status, GRPC_OK);
+    cr_assert(h2_client_reset(client, ids[COUNT - 1], NGHTTP2_CANCEL));
+    cr_assert(h2_client_reset(client, ids[0], NGHTTP2_CANCEL));
+    for (int i = 1; i < COUNT - 1; i++)
+        cr_assert_eq(h2_client_wait(client, ids[i])->grpc_status, GRPC_OK, "call %d", i);
+    struct grpc_counters counters = teardown_counters();
+    cr_assert_gt(counters.calls_delayed, 0);
+    cr_assert_eq(counters.calls_refused, 0);
+}
+
 /* All pending responses share one limit. A response that fits is still sent. */
 Test(grpc_call_bounds, response_memory_limit_covers_all_calls)
 {
