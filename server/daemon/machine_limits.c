@@ -38,12 +38,12 @@ uint64_t machine_limits_fit_files(struct daemon_sizes *sizes, const struct optio
 
 static void shrink(struct daemon_sizes *sizes, uint64_t limit)
 {
-    enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 4, MEMTABLE_SHARE = 24, UNIDENTIFIED_SHARE = 4 };
+    enum { REQUESTS_SHARE = 32, RESPONSES_SHARE = 16, MEMTABLE_SHARE = 24, UNIDENTIFIED_SHARE = 4 };
     limit_unidentified(sizes, limit / UNIDENTIFIED_SHARE / PEER_HANDSHAKE_BYTES_MAX);
     if (limit / REQUESTS_SHARE < sizes->requests_bytes_max)
         sizes->requests_bytes_max = limit / REQUESTS_SHARE;
-    if (limit / RESPONSES_SHARE < sizes->responses_bytes_max)
-        sizes->responses_bytes_max = limit / RESPONSES_SHARE;
+    uint64_t responses_bytes = max_u64(limit / RESPONSES_SHARE, min_u64(limit / 4, 32 << 20));
+    sizes->responses_bytes_max = min_u64(sizes->responses_bytes_max, responses_bytes);
     if (limit / MEMTABLE_SHARE < sizes->memtable_bytes_max)
         sizes->memtable_bytes_max = limit / MEMTABLE_SHARE;
     /* A member that catches up fills its window of entries, and applies all of them. */
@@ -51,16 +51,30 @@ static void shrink(struct daemon_sizes *sizes, uint64_t limit)
         sizes->unflushed_bytes_max = limit / MEMTABLE_SHARE;
 }
 
-/* A call costs up to 12 KiB beyond its charges, and a watch about 500 bytes beyond its keys. */
+/* Returns the memory that clients can fill, apart from that of their calls (docs/sizing.md). */
+static uint64_t committed_bytes(const struct daemon_sizes *sizes)
+{
+    enum { WATCH_BYTES = 500, UNCOMMITTED_BYTES = 30 << 20, REQUESTS_BYTES_MIN = 18 << 20 };
+    /* In eighths of the response limit: queued, being built, being packed, and watch events. */
+    enum { RESPONSE_EIGHTHS = 8 + 13 + 8 + 12 };
+    return sizes->responses_bytes_max / 8 * RESPONSE_EIGHTHS +
+           max_u64(sizes->requests_bytes_max, REQUESTS_BYTES_MIN) + sizes->headers_bytes_max +
+           (uint64_t)sizes->watches_max * WATCH_BYTES + sizes->watch_keys_bytes_max +
+           3 * sizes->memtable_bytes_max + 3 * sizes->unflushed_bytes_max + UNCOMMITTED_BYTES;
+}
+
+/* Calls get the memory that the other limits leave. */
 static void shrink_clients(struct daemon_sizes *sizes, uint64_t memory_bytes)
 {
-    enum { MEMORY_PER_CALL = 20 << 10, MEMORY_PER_WATCH = 1024, MEMORY_MIN = 32 << 20 };
-    enum { HEADERS_SHARE = 32, WATCH_KEYS_SHARE = 4 };
+    enum { CALL_BYTES = 12 << 10, CALLS_MIN = 4096, MEMORY_PER_WATCH = 4096 };
+    enum { HEADERS_SHARE = 64, WATCH_KEYS_SHARE = 16, MEMORY_MIN = 128 << 20 };
     uint64_t limit = max_u64(memory_bytes, MEMORY_MIN);
-    sizes->calls_max = (uint32_t)min_u64(sizes->calls_max, limit / MEMORY_PER_CALL);
     sizes->headers_bytes_max = min_u64(sizes->headers_bytes_max, limit / HEADERS_SHARE);
     sizes->watches_max = (uint32_t)min_u64(sizes->watches_max, limit / MEMORY_PER_WATCH);
     sizes->watch_keys_bytes_max = min_u64(sizes->watch_keys_bytes_max, limit / WATCH_KEYS_SHARE);
+    uint64_t left_bytes = memory_bytes - min_u64(memory_bytes, committed_bytes(sizes));
+    sizes->calls_max =
+        (uint32_t)min_u64(sizes->calls_max, max_u64(left_bytes / CALL_BYTES, CALLS_MIN));
 }
 
 /* Returns the flag if it is set. Otherwise `value` grows in proportion to the memory above
