@@ -253,10 +253,11 @@ static void row_append(struct packer *p, MDB_val key, MDB_val row)
 static void range_each(struct packer *p, MDB_cursor *reader, const struct pack_range *range,
                        void (*fn)(struct packer *p, MDB_val key, MDB_val row))
 {
-    MDB_val key;
+    MDB_val key = val_of(&range->first);
     MDB_val row;
     for (uint64_t i = 0; i < range->row_count && p->rc == MDB_SUCCESS; i++) {
-        p->rc = i == 0 ? row_seek(reader, &range->first, &key, &row) : row_next(reader, &key, &row);
+        p->rc =
+            i == 0 ? mdb_cursor_get(reader, &key, &row, MDB_SET_KEY) : row_next(reader, &key, &row);
         if (p->rc == MDB_SUCCESS)
             fn(p, key, row);
     }
@@ -274,13 +275,13 @@ static void row_remove(struct packer *p, MDB_val key, MDB_val row)
 static int range_check(MDB_txn *txn, MDB_dbi dbi, const struct pack_range *range)
 {
     MDB_cursor *cursor;
-    MDB_val key;
+    MDB_val key = val_of(&range->first);
     MDB_val row;
     int rc = mdb_cursor_open(txn, dbi, &cursor);
     if (rc != MDB_SUCCESS)
         return rc;
     uint64_t rows = 0;
-    for (rc = row_seek(cursor, &range->first, &key, &row);
+    for (rc = mdb_cursor_get(cursor, &key, &row, MDB_SET_KEY);
          rc == MDB_SUCCESS && rows < range->row_count; rows++)
         rc = row_next(cursor, &key, &row);
     mdb_cursor_close(cursor);

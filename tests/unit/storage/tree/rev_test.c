@@ -511,3 +511,41 @@ Test(rev_tree, leftover_chunks_are_ignored_and_removed)
     cr_assert_eq(rev_tree_remove(txn, dbi, record.mod), STORE_OK);
     cr_assert_eq(row_count(), 0);
 }
+
+/* Puts revisions 2 to `last`, and then changes the 3 in its row's key, without moving the row. */
+static void revision_damage(int64_t last, uint8_t revision)
+{
+    for (int64_t main = 2; main <= last; main++) {
+        struct kv_record record =
+            store_rig_record(slice_of_text("k"), fill(5, 1), (struct kv_revision){ .main = main });
+        record_put(&record);
+    }
+    uint8_t *value = (uint8_t *)(uintptr_t)row_raw((uint8_t[16]){ [7] = 3 }).data;
+    value[7 - 16] = revision; /* the key precedes it, in a page that the transaction owns */
+}
+
+Test(rev_tree, seek_does_not_skip_a_damaged_revision)
+{
+    struct kv_record got;
+    bool found;
+    revision_damage(4, 2);
+    cr_assert_eq(rev_tree_next(txn, dbi, (struct kv_revision){ 3, 0 }, &arena, &got, &found),
+                 STORE_E_CORRUPT);
+    cr_assert_eq(rev_tree_next(txn, dbi, (struct kv_revision){ 2, 1 }, &arena, &got, &found),
+                 STORE_E_CORRUPT);
+}
+
+Test(rev_tree, remove_does_not_take_a_damaged_row_with_the_same_key)
+{
+    revision_damage(3, 2);
+    cr_assert_eq(rev_tree_remove(txn, dbi, (struct kv_revision){ .main = 2 }), STORE_E_CORRUPT);
+}
+
+Test(rev_tree, put_does_not_go_before_a_damaged_row)
+{
+    size_t bytes;
+    revision_damage(3, 7);
+    struct kv_record record =
+        store_rig_record(slice_of_text("k"), fill(5, 1), (struct kv_revision){ .main = 4 });
+    cr_assert_eq(rev_tree_put(txn, dbi, &record, &bytes), STORE_E_CORRUPT);
+}
