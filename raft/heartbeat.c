@@ -77,7 +77,8 @@ void raft_on_heartbeat(struct raft *r, const struct raft_msg *msg)
                           .heartbeat_result = { .round = msg->heartbeat.round,
                                                 .state = r->state,
                                                 .window_free_bytes = raft_log_free_bytes(&r->log),
-                                                .repair_id = raft_repair_id(r) },
+                                                .repair_id = raft_repair_id(r),
+                                                .is_damaged = r->is_damaged },
                       });
 }
 
@@ -122,6 +123,7 @@ void raft_on_heartbeat_result(struct raft *r, const struct raft_msg *msg)
         p->advanced_ms = r->now_ms;
         p->advanced_match = p->match;
     }
+    p->is_damaged = msg->heartbeat_result.is_damaged;
     p->window_free_bytes = msg->heartbeat_result.window_free_bytes;
     if (p->window_free_bytes > 0)
         p->retry_ms = 0;

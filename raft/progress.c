@@ -93,6 +93,7 @@ void raft_progress_reset(struct raft *r, struct raft_progress *p, uint64_t next)
     p->round = 0;
     p->window_free_bytes = 0;
     p->repairing = 0;
+    p->is_damaged = false;
     p->snapshot_requested = false;
     p->snapshot_retry_ms = 0;
     p->snapshot_backoff_ms = 0;

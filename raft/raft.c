@@ -341,6 +341,11 @@ void raft_set_may_vote(struct raft *r, bool may_vote)
     r->may_vote = may_vote;
 }
 
+void raft_set_damaged(struct raft *r, bool is_damaged)
+{
+    r->is_damaged = is_damaged;
+}
+
 void raft_set_passive(struct raft *r, bool is_passive)
 {
     r->is_passive = is_passive;
@@ -435,6 +440,7 @@ bool raft_member_progress(const struct raft *r, uint64_t member,
         .active = raft_progress_is_active(r, p),
         .heard_ms = p->heard_ms,
         .repairing = p->repairing != 0,
+        .is_damaged = p->is_damaged,
         .is_stalled = raft_progress_is_stalled(r, p, 1),
         .needs_snapshot = p->state == RAFT_PROGRESS_SNAPSHOT,
         .window_free_bytes = p->window_free_bytes,

@@ -107,6 +107,7 @@ struct raft_msg_heartbeat_result {
     struct raft_state_hash state; /* the follower's state hash */
     uint64_t window_free_bytes;
     uint64_t repair_id; /* nonzero: the sender is awaiting repair; unique per process start */
+    bool is_damaged;    /* raft_set_damaged */
 };
 
 struct raft_msg_read_index {
@@ -366,6 +367,7 @@ struct raft_start {
     struct raft_config config; /* as of `flushed`; empty on a joining member */
     struct raft_pos log_start; /* the log store starts after it; {0, 0}: at the beginning */
     struct raft_pos flushed;   /* applied, and in the log store rather than in memory */
+    uint64_t flushed_hash;     /* the state hash there (I5) */
     const struct raft_term_start *term_starts; /* of (log_start, flushed], ascending */
     uint32_t term_start_count;
     /* Durable data other than the term and vote was lost (I7). Until RAFT_EV_REPAIRED, this node
@@ -402,6 +404,10 @@ void raft_set_may_vote(struct raft *r, bool may_vote);
 /* While a follower is passive, it starts no election, not even as the only voter. Unlike one that
  * may not vote, it still accepts entries. */
 void raft_set_passive(struct raft *r, bool is_passive);
+
+/* Reports to the leader whether the caller has found damage in its state machine. The log is
+ * intact, so this has no effect on votes or quorums. */
+void raft_set_damaged(struct raft *r, bool is_damaged);
 
 /* Handles one event. Any result but RAFT_OK means that the event was rejected and nothing changed;
  * *ret_ready then contains only the deadline. */
@@ -504,6 +510,7 @@ struct raft_member_progress {
     bool active;       /* heard from within an election timeout */
     uint64_t heard_ms; /* last heard from; 0: not in this term */
     bool repairing;    /* excluded from quorums until it is repaired */
+    bool is_damaged;   /* as it last reported in this term (raft_set_damaged) */
     bool needs_snapshot;
     bool is_stalled;            /* RAFT_STALL_TIMEOUTS; also while it receives a large snapshot */
     uint64_t window_free_bytes; /* last reported free space; 0: unknown, or full */

@@ -60,6 +60,7 @@ struct raft_progress {
     uint64_t advanced_match; /* `match` at that time */
     uint64_t window_free_bytes;
     uint64_t repairing; /* the repair_id that it last reported; 0: healthy */
+    bool is_damaged;    /* as it last reported */
 
     bool snapshot_requested; /* the caller is sending a snapshot */
     uint64_t snapshot_retry_ms;
@@ -112,6 +113,7 @@ struct raft {
     bool is_started;
     bool may_vote;
     bool is_passive;
+    bool is_damaged;
     struct raft_pos campaign_floor;
     struct prng prng;
 

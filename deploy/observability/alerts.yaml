@@ -85,10 +85,10 @@ groups:
           runbook: docs/runbook.md#holdfastnospace
 
       - alert: HoldfastStateDiffers
-        expr: holdfast_alarm_corrupt{job!=""} == 1
+        expr: holdfast_state_differs{job!=""} == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has diverged from its peers and rejects client requests"
+          summary: "{{ $labels.instance }} has different data from another member"
           runbook: docs/runbook.md#holdfaststatediffers
 
       - alert: HoldfastStoreFillsUp

@@ -86,6 +86,7 @@ static void heartbeat_result_to_pb(struct raft_pb *pb, const struct raft_msg_hea
     pb->heartbeat_result.state = state_to_pb(pb, m->state);
     pb->heartbeat_result.window_free_bytes = m->window_free_bytes;
     pb->heartbeat_result.repair_id = m->repair_id;
+    pb->heartbeat_result.is_damaged = m->is_damaged;
 }
 
 static void raft_to_pb(struct raft_pb *pb, const struct raft_msg *msg)
@@ -304,6 +305,7 @@ static bool small_of_pb(const Holdfastpb__RaftMessage *pb, struct raft_msg *msg)
             .state = state_of_pb(pb->heartbeat_result->state),
             .window_free_bytes = pb->heartbeat_result->window_free_bytes,
             .repair_id = pb->heartbeat_result->repair_id,
+            .is_damaged = pb->heartbeat_result->is_damaged,
         };
         return true;
     case HOLDFASTPB__RAFT_MESSAGE__BODY_READ_INDEX:

@@ -8,6 +8,8 @@
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/feature_level.h"
 #include "server/cluster/spare.h"
+#include "server/node/replica/discard.h"
+#include "server/node/replica/integrity.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -332,6 +334,13 @@ static void handle_finish_upgrade(struct incoming *in)
     respond(in, is_supported ? ETCD_OK : ETCD_E_OLD_MEMBERS, 0, (struct slice){ 0 });
 }
 
+static void handle_repair(struct incoming *in, const Holdfastpb__RepairRequest *request)
+{
+    bool is_allowed = (request->is_damaged || node_is_outvoted(in->node, in->member)) &&
+                      node_discard_allow_repair(in->node, in->member);
+    respond(in, is_allowed ? ETCD_OK : ETCD_E_UNHEALTHY, 0, (struct slice){ 0 });
+}
+
 static void handle_stats(struct incoming *in, const Holdfastpb__MemberStatsRequest *request)
 {
     struct node_rpcs *rpcs = in->node->rpcs;
@@ -372,6 +381,9 @@ static void dispatch(struct incoming *in)
         return;
     case HOLDFASTPB__LEADER_REQUEST__BODY_FINISH_UPGRADE:
         handle_finish_upgrade(in);
+        return;
+    case HOLDFASTPB__LEADER_REQUEST__BODY_REPAIR:
+        handle_repair(in, request->repair);
         return;
     case HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS: /* both are handled on arrival */
     case HOLDFASTPB__LEADER_REQUEST__BODY_PROBE_REPOSITORIES:

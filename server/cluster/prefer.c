@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "server/cluster/transfer.h"
 #include "server/node/replica/config.h"
+#include "server/node/replica/integrity.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -36,13 +37,16 @@ static bool is_healthy(const struct node *node, uint64_t id)
     struct raft_member_progress progress;
     return peer_net_is_up(node->peers, id) && raft_member_progress(node->raft, id, &progress) &&
            progress.active && !progress.repairing && !progress.needs_snapshot &&
+           !progress.is_damaged &&
+           !machine_alarm_is_on(node_alarms(node), id, MACHINE_ALARM_CORRUPT) &&
            progress.match + BEHIND_MAX >= raft_last_pos(node->raft).index;
 }
 
 bool node_prefer_is_eligible(const struct node *node, const struct membership_member *member)
 {
     return member->id != node->identity.member_id && (member->roles & RAFT_VOTER) &&
-           !member->is_in_maintenance && is_healthy(node, member->id);
+           !member->is_in_maintenance && is_healthy(node, member->id) &&
+           (!node_differs_from(node, member->id) || node_must_hand_over(node));
 }
 
 void node_prefer_set_condition(struct node *node, node_prefer_condition_fn *fn, void *owner)

@@ -6,7 +6,8 @@
 #include "server/members/membership.h"
 #include "server/node/replica/module.h"
 
-/* On the leader: whether this is another voter that is healthy and not in maintenance. */
+/* On the leader: whether this is another voter that is healthy and not in maintenance. Its
+ * state must not differ from the leader's either, unless that is the one in doubt. */
 bool node_prefer_is_eligible(const struct node *node, const struct membership_member *member);
 
 /* A further condition for leading by priority. It is polled twice a second for each healthy member

@@ -4,8 +4,8 @@
  * quota for a minute.
  *
  * CORRUPT: heartbeats carry state hashes (I5), so the leader has the hashes of all members. It
- * raises the alarm for a member that disagrees with the majority. That member rejects reads and
- * writes of keys (server/api/call.c); the others continue to serve. */
+ * raises the alarm for a member that disagrees with the majority. That member rejects clients and
+ * repairs itself (server/cluster/scrub.h), and then clears its alarm. */
 #include "server/daemon/alarms.h"
 
 #include "base/assert.h"
@@ -113,16 +113,36 @@ static void disks_turn(struct alarms *a)
 
 /* ---- CORRUPT ---- */
 
-static void corrupt_turn(struct alarms *a)
+static void corrupt_raise_turn(struct alarms *a)
 {
-    uint64_t diverged = node_diverged_member(a->node);
-    if (diverged == 0 || a->corrupt.is_running ||
-        machine_alarm_is_on(node_alarms(a->node), diverged, MACHINE_ALARM_CORRUPT))
+    uint64_t outvoted = node_outvoted_member(a->node);
+    if (outvoted == 0 || a->corrupt.is_running)
         return;
-    LOG_ERRORF("a member's state has diverged from the majority's; raising the CORRUPT alarm; "
-               "replace the member",
-               log_id("member", diverged));
-    alarm_submit(a->node, &a->corrupt, diverged, MACHINE_ALARM_CORRUPT, true);
+    LOG_ERRORF("a member's state has diverged from the majority's; raising the CORRUPT alarm",
+               log_id("member", outvoted));
+    alarm_submit(a->node, &a->corrupt, outvoted, MACHINE_ALARM_CORRUPT, true);
+}
+
+static bool was_repaired(const struct alarms *a)
+{
+    return node_counters(a->node).repairs_finished > 0;
+}
+
+/* An alarm that is older than this process, or that overlaps its repair, is about a state that has
+ * been replaced. Any other stays, since it may be an operator's. */
+static void corrupt_clear_turn(struct alarms *a)
+{
+    if (!node_has_corrupt_alarm(a->node))
+        a->old_alarm_index = 0;
+    else if (!a->was_caught_up || (a->old_alarm_index == 0 && was_repaired(a)))
+        a->old_alarm_index = node_machine_state(a->node)->applied.index;
+    a->was_caught_up = node_auth_is_known(a->node) && !node_log_awaits_repair(a->node);
+    if (a->old_alarm_index == 0 || !a->was_caught_up || a->corrupt.is_running ||
+        node_agreed_index(a->node) < a->old_alarm_index)
+        return;
+    LOG_INFOF("this member's state matches the leader's again; clearing its CORRUPT alarm");
+    alarm_submit(a->node, &a->corrupt, node_status(a->node).member_id, MACHINE_ALARM_CORRUPT,
+                 false);
 }
 
 /* ---- lifecycle ---- */
@@ -141,7 +161,8 @@ static void alarms_turn_end(void *self)
     no_space_turn(a);
     growth_turn(a);
     disks_turn(a);
-    corrupt_turn(a);
+    corrupt_raise_turn(a);
+    corrupt_clear_turn(a);
 }
 
 static void alarms_stop(void *self)

@@ -27,6 +27,8 @@ struct alarms {
     bool is_stopped;
     struct timer timer;
     uint64_t has_space_since_ms; /* 0: not enough space at the last check */
+    bool was_caught_up;          /* with the leader, as of the last turn */
+    uint64_t old_alarm_index; /* applied at that point, with the CORRUPT alarm on; 0: it was off */
     struct alarm_request no_space;
     struct alarm_request disks;
     struct alarm_request corrupt;

@@ -32,6 +32,7 @@
 #include "server/node/replica/core.h"
 #include "server/node/replica/export.h"
 #include "server/node/replica/flush.h"
+#include "server/node/replica/integrity.h"
 #include "server/node/replica/persist.h"
 #include "server/node/replica/propose.h"
 #include "server/node/replica/read_ahead.h"
@@ -47,6 +48,7 @@
 const struct node_module *const daemon_modules[] = {
     &node_core_module,
     &node_apply_module,
+    &node_integrity_module,
     &node_read_ahead_module,
     &node_persist_module,
     &node_flush_module,

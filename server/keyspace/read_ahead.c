@@ -11,7 +11,15 @@ struct read_ahead {
     uint64_t keys_left;
     struct arena value; /* holds one value at a time */
     uint64_t value_bytes;
+    bool is_damaged;
 };
+
+/* Other errors are ignored here; apply will hit them again and handle them. */
+static bool is_ok(struct read_ahead *t, enum kv_err err)
+{
+    t->is_damaged |= err == KV_E_CORRUPT;
+    return err == KV_OK;
+}
 
 static bool value_fits(struct read_ahead *t)
 {
@@ -24,7 +32,6 @@ static void steps_use(struct read_ahead *t, uint64_t steps)
     t->keys_left -= steps < t->keys_left ? steps : t->keys_left;
 }
 
-/* Errors are ignored here; apply will hit them again and handle them. */
 static void read_ahead_key(struct read_ahead *t, ProtobufCBinaryData key, bool want_value)
 {
     struct kv_record record;
@@ -32,7 +39,7 @@ static void read_ahead_key(struct read_ahead *t, ProtobufCBinaryData key, bool w
     want_value = want_value && value_fits(t);
     enum kv_err err =
         kv_view_get(t->view, slice_of_pb(key), INT64_MAX, want_value, &t->value, &record, &found);
-    if (err == KV_OK && want_value)
+    if (is_ok(t, err) && want_value)
         t->value_bytes += record.value_bytes;
 }
 
@@ -53,14 +60,14 @@ static void read_ahead_keys(struct read_ahead *t, ProtobufCBinaryData key,
     };
     struct kv_cursor *cursor;
     bool found = t->keys_left > 0 && !key_range_is_empty(&keys);
-    if (!found || kv_cursor_open(t->view, &range, t->scratch, &cursor) != KV_OK)
+    if (!found || !is_ok(t, kv_cursor_open(t->view, &range, t->scratch, &cursor)))
         return;
     while (found && t->keys_left > 0) {
         struct kv_record record;
-        found = kv_cursor_next(cursor, &record, &found) == KV_OK && found;
+        found = is_ok(t, kv_cursor_next(cursor, &record, &found)) && found;
         steps_use(t, 1 + kv_cursor_take_steps(cursor));
         if (found && want_values && !record.tombstone && value_fits(t) &&
-            kv_cursor_value(cursor, &t->value, &record) == KV_OK)
+            is_ok(t, kv_cursor_value(cursor, &t->value, &record)))
             t->value_bytes += record.value_bytes;
     }
     kv_cursor_close(cursor);
@@ -70,7 +77,7 @@ static void read_ahead_lease(struct read_ahead *t, int64_t id)
 {
     struct keyspace_lease lease;
     bool found;
-    IGNORE(keyspace_lease_find(t->view, id, &lease, &found), "see read_ahead_key");
+    t->is_damaged |= keyspace_lease_find(t->view, id, &lease, &found) == KEYSPACE_E_CORRUPT;
 }
 
 static void read_ahead_put(struct read_ahead *t, const Etcdserverpb__PutRequest *r)
@@ -172,7 +179,7 @@ static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *
     }
 }
 
-void keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch)
+bool keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch)
 {
     struct read_ahead t = { .view = view, .scratch = scratch, .keys_left = READ_AHEAD_KEYS_MAX };
     arena_init(&t.value, scratch->bytes_max);
@@ -182,4 +189,5 @@ void keyspace_read_ahead(struct kv_view *view, struct slice payload, struct aren
                         &command) == PB_OK)
         read_ahead_command(&t, (const Holdfastpb__Command *)command);
     arena_done(&t.value);
+    return !t.is_damaged;
 }

@@ -13,7 +13,8 @@
 
 enum { READ_AHEAD_KEYS_MAX = 1000, READ_AHEAD_VALUE_BYTES_MAX = 32 << 20 };
 
-/* `payload` is that of a command entry. `scratch` is reset. */
-void keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch);
+/* `payload` is that of a command entry. `scratch` is reset. Returns false if it has met a damaged
+ * row. */
+bool keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch);
 
 #endif

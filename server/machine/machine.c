@@ -191,6 +191,11 @@ static bool pending_ends_spill(const struct pending_entry *p)
     return p->phase == PENDING_COMPLETE || p->phase == PENDING_PUBLISHING;
 }
 
+bool machine_has_pending_entry(const struct machine *m)
+{
+    return m->pending.phase != PENDING_NONE;
+}
+
 bool machine_has_partial_entry(const struct machine *m)
 {
     return m->partial.index != 0 || pending_is_invisible(&m->pending);

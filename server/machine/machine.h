@@ -139,6 +139,8 @@ enum machine_err machine_reset(struct machine *m, uint64_t bump_revisions) MUST_
 /* Whether an entry has started but not yet taken effect. If so, a flush may start only when
  * machine_may_spill or machine_wants_flush is true. */
 bool machine_has_partial_entry(const struct machine *m);
+/* Whether an entry has spilled or become a background delete, and is not completely flushed yet. */
+bool machine_has_pending_entry(const struct machine *m);
 bool machine_may_spill(const struct machine *m);
 
 /* Whether the changes of an entry are complete and need a flush now. */

@@ -8,14 +8,29 @@ void agreement_record(struct agreement *a, uint64_t member, uint64_t index, bool
     if (i == RAFT_MEMBERS_MAX) {
         i--;
         memmove(&a->items[0], &a->items[1], i * sizeof a->items[0]);
-    } else if (i < a->count && a->items[i].differs && differs) {
-        return;
     } else if (i == a->count) {
         a->count++;
+    } else if (differs ? a->items[i].differs : index < a->items[i].index) {
+        return; /* a restarted member replays the entries from before it diverged */
     }
-    a->items[i].member = member;
-    a->items[i].index = index;
-    a->items[i].differs = differs;
+    a->items[i] = (struct agreement_item){ member, index, differs };
+}
+
+struct agreement_item agreement_of(const struct agreement *a, uint64_t member)
+{
+    for (uint32_t i = 0; i < a->count; i++)
+        if (a->items[i].member == member)
+            return a->items[i];
+    return (struct agreement_item){ .member = member };
+}
+
+void agreement_settle(struct agreement *a, uint64_t index)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < a->count; i++)
+        if (!a->items[i].differs || a->items[i].index > index)
+            a->items[kept++] = a->items[i];
+    a->count = kept;
 }
 
 static bool is_voter(const struct membership *m, uint64_t id)
@@ -24,8 +39,15 @@ static bool is_voter(const struct membership *m, uint64_t id)
     return member && (member->roles & RAFT_VOTER);
 }
 
-/* Counts the voters, other than the leader, that differ from it (`differs`), or that agree with it
- * at this index. */
+static bool is_majority(const struct membership *m, uint32_t count)
+{
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        voters += (m->members[i].roles & RAFT_VOTER) != 0;
+    return count > voters / 2;
+}
+
+/* Counts the other voters that differ from us (`differs`), or that agree with us at this index. */
 static uint32_t count(const struct agreement *a, const struct membership *m, bool differs,
                       uint64_t index)
 {
@@ -36,17 +58,26 @@ static uint32_t count(const struct agreement *a, const struct membership *m, boo
     return counted;
 }
 
+uint64_t agreement_index(const struct agreement *a, const struct membership *m)
+{
+    uint64_t index = 0;
+    for (const struct agreement_item *item = a->items; item < a->items + a->count; item++) {
+        uint32_t others = item->index > index ? count(a, m, false, item->index) : 0;
+        if (others > 0 && is_majority(m, 1 + others))
+            index = item->index;
+    }
+    return index;
+}
+
 uint64_t agreement_diverged_member(const struct agreement *a, const struct membership *m,
                                    uint64_t self)
 {
-    uint32_t voters = 0;
-    for (uint32_t i = 0; i < m->member_count; i++)
-        voters += (m->members[i].roles & RAFT_VOTER) != 0;
-    if (count(a, m, true, 0) > voters / 2)
+    if (is_majority(m, count(a, m, true, 0)))
         return self;
+    uint64_t agreed = agreement_index(a, m);
     for (uint32_t i = 0; i < a->count; i++) {
-        if (a->items[i].differs && membership_by_id(m, a->items[i].member) &&
-            1 + count(a, m, false, a->items[i].index) > voters / 2)
+        if (a->items[i].differs && a->items[i].index <= agreed &&
+            membership_by_id(m, a->items[i].member))
             return a->items[i].member;
     }
     return 0;

@@ -10,7 +10,6 @@
 static void read_alarms(struct values *v, const struct machine_alarms *alarms)
 {
     uint64_t self = v->status.member_id;
-    v->state_differs = v->status.is_corrupt;
     v->alarm_nospace = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_NOSPACE);
     v->alarm_moved = machine_alarm_is_on(alarms, 0, MACHINE_ALARM_MOVED) ||
                      machine_alarm_is_on(alarms, 0, MACHINE_ALARM_READONLY);
@@ -96,6 +95,7 @@ void metrics_values_read(const struct monitor *p, struct values *v)
         .started_s = p->started_s,
         .log_lines_dropped = log_lines_dropped(),
     };
+    v->state_differs = node_trust(node) != NODE_TRUSTED;
     read_alarms(v, node_alarms(node));
     if (p->loop)
         v->loop = *p->loop;

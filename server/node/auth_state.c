@@ -8,7 +8,6 @@
 #include "server/keyspace/access.h"
 #include "server/keyspace/users.h"
 #include "server/node/min_point.h"
-#include "server/node/replica/apply.h"
 #include "server/node/replica/state.h"
 #include "storage/disk/whole_file.h"
 
@@ -116,7 +115,7 @@ static enum auth_state current_state(const struct node *node)
         return AUTH_STATE_REPAIRING;
     if (node->auth_state->is_superseded)
         return AUTH_STATE_SUPERSEDED;
-    if (node_auth_is_known(node) && (node_has_corrupt_alarm(node) || node_has_hash_mismatch(node)))
+    if (node_auth_is_known(node) && node_trust(node) == NODE_SUSPECT)
         return AUTH_STATE_CORRUPT;
     if (!node_auth_is_known(node) || users_auth(keyspace_users(node->keyspace))->is_enabled)
         return node->auth_state->state;

@@ -20,9 +20,9 @@
  * though that state is known. So does a member with --initial-root-password-file, until it has
  * enabled authentication (server/cluster/root_user.h).
  *
- * A known state can become untrusted. A member with the CORRUPT alarm or a state hash mismatch
- * (replica/apply.h) authorises no requests, not even to disarm that alarm. Nor does a standby that
- * learns that the cluster was restored or failed over, or has newer users or roles.
+ * A known state can become untrusted. A member that is NODE_SUSPECT (node.h) authorises no
+ * requests, not even to disarm its CORRUPT alarm. Nor does a standby that learns that the cluster
+ * was restored or failed over, or has newer users or roles.
  *
  * Thread:   the event loop; node_auth_state_begin blocks.
  * Errors:   a missing, unreadable or foreign `caught-up` file only rules out case 2. */

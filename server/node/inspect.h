@@ -45,7 +45,7 @@ struct node_debug_state {
     bool is_writing; /* a journal write is in progress */
     bool may_vote;
     bool is_serving;
-    bool is_corrupt;
+    bool has_differed;
     bool needs_repair;     /* marked for repair */
     bool is_saving_marker; /* a job is writing or removing the marker */
     bool has_failed;

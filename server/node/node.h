@@ -183,7 +183,8 @@ void node_wait_compacted(struct node *node, struct node_wait *wait);
 void node_reclaim(struct node *node, struct node_wait *wait);
 
 /* Exports a snapshot of everything applied locally so far, with or without a quorum. The data is
- * flushed first. `ready` runs once, during a turn, unless node_export_end is called before that. */
+ * flushed first, and then confirmed (node_confirm). `ready` runs once, during a turn, unless
+ * node_export_end is called before that. */
 struct node_export {
     void (*ready)(struct node_export *x);
     uint32_t chunk_bytes; /* 0: a file in etcd's format (storage/snapshot/export.h); otherwise
@@ -197,6 +198,7 @@ struct node_export {
     struct machine_state state; /* of the snapshot */
     /* Internal. */
     uint64_t index;
+    uint64_t opened_ms;
     struct kv *kv; /* keeps the store open */
     struct list link;
 };
@@ -285,9 +287,6 @@ uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us, uint6
 uint64_t node_page_faults(const struct node *node);
 const struct machine_state *node_machine_state(const struct node *node);
 struct keyspace *node_keyspace(const struct node *node); /* lives as long as the node */
-/* On the leader, returns the member whose state differs from the majority's, or 0 if none is
- * known. */
-uint64_t node_diverged_member(const struct node *node);
 /* Whether this member has the CORRUPT alarm, so that its keys cannot be trusted. */
 bool node_has_corrupt_alarm(const struct node *node);
 /* Whether this member has applied the MOVED alarm. A standby or fork is never fenced, although it
@@ -305,14 +304,47 @@ bool node_was_restored_to_latest(const struct node *node); /* storage/disk/ident
 bool node_restores_itself(const struct node *node);
 const struct membership *node_membership(const struct node *node); /* as applied */
 
+/* ---- integrity (server/node/replica/integrity.h) ---- */
+
+/* What the comparison of state hashes says about this member's state (I5). */
+enum node_trust {
+    NODE_TRUSTED,
+    /* This leader differs from a member, and neither has a majority on its side. It serves clients,
+     * since no other member has a better claim, but its state must not be copied. */
+    NODE_DISPUTED,
+    /* It has the CORRUPT alarm, differs from its leader, or leads and differs from a majority. It
+     * serves no clients either, and must hand over leadership. */
+    NODE_SUSPECT,
+};
+enum node_trust node_trust(const struct node *node);
+
+/* Whether the store has failed verification. The rows that pass it can still be used. */
+bool node_is_damaged(const struct node *node);
+
+/* Returns the highest index at which a majority has this leader's state hash, or at which its
+ * leader has this follower's. */
+uint64_t node_agreed_index(const struct node *node);
+
+/* On the leader, returns a member without the CORRUPT alarm whose hash differs from the one that a
+ * majority shares with the leader. Returns 0 if there is none. */
+uint64_t node_outvoted_member(const struct node *node);
+
+/* Decides whether the state at an applied index may leave this member, in a snapshot, a base backup
+ * or a segment. It may once a majority has the same hash, or all voters that can reach that index
+ * have reported theirs. `since_ms` is when the caller first asked: the wait ends after two election
+ * timeouts, whereas NODE_REFUTED lasts for as long as the member is not NODE_TRUSTED. */
+enum node_confirmation { NODE_CONFIRMED, NODE_UNCONFIRMED, NODE_REFUTED };
+enum node_confirmation node_confirm(const struct node *node, uint64_t index, uint64_t since_ms);
+
 /* Stops the node after a failed read from `kv` (NULL for the current store). If a snapshot has
  * since replaced `kv`, the node keeps running: the old store is about to be closed, and the new one
  * is intact. */
 void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err);
 
 /* Converts the result of a read made for a request into that request's error. Running out of memory
- * or views only fails the request; an I/O error or corruption also calls node_fail_store. */
-enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_err err) MUST_USE;
+ * or views only fails the request, as does damage on the only voter. Otherwise an I/O error or
+ * damage also calls node_fail_store. */
+enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_err err);
 
 struct node_status {
     uint64_t cluster_id;
@@ -325,7 +357,6 @@ struct node_status {
     uint64_t db_in_use_bytes;
     uint64_t db_log_bytes; /* of the Raft log in the same file */
     uint64_t quota_bytes;  /* 0: none */
-    bool is_corrupt;       /* a state hash differed from another member's (I5) */
     bool is_serving;
     bool is_read_only;    /* a standby or fork */
     bool new_cluster_due; /* --force-new-cluster or a promotion is in progress */
@@ -350,7 +381,7 @@ struct node_counters {
     uint64_t raft_refused;          /* rejected events: no capacity, or invalid messages */
     uint64_t configs_applied;       /* membership changes; a joint one counts twice */
     uint64_t scrub_completed_s;     /* Unix time of the last complete pass; 0: none yet */
-    uint64_t scrub_is_damaged;      /* 1 while the scrub is stopped at damage */
+    uint64_t store_is_damaged;      /* 1 if node_is_damaged */
     uint64_t members_replaced;      /* by this leader, because they had lost their disks */
     uint64_t replacements_deferred; /* times that it could not do so yet */
     uint64_t transfers;             /* successful leadership transfers from this member */

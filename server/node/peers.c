@@ -4,9 +4,9 @@
 #include "rpc/wire/addr.h"
 #include "server/members/epoch.h"
 #include "server/members/history_conflict.h"
-#include "server/node/replica/apply.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
+#include "server/node/replica/integrity.h"
 #include "server/node/replica/module.h"
 #include "server/node/replica/propose.h"
 #include "server/node/replica/snapshot_receive.h"
@@ -133,9 +133,9 @@ static bool on_raft(void *owner, const struct raft_msg *msg)
 {
     struct node *node = owner;
     if (msg->type == RAFT_MSG_HEARTBEAT && node_config_is_member(node, msg->from))
-        node_apply_compare(node, msg->from, msg->heartbeat.state);
+        node_integrity_compare(node, msg->from, msg->heartbeat.state);
     else if (msg->type == RAFT_MSG_HEARTBEAT_RESULT && node_config_is_member(node, msg->from))
-        node_apply_compare(node, msg->from, msg->heartbeat_result.state);
+        node_integrity_compare(node, msg->from, msg->heartbeat_result.state);
     if (node_suspension_holds(node, msg) || node_step_message(node, msg))
         return true;
     node_modules_on_raft_refused(node, msg);

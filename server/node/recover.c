@@ -159,6 +159,10 @@ static enum exit_code undo_quarantine(struct node *node, struct error *error)
 static enum exit_code finish_interrupted(struct node *node, struct error *error)
 {
     enum repair_marker_err err = repair_marker_load(node->io, node->dir_fd, &node->repair);
+    if (err == REPAIR_MARKER_OK && node->repair.cause == REPAIR_CAUSE_WRITE) {
+        node->repair.state = REPAIR_NONE; /* open_store acts on the cause */
+        err = repair_marker_clear(node->io, node->dir_fd);
+    }
     if (err != REPAIR_MARKER_OK)
         return marker_error(node, err, error);
     enum exit_code code =
@@ -237,6 +241,10 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
     if (err != STORE_OK)
         return node_error_set(error, exit_code_of_store(err), "cannot open the store", path,
                               error_is_set(&cause) ? cause.message : store_strerror(err));
+    if (node->repair.cause == REPAIR_CAUSE_WRITE) {
+        store_set_damaged(node->store);
+        store_set_append_only(node->store);
+    }
     if (kv_open(&node->kv, node->store, node->options.views_max) != KV_OK)
         return node_error_set(error, EXIT_CODE_FAILURE, "cannot open the store", path,
                               "out of memory");

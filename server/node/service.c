@@ -1,6 +1,7 @@
 /* The node's interface for services: writes, reads and status (node.h). */
 #include "server/node/replica/core.h"
 #include "server/node/replica/propose.h"
+#include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
 
 void node_submit(struct node *node, struct request *request)
@@ -11,6 +12,8 @@ void node_submit(struct node *node, struct request *request)
     else if (node_is_read_only(node))
         request->reply.error =
             node->options.start.kind == START_FORK ? ETCD_E_FORK : ETCD_E_STANDBY;
+    else if (node_write_meets_damage(node, request->command))
+        request->reply.error = ETCD_E_CORRUPT;
     else if (!requests_add(&node->requests, request))
         request->reply.error = ETCD_E_TOO_MANY_REQUESTS;
     if (request->reply.error != ETCD_OK)
@@ -154,7 +157,6 @@ struct node_status node_status(const struct node *node)
         .db_in_use_bytes = node_used_bytes(node),
         .db_log_bytes = usage.log_bytes,
         .quota_bytes = node->options.quota_bytes,
-        .is_corrupt = node->is_corrupt,
         .is_serving = node->is_serving && node_auth_refusal(node) == ETCD_OK,
         .is_read_only = node_is_read_only(node),
         .new_cluster_due = node->new_cluster_due,
@@ -169,6 +171,7 @@ struct node_counters node_counters(const struct node *node)
     counters.journal_written_bytes = journal.written_bytes;
     counters.journal_segments = journal.segments_in_use;
     counters.commit_times = *store_commit_times(node->store);
+    counters.store_is_damaged = node_is_damaged(node);
     counters.reads_served = node->reads.served;
     counters.requests_refused = node->requests.refused + node->reads.refused;
     counters.requests_timed_out = node->requests.timed_out + node->reads.timed_out;

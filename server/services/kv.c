@@ -208,7 +208,9 @@ static void on_compacted(struct node_wait *wait)
 
 static void compact_on_applied(struct write_call *w)
 {
-    if (w->is_physical)
+    if (w->is_physical && node_is_damaged(w->call->api->options.node))
+        api_call_finish(w->call, ETCD_E_CORRUPT); /* the rows may never be removed */
+    else if (w->is_physical)
         node_wait_compacted(w->call->api->options.node, &w->wait);
     else
         compact_reply(w);

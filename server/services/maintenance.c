@@ -174,6 +174,10 @@ static void defragment_on_cancel(void *owner, struct api_call *call)
 void service_maintenance_defragment(struct api_call *call, const ProtobufCMessage *request)
 {
     (void)request;
+    if (node_is_damaged(call->api->options.node)) {
+        api_call_finish(call, ETCD_E_CORRUPT);
+        return;
+    }
     struct defragment_call *d = api_call_zalloc(call, sizeof *d);
     if (!d)
         return;

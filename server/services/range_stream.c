@@ -196,15 +196,14 @@ static void chunk_done(struct api_job *job)
     struct chunk *c = (struct chunk *)job;
     struct range_stream *s = job->owner;
     if (c->outcome == RANGE_FAILED)
-        node_fail_store(job->api->options.node, job->kv, c->kv_err);
+        job->error = node_read_error(job->api->options.node, job->kv, c->kv_err);
     if (!job->call)
         return;
     if (c->outcome == RANGE_DONE) {
         stream_on_chunk(s, c);
     } else {
-        stream_end(s, c->outcome == RANGE_REFUSED  ? job->error
-                      : c->outcome == RANGE_FAILED ? ETCD_E_STOPPED
-                                                   : ETCD_E_RESPONSE_TOO_LARGE);
+        bool has_error = c->outcome == RANGE_REFUSED || c->outcome == RANGE_FAILED;
+        stream_end(s, has_error ? job->error : ETCD_E_RESPONSE_TOO_LARGE);
     }
 }
 

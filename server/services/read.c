@@ -209,7 +209,7 @@ static void job_run(struct api_job *base)
     struct read_job *job = (struct read_job *)base;
     job->outcome = job_execute(job);
     if (job->outcome != RANGE_REFUSED)
-        base->error = job->outcome == RANGE_FAILED ? ETCD_E_STOPPED : ETCD_OK;
+        base->error = ETCD_OK;
 }
 
 /* A long read waits without a view, so it pins nothing. It sees the state as of its start, which is
@@ -277,7 +277,7 @@ static void job_done(struct api_job *base)
     struct read_job *job = (struct read_job *)base;
     base->api->short_reads.cold_running -= job->is_cold;
     if (job->outcome == RANGE_FAILED)
-        node_fail_store(base->api->options.node, base->kv, job->kv_err);
+        base->error = node_read_error(base->api->options.node, base->kv, job->kv_err);
     if (base->call)
         job_respond(job);
     free(job->rest_key);
@@ -421,10 +421,8 @@ static uint64_t read_on_loop(struct read_call *r, const struct keyspace_read *at
     kv_view_close(view);
     if (outcome == RANGE_REFUSED)
         api_call_finish(r->call, error);
-    if (outcome == RANGE_FAILED) {
-        api_call_finish(r->call, ETCD_E_STOPPED);
-        node_fail_store(api->options.node, NULL, kv_err);
-    }
+    if (outcome == RANGE_FAILED)
+        api_call_finish(r->call, node_read_error(api->options.node, NULL, kv_err));
     return steps;
 }
 

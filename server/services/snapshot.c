@@ -66,6 +66,7 @@ static enum etcd_error error_of(enum snapshot_err err)
     case SNAPSHOT_E_NOMEM:
         return ETCD_E_TOO_MANY_REQUESTS;
     case SNAPSHOT_E_CORRUPT:
+    case SNAPSHOT_E_DIFFERS:
         return ETCD_E_CORRUPT;
     case SNAPSHOT_E_EXPIRED:
         return ETCD_E_TIMEOUT;
@@ -130,7 +131,7 @@ static void on_chunk(struct snapshot_call *c, const struct snapshot_export_read 
     if (read->err == SNAPSHOT_E_CORRUPT) {
         struct kv *kv = c->source.kv;
         snapshot_end(c, read->err);
-        node_fail_store(s->api.options.node, kv, KV_E_CORRUPT);
+        node_read_error(s->api.options.node, kv, KV_E_CORRUPT);
         return;
     }
     if (read->err != SNAPSHOT_OK) {

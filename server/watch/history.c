@@ -150,12 +150,20 @@ static void pass_free(struct hub_pass *pass)
     free(pass);
 }
 
+/* Whether some watchers of the pass cannot be served. Ever smaller passes find out which. */
+static bool pass_must_split(const struct hub_pass *pass)
+{
+    return pass->result == WATCH_BATCH_FULL ||
+           (pass->result == WATCH_BATCH_FAILED && pass->batch.kv_err == KV_E_CORRUPT &&
+            node_is_damaged(pass->hub->options.node));
+}
+
 static void deliver_one(struct hub_pass *pass, struct hub_pass_range *r, struct watcher *w)
 {
     struct hub *hub = pass->hub;
-    if (pass->result == WATCH_BATCH_FULL && pass->is_oversize && pass->watcher_count == 1)
+    if (pass_must_split(pass) && pass->is_oversize && pass->watcher_count == 1)
         cancel_watcher(hub, w, 0);
-    else if (pass->result == WATCH_BATCH_FULL)
+    else if (pass_must_split(pass))
         list_push_back(&hub->oversize, &w->link);
     else if (pass->result != WATCH_BATCH_DONE ||
              hub_deliver(hub, w, &r->range, pass->batch.revision))
@@ -197,7 +205,7 @@ static bool ready_deliver(struct hub *hub, struct hub_slice *slice)
 static void oversize_width_adjust(const struct hub_pass *pass)
 {
     struct hub *hub = pass->hub;
-    if (pass->result == WATCH_BATCH_FULL)
+    if (pass_must_split(pass))
         hub->oversize_watchers_max = (pass->watcher_count + 1) / 2;
     else if (hub->oversize_watchers_max <= HUB_PASS_WATCHERS_MAX / 2)
         hub->oversize_watchers_max *= 2;
@@ -210,7 +218,7 @@ static void pass_end(struct hub_pass *pass)
 {
     struct hub *hub = pass->hub;
     if (pass->result == WATCH_BATCH_FAILED)
-        node_fail_store(hub->options.node, kv_view_kv(pass->view), pass->batch.kv_err);
+        node_read_error(hub->options.node, kv_view_kv(pass->view), pass->batch.kv_err);
     kv_view_close(pass->view);
     pass->view = NULL;
     while (watch_batch_take(&pass->batch)) {

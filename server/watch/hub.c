@@ -299,7 +299,7 @@ static void live_match(struct hub *hub, struct hub_slice *slice)
             return;
     }
     if (result == WATCH_BATCH_FAILED)
-        node_fail_store(hub->options.node, kv_view_kv(live->view), live->batch.kv_err);
+        node_read_error(hub->options.node, kv_view_kv(live->view), live->batch.kv_err);
     live_match_end(live, result == WATCH_BATCH_DONE ? HUB_LIVE_DELIVERING : HUB_LIVE_FALLING_BACK);
 }
 

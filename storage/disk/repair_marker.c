@@ -85,7 +85,7 @@ static enum repair_marker_err decode(struct slice in, struct repair_marker *ret)
         state > REPAIR_CATCH_UP)
         return REPAIR_MARKER_E_VERSION;
     ret->state = (enum repair_state)state;
-    if (cause <= REPAIR_CAUSE_NO_SPACE)
+    if (cause <= REPAIR_CAUSE_OUTVOTED)
         ret->cause = (enum repair_cause)cause;
     if (in.size == BYTES_MAX)
         ret->discarded = (struct raft_pos){ .term = get_le64(in.data + AT_TERM),

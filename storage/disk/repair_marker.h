@@ -51,7 +51,8 @@ enum repair_state {
     REPAIR_CATCH_UP = 2,
 };
 
-/* Except for the last two, causes are purely informational. */
+/* Causes are purely informational, except for UNVERIFIED, NO_SPACE and WRITE
+ * (server/node/replica/repair.h). */
 #define REPAIR_CAUSES(X)                                                                         \
     X(REPAIR_CAUSE_UNKNOWN, 0, "unknown")                                                        \
     X(REPAIR_CAUSE_ROW, 1, "a row in the store has a bad checksum")                              \
@@ -60,7 +61,9 @@ enum repair_state {
     X(REPAIR_CAUSE_JOURNAL, 4, "durable journal entries are damaged")                            \
     X(REPAIR_CAUSE_DIVERGED, 5, "it has changes that its new cluster lacks")                     \
     X(REPAIR_CAUSE_UNVERIFIED, 6, "its data could not be verified against the promoted standby") \
-    X(REPAIR_CAUSE_NO_SPACE, 7, "a snapshot did not fit next to its stale store")
+    X(REPAIR_CAUSE_NO_SPACE, 7, "a snapshot did not fit next to its stale store")                \
+    X(REPAIR_CAUSE_WRITE, 8, "a write on the only voter has met a damaged row")                  \
+    X(REPAIR_CAUSE_OUTVOTED, 9, "its state differs from the majority's")
 
 #define REPAIR_CAUSE_ENUM_ENTRY(name, number, text) name = number,
 enum repair_cause { REPAIR_CAUSES(REPAIR_CAUSE_ENUM_ENTRY) };

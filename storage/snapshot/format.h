@@ -71,6 +71,7 @@ enum {
     X(SNAPSHOT_E_IO, "the store cannot be read or written")                                     \
     X(SNAPSHOT_E_NOSPACE, "no disk space for a snapshot")                                       \
     X(SNAPSHOT_E_CORRUPT, "a row in the store has a bad checksum")                              \
+    X(SNAPSHOT_E_DIFFERS, "this member's state differs from another member's")                  \
     X(SNAPSHOT_E_BUSY, "a flush is running, or too many snapshots are being sent")              \
     X(SNAPSHOT_E_EXPIRED, "the snapshot was held for too long and has expired")                 \
     X(SNAPSHOT_E_BAD, "a snapshot chunk is damaged or invalid")                                 \

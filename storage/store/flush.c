@@ -178,6 +178,13 @@ static enum store_err cleanup(struct store_writer *w, struct store_flush *flush)
     return err;
 }
 
+static enum store_err superseded_remove(struct store_writer *w, struct store_flush *flush)
+{
+    enum store_err err = store_tables_clean(w, tables_clean_max(flush));
+    w->cleanup_end_us = w->store->io->ops->now_us(w->store->io) + STORE_CLEANUP_US;
+    return err == STORE_OK ? store_compact(w, flush) : err;
+}
+
 static enum store_err flush_write(struct store_writer *w, struct store_flush *flush)
 {
     enum store_err err = store_writer_begin(w, flush->store);
@@ -185,14 +192,11 @@ static enum store_err flush_write(struct store_writer *w, struct store_flush *fl
         err = write_all(w, flush);
     if (err == STORE_OK)
         err = store_log_trim(w, flush->log_keep_index);
-    if (err == STORE_OK)
-        err = store_tables_clean(w, tables_clean_max(flush));
-    w->cleanup_end_us = w->store->io->ops->now_us(w->store->io) + STORE_CLEANUP_US;
-    if (err == STORE_OK)
-        err = store_compact(w, flush);
+    if (err == STORE_OK && !flush->store->is_append_only)
+        err = superseded_remove(w, flush);
     if (err == STORE_OK)
         err = store_writer_commit(w);
-    if (err == STORE_OK)
+    if (err == STORE_OK && !flush->store->is_append_only)
         err = cleanup(w, flush);
     store_writer_abort(w);
     return err;
@@ -275,7 +279,17 @@ static bool reclaim_is_due(const struct store *s)
 
 bool store_wants_cleanup(const struct store *s)
 {
-    return s->has_cleanup || reclaim_is_due(s);
+    return !s->is_append_only && (s->has_cleanup || reclaim_is_due(s));
+}
+
+void store_set_append_only(struct store *s)
+{
+    s->is_append_only = true;
+}
+
+bool store_is_append_only(const struct store *s)
+{
+    return s->is_append_only;
 }
 
 static void flush_done(struct io_job *job)
@@ -330,7 +344,7 @@ void store_flush_begin(struct store *s, struct store_flush *flush)
     flush->store = s;
     flush->err = STORE_OK;
     flush->compaction_pending = false;
-    flush->reclaim |= s->is_reclaiming || reclaim_is_due(s);
+    flush->reclaim |= !s->is_append_only && (s->is_reclaiming || reclaim_is_due(s));
     flush->reclaim_pending = false;
     flush->reclaim_errno = 0;
     flush->job.run = flush_run;

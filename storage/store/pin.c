@@ -58,5 +58,6 @@ int64_t store_tables_limit(const struct store *s)
 bool store_may_compact(const struct store *s, int64_t compact_revision)
 {
     int64_t limit = pins_limit(s, io_now_ms(s->io));
-    return (limit < compact_revision ? limit : compact_revision) > s->published.compacted_revision;
+    return !s->is_append_only &&
+           (limit < compact_revision ? limit : compact_revision) > s->published.compacted_revision;
 }

@@ -321,6 +321,11 @@ bool store_is_damaged(const struct store *s)
     return atomic_load(&s->is_damaged);
 }
 
+void store_set_damaged(struct store *s)
+{
+    atomic_store(&s->is_damaged, true);
+}
+
 enum store_err store_scrub_step(struct store *s, struct store_scrub *scrub, uint64_t bytes_max)
 {
     ASSERT(scrub->phase < STORE_SCRUB_COMPLETE);

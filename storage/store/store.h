@@ -136,9 +136,15 @@ uint32_t store_flush_progress(const struct store *s);
  * compact_revision, and no outgoing snapshot holds it back. Event loop only. */
 bool store_may_compact(const struct store *s, int64_t compact_revision);
 
-/* Returns whether the scrub or an outgoing snapshot has met damage that another attempt might not
- * find, or cannot safely look for. The store keeps working, and the scrub fails from then on. */
+/* Returns whether the scrub or an outgoing snapshot has met damage, or a reader has reported some.
+ * The store keeps working, and the scrub fails from then on. Any thread. */
 bool store_is_damaged(const struct store *s);
+void store_set_damaged(struct store *s);
+
+/* Makes flushes keep all versions, so that they do not meet damage in old ones: nothing is
+ * compacted or repacked until the store is opened again. Call it before the first flush. */
+void store_set_append_only(struct store *s);
+bool store_is_append_only(const struct store *s);
 
 /* Returns whether a flush would repack leaves or reclaim free pages. Event loop only. */
 bool store_wants_cleanup(const struct store *s);

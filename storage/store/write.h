@@ -65,6 +65,7 @@ struct store {
     uint32_t pin_count;
     uint8_t *membership;     /* backs published.membership; NULL: it is in open_arena */
     struct arena open_arena; /* backs the state that store_open returned */
+    bool is_append_only;     /* see store_set_append_only */
     /* Owned by the job while it runs. */
     atomic_bool is_damaged; /* set by any thread; see store_is_damaged */
     enum store_err failed;  /* an earlier job's error; prevents all further writes (I6) */

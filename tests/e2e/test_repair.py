@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from harness.cluster import WAIT_S, Cluster, holdfastctl, leader_of, wait_until
+from harness.cluster import WAIT_S, Cluster, holdfastctl, leader_of, revision_of, wait_until
 from harness.disks import damage_store, flip, reads_everything
 from harness.faults import FAST, Rpc, Writers, flush, verify_all
 from harness.metrics import metric
@@ -238,3 +238,62 @@ def test_a_leader_with_cold_damage_leaves_the_repair_of_another_member_to_an_int
         follower.start().wait_for(REPAIRED)
         assert "cannot send a snapshot" in leader.log
         leader.wait_for(REPAIRED)
+
+
+def damaged_single_member(cluster):
+    """Returns a running member that has not met the damage yet. Only the value of `bad` has it."""
+    node, = cluster.start().nodes
+    for key, value in ("a", "intact"), ("bad", "a value that nobody reads"), ("z", "intact"):
+        holdfastctl(node.endpoint, "put", key, value)
+    stop_and_damage(node, b"nobody reads")
+    return node.start().wait_ready()
+
+
+def expect_only_the_damage_fails(node):
+    starts = node.log.count("recovered")
+    for request in (["get", "bad"], ["get", "", "--prefix"], ["put", "bad", "new", "--prev-kv"],
+                    ["del", "bad", "--prev-kv"], ["defrag"]):
+        assert b"corrupt cluster" in holdfastctl(node.endpoint, *request, check=False).stderr, request
+    holdfastctl(node.endpoint, "put", "a", "new", "--prev-kv")
+    assert holdfastctl(node.endpoint, "get", "a", "--print-value-only").stdout == b"new\n"
+    assert metric(node, "holdfast_scrub_damage_found") == 1
+    assert node.log.count("recovered") == starts, "it restarted"
+
+
+def test_a_single_member_fails_only_the_requests_that_touch_the_damage():
+    with Cluster(1) as cluster:
+        node = damaged_single_member(cluster)
+        expect_only_the_damage_fails(node)
+        watch = holdfastctl(node.endpoint, "watch", "bad", "--rev=1", check=False)
+        assert watch.returncode != 0 and b"nobody" not in watch.stdout
+        expect_only_the_damage_fails(node)
+
+
+def test_a_single_member_survives_a_write_that_is_the_first_to_meet_the_damage():
+    with Cluster(1) as cluster:
+        node = damaged_single_member(cluster)
+        holdfastctl(node.endpoint, "put", "acknowledged", "before")
+        revision = revision_of(node.endpoint)
+        txn = b'\nput partial 1\nput bad --ignore-value\n\n\n'
+        assert holdfastctl(node.endpoint, "txn", stdin=txn, check=False).returncode != 0
+        node.wait_for("the store is damaged")
+        assert revision_of(node.endpoint) == revision
+        expect_only_the_damage_fails(node)
+        node.kill()
+        node.start().wait_ready()
+        assert holdfastctl(node.endpoint, "get", "acknowledged", "--print-value-only").stdout == b"before\n"
+        assert holdfastctl(node.endpoint, "get", "partial").stdout == b""
+
+
+def test_a_single_member_survives_a_compaction_that_meets_the_damage():
+    with Cluster(1) as cluster:
+        node, = cluster.start().nodes
+        for value in "old", "new":
+            holdfastctl(node.endpoint, "put", "a-damaged-key", value)
+        holdfastctl(node.endpoint, "put", "z", "intact")
+        stop_and_damage(node, b"damaged-key")
+        node.start().wait_ready()
+        holdfastctl(node.endpoint, "compaction", str(revision_of(node.endpoint)), check=False)
+        node.wait_for("the store is damaged")
+        holdfastctl(node.endpoint, "lease", "grant", "60")
+        node.stop()

@@ -108,7 +108,7 @@ static void check_leader(struct sim_host *h, const struct node_debug_state *node
 static void check_state(struct sim_host *h, struct raft_pos at, uint64_t hash)
 {
     struct check_timeline *timeline = check_timeline_of(h->sim->check, at.term);
-    if (at.index == 0 || at.index > timeline->log_count)
+    if (at.index == 0 || at.index > timeline->log_count || h->has_diverged)
         return;
     struct applied_entry *known = check_timeline_at(timeline, at.index);
     if (known->hash == 0)
@@ -257,6 +257,7 @@ static void damage_clear_if_repaired(struct sim_host *h, const struct node_debug
         if (!heals && !h->changes_role && !has_discarded)
             sim_fail(h->sim, "%s is repairing data that was not damaged", h->name);
         h->was_repairing = heals;
+        h->has_diverged = false;
     } else if (heals && (h->was_repairing || h->damage != DAMAGE_STORE) && !node->needs_repair) {
         sim_trace_line(h->sim, "%s is intact again%s", h->name,
                        h->was_repairing ? ", repaired" : "");
@@ -297,7 +298,7 @@ void sim_check_turn(struct sim_host *h)
     if (has_changed)
         sim_trace_line(h->sim, "%s: term %" PRIu64 " leader %" PRIx64, h->name, v->term,
                        node->status.leader);
-    if (node->is_corrupt && !h->sim->expects_hash_mismatch)
+    if (node->has_differed && !h->sim->expects_hash_mismatch)
         sim_fail(h->sim, "%s reports a state hash mismatch", h->name);
     if (++v->turns % TURNS_BETWEEN_SCANS != 0)
         return;

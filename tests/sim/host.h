@@ -81,6 +81,7 @@ struct sim_host {
     bool is_stopping; /* SIGTERM was sent */
     enum sim_damage damage;
     bool is_reverted;                  /* it has an old copy of its disk, and may break promises */
+    bool has_diverged;                 /* a scenario has changed its state hash; until its repair */
     bool was_repairing;                /* at some point since it was damaged */
     bool is_used;                      /* a current or future member: not spare or removed */
     uint64_t member_id;                /* 0: not known yet */

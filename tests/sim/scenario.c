@@ -24,7 +24,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_operators,   scenarios_of_healing,     scenarios_of_sites,
     scenarios_of_restores,    scenarios_of_storage,     scenarios_of_rebuilds,
     scenarios_of_gaps,        scenarios_of_budgets,     scenarios_of_returns,
-    scenarios_of_stale_disks,
+    scenarios_of_stale_disks, scenarios_of_integrity,
 };
 
 static const char FAILOVER[] = "failover";
@@ -53,24 +53,24 @@ static bool run_one(const struct scenario *c, const struct run_args *r, uint64_t
     bool has_region = is_streaming || is_of(c, scenarios_of_regions) ||
                       is_of(c, scenarios_of_groups) || is_of(c, scenarios_of_switchovers) ||
                       is_of(c, scenarios_of_gaps) || is_of(c, scenarios_of_returns);
-    scenario_run_open(&s, &(struct scenario_run_options){
-                              .seed = seed,
-                              .node_count = c->node_count ? c->node_count : 3,
-                              .spare_count = is_of(c, scenarios_of_histories) ? c->node_count - 1
-                                             : is_of(c, scenarios_of_healing)
-                                                 ? c->node_count - HEALING_INITIAL_MEMBERS
-                                                 : 0,
-                              .standby_count = has_region ? STANDBYS : 0,
-                              .follows_members = is_streaming,
-                              .is_archived = is_drill || is_of(c, scenarios_of_standbys) ||
-                                             is_of(c, scenarios_of_operators) ||
-                                             is_of(c, scenarios_of_restores) ||
-                                             is_of(c, scenarios_of_archiving) ||
-                                             is_of(c, scenarios_of_blank_disks) ||
-                                             is_of(c, scenarios_of_forcing),
-                              .has_witness = is_of(c, scenarios_of_sites),
-                              .is_traced = r->is_traced,
-                              .is_logged = r->is_logged });
+    scenario_run_open(
+        &s,
+        &(struct scenario_run_options){
+            .seed = seed,
+            .node_count = c->node_count ? c->node_count : 3,
+            .spare_count = is_of(c, scenarios_of_histories) ? c->node_count - 1
+                           : is_of(c, scenarios_of_healing)
+                               ? c->node_count - HEALING_INITIAL_MEMBERS
+                               : 0,
+            .standby_count = has_region ? STANDBYS : 0,
+            .follows_members = is_streaming,
+            .is_archived = is_drill || is_of(c, scenarios_of_standbys) ||
+                           is_of(c, scenarios_of_operators) || is_of(c, scenarios_of_restores) ||
+                           is_of(c, scenarios_of_archiving) || is_of(c, scenarios_of_integrity) ||
+                           is_of(c, scenarios_of_blank_disks) || is_of(c, scenarios_of_forcing),
+            .has_witness = is_of(c, scenarios_of_sites),
+            .is_traced = r->is_traced,
+            .is_logged = r->is_logged });
     if (is_drill)
         drill_run(&s, c->name);
     else

@@ -36,6 +36,7 @@ extern const struct scenario scenarios_of_upgrades[];
 extern const struct scenario scenarios_of_budgets[];
 extern const struct scenario scenarios_of_archiving[]; /* with an archive */
 extern const struct scenario scenarios_of_standbys[];  /* with an archive */
+extern const struct scenario scenarios_of_integrity[]; /* likewise */
 extern const struct scenario scenarios_of_forcing[];   /* likewise */
 extern const struct scenario scenarios_of_regions[];   /* with an archive and a second region */
 extern const struct scenario scenarios_of_streaming[]; /* whose standbys stream from the members */

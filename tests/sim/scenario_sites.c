@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "server/cluster/spare.h"
+#include "server/node/inspect.h"
 #include "server/node/witness.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_witness.h"
@@ -393,6 +394,21 @@ static void test_promoted_with_witness(struct scenario_run *s)
     wait_tolerant(s);
 }
 
+static void test_damaged_store(struct scenario_run *s)
+{
+    begin(s);
+    struct sim_host *h = scenario_host(s, (uint32_t)prng_below(&s->rng, 2));
+    if (scenario_has_failed(s))
+        return;
+    store_set_damaged(sim_host_inspect(h)->store);
+    h->damage = DAMAGE_STORE;
+    for (uint32_t ms = 0; h->damage != DAMAGE_NONE && !scenario_has_failed(s); ms += STEP_MS) {
+        scenario_expect(s, ms < TIMEOUT_MS, "the member was not repaired");
+        scenario_advance(s, STEP_MS);
+    }
+    wait_tolerant(s);
+}
+
 /* As in a rolling restart, one member is stopped as soon as the other is ready. */
 static void test_ready_means_tolerant(struct scenario_run *s)
 {
@@ -458,6 +474,8 @@ const struct scenario scenarios_of_sites[] = {
     { "site-lost", "either of two members continues without the other", test_site_lost, 2 },
     { "site-lost-4", "either pair of four members continues alone", test_site_lost, 4 },
     { "site-killed", "a member quickly notices that the other was killed", test_member_killed, 2 },
+    { "site-damaged", "the witness lets one of two members repair its store", test_damaged_store,
+      2 },
     { "site-link", "the leader's site wins when the link breaks", test_link_broken, 2 },
     { "site-link-4", "the same with two members per site", test_link_broken, 4 },
     { "site-half-lost", "a site that has missed writes is refused", test_half_lost, 2 },

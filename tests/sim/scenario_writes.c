@@ -57,7 +57,8 @@ static void test_15548(struct scenario_run *s)
     scenario_load_end(s);
     for (uint32_t i = 0; i < s->sim->options.node_count && !scenario_has_failed(s); i++) {
         const struct node_debug_state *node = sim_host_inspect(scenario_host(s, i));
-        scenario_expect(s, !node->is_corrupt, "%s raised a false alarm", scenario_host(s, i)->name);
+        scenario_expect(s, !node->has_differed, "%s raised a false alarm",
+                        scenario_host(s, i)->name);
     }
 }
 

@@ -221,7 +221,9 @@ struct archive_status archive_status(const struct archive *a)
     status.has_alarm = a->ship.step != SHIP_IDLE && a->ship.observed.has_alarm;
     if (a->ship.log)
         status.waiting_bytes = log_reader_waiting(a->ship.log).bytes;
-    if (error_is_set(&a->ship.job.last_error))
+    if (a->ship.step != SHIP_IDLE && node_trust(a->options.node) != NODE_TRUSTED)
+        status.last_error = snapshot_strerror(SNAPSHOT_E_DIFFERS);
+    else if (error_is_set(&a->ship.job.last_error))
         status.last_error = a->ship.job.last_error.message;
     else if (error_is_set(&a->upload.job.last_error))
         status.last_error = a->upload.job.last_error.message;

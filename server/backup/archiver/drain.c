@@ -115,6 +115,10 @@ static void append_turn(struct archive *a, const struct replication_slot *slot, 
         error_set(&d->job.last_error, "%s", diverged);
         return;
     }
+    if (node_trust(a->options.node) != NODE_TRUSTED) {
+        error_set(&d->job.last_error, "%s", snapshot_strerror(SNAPSHOT_E_DIFFERS));
+        return;
+    }
     switch (log_reader_borrow(d->log, ARCHIVE_SEGMENT_BYTES_MAX, &d->batch)) {
     case LOG_READER_BATCH:
         repository_job_begin(&d->job, append_run, on_job_done);

@@ -115,6 +115,8 @@ struct ship {
     uint64_t scanned_term; /* of the last scan that found the timeline */
     struct log_reader *log;
     struct log_reader_batch batch; /* lent to the job */
+    uint64_t borrowed_ms;
+    bool is_held; /* `batch` is borrowed, and waits for node_confirm */
     struct timeline_id timeline;
     struct timeline_text
         adopted; /* a timeline that this leader has started, until its first scan */

@@ -19,6 +19,7 @@ static void log_close(struct ship *s)
 {
     log_reader_close(s->log);
     s->log = NULL;
+    s->is_held = false;
     s->waits_since_ms = 0;
 }
 
@@ -344,6 +345,17 @@ struct segment segment_after(const struct segment *previous, const struct timeli
     };
 }
 
+/* A segment records the revision and the state hash after its last entry. If they were wrong, no
+ * restore could get past it. */
+static void put_if_confirmed(struct archive *a)
+{
+    struct ship *s = &a->ship;
+    uint64_t last = s->batch.entries[s->batch.count - 1].pos.index;
+    s->is_held = node_confirm(a->options.node, last, s->borrowed_ms) != NODE_CONFIRMED;
+    if (!s->is_held)
+        repository_job_begin(&s->job, put_run, on_put);
+}
+
 static void run_turn(struct archive *a, uint64_t now_ms)
 {
     struct ship *s = &a->ship;
@@ -355,13 +367,18 @@ static void run_turn(struct archive *a, uint64_t now_ms)
         scan_turn(a, now_ms);
         return;
     }
+    if (s->is_held) {
+        put_if_confirmed(a);
+        return;
+    }
     if (!slot_has_begin(a) || !is_due(a, now_ms))
         return;
     switch (log_reader_borrow(s->log, ARCHIVE_SEGMENT_BYTES_MAX, &s->batch)) {
     case LOG_READER_BATCH:
         batch_cut(s);
         s->segment = segment_after(&s->previous, &s->timeline, &s->batch);
-        repository_job_begin(&s->job, put_run, on_put);
+        s->borrowed_ms = now_ms;
+        put_if_confirmed(a);
         break;
     case LOG_READER_AGAIN:
         break;

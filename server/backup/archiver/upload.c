@@ -160,7 +160,7 @@ static void export_abort(struct archive *a, const char *why, uint64_t now_ms)
 static void export_check(struct archive *a, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
-    if (!u->export.source || u->is_reading)
+    if (u->step < UPLOAD_READ || !u->export.source || u->is_reading)
         return;
     switch (node_export_pressure(a->options.node, &u->export)) {
     case EXPORT_PRESSURE_NONE:
@@ -228,9 +228,6 @@ static void on_read(struct snapshot_read *read)
     } else {
         LOG_WARNF("base backup failed", log_text("why", snapshot_strerror(read->err)));
         u->is_cancelled = true;
-        if (read->err == SNAPSHOT_E_CORRUPT) /* it will fail again until the store is repaired */
-            u->retry_ms =
-                io_now_ms(a->options.io) + ((uint64_t)RETRY_MS_MIN << RETRY_DOUBLINGS_MAX);
     }
     block_unref(read->block);
     archive_on_job_end(a);
@@ -386,6 +383,11 @@ static bool is_due(const struct archive *a)
             a->wanted.base_ms > wall_ms + a->options.base_interval_ms);
 }
 
+static bool state_is_sound(const struct archive *a)
+{
+    return node_trust(a->options.node) == NODE_TRUSTED && !node_is_damaged(a->options.node);
+}
+
 static void idle_turn(struct archive *a, uint64_t now_ms)
 {
     if (!node_leads(a->options.node))
@@ -396,7 +398,7 @@ static void idle_turn(struct archive *a, uint64_t now_ms)
         else if (a->upload.retry_ms < a->wake_ms)
             a->wake_ms = a->upload.retry_ms;
     }
-    if (a->upload.has_next)
+    if (a->upload.has_next && state_is_sound(a))
         export_begin(a);
 }
 
@@ -416,7 +418,7 @@ void upload_turn(struct archive *a, uint64_t now_ms)
     if (is_busy(u) || !repository_job_may_begin(&u->job, now_ms, &a->wake_ms))
         return;
     if (u->step != UPLOAD_IDLE &&
-        (u->is_cancelled || timeline_is_left(a) || !export_renew(a, now_ms)))
+        (u->is_cancelled || timeline_is_left(a) || !state_is_sound(a) || !export_renew(a, now_ms)))
         upload_end(u);
     switch (u->step) {
     case UPLOAD_IDLE:

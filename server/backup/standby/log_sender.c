@@ -57,6 +57,8 @@ static void query_drop(struct query *q)
 }
 
 /* Returns why this member cannot confirm that a standby has caught up, or NULL if it can. */
+static const char differs_text[] = "its state differs from another member's";
+
 static const char *why_unconfirmed(const struct query *q)
 {
     const struct node *node = q->log_sender->options.node;
@@ -65,7 +67,7 @@ static const char *why_unconfirmed(const struct query *q)
     if (!node_auth_is_known(node))
         return "it is still catching up";
     if (node_auth_refusal(node) != ETCD_OK)
-        return "its state differs from another member's";
+        return differs_text;
     return q->lacks_read_index ? "it cannot confirm that it is up to date" : NULL;
 }
 
@@ -218,6 +220,8 @@ static void query_turn(struct query *q, uint64_t now_ms)
     read_index_cancel(q);
     uint64_t applied = node_machine_state(node)->applied.index;
     const char *why = q->after.index <= applied ? why_mismatched(node, q->after) : NULL;
+    if (node_trust(node) != NODE_TRUSTED) /* the standby would take our hash for the right one */
+        why = differs_text;
     if (!why && !q->log && q->after.index < applied)
         why = log_open(q);
     if (why) {

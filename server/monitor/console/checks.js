@@ -59,8 +59,8 @@ function checkMember(m) {
   const rate = (name) => m.rates?.of(name) ?? 0;
   const used = value("etcd_mvcc_db_total_size_in_use_in_bytes");
   const quota = value("etcd_server_quota_backend_bytes");
-  if (value("holdfast_alarm_corrupt"))
-    found.push(bad("HoldfastStateDiffers", `${m.name} has diverged from the majority and rejects client requests.`));
+  if (value("holdfast_state_differs"))
+    found.push(bad("HoldfastStateDiffers", `${m.name} has different data from another member.`));
   if (quota > 0 && used / quota > 0.8)
     found.push(warn("HoldfastStoreFillsUp", `The store on ${m.name} uses ${bytes(used)} of its ${bytes(quota)} quota.`));
   const free = m.now.values.get("holdfast_disk_free_bytes");

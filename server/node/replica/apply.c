@@ -5,11 +5,9 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/log.h"
-#include "server/members/agreement.h"
 #include "server/node/flow/write_order.h"
-#include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
+#include "server/node/replica/integrity.h"
 #include "server/node/replica/read_ahead.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
@@ -41,13 +39,17 @@ struct node_apply {
     int64_t revisions[NODE_HASHES]; /* parallel to `hashes` */
     struct node_log_progress progress;
     struct node_log_progress newest; /* includes entries that overtook a background delete */
-    struct raft_state_hash expected; /* the leader's, not yet reached; index 0: none */
-    uint64_t mismatch_by;            /* the leader whose hash differed from ours; 0: none */
-    uint64_t mismatch_index;
-    struct agreement agreement; /* on the leader: which members' state matches ours */
     struct time_share user_times[WRITE_ORDER_USER_QUEUES];
     struct time_share expiry_time;
 };
+
+static struct raft_state_hash remember_hash(struct node_apply *a, const struct machine_state *state,
+                                            uint64_t index)
+{
+    a->hashes[index % NODE_HASHES] = (struct raft_state_hash){ index, machine_state_hash(state) };
+    a->revisions[index % NODE_HASHES] = state->revision;
+    return a->hashes[index % NODE_HASHES];
+}
 
 void node_apply_begin(struct node *node, const struct machine_state *state)
 {
@@ -56,8 +58,7 @@ void node_apply_begin(struct node *node, const struct machine_state *state)
     a->to_index = index;
     a->term = state->applied.term;
     a->progress.index = a->newest.index = index;
-    a->hashes[index % NODE_HASHES] = (struct raft_state_hash){ index, machine_state_hash(state) };
-    a->revisions[index % NODE_HASHES] = state->revision;
+    remember_hash(a, state, index);
 }
 
 void node_apply_add(struct node *node, struct raft_range committed)
@@ -66,85 +67,15 @@ void node_apply_add(struct node *node, struct raft_range committed)
     node->apply->to_index = committed.last;
 }
 
-/* ---- I5: equal state at equal index ---- */
-
-static void report_mismatch(struct node *node, uint64_t member, struct raft_state_hash ours)
-{
-    if (!node->is_corrupt)
-        LOG_ERRORF("state differs from another member's at the same index: one of them is corrupt",
-                   LOG_MEMBER(node, member), log_number("index", ours.index));
-    node->is_corrupt = true;
-    if (node->status.role == RAFT_LEADER)
-        return;
-    node->apply->mismatch_by = member;
-    node->apply->mismatch_index = ours.index;
-}
-
-/* Matching hashes from before the mismatch prove nothing. */
-static void report_agreement(struct node *node, uint64_t index)
-{
-    if (index >= node->apply->mismatch_index)
-        node->apply->mismatch_by = 0;
-}
-
-static void remember_hash(struct node *node, struct raft_state_hash ours)
-{
-    node->apply->hashes[ours.index % NODE_HASHES] = ours;
-    node->apply->revisions[ours.index % NODE_HASHES] = machine_newest(node->machine)->revision;
-    if (node->apply->expected.index != ours.index)
-        return;
-    if (node->apply->expected.hash != ours.hash)
-        report_mismatch(node, node->status.leader, ours);
-    else
-        report_agreement(node, ours.index);
-    node->apply->expected.index = 0;
-}
-
-void node_apply_compare(struct node *node, uint64_t member, struct raft_state_hash theirs)
-{
-    if (theirs.index == 0)
-        return;
-    const struct machine_state *state = machine_newest(node->machine);
-    if (theirs.index > state->applied.index) {
-        if (node->apply->expected.index == 0)
-            node->apply->expected = theirs; /* compared once we have applied that index */
-        return;
-    }
-    struct raft_state_hash ours = node->apply->hashes[theirs.index % NODE_HASHES];
-    if (ours.index != theirs.index)
-        return;
-    bool differs = ours.hash != theirs.hash;
-    if (differs)
-        report_mismatch(node, member, ours);
-    else
-        report_agreement(node, ours.index);
-    if (node->status.role == RAFT_LEADER)
-        agreement_record(&node->apply->agreement, member, theirs.index, differs);
-}
-
-uint64_t node_diverged_member(const struct node *node)
-{
-    return node->is_corrupt && node->status.role == RAFT_LEADER
-               ? agreement_diverged_member(&node->apply->agreement, &node->membership,
-                                           node->identity.member_id)
-               : 0;
-}
-
-bool node_has_hash_mismatch(const struct node *node)
-{
-    uint64_t other = node->apply->mismatch_by;
-    if (!node->is_corrupt)
-        return false;
-    return node_diverged_member(node) == node->identity.member_id ||
-           (other != 0 && !machine_alarm_is_on(node_alarms(node), other, MACHINE_ALARM_CORRUPT));
-}
-
 /* ---- applying ---- */
 
-static void fail_machine(struct node *node, enum machine_err err)
+/* `fresh` is the failed entry, or NULL if node_fail_entry does not apply to it. */
+static void fail_machine(struct node *node, enum machine_err err, const struct raft_entry *fresh)
 {
     static const char what[] = "cannot apply the log";
-    if (err == MACHINE_E_CORRUPT)
+    if (err == MACHINE_E_CORRUPT && fresh)
+        node_fail_entry(node, fresh->pos, what, machine_strerror(err));
+    else if (err == MACHINE_E_CORRUPT)
         node_fail_damaged(node, what, machine_strerror(err));
     else if (err == MACHINE_E_UNKNOWN)
         node_fail(node, EXIT_CODE_VERSION, what, machine_strerror(err));
@@ -184,8 +115,7 @@ static void record_applied(struct node *node, uint64_t index, struct slice paylo
     }
     if (a->delete_index == 0)
         a->progress = a->newest;
-    remember_hash(
-        node, (struct raft_state_hash){ index, machine_state_hash(machine_newest(node->machine)) });
+    node_integrity_on_applied(node, remember_hash(a, machine_newest(node->machine), index));
 }
 
 /* Notifies the modules and the waiting request once an entry has taken effect. */
@@ -265,7 +195,8 @@ static void apply_slice(struct node *node, uint64_t last)
         if (err == MACHINE_MORE || err == MACHINE_FLUSH || err == MACHINE_WAITS)
             break;
         if (err != MACHINE_OK) {
-            fail_machine(node, err);
+            bool is_fresh = !machine_has_pending_entry(node->machine);
+            fail_machine(node, err, is_fresh ? raft_entry_at(node->raft, index) : NULL);
             return;
         }
         if (counts->copied_bytes > copied_bytes_max || now_us >= end_us) {
@@ -371,7 +302,7 @@ static void delete_continue(struct node *node)
     else if (err == MACHINE_MORE)
         delete_schedule(node);
     else if (err != MACHINE_FLUSH)
-        fail_machine(node, err);
+        fail_machine(node, err, NULL);
     node->apply->has_more = err == MACHINE_MORE;
 }
 
@@ -532,15 +463,12 @@ void node_apply_on_flush_begun(struct node *node)
 
 static void apply_on_snapshot_installed(struct node *node, struct raft_pos pos)
 {
-    struct raft_state_hash expected = node->apply->expected;
-    *node->apply = (struct node_apply){
-        .to_index = pos.index,
-        .term = pos.term,
-        .progress = { .index = pos.index, .bytes = node->apply->newest.bytes },
-    };
-    node->apply->newest = node->apply->progress;
-    if (expected.index > pos.index)
-        node->apply->expected = expected;
+    struct node_apply *a = node->apply;
+    uint64_t bytes = a->newest.bytes;
+    ASSERT(machine_state(node->machine)->applied.index == pos.index);
+    memset(a, 0, sizeof *a);
+    a->progress.bytes = a->newest.bytes = bytes;
+    node_apply_begin(node, machine_state(node->machine));
 }
 
 static bool apply_open(struct node *node)

@@ -7,7 +7,9 @@
 
 struct machine_state;
 
-enum { NODE_HASHES = 1024 }; /* recent state hashes kept; a power of two */
+/* The recent state hashes that are kept; a power of two. A leader can compare a member's hash only
+ * while it has its own, so they must span a round trip to a distant member at full load. */
+enum { NODE_HASHES = 16384 };
 
 /* Sets the initial position of the state machine, and records its hash there. */
 void node_apply_begin(struct node *node, const struct machine_state *state);
@@ -15,11 +17,6 @@ void node_apply_begin(struct node *node, const struct machine_state *state);
 void node_apply_add(struct node *node, struct raft_range committed);
 void node_apply_committed(struct node *node);
 
-/* Compares a member's state hash with ours (I5), now or once that index is applied locally. */
-void node_apply_compare(struct node *node, uint64_t member, struct raft_state_hash theirs);
-/* Whether a majority disagrees with this leader's hash, or a leader without a CORRUPT alarm has
- * disagreed with this member's. A diverged member may never apply its own alarm. */
-bool node_has_hash_mismatch(const struct node *node);
 /* Returns the NODE_HASHES most recent hashes, each at index % NODE_HASHES. */
 const struct raft_state_hash *node_apply_hashes(const struct node *node);
 

@@ -118,6 +118,7 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .config = membership_to_raft_config(&node->membership),
         .log_start = state->log_start,
         .flushed = state->applied,
+        .flushed_hash = machine_state_hash(machine_state(node->machine)),
         .term_starts = state->term_starts,
         .term_start_count = state->term_start_count,
         .now_ms = io_now_ms(node->io),

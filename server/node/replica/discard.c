@@ -7,17 +7,26 @@ enum { PERMIT_MS = 30000, PERMIT_TIMEOUTS = 8 };
 
 /* ---- the leader ---- */
 
+static uint64_t permit_end_ms(const struct node *node)
+{
+    return io_now_ms(node->io) + PERMIT_MS +
+           PERMIT_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
+}
+
+static bool another_has_permit(const struct node *node, uint64_t member)
+{
+    const struct discard_permit *permit = &node->discard_permit;
+    return permit->member != member && io_now_ms(node->io) < permit->until_ms;
+}
+
 void node_discard_on_ack(struct node *node, uint64_t member, const struct peer_snapshot_ack *ack)
 {
     struct discard_permit *permit = &node->discard_permit;
-    uint64_t now_ms = io_now_ms(node->io);
-    bool is_taken = permit->member != member && now_ms < permit->until_ms;
-    if (is_taken && !ack->has_discarded)
+    if (another_has_permit(node, member) && !ack->has_discarded)
         return;
     *permit = (struct discard_permit){ .member = member };
     if (ack->lacks_space || ack->has_discarded)
-        permit->until_ms =
-            now_ms + PERMIT_MS + PERMIT_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
+        permit->until_ms = permit_end_ms(node);
 }
 
 bool node_discard_is_allowed(const struct node *node, uint64_t member)
@@ -25,6 +34,28 @@ bool node_discard_is_allowed(const struct node *node, uint64_t member)
     const struct discard_permit *permit = &node->discard_permit;
     return permit->member == member && io_now_ms(node->io) < permit->until_ms &&
            raft_can_spare(node->raft, member);
+}
+
+/* One of two voters can be spared if the witness can take its place. */
+bool node_discard_allow_repair(struct node *node, uint64_t member)
+{
+    const struct membership *m = &node->membership;
+    uint32_t voters = 0;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        struct raft_member_progress progress;
+        voters += (m->members[i].roles & RAFT_VOTER) != 0;
+        if (m->members[i].id != member &&
+            raft_member_progress(node->raft, m->members[i].id, &progress) && progress.active &&
+            progress.repairing)
+            return false;
+    }
+    bool has_witness = voters == 2 && node_witness_status(node).is_usable;
+    if (another_has_permit(node, member) || member == node->identity.member_id ||
+        node_is_damaged(node) || node_trust(node) != NODE_TRUSTED ||
+        !(has_witness || raft_can_spare(node->raft, member)))
+        return false;
+    node->discard_permit = (struct discard_permit){ member, permit_end_ms(node) };
+    return true;
 }
 
 /* ---- the receiver ---- */

@@ -22,6 +22,10 @@ struct node;
 void node_discard_on_ack(struct node *node, uint64_t member, const struct peer_snapshot_ack *ack);
 bool node_discard_is_allowed(const struct node *node, uint64_t member);
 
+/* Grants the same permit to a member that wants to give up its store for a repair. This leader must
+ * be fit to send it a snapshot, and no other member may be under repair. */
+bool node_discard_allow_repair(struct node *node, uint64_t member);
+
 /* ---- the receiver ---- */
 
 /* Whether node_discard_store would free anything. */

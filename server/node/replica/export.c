@@ -25,9 +25,8 @@ void node_export_begin(struct node *node, struct node_export *x)
     node_want_turn(node);
 }
 
-void node_export_end(struct node_export *x)
+static void snapshot_close(struct node_export *x)
 {
-    list_remove(&x->link);
     snapshot_export_close(x->file);
     snapshot_source_close(x->source);
     x->file = NULL;
@@ -35,6 +34,12 @@ void node_export_end(struct node_export *x)
     if (x->kv != NULL)
         kv_release(x->kv);
     x->kv = NULL;
+}
+
+void node_export_end(struct node_export *x)
+{
+    list_remove(&x->link);
+    snapshot_close(x);
 }
 
 /* Whether an export is waiting for unflushed data. */
@@ -93,9 +98,25 @@ static bool snapshot_open(struct node *node, struct node_export *x)
         return false;
     if (x->err == SNAPSHOT_OK) {
         x->kv = node->kv;
+        x->opened_ms = io_now_ms(node->io);
         kv_retain(x->kv);
     }
     return true;
+}
+
+static bool is_ready(struct node *node, struct node_export *x)
+{
+    if (!x->kv &&
+        (x->index > store_published(node->store)->applied.index || !snapshot_open(node, x)))
+        return false;
+    if (x->err != SNAPSHOT_OK)
+        return true;
+    enum node_confirmation confirmation = node_confirm(node, x->state.applied.index, x->opened_ms);
+    if (confirmation == NODE_REFUTED) {
+        snapshot_close(x);
+        x->err = SNAPSHOT_E_DIFFERS;
+    }
+    return confirmation != NODE_UNCONFIRMED;
 }
 
 /* Runs before the end of the turn, which may start another flush. */
@@ -107,9 +128,8 @@ static void export_on_turn(struct node *node)
     for (struct list *at = waiting->next; at != waiting;) {
         struct list *next = at->next;
         struct node_export *x = LIST_ENTRY(at, struct node_export, link);
-        if (x->index <= store_published(node->store)->applied.index && snapshot_open(node, x)) {
+        if (is_ready(node, x))
             list_move_back(&ready, at);
-        }
         at = next;
     }
     struct list *link;

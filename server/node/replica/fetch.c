@@ -22,6 +22,8 @@ static void read_done(struct io_job *job)
     struct node_log_read *read = LIST_ENTRY(job, struct node_log_read, job);
     struct node *node = read->node;
     work_end(&node->work, WORK_LOG_READ);
+    if (read->err == STORE_E_CORRUPT && node_survives_damage(node))
+        read->err = STORE_E_GONE;
     if (read->err == STORE_E_CORRUPT)
         node_fail_damaged(node, "cannot read the log store", store_strerror(read->err));
     else if (read->err != STORE_OK && read->err != STORE_E_GONE)

@@ -370,7 +370,7 @@ static void on_flushed(struct store_flush *flush)
     work_end(&node->work, WORK_FLUSH);
     if (err != STORE_OK) {
         if (err == STORE_E_CORRUPT)
-            node_fail_damaged(node, "cannot write to the store", store_strerror(err));
+            node_fail_flush(node, "cannot write to the store", store_strerror(err));
         else
             node_fail(node, err == STORE_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO,
                       "cannot write to the store", store_strerror(err));

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "proto/entry.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
 
@@ -33,6 +34,10 @@ struct node_persist {
     bool wants_rewrite; /* rewrite the live tail so that old segments can be freed */
     bool is_rewriting;  /* the write in progress is such a rewrite */
     bool has_logged_full;
+    /* For node_persist_revoke. */
+    struct raft_pos revoked;
+    journal_done_fn *on_revoked; /* NULL: nothing is waiting to be revoked */
+    uint8_t noop[ENTRY_HEADER_BYTES_MAX];
 };
 
 void node_persist_begin(struct node *node, struct raft_hard_state recovered)
@@ -85,10 +90,48 @@ uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us, uint6
     return slowest_us > current_us ? slowest_us : current_us;
 }
 
+/* A batch replaces everything from its first index on. */
+static void revoke_write(struct node *node)
+{
+    struct node_persist *p = node->persist;
+    journal_done_fn *done = p->on_revoked;
+    uint64_t before = p->revoked.index - 1;
+    const struct entry_header header = { .type = RAFT_ENTRY_NOOP,
+                                         .pos = p->revoked,
+                                         .wall_ms = node->io->ops->wall_ms(node->io) };
+    entry_finalize(p->noop, &header);
+    p->slices[0] = slice_of(p->noop, entry_size_bytes(&header));
+    p->positions[0] = p->revoked;
+    p->on_revoked = NULL;
+    struct journal_batch batch = { .hard = p->hard,
+                                   .prev = { raft_term_at(node->raft, before), before },
+                                   .entries = p->slices,
+                                   .positions = p->positions,
+                                   .entry_count = 1 };
+    batch.hard.commit = before;
+    enum journal_err err = journal_write(node->journal, &batch, done, node);
+    if (err != JOURNAL_OK)
+        done(node, err);
+}
+
+void node_persist_revoke(struct node *node, struct raft_pos pos, journal_done_fn *done)
+{
+    ASSERT(node->has_failed);
+    node->persist->revoked = pos;
+    node->persist->on_revoked = done;
+    if (!journal_is_writing(node->journal))
+        revoke_write(node);
+}
+
 static void on_written(void *owner, enum journal_err err)
 {
     struct node *node = owner;
     struct node_persist *p = node->persist;
+    if (p->on_revoked) {
+        work_end(&node->work, WORK_JOURNAL);
+        revoke_write(node); /* which fails too if this write has */
+        return;
+    }
     if (err != JOURNAL_OK) {
         enum exit_code code = err == JOURNAL_E_NOSPACE ? EXIT_CODE_NO_SPACE : EXIT_CODE_IO;
         node_fail(node, code, "a journal write failed", journal_strerror(err));

@@ -25,6 +25,10 @@ enum journal_err node_persist_reset(struct node *node, struct raft_pos pos, jour
 /* Whether to log that no journal segment can be created. True only once until a write succeeds. */
 bool node_persist_should_log_full(struct node *node);
 
+/* Durably replaces the log from `pos` on with one NOOP, on a node that has stopped. No client or
+ * member may have seen those entries. `done` gets the node as its owner. */
+void node_persist_revoke(struct node *node, struct raft_pos pos, journal_done_fn *done);
+
 extern const struct node_module node_persist_module;
 
 #endif

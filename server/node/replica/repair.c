@@ -4,10 +4,14 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "server/keyspace/read_ahead.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
+#include "server/node/replica/persist.h"
 #include "server/node/replica/state.h"
 #include "storage/snapshot/switch.h"
+
+enum { SCRATCH_BYTES_MAX = 256 << 20 }; /* for one decoded command and the values that it needs */
 
 struct node_repair {
     struct node *node;
@@ -93,6 +97,8 @@ enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_
         return ETCD_OK;
     if (err == KV_E_BUSY || err == KV_E_NOMEM)
         return ETCD_E_TOO_MANY_REQUESTS;
+    if (err == KV_E_CORRUPT && (!kv || kv == node->kv) && node_survives_damage(node))
+        return ETCD_E_CORRUPT;
     node_fail_store(node, kv, err);
     return ETCD_E_STOPPED;
 }
@@ -102,11 +108,93 @@ void node_fail_damaged(struct node *node, const char *what, const char *why)
     fail_marked(node, REPAIR_CAUSE_ROW, what, why);
 }
 
+void node_fail_outvoted(struct node *node)
+{
+    fail_marked(node, REPAIR_CAUSE_OUTVOTED, "this member is corrupt",
+                repair_cause_text(REPAIR_CAUSE_OUTVOTED));
+}
+
 void node_fail_diverged(struct node *node)
 {
     fail_marked(node, REPAIR_CAUSE_DIVERGED, "the new cluster started without this standby",
                 repair_cause_text(REPAIR_CAUSE_DIVERGED));
 }
+
+/* ---- damage on the only voter ---- */
+
+bool node_survives_damage(struct node *node)
+{
+    if (!is_sole_voter(node) || node_is_read_only(node))
+        return false;
+    store_set_damaged(node->store);
+    node_want_turn(node);
+    return true;
+}
+
+bool node_write_meets_damage(struct node *node, struct slice command)
+{
+    struct kv_view *view;
+    if (!node_is_damaged(node) || !is_sole_voter(node) || kv_view_open(node->kv, &view) != KV_OK)
+        return false;
+    struct arena scratch;
+    arena_init(&scratch, SCRATCH_BYTES_MAX);
+    bool is_intact = keyspace_read_ahead(view, command, &scratch);
+    arena_done(&scratch);
+    kv_view_close(view);
+    return !is_intact;
+}
+
+/* Only a restart undoes what the failed write has already changed in memory. */
+static void restart_prepare(struct node *node, const char *what, const char *why)
+{
+    node->has_failed = true;
+    error_set(&node->repairing->text,
+              "%s: %s; restarting this node, which will then reject the requests that touch the "
+              "damage",
+              what, why);
+    node->repair =
+        (struct repair_marker){ .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_WRITE };
+}
+
+static void on_revoked(void *owner, enum journal_err err)
+{
+    struct node *node = owner;
+    if (err == JOURNAL_OK)
+        job_begin(node, mark_run, mark_done);
+    else
+        node->options.on_fatal(node->options.owner, EXIT_CODE_IO, journal_strerror(err));
+}
+
+static bool may_restart_damaged(const struct node *node)
+{
+    return !node->has_failed && !node->is_draining && node->repair.state == REPAIR_NONE &&
+           !node_is_read_only(node) && is_sole_voter(node);
+}
+
+/* An entry of an earlier term may have been acknowledged before this process started, and a learner
+ * may have applied any entry. */
+void node_fail_entry(struct node *node, struct raft_pos pos, const char *what, const char *why)
+{
+    if (!may_restart_damaged(node) || pos.term != node->status.term ||
+        node_config_current(node)->member_count != 1 || node->membership.member_count != 1) {
+        node_fail_damaged(node, what, why);
+        return;
+    }
+    restart_prepare(node, what, why);
+    node_persist_revoke(node, pos, on_revoked);
+}
+
+void node_fail_flush(struct node *node, const char *what, const char *why)
+{
+    if (!may_restart_damaged(node) || store_is_append_only(node->store)) {
+        node_fail_damaged(node, what, why);
+        return;
+    }
+    restart_prepare(node, what, why);
+    job_begin(node, mark_run, mark_done);
+}
+
+/* ---- completing a repair ---- */
 
 /* A former standby that has set its data aside has acknowledged nothing under its new ID, so it may
  * vote. It must not continue alone, though, or the cluster would be empty. */
@@ -116,8 +204,6 @@ bool node_repair_is_needed(const struct node *node)
     return node->repair.state != REPAIR_NONE &&
            (node->repair.cause != REPAIR_CAUSE_UNVERIFIED || is_sole_member);
 }
-
-/* ---- completing a repair ---- */
 
 /* Remove the old data before the marker, or the next start could reinstate that data. This node
  * does not vote while the marker exists, so reverting to an older state is harmless until then. */

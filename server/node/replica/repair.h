@@ -9,9 +9,28 @@
  * all data from the other members. Without other voters, it only stops. */
 void node_fail_damaged(struct node *node, const char *what, const char *why);
 
+/* Like node_fail_damaged, once a majority agrees on another state hash. */
+void node_fail_outvoted(struct node *node);
+
 /* Like node_fail_damaged, for a store that holds entries of a previous cluster that the current one
  * lacks. */
 void node_fail_diverged(struct node *node);
+
+/* The only voter cannot be repaired, so it fails only the requests that touch the damage:
+ *   - A read that meets it fails, and marks the store as damaged.
+ *   - From then on, the rows that a write needs are read before it is proposed.
+ *   - If a write or a flush is the first to meet it, the node restarts with REPAIR_CAUSE_WRITE, and
+ *     its store is then marked and append-only. That write is removed from the log beforehand.
+ * It stops with EXIT_CODE_CORRUPT only if it cannot apply or flush what it has acknowledged. */
+
+/* Reports that a read has met damage. Returns false if the caller must stop the node instead. */
+bool node_survives_damage(struct node *node);
+/* May read the disk, but only on the only voter, once its store is known to be damaged. */
+bool node_write_meets_damage(struct node *node, struct slice command);
+/* Like node_fail_damaged, for an entry that has had no effect outside memory, and that no later one
+ * has overtaken. */
+void node_fail_entry(struct node *node, struct raft_pos pos, const char *what, const char *why);
+void node_fail_flush(struct node *node, const char *what, const char *why);
 
 /* Whether the node may have lost entries that it acknowledged, and so must not vote. */
 bool node_repair_is_needed(const struct node *node);

@@ -157,15 +157,6 @@ static void send_drop(struct node_snapshot_send *s)
 
 /* ---- chunks ---- */
 
-/* The receiver may not vote, so stopping for a repair could cost the quorum. Another leader sends
- * the snapshot instead, and the scrub repairs this member once it can be spared. */
-static void on_damage(struct node *node)
-{
-    node_want_turn(node);
-    if (!raft_witness_half(node->raft))
-        node_step(node, &(struct raft_event){ .type = RAFT_EV_TRANSFER });
-}
-
 static void on_read(struct snapshot_read *read)
 {
     struct node_snapshot_send *s = read->owner;
@@ -181,10 +172,7 @@ static void on_read(struct snapshot_read *read)
         return;
     }
     if (read->err != SNAPSHOT_OK) {
-        bool is_damaged = read->err == SNAPSHOT_E_CORRUPT;
         send_end(s, snapshot_strerror(read->err));
-        if (is_damaged)
-            on_damage(node);
         return;
     }
     struct peer_snapshot_chunk chunk = {
@@ -223,6 +211,16 @@ static bool may_read(const struct node_snapshot_send *s)
 static void send_pump(struct node_snapshot_send *s)
 {
     uint64_t now_ms = io_now_ms(s->node->io);
+    enum node_confirmation confirmation = node_confirm(s->node, s->pos.index, s->began_ms);
+    if (node_is_damaged(s->node) || confirmation == NODE_REFUTED) {
+        send_end(s, snapshot_strerror(node_is_damaged(s->node) ? SNAPSHOT_E_CORRUPT
+                                                               : SNAPSHOT_E_DIFFERS));
+        return;
+    }
+    if (confirmation == NODE_UNCONFIRMED) {
+        timer_set(s, now_ms + s->node->options.heartbeat_ms);
+        return;
+    }
     if (!may_read(s)) {
         timer_set(s, now_ms + RETRY_MS);
         return;

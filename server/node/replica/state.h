@@ -82,6 +82,7 @@ struct node {
     struct node_propose *propose;
     struct node_persist *persist;
     struct node_apply *apply;
+    struct node_integrity *integrity;
     struct node_read_ahead *read_ahead;
     struct node_flush *flush;
     struct node_commit_notice *commit_notice;
@@ -120,7 +121,7 @@ struct node {
     bool new_cluster_due; /* --force-new-cluster or a promotion is in progress */
     bool is_serving;
     bool is_announced; /* on_serving has been called */
-    bool is_corrupt;   /* a state hash differed from another member's (I5) */
+    bool has_differed; /* at some point, a state hash differed from another member's (I5) */
     bool has_failed;
     bool is_draining; /* node_close was called: no new work is accepted */
     bool is_closing;  /* any leadership transfer is over; modules are stopping */

@@ -204,7 +204,7 @@ tests:
       - {series: 'holdfast_standby{job="kv",instance="n1"}', values: '0x20'}
       - {series: 'holdfast_alarm_moved{job="kv",instance="n1"}', values: '0 1x5'}
       - {series: 'holdfast_alarm_nospace{job="kv",instance="n1"}', values: '0 1x5'}
-      - {series: 'holdfast_alarm_corrupt{job="kv",instance="n1"}', values: '0 1x5'}
+      - {series: 'holdfast_state_differs{job="kv",instance="n1"}', values: '0 1x5'}
     alert_rule_test:
       - eval_time: 2m
         alertname: HoldfastMoved
@@ -225,7 +225,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: kv, instance: n1}
             exp_annotations:
-              summary: n1 has diverged from its peers and rejects client requests
+              summary: n1 has different data from another member
               runbook: docs/runbook.md#holdfaststatediffers
 
   - name: a disk is full, slow and damaged

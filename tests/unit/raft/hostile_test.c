@@ -96,7 +96,7 @@ static void random_fields(struct prng *p, struct raft_msg *msg)
         return;
     case RAFT_MSG_HEARTBEAT_RESULT:
         msg->heartbeat_result = (struct raft_msg_heartbeat_result){
-            edge_value(p), { edge_value(p), edge_value(p) }, edge_value(p), edge_value(p)
+            edge_value(p), { edge_value(p), edge_value(p) }, edge_value(p), edge_value(p), false
         };
         return;
     case RAFT_MSG_READ_INDEX:

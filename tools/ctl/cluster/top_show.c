@@ -225,7 +225,7 @@ static const struct {
     { "holdfast_alarm_moved", "fenced by a failover or migration", "HoldfastMoved" },
     { "holdfast_suspended", "the cluster serves no clients while it waits for the repository",
       "HoldfastSuspended" },
-    { "holdfast_alarm_corrupt", "data has diverged from the majority", "HoldfastStateDiffers" },
+    { "holdfast_state_differs", "data differs from another member's", "HoldfastStateDiffers" },
     { "holdfast_disk_low", "disk is nearly full", "HoldfastDiskLow" },
 };
 

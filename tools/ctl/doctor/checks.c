@@ -215,8 +215,8 @@ static void check_alarms(const struct check *c)
           "Point clients at the new cluster (runbook: HoldfastMoved)." },
         { "holdfast_archive_alarm", true, "the backup shows a mass deletion, rewrite or growth",
           "Find out whether it was planned (runbook: HoldfastArchiveAnomaly)." },
-        { "holdfast_alarm_corrupt", false, "CORRUPT: its data differs from the majority's",
-          "Stop the member and replace it (runbook: HoldfastStateDiffers)." },
+        { "holdfast_state_differs", false, "CORRUPT: its data differs from another member's",
+          "If no repair follows, choose which to keep (runbook: HoldfastStateDiffers)." },
         { "holdfast_scrub_damage_found", false, "its store is damaged",
           "Bring the other voters back, so that it can be repaired (runbook: "
           "HoldfastDataDamaged)." },

@@ -62,7 +62,7 @@ static const struct raft_msg kinds[] = {
       .heartbeat = { 16, 17, 18, { 19, UINT64_MAX }, 31, 32 } },
     { .type = RAFT_MSG_HEARTBEAT_RESULT,
       .term = 20,
-      .heartbeat_result = { 21, { 22, 23 }, 24, 33 } },
+      .heartbeat_result = { 21, { 22, 23 }, 24, 33, true } },
     { .type = RAFT_MSG_READ_INDEX, .term = 25, .read_index = { 26 } },
     { .type = RAFT_MSG_READ_INDEX_RESULT, .term = 27, .read_index_result = { 28, 29, true } },
     { .type = RAFT_MSG_TIMEOUT_NOW, .term = 34 },
@@ -139,6 +139,7 @@ static void msg_equal(const struct raft_msg *a, const struct raft_msg *b)
         state_equal(a->heartbeat_result.state, b->heartbeat_result.state);
         cr_assert_eq(a->heartbeat_result.window_free_bytes, b->heartbeat_result.window_free_bytes);
         cr_assert_eq(a->heartbeat_result.repair_id, b->heartbeat_result.repair_id);
+        cr_assert_eq(a->heartbeat_result.is_damaged, b->heartbeat_result.is_damaged);
         break;
     case RAFT_MSG_READ_INDEX:
         cr_assert_eq(a->read_index.context, b->read_index.context);

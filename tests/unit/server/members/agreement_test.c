@@ -33,6 +33,11 @@ Test(agreement, a_member_has_diverged_if_a_majority_disagrees_with_it)
           3,
           { { 2, 5, true }, { 2, 9, true }, { 3, 6, false } },
           2 },
+        { "a restarted member replays what it agreed on",
+          3,
+          { { 2, 5, true }, { 2, 4, false }, { 3, 6, false } },
+          2 },
+        { "a sole voter does not outvote a learner", 1, { { 9, 5, true } }, 0 },
         { "a repaired member", 3, { { 2, 5, true }, { 2, 9, false }, { 3, 9, false } }, 0 },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

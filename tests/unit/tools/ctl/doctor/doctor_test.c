@@ -213,7 +213,7 @@ Test(doctor, alarms_and_versions)
         set(i, "holdfast_alarm_nospace", 1);
     expect("alarms", DOCTOR_FAILED, "NOSPACE");
     cr_assert_eq(report.count, 11, "an alarm of the cluster is reported once");
-    set(1, "holdfast_alarm_corrupt", 1);
+    set(1, "holdfast_state_differs", 1);
     expect("alarms", DOCTOR_FAILED, "n2: CORRUPT");
     responses[2].stats.version = text("1.1.0");
     expect("versions", DOCTOR_WARNING, "n3 runs 1.1.0, but n1 runs 1.0.0");
@@ -351,7 +351,7 @@ Test(doctor, the_report_holds_the_worst_case)
 {
     static const char *const flags[] = {
         "holdfast_witness_wanted",  "holdfast_witness_in_use",
-        "holdfast_alarm_corrupt",   "holdfast_scrub_damage_found",
+        "holdfast_state_differs",   "holdfast_scrub_damage_found",
         "holdfast_disk_low",        "holdfast_audit_failing",
         "holdfast_disk_free_bytes", "etcd_server_quota_backend_bytes"
     };
