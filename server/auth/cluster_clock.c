@@ -26,7 +26,7 @@ static void on_response(struct node_rpc *rpc, enum etcd_error error, struct slic
 static void reading_request(struct cluster_clock_peer *p, struct node *node)
 {
     Holdfastpb__MemberStatsRequest stats = HOLDFASTPB__MEMBER_STATS_REQUEST__INIT;
-    stats.after_ms = UINT64_MAX; /* no history */
+    stats.only_time = true;
     Holdfastpb__LeaderRequest request = HOLDFASTPB__LEADER_REQUEST__INIT;
     request.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_MEMBER_STATS;
     request.member_stats = &stats;

@@ -4,10 +4,10 @@
  * It therefore asks the others for their time. A reading counts as taken when it was requested, so
  * a delay can only make the time seem later, and never extends a token's life.
  *
- * Owner:    the caller. A zeroed struct is ready for use; call cluster_clock_done before freeing
- * it. Thread:   the event loop. Bounds:   one RPC to each member every CLUSTER_CLOCK_POLL_MS, or
- * more often while it fails. Errors:   without readings from a majority, as on a standby, the
- * member's own clock applies. */
+ * Owner:    the caller. A zeroed struct is ready; call cluster_clock_done before freeing it.
+ * Thread:   the event loop.
+ * Bounds:   one RPC to each member every CLUSTER_CLOCK_POLL_MS, or more often while it fails.
+ * Errors:   without readings from a majority, as on a standby, the member's own clock applies. */
 #ifndef SERVER_AUTH_CLUSTER_CLOCK_H
 #define SERVER_AUTH_CLUSTER_CLOCK_H
 

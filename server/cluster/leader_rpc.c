@@ -345,7 +345,11 @@ static void handle_stats(struct incoming *in, const Holdfastpb__MemberStatsReque
 {
     struct node_rpcs *rpcs = in->node->rpcs;
     struct slice bytes = { 0 };
-    bool is_packed = rpcs->stats && rpcs->stats(rpcs->stats_owner, request, &in->arena, &bytes);
+    Holdfastpb__MemberStatsResponse time = HOLDFASTPB__MEMBER_STATS_RESPONSE__INIT;
+    time.unix_ms = in->node->io->ops->wall_ms(in->node->io);
+    bool is_packed = request->only_time ? pb_arena_pack(&in->arena, &time.base, &bytes)
+                                        : rpcs->stats && rpcs->stats(rpcs->stats_owner, request,
+                                                                     &in->arena, &bytes);
     respond(in, is_packed ? ETCD_OK : ETCD_E_TOO_MANY_REQUESTS, 0, bytes);
 }
 
