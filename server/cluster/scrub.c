@@ -21,6 +21,8 @@ enum {
     FIRST_PASS_MS = 10 * 60 * 1000,
     RETRY_MS = 5000,
     POLL_MS = 1000,
+    /* If a repair has not made the hashes agree, the next one is unlikely to. */
+    OUTVOTED_AGAIN_MS = 10 * 60 * 1000,
     /* If all members differ, leadership would otherwise circle quickly for ever. */
     HAND_OVER_DOUBLINGS_MAX = 9,
     REQUEST_BYTES_MAX = 16,
@@ -201,6 +203,8 @@ static void on_timer(void *owner)
 static void scrub_begin(struct node *node)
 {
     uint64_t first_ms = min_u64(node->options.scrub_interval_ms, FIRST_PASS_MS);
+    if (node->repair.cause == REPAIR_CAUSE_OUTVOTED)
+        node->scrub->ask_ms = io_now_ms(node->io) + OUTVOTED_AGAIN_MS;
     if (first_ms > 0)
         schedule(node->scrub, first_ms + node->identity.member_id % first_ms);
 }
@@ -222,6 +226,8 @@ static void scrub_on_turn(struct node *node)
         if (!s->kv)
             schedule(s, 0);
     }
+    if (is_damaged && !s->is_damaged)
+        s->ask_ms = 0;
     s->is_damaged = is_damaged;
     s->is_in_doubt = trust != NODE_TRUSTED;
     if (!is_damaged && trust == NODE_TRUSTED)

@@ -11,6 +11,7 @@ struct read_ahead {
     uint64_t keys_left;
     struct arena value; /* holds one value at a time */
     uint64_t value_bytes;
+    bool verifies;
     bool is_damaged;
 };
 
@@ -82,6 +83,8 @@ static void read_ahead_lease(struct read_ahead *t, int64_t id)
 
 static void read_ahead_put(struct read_ahead *t, const Etcdserverpb__PutRequest *r)
 {
+    if (t->verifies)
+        is_ok(t, kv_view_verify_split(t->view, slice_of_pb(r->key)));
     read_ahead_key(t, r->key, r->prev_kv || r->ignore_value);
     if (r->lease != 0)
         read_ahead_lease(t, r->lease);
@@ -123,12 +126,15 @@ static void read_ahead_attached(struct read_ahead *t, int64_t lease)
     struct keyspace_lease_key attached;
     if (t->keys_left == 0)
         return;
-    bool found = keyspace_lease_keys_open(&scan, t->view, lease, slice_of(NULL, 0),
-                                          &t->keys_left) == KEYSPACE_OK;
-    while (found && keyspace_lease_keys_next(&scan, &attached, &found) == KEYSPACE_OK && found) {
-        struct slice key = attached.key;
-        read_ahead_key(t, pb_of_slice(key), false);
+    enum keyspace_err err =
+        keyspace_lease_keys_open(&scan, t->view, lease, slice_of(NULL, 0), &t->keys_left);
+    bool found = true;
+    while (err == KEYSPACE_OK && found) {
+        err = keyspace_lease_keys_next(&scan, &attached, &found);
+        if (err == KEYSPACE_OK && found)
+            read_ahead_key(t, pb_of_slice(attached.key), false);
     }
+    t->is_damaged |= err == KEYSPACE_E_CORRUPT;
     keyspace_rows_close(&scan);
 }
 
@@ -179,15 +185,28 @@ static void read_ahead_command(struct read_ahead *t, const Holdfastpb__Command *
     }
 }
 
-bool keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch)
+static void payload_read(struct read_ahead *t, struct slice payload)
+{
+    arena_init(&t->value, t->scratch->bytes_max);
+    arena_reset(t->scratch);
+    ProtobufCMessage *command;
+    if (pb_arena_decode(t->scratch, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX,
+                        &command) == PB_OK)
+        read_ahead_command(t, (const Holdfastpb__Command *)command);
+    arena_done(&t->value);
+}
+
+void keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch)
 {
     struct read_ahead t = { .view = view, .scratch = scratch, .keys_left = READ_AHEAD_KEYS_MAX };
-    arena_init(&t.value, scratch->bytes_max);
-    arena_reset(scratch);
-    ProtobufCMessage *command;
-    if (pb_arena_decode(scratch, &holdfastpb__command__descriptor, payload, PB_LOG_DEPTH_MAX,
-                        &command) == PB_OK)
-        read_ahead_command(&t, (const Holdfastpb__Command *)command);
-    arena_done(&t.value);
-    return !t.is_damaged;
+    payload_read(&t, payload);
+}
+
+bool keyspace_verify_ahead(struct kv_view *view, struct slice payload, struct arena *scratch)
+{
+    struct read_ahead t = {
+        .view = view, .scratch = scratch, .keys_left = VERIFY_AHEAD_KEYS_MAX, .verifies = true
+    };
+    payload_read(&t, payload);
+    return !t.is_damaged && t.keys_left > 0 && t.value_bytes < READ_AHEAD_VALUE_BYTES_MAX;
 }

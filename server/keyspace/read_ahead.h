@@ -13,8 +13,12 @@
 
 enum { READ_AHEAD_KEYS_MAX = 1000, READ_AHEAD_VALUE_BYTES_MAX = 32 << 20 };
 
-/* `payload` is that of a command entry. `scratch` is reset. Returns false if it has met a damaged
- * row. */
-bool keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch);
+/* `payload` is that of a command entry. `scratch` is reset. */
+void keyspace_read_ahead(struct kv_view *view, struct slice payload, struct arena *scratch);
+
+/* Likewise, with a higher limit on keys, and on the event loop. Returns false if a row is damaged,
+ * or the command needs more than the limits allow. */
+enum { VERIFY_AHEAD_KEYS_MAX = 20000 };
+bool keyspace_verify_ahead(struct kv_view *view, struct slice payload, struct arena *scratch);
 
 #endif

@@ -34,6 +34,7 @@
 #include "server/keyspace/lease.h"
 #include "server/keyspace/migration.h"
 #include "server/node/replica/apply.h"
+#include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/suspension.h"
 
@@ -69,6 +70,7 @@ struct lease_change {
 struct node_lease_clock {
     struct lease_table *table; /* set while the clock runs */
     struct lease_load *load;   /* set while it is loading */
+    bool is_unloadable;        /* a lease is damaged: the clock stays as it is during a load */
     uint64_t term;             /* term in which the clock runs */
     uint64_t generation;
     uint64_t resume_index;        /* end of the log when the clock last stopped in `term` */
@@ -176,6 +178,7 @@ static void clock_stop(struct node *node)
     table_release(node, l->table);
     l->table = NULL;
     l->load = NULL; /* its result will be discarded */
+    l->is_unloadable = false;
     l->change_count = 0;
     if (!l->checkpoints.is_running)
         l->checkpoints.count = 0; /* drop those gathered during the load */
@@ -312,8 +315,12 @@ static void load_done(struct io_job *job)
         load_install(node, load);
     else if (is_wanted && load->err == KEYSPACE_E_NOMEM)
         node_fail(node, EXIT_CODE_FAILURE, "cannot load the leases", "out of memory");
+    else if (is_wanted && load->err == KEYSPACE_E_CORRUPT && node_survives_damage(node))
+        l->is_unloadable = true;
     else if (is_wanted)
         node_fail_store(node, kv, kv_err_of_keyspace(load->err));
+    if (l->is_unloadable)
+        LOG_ERRORF("a lease is damaged in the store; no lease expires while this member leads");
     if (l->load == load)
         l->load = NULL;
     table_release(node, load->table);
@@ -349,9 +356,10 @@ static void load_begin(struct node *node)
 
 /* ---- proposing batches ---- */
 
+/* With a damaged store, one lease could get a whole batch rejected. */
 static bool batch_is_open(const struct lease_batch *b)
 {
-    return !b->is_running && b->count < BATCH_MAX;
+    return !b->is_running && b->count < (node_is_damaged(b->node) ? 1 : BATCH_MAX);
 }
 
 static void batch_add(struct lease_batch *b, int64_t id, int64_t remaining_s)
@@ -398,9 +406,11 @@ static void on_expired_applied(struct request *request)
     struct node *node = b->node;
     struct lease_table *t = node->lease_clock->table;
     /* Reschedule leases that are still in the table: the entry was lost, or logged in another
-     * term. */
+     * term. One whose rows are damaged cannot be revoked, and gets another TTL. */
     for (uint32_t i = 0; i < b->count && t; i++) {
         struct lease_entry *e = lease_table_find(t, b->ids[i]);
+        if (e && b->count == 1 && request->reply.error == ETCD_E_CORRUPT)
+            node_lease_renew(node, e);
         if (e)
             lease_table_schedule(t, e);
     }
@@ -584,7 +594,7 @@ static void clock_on_turn(struct node *node)
     uint64_t term = node->status.term;
     bool leads = node->status.role == RAFT_LEADER &&
                  machine_newest(node->machine)->applied.term == term && !node->is_draining;
-    bool has_clock = l->table || l->load;
+    bool has_clock = l->table || l->load || l->is_unloadable;
     bool must_stop = node_is_suspended(node) || node_is_fenced(node);
     if (has_clock && (!leads || l->term != term))
         clock_stop(node);
@@ -594,7 +604,7 @@ static void clock_on_turn(struct node *node)
         load_begin(node);
     else if (l->table)
         clock_turn(node);
-    else if (l->load)
+    else if (has_clock)
         checkpoints_propose(node);
 }
 
@@ -607,7 +617,7 @@ enum lease_clock_state node_lease_clock_state(const struct node *node)
         return LEASE_CLOCK_STOPPED; /* or about to stop */
     if (l->table)
         return LEASE_CLOCK_RUNNING;
-    return l->load ? LEASE_CLOCK_LOADING : LEASE_CLOCK_STOPPED;
+    return l->load || l->is_unloadable ? LEASE_CLOCK_LOADING : LEASE_CLOCK_STOPPED;
 }
 
 struct lease_entry *node_lease_find(const struct node *node, int64_t id)

@@ -342,8 +342,8 @@ enum node_confirmation node_confirm(const struct node *node, uint64_t index, uin
 void node_fail_store(struct node *node, const struct kv *kv, enum kv_err err);
 
 /* Converts the result of a read made for a request into that request's error. Running out of memory
- * or views only fails the request, as does damage on the only voter. Otherwise an I/O error or
- * damage also calls node_fail_store. */
+ * or views only fails the request, and damage also marks the store. An I/O error, or damage on a
+ * standby, calls node_fail_store. */
 enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_err err);
 
 struct node_status {

@@ -244,6 +244,7 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
     if (node->repair.cause == REPAIR_CAUSE_WRITE) {
         store_set_damaged(node->store);
         store_set_append_only(node->store);
+        IGNORE(store_counts_rebuild(node->store), "the damage is then in the keys");
     }
     if (kv_open(&node->kv, node->store, node->options.views_max) != KV_OK)
         return node_error_set(error, EXIT_CODE_FAILURE, "cannot open the store", path,

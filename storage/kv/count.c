@@ -215,3 +215,12 @@ enum kv_err kv_view_count(struct kv_view *view, const struct kv_range *range,
     *ret_known = c.in_budget;
     return err;
 }
+
+/* Counting up to the key reads the same rows. */
+enum kv_err kv_view_verify_split(struct kv_view *view, struct slice key)
+{
+    struct counting c = { .view = view, .keys = { .end = key }, .steps_left = UINT64_MAX };
+    if (count_tree_level_of(view->kv->trees.count_seed, key) == COUNT_TREE_NONE)
+        return KV_OK;
+    return kv_err_of_store(count_published(&c));
+}

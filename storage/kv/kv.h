@@ -243,6 +243,10 @@ enum kv_err kv_view_count(struct kv_view *view, const struct kv_range *range,
                           struct kv_counting *counting, uint64_t *ret_count, bool *ret_known)
     MUST_USE;
 
+/* If a flush of this key would split a block of the counts, verifies the keys that it would have to
+ * count. Event loop only. */
+enum kv_err kv_view_verify_split(struct kv_view *view, struct slice key) MUST_USE;
+
 /* Computes HashKV over every record with compact_revision < mod.main <= revision, plus each key's
  * newest record at or below compact_revision unless it is a tombstone, in key order and newest
  * first. The result is the same on all replicas, whatever they have flushed or compacted. This is

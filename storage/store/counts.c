@@ -194,6 +194,45 @@ enum store_err store_counts_flush_deletes(struct store_writer *w, int64_t revisi
     return err == STORE_OK ? ended : err;
 }
 
+/* ---- rebuilding ---- */
+
+static enum store_err live_keys_count(struct key_tree_cursor *keys,
+                                      struct count_tree_writer *counts)
+{
+    struct kv_record record;
+    bool found;
+    enum store_err err = key_tree_cursor_seek(keys, slice_of(NULL, 0), &record, &found);
+    while (err == STORE_OK && found) {
+        if (!record.tombstone)
+            err = count_tree_change(counts, record.key, 1);
+        if (err == STORE_OK)
+            err = key_tree_cursor_next(keys, &record, &found);
+    }
+    return err;
+}
+
+enum store_err store_counts_rebuild(struct store *s)
+{
+    struct store_writer w;
+    struct key_tree_cursor *keys = NULL;
+    struct count_tree_writer counts = { .rows = NULL };
+    enum store_err err = store_writer_begin(&w, s);
+    if (err == STORE_OK)
+        err = count_tree_reset(w.txn, s->trees.count);
+    if (err == STORE_OK)
+        err = old_keys_open(&w, s->published.revision, &keys);
+    if (err == STORE_OK)
+        err = count_tree_writer_begin(&counts, w.txn, s->trees.count, s->count_seed, NULL);
+    if (err == STORE_OK)
+        err = live_keys_count(keys, &counts);
+    enum store_err ended = count_tree_writer_end(&counts, err != STORE_OK);
+    key_tree_cursor_close(keys);
+    if (err == STORE_OK)
+        err = ended == STORE_OK ? store_writer_commit(&w) : ended;
+    store_writer_abort(&w);
+    return err;
+}
+
 /* ---- snapshots ---- */
 
 /* Computes the key's liveness after the batch minus its liveness before. A snapshot lacks compacted

@@ -146,6 +146,10 @@ void store_set_damaged(struct store *s);
 void store_set_append_only(struct store *s);
 bool store_is_append_only(const struct store *s);
 
+/* Rebuilds the count tree from the keys, in one transaction. Changes nothing if it fails, for
+ * example because a key is damaged. Blocks; call it before the store is used. */
+enum store_err store_counts_rebuild(struct store *s) MUST_USE;
+
 /* Returns whether a flush would repack leaves or reclaim free pages. Event loop only. */
 bool store_wants_cleanup(const struct store *s);
 

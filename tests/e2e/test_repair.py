@@ -291,9 +291,30 @@ def test_a_single_member_survives_a_compaction_that_meets_the_damage():
         for value in "old", "new":
             holdfastctl(node.endpoint, "put", "a-damaged-key", value)
         holdfastctl(node.endpoint, "put", "z", "intact")
+        revision = revision_of(node.endpoint)
         stop_and_damage(node, b"damaged-key")
         node.start().wait_ready()
-        holdfastctl(node.endpoint, "compaction", str(revision_of(node.endpoint)), check=False)
+        holdfastctl(node.endpoint, "compaction", str(revision), check=False)
         node.wait_for("the store is damaged")
         holdfastctl(node.endpoint, "lease", "grant", "60")
         node.stop()
+
+
+def test_on_a_single_member_a_damaged_lease_does_not_keep_others_from_expiring():
+    with Cluster(1) as cluster:
+        node, = cluster.start().nodes
+
+        def grant(ttl_s):
+            return holdfastctl(node.endpoint, "lease", "grant", str(ttl_s)).stdout.split()[1].decode()
+
+        damaged = grant(10)
+        for key in "a", "b", "m-damaged-key", "y", "z":  # a lookup also verifies the adjacent rows
+            holdfastctl(node.endpoint, "put", key, "v", "--lease", damaged)
+        stop_and_damage(node, b"damaged-key")
+        node.start().wait_ready()
+        node.wait_for("the store is damaged")
+        restarts = node.log.count("recovered")
+        for _ in range(2):
+            lease = grant(2)
+            wait_until(lambda: b"expired" in holdfastctl(node.endpoint, "lease", "timetolive", lease).stdout)
+        assert node.log.count("recovered") == restarts

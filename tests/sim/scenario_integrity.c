@@ -174,6 +174,28 @@ static void test_tie(struct scenario_run *s)
     expect_whole(s);
 }
 
+/* The wrong member starts first, with only the lagging one to elect it. */
+static void test_tie_survives_restarts(struct scenario_run *s)
+{
+    uint32_t wrong = begin(s);
+    uint32_t right = scenario_other(s, wrong, wrong);
+    uint32_t absent = scenario_other(s, wrong, right);
+    sim_host_kill(scenario_host(s, absent));
+    scenario_write_bulk(s, wrong);
+    diverge(s, wrong);
+    scenario_write_bulk(s, wrong); /* so that the wrong hash is flushed */
+    scenario_advance(s, 1000);
+    sim_host_kill(scenario_host(s, right));
+    sim_host_kill(scenario_host(s, wrong));
+    scenario_start_node(s, wrong);
+    scenario_start_node(s, absent);
+    scenario_advance(s, QUIET_MS);
+    scenario_start_node(s, right);
+    scenario_advance(s, QUIET_MS);
+    scenario_expect(s, scenario_snapshots_received(s, absent) == 0, "a disputed state was sent");
+    expect_stores_kept(s);
+}
+
 static void test_all_differ(struct scenario_run *s)
 {
     uint32_t leader = begin(s);
@@ -216,6 +238,22 @@ static void test_damaged_leader(struct scenario_run *s)
     expect_whole(s);
 }
 
+/* Of two voters, neither can be spared. */
+static void test_read_meets_damage(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    struct sim_host *h = scenario_host(s, leader);
+    if (scenario_has_failed(s))
+        return;
+    h->damage = DAMAGE_STORE;
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    node_read_error(sim_host_node(h), NULL, KV_E_CORRUPT);
+    sim_proc_enter(before);
+    sim_proc_wake(h->proc, s->sim->now_us);
+    uint32_t other = scenario_leader_except(s, leader);
+    scenario_expect(s, write_for(s, other, QUIET_MS) == QUIET_MS / STEP_MS, "writes failed");
+}
+
 const struct scenario scenarios_of_integrity[] = {
     { "outvoted", "a diverged leader hands over, repairs itself and clears its alarm",
       test_outvoted, 0 },
@@ -226,9 +264,12 @@ const struct scenario scenarios_of_integrity[] = {
       test_restart_clears_the_alarm, 0 },
     { "tied-hashes", "two members that differ keep their stores, and neither is copied", test_tie,
       0 },
+    { "tied-restart", "a restart does not end such a dispute", test_tie_survives_restarts, 0 },
     { "all-hashes-differ", "no store is given up, and leadership settles", test_all_differ, 0 },
     { "two-damaged", "damaged members are repaired one at a time", test_two_damaged, 0 },
     { "damaged-leader", "a damaged member does not lead, whatever its priority",
       test_damaged_leader, 0 },
+    { "damaged-read", "a read that meets damage does not cost the quorum", test_read_meets_damage,
+      2 },
     { NULL, NULL, NULL, 0 },
 };

@@ -2,20 +2,34 @@
 
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "base/log.h"
 #include "server/members/agreement.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/state.h"
+#include "storage/disk/whole_file.h"
 
 /* A member that does not apply its log must not hold up the archive, or a snapshot that the quorum
  * depends on. */
 enum { CONFIRM_TIMEOUTS = 2 }; /* in election timeouts */
 
+enum { DISPUTE_BYTES = 16 }; /* in the file: a member, and the index at which it differed */
+
+static const char file_name[] = "disputes";
+static const char temp_name[] = "disputes.new";
+
 struct node_integrity {
+    struct node *node;
     struct agreement agreement;
     struct raft_state_hash expected; /* at an index that is not applied yet; index 0: none */
     uint64_t expected_member;
     uint64_t last_differing; /* the member of the last mismatch, while its link is up; 0: none */
+    /* The file's contents, which the job owns while it runs. */
+    struct io_job save;
+    bool is_saving;
+    int save_err;
+    size_t file_bytes;
+    uint8_t file[RAFT_MEMBERS_MAX * DISPUTE_BYTES];
 };
 
 static bool has_alarm(const struct node *node, uint64_t member)
@@ -182,11 +196,76 @@ enum node_confirmation node_confirm(const struct node *node, uint64_t index, uin
     return NODE_CONFIRMED;
 }
 
+/* ---- the file ----
+ *
+ * A restart must not end a dispute. Otherwise:
+ *   1. A and B differ, and both are stopped;
+ *   2. A starts first, and sends its state to C, which needs a snapshot;
+ *   3. A and C outvote B, which may have had the only good copy. */
+
+static void save_run(struct io_job *job)
+{
+    struct node_integrity *t = LIST_ENTRY(job, struct node_integrity, save);
+    t->save_err = whole_file_replace(t->node->io, t->node->dir_fd, file_name, temp_name,
+                                     slice_of(t->file, t->file_bytes));
+}
+
+static void save_done(struct io_job *job)
+{
+    struct node_integrity *t = LIST_ENTRY(job, struct node_integrity, save);
+    t->is_saving = false;
+    work_end(&t->node->work, WORK_JOB);
+    if (t->save_err < 0)
+        LOG_WARNF("cannot write the file \"disputes\", so a restart will forget which members "
+                  "have another state",
+                  log_text("why", strerror(-t->save_err)));
+}
+
+static void save_if_changed(struct node *node)
+{
+    struct node_integrity *t = node->integrity;
+    uint8_t file[sizeof t->file];
+    size_t size = 0;
+    for (uint32_t i = 0; i < t->agreement.count; i++) {
+        if (!t->agreement.items[i].differs)
+            continue;
+        put_le64(file + size, t->agreement.items[i].member);
+        put_le64(file + size + sizeof(uint64_t), t->agreement.items[i].index);
+        size += DISPUTE_BYTES;
+    }
+    if (t->is_saving || slice_equal(slice_of(file, size), slice_of(t->file, t->file_bytes)))
+        return;
+    memcpy(t->file, file, size);
+    t->file_bytes = size;
+    t->is_saving = true;
+    node_job_begin(node, &t->save, save_run, save_done);
+}
+
+/* The records are void if the state has been set aside since, or belongs to another cluster now. */
+static enum exit_code file_load(struct node *node, struct error *error)
+{
+    (void)error;
+    struct node_integrity *t = node->integrity;
+    int64_t size = whole_file_load(node->io, node->dir_fd, file_name, t->file, sizeof t->file);
+    t->file_bytes = size > 0 ? (size_t)size : 0;
+    node->has_differed = t->file_bytes > 0;
+    if (store_published(node->store)->applied.index == 0 && node->repair.state != REPAIR_NONE)
+        return EXIT_CODE_OK;
+    if (node->new_cluster_due || node_is_read_only(node))
+        return EXIT_CODE_OK;
+    for (size_t at = 0; at + DISPUTE_BYTES <= t->file_bytes; at += DISPUTE_BYTES)
+        agreement_record(&t->agreement, get_le64(t->file + at),
+                         get_le64(t->file + at + sizeof(uint64_t)), true);
+    return EXIT_CODE_OK;
+}
+
 /* ---- module hooks ---- */
 
 static void integrity_on_turn(struct node *node)
 {
     raft_set_damaged(node->raft, node_is_damaged(node));
+    if (node->has_differed && !node->is_closing)
+        save_if_changed(node);
 }
 
 static void integrity_on_status(struct node *node, const struct raft_status *before)
@@ -215,6 +294,8 @@ static void integrity_on_snapshot_installed(struct node *node, struct raft_pos p
 static bool integrity_open(struct node *node)
 {
     node->integrity = calloc(1, sizeof *node->integrity);
+    if (node->integrity)
+        node->integrity->node = node;
     return node->integrity;
 }
 
@@ -225,6 +306,7 @@ static void integrity_done(struct node *node)
 
 const struct node_module node_integrity_module = {
     .open = integrity_open,
+    .after_recovery = file_load,
     .on_snapshot_installed = integrity_on_snapshot_installed,
     .on_status = integrity_on_status,
     .on_link = integrity_on_link,

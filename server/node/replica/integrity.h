@@ -5,7 +5,7 @@
  * member's, and a follower with the leader's. Nothing here affects votes or quorums: a member's log
  * counts whatever its state is. server/cluster/scrub.c acts on the results.
  *
- * Thread: the event loop. */
+ * Thread: the event loop. Mismatches are saved in a job, in the file `disputes`. */
 #ifndef SERVER_NODE_REPLICA_INTEGRITY_H
 #define SERVER_NODE_REPLICA_INTEGRITY_H
 

@@ -98,7 +98,8 @@ enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_
     if (err == KV_E_BUSY || err == KV_E_NOMEM)
         return ETCD_E_TOO_MANY_REQUESTS;
     if (err == KV_E_CORRUPT && (!kv || kv == node->kv) && node_survives_damage(node))
-        return ETCD_E_CORRUPT;
+        return is_sole_voter(node) ? ETCD_E_CORRUPT
+                                   : ETCD_E_STOPPED; /* another member may serve it */
     node_fail_store(node, kv, err);
     return ETCD_E_STOPPED;
 }
@@ -120,11 +121,11 @@ void node_fail_diverged(struct node *node)
                 repair_cause_text(REPAIR_CAUSE_DIVERGED));
 }
 
-/* ---- damage on the only voter ---- */
+/* ---- continuing despite damage ---- */
 
 bool node_survives_damage(struct node *node)
 {
-    if (!is_sole_voter(node) || node_is_read_only(node))
+    if (node_is_read_only(node))
         return false;
     store_set_damaged(node->store);
     node_want_turn(node);
@@ -138,7 +139,7 @@ bool node_write_meets_damage(struct node *node, struct slice command)
         return false;
     struct arena scratch;
     arena_init(&scratch, SCRATCH_BYTES_MAX);
-    bool is_intact = keyspace_read_ahead(view, command, &scratch);
+    bool is_intact = keyspace_verify_ahead(view, command, &scratch);
     arena_done(&scratch);
     kv_view_close(view);
     return !is_intact;

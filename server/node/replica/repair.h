@@ -16,15 +16,18 @@ void node_fail_outvoted(struct node *node);
  * lacks. */
 void node_fail_diverged(struct node *node);
 
-/* The only voter cannot be repaired, so it fails only the requests that touch the damage:
- *   - A read that meets it fails, and marks the store as damaged.
- *   - From then on, the rows that a write needs are read before it is proposed.
- *   - If a write or a flush is the first to meet it, the node restarts with REPAIR_CAUSE_WRITE, and
- *     its store is then marked and append-only. That write is removed from the log beforehand.
- * It stops with EXIT_CODE_CORRUPT only if it cannot apply or flush what it has acknowledged. */
-
-/* Reports that a read has met damage. Returns false if the caller must stop the node instead. */
+/* Reports that a read has met damage. That marks the store, and leaves the repair to
+ * server/cluster/scrub.h, so only the read fails. Returns false on a standby, which must stop. */
 bool node_survives_damage(struct node *node);
+
+/* The only voter cannot be repaired, so it also has to survive writes that touch the damage:
+ *   - Once the store is marked, the rows that a write needs are verified before it is proposed.
+ *   - If a write or a flush is the first to meet it, the node restarts with REPAIR_CAUSE_WRITE.
+ * That write is removed from the log beforehand. The store is then marked and append-only, and its
+ *     counts are rebuilt.
+ * It stops with EXIT_CODE_CORRUPT if it cannot apply or flush an entry that a client or a learner
+ * may have seen. */
+
 /* May read the disk, but only on the only voter, once its store is known to be damaged. */
 bool node_write_meets_damage(struct node *node, struct slice command);
 /* Like node_fail_damaged, for an entry that has had no effect outside memory, and that no later one

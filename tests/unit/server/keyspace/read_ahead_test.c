@@ -166,6 +166,30 @@ Test(read_ahead, a_command_that_was_read_ahead_applies_without_page_faults)
     }
 }
 
+static bool is_verified(const Holdfastpb__Command *command)
+{
+    struct slice payload;
+    struct kv_view *view;
+    struct arena scratch;
+    arena_init(&scratch, 1 << 20);
+    cr_assert(pb_arena_pack(&rig.arena, &command->base, &payload));
+    cr_assert_eq(kv_view_open(rig.kv, &view), KV_OK);
+    bool is_intact = keyspace_verify_ahead(view, payload, &scratch);
+    kv_view_close(view);
+    arena_done(&scratch);
+    return is_intact;
+}
+
+Test(read_ahead, a_command_that_exceeds_the_limits_is_not_verified)
+{
+    Holdfastpb__Command command = command_of(HOLDFASTPB__COMMAND__COMMAND_TXN);
+    command.txn = make_txn_empty(&rig.arena);
+    for (int keys = KEYS; keys < VERIFY_AHEAD_KEYS_MAX + KEYS; keys += KEYS) {
+        make_else(&rig.arena, command.txn, make_op_range(&rig.arena, key_of(0), key_of(KEYS)));
+        cr_assert_eq(is_verified(&command), keys < VERIFY_AHEAD_KEYS_MAX, "%d keys", keys);
+    }
+}
+
 Test(read_ahead, tolerates_any_payload)
 {
     struct kv_view *view;

@@ -92,10 +92,14 @@ Test(store_scrub, finds_records_without_their_keys)
     cr_assert_eq(scrub.phase, STORE_SCRUB_RECORDS);
 }
 
-Test(store_scrub, finds_wrong_counts)
+Test(store_scrub, finds_wrong_counts_until_they_are_rebuilt)
 {
     MDB_txn *txn = writer();
     cr_assert_eq(count_tree_reset(txn, rig.store->trees.count), STORE_OK);
     cr_assert_eq(mdb_txn_commit(txn), MDB_SUCCESS);
     cr_assert_eq(pass(), STORE_E_CORRUPT);
+    cr_assert_eq(store_counts_rebuild(rig.store), STORE_OK);
+    cr_assert_eq(pass(), STORE_OK);
+    change();
+    cr_assert_eq(pass(), STORE_OK);
 }
