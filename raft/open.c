@@ -165,7 +165,7 @@ enum raft_err raft_open(struct raft **ret_r, void *memory, const struct raft_opt
     r->term = start->hard.term;
     r->vote = start->hard.vote;
     r->keep_index = 1;
-    r->state = (struct raft_state_hash){ start->flushed.index, start->flushed_hash };
+    r->state = start->state;
     r->campaign_floor = start->campaign_floor;
     r->restored_commit = start->hard.commit;
     if (start->awaits_repair) {

@@ -364,10 +364,10 @@ struct raft_options {
  * start of the log advances. */
 struct raft_start {
     struct raft_hard_state hard;
-    struct raft_config config; /* as of `flushed`; empty on a joining member */
-    struct raft_pos log_start; /* the log store starts after it; {0, 0}: at the beginning */
-    struct raft_pos flushed;   /* applied, and in the log store rather than in memory */
-    uint64_t flushed_hash;     /* the state hash there (I5) */
+    struct raft_config config;    /* as of `flushed`; empty on a joining member */
+    struct raft_pos log_start;    /* the log store starts after it; {0, 0}: at the beginning */
+    struct raft_pos flushed;      /* applied, and in the log store rather than in memory */
+    struct raft_state_hash state; /* reported until an entry is applied (I5); index 0: none */
     const struct raft_term_start *term_starts; /* of (log_start, flushed], ascending */
     uint32_t term_start_count;
     /* Durable data other than the term and vote was lost (I7). Until RAFT_EV_REPAIRED, this node

@@ -118,7 +118,6 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .config = membership_to_raft_config(&node->membership),
         .log_start = state->log_start,
         .flushed = state->applied,
-        .flushed_hash = machine_state_hash(machine_state(node->machine)),
         .term_starts = state->term_starts,
         .term_start_count = state->term_start_count,
         .now_ms = io_now_ms(node->io),
@@ -127,6 +126,9 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .campaign_floor =
             node_promoted_group(node) ? node->options.start.promoted.point : (struct raft_pos){ 0 },
     };
+    if (!node->new_cluster_due) /* or the state may have entries that the new cluster lacks */
+        start.state = (struct raft_state_hash){ state->applied.index,
+                                                machine_state_hash(machine_state(node->machine)) };
     node_core_override_config(node, &start.config);
     enum raft_err err = raft_open(&node->raft, node->core->memory, &options, &start);
     for (size_t i = 0; err == RAFT_OK && i < recovery->entry_count; i++)
