@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/log_limit.h"
 #include "server/cluster/change.h"
+#include "server/node/replica/integrity.h"
 #include "server/node/replica/snapshot_send.h"
 #include "server/node/replica/state.h"
 
@@ -155,6 +156,7 @@ static void replace_on_refused(struct node *node, uint64_t id, enum peer_rejecti
 {
     if (why != PEER_REJECTION_BLANK)
         return;
+    node_integrity_forget(node, id);
     slot_claim(node->replace->reports, id)->until_ms = io_now_ms(node->io) + REPORT_TTL_MS;
     const struct membership_member *member = membership_by_id(&node->membership, id);
     if (!member || node->status.role != RAFT_LEADER || node->is_draining ||

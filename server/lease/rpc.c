@@ -56,6 +56,7 @@ struct lookup_item {
     uint64_t context;
     int64_t id;
     bool found;
+    bool is_damaged;
     struct keyspace_lease lease;
 };
 
@@ -215,10 +216,13 @@ static void lookup_run(struct io_job *job)
     for (size_t i = 0; i < lookup->count && lookup->err == KEYSPACE_OK; i++) {
         struct lookup_item *item = &lookup->items[i];
         lookup->err = keyspace_lease_find(lookup->view, item->id, &item->lease, &item->found);
+        item->is_damaged = lookup->err == KEYSPACE_E_CORRUPT;
+        if (item->is_damaged)
+            lookup->err = KEYSPACE_OK;
     }
 }
 
-/* After an error, the requests are retried. If the store is damaged, the load stops the node. */
+/* Damage fails only the request that has met it. After any other error, all are retried. */
 static void lookup_done(struct io_job *job)
 {
     struct lease_lookup *lookup = LIST_ENTRY(job, struct lease_lookup, job);
@@ -230,7 +234,9 @@ static void lookup_done(struct io_job *job)
                     node_lease_clock_state(node) == LEASE_CLOCK_LOADING;
     for (size_t i = 0; is_valid && i < lookup->count; i++) {
         struct lease_rpc *rpc = map_get(&node->lease_rpcs->by_context, lookup->items[i].context);
-        if (rpc)
+        if (rpc && lookup->items[i].is_damaged)
+            rpc_finish(node, rpc, node_read_error(node, NULL, KV_E_CORRUPT));
+        else if (rpc)
             rpc_serve_from_store(node, rpc, &lookup->items[i]);
     }
     free(lookup);

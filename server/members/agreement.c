@@ -24,6 +24,13 @@ struct agreement_item agreement_of(const struct agreement *a, uint64_t member)
     return (struct agreement_item){ .member = member };
 }
 
+void agreement_forget(struct agreement *a, uint64_t member)
+{
+    for (uint32_t i = 0; i < a->count; i++)
+        if (a->items[i].member == member)
+            a->items[i] = a->items[--a->count];
+}
+
 void agreement_settle(struct agreement *a, uint64_t index)
 {
     uint32_t kept = 0;

@@ -30,6 +30,9 @@ void agreement_record(struct agreement *a, uint64_t member, uint64_t index, bool
 /* Returns a member's record. Its index is 0 if there is none. */
 struct agreement_item agreement_of(const struct agreement *a, uint64_t member);
 
+/* Drops a member's record. */
+void agreement_forget(struct agreement *a, uint64_t member);
+
 /* Drops the records of the members that first differed at or before this index. */
 void agreement_settle(struct agreement *a, uint64_t index);
 

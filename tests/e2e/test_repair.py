@@ -265,7 +265,7 @@ def test_a_single_member_fails_only_the_requests_that_touch_the_damage():
         node = damaged_single_member(cluster)
         expect_only_the_damage_fails(node)
         watch = holdfastctl(node.endpoint, "watch", "bad", "--rev=1", check=False)
-        assert watch.returncode != 0 and b"nobody" not in watch.stdout
+        assert b"corrupt cluster" in watch.stderr and b"nobody" not in watch.stdout
         expect_only_the_damage_fails(node)
 
 
@@ -318,3 +318,15 @@ def test_on_a_single_member_a_damaged_lease_does_not_keep_others_from_expiring()
             lease = grant(2)
             wait_until(lambda: b"expired" in holdfastctl(node.endpoint, "lease", "timetolive", lease).stdout)
         assert node.log.count("recovered") == restarts
+
+
+def test_a_single_member_with_a_damaged_lease_row_renews_the_other_leases():
+    with Cluster(1) as cluster:
+        node, = cluster.start().nodes
+        leases = sorted(holdfastctl(node.endpoint, "lease", "grant", "600").stdout.split()[1].decode()
+                        for _ in range(7))
+        stop_and_damage(node, re.escape(bytes.fromhex(leases[3].zfill(16))))
+        node.start().wait_for("a lease is damaged")
+        damaged = holdfastctl(node.endpoint, "lease", "timetolive", leases[3], check=False)
+        assert b"corrupt cluster" in damaged.stderr
+        holdfastctl(node.endpoint, "lease", "keep-alive", "--once", leases[0])

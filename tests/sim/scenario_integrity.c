@@ -194,6 +194,15 @@ static void test_tie_survives_restarts(struct scenario_run *s)
     scenario_advance(s, QUIET_MS);
     scenario_expect(s, scenario_snapshots_received(s, absent) == 0, "a disputed state was sent");
     expect_stores_kept(s);
+    struct sim_host *h = scenario_host(s, wrong);
+    sim_host_kill(h);
+    sim_host_wipe(h); /* the operator's choice */
+    h->has_diverged = false;
+    h->damage = DAMAGE_BLANK;
+    scenario_start_node(s, wrong);
+    scenario_advance(s, 2 * QUIET_MS);
+    scenario_reconnect(s);
+    scenario_put(s, absent, "key", "last");
 }
 
 static void test_all_differ(struct scenario_run *s)
@@ -264,7 +273,8 @@ const struct scenario scenarios_of_integrity[] = {
       test_restart_clears_the_alarm, 0 },
     { "tied-hashes", "two members that differ keep their stores, and neither is copied", test_tie,
       0 },
-    { "tied-restart", "a restart does not end such a dispute", test_tie_survives_restarts, 0 },
+    { "tied-restart", "only a blank disk ends such a dispute, not a restart",
+      test_tie_survives_restarts, 0 },
     { "all-hashes-differ", "no store is given up, and leadership settles", test_all_differ, 0 },
     { "two-damaged", "damaged members are repaired one at a time", test_two_damaged, 0 },
     { "damaged-leader", "a damaged member does not lead, whatever its priority",

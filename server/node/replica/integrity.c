@@ -78,6 +78,11 @@ void node_integrity_on_applied(struct node *node, struct raft_state_hash ours)
     t->expected.index = 0;
 }
 
+void node_integrity_forget(struct node *node, uint64_t member)
+{
+    agreement_forget(&node->integrity->agreement, member);
+}
+
 bool node_differs_from(const struct node *node, uint64_t member)
 {
     return agreement_of(&node->integrity->agreement, member).differs;

@@ -15,6 +15,9 @@
 void node_integrity_compare(struct node *node, uint64_t member, struct raft_state_hash theirs);
 void node_integrity_on_applied(struct node *node, struct raft_state_hash ours);
 
+/* Call when a member turns out to have a blank disk: its state is gone, and so is any dispute. */
+void node_integrity_forget(struct node *node, uint64_t member);
+
 bool node_differs_from(const struct node *node, uint64_t member);
 
 /* Whether this member leads, and a majority shares a hash with it from which `member` differs. */

@@ -212,8 +212,9 @@ static void send_pump(struct node_snapshot_send *s)
 {
     uint64_t now_ms = io_now_ms(s->node->io);
     enum node_confirmation confirmation = node_confirm(s->node, s->pos.index, s->began_ms);
-    /* Every row is verified, so a damaged leader still tries if there is no quorum otherwise. */
-    bool is_damaged = node_is_damaged(s->node) && raft_can_spare(s->node->raft, s->member);
+    /* Every row is verified, so a damaged leader still tries if no quorum could do without it. */
+    bool is_damaged = node_is_damaged(s->node) && raft_can_spare(s->node->raft, s->member) &&
+                      !raft_witness_half(s->node->raft);
     if (is_damaged || confirmation == NODE_REFUTED) {
         send_end(s, snapshot_strerror(is_damaged ? SNAPSHOT_E_CORRUPT : SNAPSHOT_E_DIFFERS));
         return;
