@@ -198,8 +198,8 @@ struct node_export {
     struct machine_state state; /* of the snapshot */
     /* Internal. */
     uint64_t index;
-    uint64_t opened_ms;
-    struct kv *kv; /* keeps the store open */
+    uint64_t flushed_ms; /* when `index` was first seen flushed; 0: not yet */
+    struct kv *kv;       /* keeps the store open */
     struct list link;
 };
 void node_export_begin(struct node *node, struct node_export *x);

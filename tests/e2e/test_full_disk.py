@@ -147,7 +147,8 @@ def test_disk_fills_up_under_load(size_mib):
 
 
 def test_no_space_for_a_snapshot_next_to_the_old_data():
-    """The member logs a hint and retries until there is space. The others keep serving."""
+    """It does not fit even without that data, so the member logs a hint and retries until there is space. The
+    others keep serving."""
     with on_small_disks([0, 0, 400], ["--snapshot-count=100", "--snapshot-catchup-entries=100"]) as (cluster, disks):
         first, second, behind = cluster.nodes
 
@@ -160,6 +161,7 @@ def test_no_space_for_a_snapshot_next_to_the_old_data():
 
         load(1000, 65536)
         behind.stop()
+        load(1001, 65536)
         load(2000, 1)
         for node in (first, second):  # or they could use their in-memory log instead of a snapshot
             node.stop()
@@ -168,7 +170,7 @@ def test_no_space_for_a_snapshot_next_to_the_old_data():
         filler = os.path.join(disks[2], "filler")
         os.truncate(filler, os.path.getsize(filler) - (8 << 20))
         behind.start().wait_for("cannot receive a snapshot", count=2)
-        assert "enlarge the disk, or replace this member" in behind.log
+        assert "free some, or enlarge the disk" in behind.log
         etcdctl(first.endpoint, "put", "k", "v")
         os.unlink(filler)
         behind.wait_ready()

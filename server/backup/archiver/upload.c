@@ -160,7 +160,7 @@ static void export_abort(struct archive *a, const char *why, uint64_t now_ms)
 static void export_check(struct archive *a, uint64_t now_ms)
 {
     struct upload *u = &a->upload;
-    if (u->step < UPLOAD_READ || !u->export.source || u->is_reading)
+    if (!u->export.source || u->is_reading)
         return;
     switch (node_export_pressure(a->options.node, &u->export)) {
     case EXPORT_PRESSURE_NONE:

@@ -20,13 +20,15 @@ void node_export_begin(struct node *node, struct node_export *x)
     x->file = NULL;
     x->source = NULL;
     x->kv = NULL;
+    x->flushed_ms = 0;
     x->index = machine_newest(node->machine)->applied.index; /* covers all acknowledged writes */
     list_push_back(&node->exports->waiting, &x->link);
     node_want_turn(node);
 }
 
-static void snapshot_close(struct node_export *x)
+void node_export_end(struct node_export *x)
 {
+    list_remove(&x->link);
     snapshot_export_close(x->file);
     snapshot_source_close(x->source);
     x->file = NULL;
@@ -34,12 +36,6 @@ static void snapshot_close(struct node_export *x)
     if (x->kv != NULL)
         kv_release(x->kv);
     x->kv = NULL;
-}
-
-void node_export_end(struct node_export *x)
-{
-    list_remove(&x->link);
-    snapshot_close(x);
 }
 
 /* Whether an export is waiting for unflushed data. */
@@ -98,7 +94,6 @@ static bool snapshot_open(struct node *node, struct node_export *x)
         return false;
     if (x->err == SNAPSHOT_OK) {
         x->kv = node->kv;
-        x->opened_ms = io_now_ms(node->io);
         kv_retain(x->kv);
     }
     return true;
@@ -106,17 +101,16 @@ static bool snapshot_open(struct node *node, struct node_export *x)
 
 static bool is_ready(struct node *node, struct node_export *x)
 {
-    if (!x->kv &&
-        (x->index > store_published(node->store)->applied.index || !snapshot_open(node, x)))
+    uint64_t flushed = store_published(node->store)->applied.index;
+    if (x->index > flushed)
         return false;
-    if (x->err != SNAPSHOT_OK)
-        return true;
-    enum node_confirmation confirmation = node_confirm(node, x->state.applied.index, x->opened_ms);
-    if (confirmation == NODE_REFUTED) {
-        snapshot_close(x);
+    if (x->flushed_ms == 0)
+        x->flushed_ms = io_now_ms(node->io);
+    enum node_confirmation confirmation = node_confirm(node, flushed, x->flushed_ms);
+    if (confirmation == NODE_REFUTED)
         x->err = SNAPSHOT_E_DIFFERS;
-    }
-    return confirmation != NODE_UNCONFIRMED;
+    return confirmation == NODE_REFUTED ||
+           (confirmation == NODE_CONFIRMED && snapshot_open(node, x));
 }
 
 /* Runs before the end of the turn, which may start another flush. */
