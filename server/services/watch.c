@@ -668,14 +668,6 @@ void watches_close(struct watches *watches)
     hub_close(watches->hub);
 }
 
-/* On a damaged member, the client should resume its watches on another one. */
-static enum etcd_error failure_of(const struct api *api)
-{
-    struct node *node = api->options.node;
-    return node_is_damaged(node) ? node_read_error(node, NULL, KV_E_CORRUPT)
-                                 : ETCD_E_TOO_MANY_REQUESTS;
-}
-
 void watches_turn_end(struct watches *watches, const struct api *api)
 {
     header_refresh(watches, api);
@@ -698,7 +690,7 @@ void watches_turn_end(struct watches *watches, const struct api *api)
         else
             progress_flush(s);
         if (s->is_failed)
-            api_call_abort(s->call, failure_of(api));
+            api_call_abort(s->call, watch_send_failure(api));
         else if (s->progress_pending || has_forbidden)
             list_push_back(&waiting, &s->link);
     }
