@@ -159,9 +159,9 @@ def test_no_space_for_a_snapshot_next_to_the_old_data():
                 if node.process:
                     flush(node)
 
-        load(1000, 65536)
+        load(10, 65536)
         behind.stop()
-        load(1001, 65536)
+        load(1900, 65536)
         load(2000, 1)
         for node in (first, second):  # or they could use their in-memory log instead of a snapshot
             node.stop()
@@ -169,8 +169,7 @@ def test_no_space_for_a_snapshot_next_to_the_old_data():
         fill(disks[2])
         filler = os.path.join(disks[2], "filler")
         os.truncate(filler, os.path.getsize(filler) - (8 << 20))
-        behind.start().wait_for("cannot receive a snapshot", count=2)
-        assert "free some, or enlarge the disk" in behind.log
+        behind.start().wait_for("free some, or enlarge the disk", count=2)
         etcdctl(first.endpoint, "put", "k", "v")
         os.unlink(filler)
         behind.wait_ready()
