@@ -9,6 +9,7 @@ import pytest
 from harness.cluster import WAIT_S, Cluster, holdfastctl, leader_of, revision_of, wait_until
 from harness.disks import damage_store, flip, reads_everything
 from harness.faults import FAST, Rpc, Writers, flush, verify_all
+from harness.gateway import connect, post
 from harness.metrics import metric
 
 REPAIRED = "repaired: the lost data has been restored"
@@ -323,9 +324,11 @@ def test_on_a_single_member_a_damaged_lease_does_not_keep_others_from_expiring()
 def test_a_single_member_with_a_damaged_lease_row_renews_the_other_leases():
     with Cluster(1) as cluster:
         node, = cluster.start().nodes
-        leases = sorted(holdfastctl(node.endpoint, "lease", "grant", "600").stdout.split()[1].decode()
-                        for _ in range(7))
-        stop_and_damage(node, re.escape(bytes.fromhex(leases[3].zfill(16))))
+        leases = [f"lease{i}id".encode().hex() for i in range(7)]
+        with connect(node.client_port) as connection:
+            for lease in leases:
+                post(connection, "/v3/lease/grant", {"ID": int(lease, 16), "TTL": 600})
+        stop_and_damage(node, b"(?<=lease3)id")  # keeps the order, so that the other leases are found
         node.start().wait_for("a lease is damaged")
         damaged = holdfastctl(node.endpoint, "lease", "timetolive", leases[3], check=False)
         assert b"corrupt cluster" in damaged.stderr
