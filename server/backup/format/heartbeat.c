@@ -7,7 +7,7 @@
 
 #define DIR "heartbeats"
 
-enum { FIND_ATTEMPTS = 3, PRUNE_BATCH = 1024 };
+enum { LIST_ATTEMPTS = 2, FIND_ATTEMPTS = 3, PRUNE_BATCH = 1024 };
 
 uint64_t heartbeat_address(const char *peer_url)
 {
@@ -31,13 +31,17 @@ static bool on_name(void *owner, const struct repository_entry *entry)
     return true;
 }
 
+/* A listing is not atomic. If the leader writes the next heartbeat and removes the previous one
+ * meanwhile, it may show neither. */
 static bool newest_find(struct repository *r, const struct timeline_id *timeline,
                         uint64_t *ret_number, struct error *error)
 {
     *ret_number = 0;
-    return repository_list(r, path_dir(timeline, DIR).text, "", on_name, ret_number) ==
-               REPOSITORY_OK ||
-           error_set(error, "%s", repository_error(r));
+    for (int i = 0; i < LIST_ATTEMPTS && *ret_number == 0; i++)
+        if (repository_list(r, path_dir(timeline, DIR).text, "", on_name, ret_number) !=
+            REPOSITORY_OK)
+            return error_set(error, "%s", repository_error(r));
+    return true;
 }
 
 static bool heartbeat_unpack(struct repository *r, const struct timeline_id *timeline,
@@ -63,7 +67,8 @@ static bool heartbeat_unpack(struct repository *r, const struct timeline_id *tim
                      path_numbered(timeline, DIR, heartbeat->number).text, container_strerror(err));
 }
 
-/* The leader may replace the heartbeat between the listing and the read. */
+/* The leader may remove the heartbeat before or during the read. The error for the latter depends
+ * on the storage: NFS reports a stale handle, and a command may print too few bytes. */
 bool heartbeat_find(struct repository *r, const struct timeline_id *timeline,
                     struct heartbeat *ret_heartbeat, struct error *error)
 {
@@ -71,7 +76,7 @@ bool heartbeat_find(struct repository *r, const struct timeline_id *timeline,
     struct repository_got got;
     enum repository_err err = REPOSITORY_E_ABSENT;
     *ret_heartbeat = (struct heartbeat){ .number = 0 };
-    for (int i = 0; i < FIND_ATTEMPTS && err == REPOSITORY_E_ABSENT; i++) {
+    for (int i = 0; i < FIND_ATTEMPTS && err != REPOSITORY_OK; i++) {
         if (!newest_find(r, timeline, &ret_heartbeat->number, error))
             return false;
         if (ret_heartbeat->number == 0)

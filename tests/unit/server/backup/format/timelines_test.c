@@ -2,6 +2,7 @@
 #include "server/backup/format/timelines.h"
 
 #include <criterion/criterion.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "server/backup/archiver/successor.h"
@@ -146,6 +147,33 @@ Test(timelines, only_the_newest_heartbeat_is_kept)
     cr_assert_str_eq(archive_rig_names(&rig, "heartbeats"), "4 ");
     plant(path_numbered(&second, "heartbeats", 5), slice_of_text("junk"));
     cr_assert_not(heartbeat_find(rig.repository, &second, &found, &error));
+}
+
+/* The first call of `operation` runs `instead`, as if the heartbeat were removed during it. */
+static uint64_t heartbeat_find_racing(const char *operation, const char *instead)
+{
+    char url[512];
+    struct repository *racing;
+    struct heartbeat found, own = { .timeout_ms = 7 };
+    cr_assert(heartbeat_put(rig.repository, &second, &own, &error));
+    snprintf(url, sizeof url,
+             "exec:f() { if [ $1 = %s ] && mkdir %s/.raced; then %s; "
+             "else examples/backup/store %s \"$@\"; fi; }; f",
+             operation, rig.root, instead, rig.root);
+    cr_assert_eq(repository_open(&racing, url, &error), REPOSITORY_OK);
+    cr_expect(heartbeat_find(racing, &second, &found, &error), "%s", error.message);
+    repository_close(racing);
+    return found.number;
+}
+
+Test(timelines, a_listing_that_misses_both_the_old_and_the_new_heartbeat_is_repeated)
+{
+    cr_assert_eq(heartbeat_find_racing("list", "true"), 1);
+}
+
+Test(timelines, a_heartbeat_that_disappears_during_the_read_is_looked_up_again)
+{
+    cr_assert_eq(heartbeat_find_racing("get", "echo 100"), 1);
 }
 
 static struct successor succeed(uint64_t parent_epoch, int64_t revision)

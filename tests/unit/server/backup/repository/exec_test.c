@@ -54,6 +54,27 @@ Test(repository_exec, errors_identify_the_problem)
     }
 }
 
+/* A wrapper around `tail` changes the object after the script has printed its size. */
+Test(repository_exec, the_example_reads_one_version_of_an_object_that_changes)
+{
+    static const char *const changes[] = { "rm x", "echo longer >y; mv y x" };
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        char script[400];
+        uint8_t bytes[16];
+        struct repository_got got;
+        snprintf(script, sizeof script,
+                 "d=$(mktemp -d); echo old >$d/x; "
+                 "echo \"cd $d; %s; exec $(command -v tail) \"'\"$@\"' >$d/tail; chmod +x $d/tail; "
+                 "PATH=$d:$PATH examples/backup/store $d \"$@\"; rm -r $d",
+                 changes[i]);
+        struct repository *repository = command(script);
+        cr_assert_eq(repository_get(repository, "x", 0, bytes, sizeof bytes, &got), REPOSITORY_OK,
+                     "%s", repository_error(repository));
+        cr_assert(slice_equal(slice_of(bytes, got.size), slice_of_text("old\n")));
+        repository_close(repository);
+    }
+}
+
 static bool on_name(void *owner, const struct repository_entry *entry)
 {
     size_t size = strlen(owner);
