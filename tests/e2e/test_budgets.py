@@ -8,6 +8,7 @@ With -s, each test prints root's latency. It is not asserted, since it depends o
 import base64
 import contextlib
 import gzip
+import re
 import resource
 import socket
 import struct
@@ -117,6 +118,21 @@ def attack(stack, port, count, payload):
             s.send(payload)
 
 
+def connections(connection, token, name):
+    """Reads a metric over an established connection, since a new one may be rejected."""
+    connection.request("GET", "/metrics", headers={"Authorization": token})
+    page = connection.getresponse().read().decode()
+    return float(re.search(rf"^holdfast_connections_{name} (\S+)$", page, re.M).group(1))
+
+
+def has_absorbed(connection, token, accepted):
+    """A connect returns once the kernel has queued it, so the flood outlasts the attacker's last call. While it
+    outruns eviction, a new connection from the attacker's own address may be rejected (docs/limits.md)."""
+    limit = connections(connection, token, "max")
+    return (connections(connection, token, "accepted_total") >= accepted
+            and connections(connection, token, "open") <= limit - limit // 16)
+
+
 @pytest.mark.parametrize("attacker", ["anonymous", "mallory"])
 @pytest.mark.parametrize("name", ATTACKS)
 def test_attack(node, name, attacker):
@@ -135,6 +151,7 @@ def test_attack(node, name, attacker):
             latencies.append((time.monotonic() - started) / 2)
             return term
         term = put()
+        accepted = connections(connection, root, "accepted_total") + min(count, SOCKETS_MAX)
         thread = threading.Thread(target=attack, args=(stack, node.client_port, count, payload))
         thread.start()
         try:
@@ -143,6 +160,7 @@ def test_attack(node, name, attacker):
                 peak = max(peak, anon_bytes(node))
         finally:
             thread.join()
+        wait_until(lambda: has_absorbed(connection, root, accepted), "the flood still fills the connection limit")
         with connect(node.client_port) as fresh:
             post(fresh, "/v3/kv/range", {"key": "bS9sYXJnZQ=="}, login(node, "root"))
         with connect(node.client_port) as probe:

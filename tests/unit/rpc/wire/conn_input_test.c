@@ -405,6 +405,22 @@ Test(conn_input, the_last_slots_are_reserved_for_light_and_then_known_addresses)
     conns.count -= EVICTED;
 }
 
+Test(conn_input, a_flood_from_a_known_address_blocks_it_only_until_the_evicted_are_closed)
+{
+    enum { SHARED };
+    conns.options.count_max = 16;
+    cr_assert(budget_move(conn_account(connect_as(SHARED)), ann));
+    while (connect_as(SHARED))
+        ;
+    cr_assert_eq(conns.count, conns.options.count_max);
+    turn(0);
+    struct conn *login = connect_as(SHARED);
+    cr_assert_not_null(login);
+    turn(0);
+    cr_assert_eq(counters.evicted, 2);
+    cr_assert_eq(conns.all.prev, &login->link, "the newest connection is not the victim");
+}
+
 Test(conn_input, only_a_verified_name_makes_an_address_known)
 {
     struct conn *idle = connect_as(7);
