@@ -157,6 +157,7 @@ struct peer_out *peer_encode_hello(const struct peer_hello *hello, const char *r
     pb.may_be_copy = hello->may_be_copy;
     pb.was_converted = hello->was_converted;
     pb.to_converted = hello->to_converted;
+    pb.takes_pings = hello->takes_pings;
     pb.member_before = hello->member_before;
     pb.to_incarnation = pb_of_slice(hello->to_incarnation);
     char *urls[PEER_URLS_MAX];
@@ -205,6 +206,7 @@ bool peer_decode_hello(const Holdfastpb__Hello *pb, struct peer_hello *ret_hello
         .may_be_copy = pb->may_be_copy,
         .was_converted = pb->was_converted,
         .to_converted = pb->to_converted,
+        .takes_pings = pb->takes_pings,
         .member_before = pb->member_before,
         .to_incarnation = slice_of_pb(pb->to_incarnation),
     };
@@ -497,6 +499,49 @@ struct peer_out *peer_encode_lease_response(const struct peer_lease_response *re
     pb.ttl_s = response->ttl_s;
     pb.remaining_s = response->remaining_s;
     return out_of_head(&PEER_MESSAGE(LEASE_RESPONSE, lease_response, &pb));
+}
+
+/* ---- measurements ---- */
+
+struct peer_out *peer_encode_timed_ping(const struct peer_ping *ping)
+{
+    struct peer_ping copy = *ping; /* protobuf-c's arrays are not const */
+    Holdfastpb__Ping pb = HOLDFASTPB__PING__INIT;
+    pb.seq = ping->seq;
+    pb.is_reply = ping->is_reply;
+    pb.disk_us = ping->disk_us;
+    pb.is_idle = ping->is_idle;
+    pb.n_link_ids = pb.n_link_rtts_us = pb.n_link_disks_us = ping->link_count;
+    pb.link_ids = copy.link_ids;
+    pb.link_rtts_us = copy.link_rtts_us;
+    pb.link_disks_us = copy.link_disks_us;
+    pb.move_serial = ping->move_serial;
+    pb.move_wait_ms = ping->move_wait_ms;
+    pb.move_left_ms = ping->move_left_ms;
+    pb.move_requested_to = ping->move_requested_to;
+    return out_of_head(&PEER_MESSAGE(PING, ping, &pb));
+}
+
+bool peer_decode_timed_ping(const Holdfastpb__Ping *pb, struct peer_ping *ret_ping)
+{
+    if (pb->n_link_ids > RAFT_MEMBERS_MAX || pb->n_link_rtts_us != pb->n_link_ids ||
+        pb->n_link_disks_us != pb->n_link_ids)
+        return false;
+    *ret_ping = (struct peer_ping){ .seq = pb->seq,
+                                    .is_reply = pb->is_reply,
+                                    .disk_us = pb->disk_us,
+                                    .is_idle = pb->is_idle,
+                                    .link_count = (uint32_t)pb->n_link_ids,
+                                    .move_serial = pb->move_serial,
+                                    .move_wait_ms = pb->move_wait_ms,
+                                    .move_left_ms = pb->move_left_ms,
+                                    .move_requested_to = pb->move_requested_to };
+    for (size_t i = 0; i < pb->n_link_ids; i++) {
+        ret_ping->link_ids[i] = pb->link_ids[i];
+        ret_ping->link_rtts_us[i] = pb->link_rtts_us[i];
+        ret_ping->link_disks_us[i] = pb->link_disks_us[i];
+    }
+    return true;
 }
 
 /* ---- snapshots ---- */

@@ -51,6 +51,7 @@ struct peer_out *peer_encode_log_response(const struct peer_log_response *respon
                                           uint32_t frame_bytes_max);
 struct peer_out *peer_encode_lease_rpc(const struct peer_lease_rpc *request);
 struct peer_out *peer_encode_lease_response(const struct peer_lease_response *response);
+struct peer_out *peer_encode_timed_ping(const struct peer_ping *ping);
 struct peer_out *peer_encode_snapshot_chunk(const struct peer_snapshot_chunk *chunk,
                                             uint32_t frame_bytes_max);
 struct peer_out *peer_encode_snapshot_ack(const struct peer_snapshot_ack *ack);
@@ -75,6 +76,7 @@ bool peer_decode_join_query(const Holdfastpb__JoinQuery *pb, struct peer_join_qu
 bool peer_decode_join_response(const Holdfastpb__JoinResponse *pb,
                                struct peer_join_response *ret_response);
 bool peer_decode_log_query(const Holdfastpb__LogQuery *pb, struct peer_log_query *ret_query);
+bool peer_decode_timed_ping(const Holdfastpb__Ping *pb, struct peer_ping *ret_ping);
 bool peer_decode_snapshot_chunk(const Holdfastpb__SnapshotChunk *pb, struct block *block,
                                 struct slice attachment, struct peer_snapshot_chunk *ret_chunk);
 bool peer_decode_snapshot_ack(const Holdfastpb__SnapshotAck *pb, struct peer_snapshot_ack *ret_ack);

@@ -179,6 +179,7 @@ struct peer_member {
     bool run_id_known;
     uint8_t run_id[PEER_INCARNATION_BYTES];
     struct peer_disk disk; /* of the process with that run ID */
+    bool takes_pings;      /* likewise */
     struct peer_link dial;
     struct addr_host host;      /* of its last accepted connection */
     struct peer_conn *accepted; /* NULL until one has completed its Hello */
@@ -377,6 +378,11 @@ enum peer_rejection peer_refusal_kind(const struct peer_conn *c, const Holdfastp
 /* `message` is a Hello, a join query or a log query. */
 void peer_observe(const struct peer_conn *c, const Holdfastpb__PeerMessage *message,
                   enum peer_outcome outcome);
+
+/* ---- ping.c ---- */
+
+/* Returns false if the ping is invalid. */
+bool peer_ping_dispatch(struct peer_conn *c, const Holdfastpb__Ping *pb);
 
 /* ---- log.c ---- */
 

@@ -319,6 +319,7 @@ void peer_member_on_hello(struct peer_member *m, struct peer_conn *c,
     m->run_id_known = true;
     memcpy(m->run_id, c->run_id, PEER_INCARNATION_BYTES);
     memcpy(m->disk.incarnation, hello->incarnation, PEER_INCARNATION_BYTES);
+    m->takes_pings = hello->takes_pings;
     m->disk.was_converted = hello->was_converted;
     if (m->accepted && !run_id_equal(m->accepted->run_id, c->run_id))
         peer_conn_close(m->accepted);
@@ -505,6 +506,8 @@ bool peer_dispatch(struct peer_conn *c, const Holdfastpb__PeerMessage *message, 
         return dispatch_snapshot_chunk(c, message->snapshot_chunk, block, attachment);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_SNAPSHOT_ACK:
         return attachment.size == 0 && dispatch_snapshot_ack(c, message->snapshot_ack);
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_PING:
+        return attachment.size == 0 && peer_ping_dispatch(c, message->ping);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_HELLO:
         return dispatch_refusal(c, message->hello);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_QUERY: /* not valid from a member */

@@ -94,6 +94,7 @@ struct peer_hello {
     bool may_be_copy;       /* it has moved, and no member has reached it there yet */
     bool was_converted;     /* its data directory comes from etcd */
     bool to_converted;      /* the recipient's must come from etcd, although none is recorded yet */
+    bool takes_pings;       /* it has an on_ping handler */
     uint64_t restored_index;     /* of a restore of the latest state that has not formed; else 0 */
     struct slice to_incarnation; /* as the sender's cluster has recorded it; empty: it has not */
     /* Where to dial the sender, which a lagging member may not know. on_hello sees only URLs for
@@ -180,6 +181,23 @@ struct peer_lease_response {
     bool found;
     int64_t ttl_s;
     int64_t remaining_s;
+};
+
+/* The fields of holdfastpb.Ping. Unlike the empty frames that keep a connection alive, it is sent
+ * and answered by the owner. */
+struct peer_ping {
+    uint64_t seq;
+    bool is_reply;
+    uint32_t disk_us;
+    bool is_idle;
+    uint32_t link_count;
+    uint64_t link_ids[RAFT_MEMBERS_MAX];
+    uint32_t link_rtts_us[RAFT_MEMBERS_MAX];
+    uint32_t link_disks_us[RAFT_MEMBERS_MAX];
+    uint64_t move_serial;
+    uint32_t move_wait_ms;
+    int64_t move_left_ms;
+    uint64_t move_requested_to;
 };
 
 /* Part of a snapshot, for a member that needs entries no longer in the log. */
@@ -308,6 +326,8 @@ struct peer_handlers {
     void (*on_lease_rpc)(void *owner, uint64_t member, const struct peer_lease_rpc *request);
     void (*on_lease_response)(void *owner, uint64_t member,
                               const struct peer_lease_response *response);
+    /* Required only if options.self.takes_pings is set. */
+    void (*on_ping)(void *owner, uint64_t member, const struct peer_ping *ping);
 };
 
 struct peer_options {
@@ -432,6 +452,11 @@ bool peer_net_send_lease_rpc(struct peer_net *net, uint64_t member,
                              const struct peer_lease_rpc *request);
 void peer_net_send_lease_response(struct peer_net *net, uint64_t member,
                                   const struct peer_lease_response *response);
+
+/* Whether the member's last Hello had takes_pings, which earlier releases do not set. */
+bool peer_net_takes_pings(const struct peer_net *net, uint64_t member);
+/* Uses the urgent connection. Returns false if the ping was not queued. */
+bool peer_net_send_ping(struct peer_net *net, uint64_t member, const struct peer_ping *ping);
 
 void peer_net_flush(struct peer_net *net);
 

@@ -9,6 +9,7 @@
 #include "server/cluster/forming.h"
 #include "server/cluster/join.h"
 #include "server/cluster/leader_rpc.h"
+#include "server/cluster/measure.h"
 #include "server/cluster/move.h"
 #include "server/cluster/prefer.h"
 #include "server/cluster/promote.h"
@@ -61,6 +62,7 @@ const struct node_module *const daemon_modules[] = {
     &node_change_module,
     &node_promote_module,
     &node_force_module,
+    &node_measure_module,
     &node_prefer_module,
     &node_spare_module,
     &node_replace_module,

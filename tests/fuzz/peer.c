@@ -165,6 +165,12 @@ static void on_lease_response(void *owner, uint64_t member,
     (void)owner, (void)member, (void)response;
 }
 
+static void on_ping(void *owner, uint64_t member, const struct peer_ping *ping)
+{
+    (void)owner, (void)member;
+    ASSERT(ping->link_count <= RAFT_MEMBERS_MAX);
+}
+
 static void on_snapshot_ack(void *owner, uint64_t member, const struct peer_snapshot_ack *ack)
 {
     (void)owner, (void)member;
@@ -188,6 +194,7 @@ static struct peer_hello hello_of(uint64_t from, uint64_t to)
                                 .member_id = from,
                                 .to_member_id = to,
                                 .feature_level_max = 1,
+                                .takes_pings = true,
                                 .initial_cluster_hash = bootstrap_hello_hash(&bootstrap),
                                 .server_version = slice_of_text("3.7.1"),
                                 .peer_url_count = from == 3,
@@ -248,6 +255,7 @@ static void node_create(uint8_t start)
             .on_snapshot_ack = on_snapshot_ack,
             .on_lease_rpc = on_lease_rpc,
             .on_lease_response = on_lease_response,
+            .on_ping = on_ping,
         },
         .members_max = 4,
         .unidentified_max = PEER_UNIDENTIFIED_MIN,
@@ -555,6 +563,7 @@ static void seed_rpcs(fuzz_seed_fn *add, void *owner)
     put_frame(peer_encode_rpc_response(&(struct peer_rpc_response){ 1, bytes, 1, bytes },
                                        FRAME_BYTES_MAX));
     put_frame(peer_encode_lease_rpc(&(struct peer_lease_rpc){ 1, 1, true }));
+    put_frame(peer_encode_timed_ping(&(struct peer_ping){ .seq = 1, .link_count = 2 }));
     put_frame(peer_encode_lease_response(&(struct peer_lease_response){ 1, false, true, 2, 1 }));
     put_frame(peer_encode_forward_query(&(struct peer_forward_query){ 1, 1 }));
     put_frame(peer_encode_forward_query_result(&(struct peer_forward_query_result){ 1, 1, 1 }));

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "proto/entry.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
@@ -15,8 +16,7 @@
 enum { REWRITE_ENTRIES_MAX = (1 << 17) + 4096 };
 enum { SLOWEST_WINDOW_US = 5 * 1000 * 1000 };
 
-/* The slowest write of the last few seconds. */
-struct slowest_write {
+struct timed_write {
     uint64_t ended_us;
     uint64_t took_us;
 };
@@ -28,8 +28,10 @@ struct node_persist {
     uint64_t seq;         /* the newest pending persist_seq */
     uint64_t writing_seq; /* persist_seq of the write in progress; 0: none */
     uint64_t began_us;    /* when that write started */
-    struct slowest_write slowest;
-    struct slice *slices; /* of that write; REWRITE_ENTRIES_MAX elements */
+    uint64_t pending_ms;  /* when is_pending was last set */
+    struct timed_write last;
+    struct timed_write slowest; /* of the last few seconds */
+    struct slice *slices;       /* of that write; REWRITE_ENTRIES_MAX elements */
     struct raft_pos *positions;
     bool wants_rewrite; /* rewrite the live tail so that old segments can be freed */
     bool is_rewriting;  /* the write in progress is such a rewrite */
@@ -58,8 +60,10 @@ void node_persist_add(struct node *node, const struct raft_ready *ready)
     ASSERT(ready->persist_seq > p->seq);
     p->seq = ready->persist_seq;
     p->hard = ready->hard;
-    if (!p->is_pending)
+    if (!p->is_pending) {
         p->range = (struct raft_range){ .first = 1, .last = 0 };
+        p->pending_ms = io_now_ms(node->io);
+    }
     p->is_pending = true;
     if (range_is_empty(ready->persist))
         return;
@@ -75,8 +79,9 @@ static void record_latency(struct node *node)
 {
     struct node_persist *p = node->persist;
     uint64_t now_us = node->io->ops->now_us(node->io);
-    struct slowest_write write = { .ended_us = now_us, .took_us = now_us - p->began_us };
+    struct timed_write write = { .ended_us = now_us, .took_us = now_us - p->began_us };
     histogram_add(&node->counters.journal_times, write.took_us);
+    p->last = write;
     if (write.took_us >= p->slowest.took_us || now_us - p->slowest.ended_us > SLOWEST_WINDOW_US)
         p->slowest = write;
 }
@@ -88,6 +93,18 @@ uint64_t node_slowest_write_us(const struct node *node, uint64_t since_us, uint6
     bool is_writing = work_is_active(&node->work, WORK_JOURNAL);
     uint64_t current_us = is_writing ? now_us - p->began_us : 0;
     return slowest_us > current_us ? slowest_us : current_us;
+}
+
+struct node_disk_times node_persist_times(const struct node *node, uint64_t now_us)
+{
+    const struct node_persist *p = node->persist;
+    struct node_disk_times times = { .took_us = p->last.took_us, .ended_us = p->last.ended_us };
+    if (work_is_active(&node->work, WORK_JOURNAL))
+        times.waiting_us = now_us - p->began_us;
+    else if (p->is_pending) /* the journal is full until a flush completes */
+        times.waiting_us =
+            min_u64(1000 * (io_now_ms(node->io) - p->pending_ms), now_us - p->last.ended_us);
+    return times;
 }
 
 /* A batch replaces everything from its first index on. */

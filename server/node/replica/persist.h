@@ -22,6 +22,13 @@ void node_persist_rewrite(struct node *node);
 enum journal_err node_persist_reset(struct node *node, struct raft_pos pos, journal_done_fn *done,
                                     uint64_t *ret_seq);
 
+struct node_disk_times {
+    uint64_t took_us;    /* the duration of the last complete write */
+    uint64_t ended_us;   /* when it ended; 0: there was none */
+    uint64_t waiting_us; /* for how long unwritten data has seen no progress; 0: there is none */
+};
+struct node_disk_times node_persist_times(const struct node *node, uint64_t now_us);
+
 /* Whether to log that no journal segment can be created. True only once until a write succeeds. */
 bool node_persist_should_log_full(struct node *node);
 

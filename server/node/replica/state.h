@@ -90,6 +90,7 @@ struct node {
     struct node_change *change;
     struct node_promote *promote;
     struct node_force *force;
+    struct node_measure *measure;
     struct node_prefer *prefer;
     struct node_spare *spare;
     struct node_replace *replace;

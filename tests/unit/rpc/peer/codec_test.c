@@ -570,7 +570,6 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
     struct peer_snapshot_ack ack;
     struct peer_join_query query;
     struct peer_join_response response;
-    struct peer_log_query log_query;
     switch (m->message_case) {
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_RAFT:
         return peer_decode_raft(m->raft, NULL, attachment, a, &msg);
@@ -589,7 +588,8 @@ static bool decode_all(struct slice head, struct slice attachment, struct arena 
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_JOIN_RESPONSE:
         return peer_decode_join_response(m->join_response, &response);
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_QUERY:
-        return peer_decode_log_query(m->log_query, &log_query);
+        return peer_decode_log_query(m->log_query, &(struct peer_log_query){ 0 });
+    case HOLDFASTPB__PEER_MESSAGE__MESSAGE_PING:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_LOG_RESPONSE:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY:
     case HOLDFASTPB__PEER_MESSAGE__MESSAGE_FORWARD_QUERY_RESULT:

@@ -1,0 +1,327 @@
+#include "server/cluster/measure.h"
+
+#include <stdlib.h>
+
+#include "base/number.h"
+#include "server/node/replica/config.h"
+#include "server/node/replica/persist.h"
+#include "server/node/replica/state.h"
+
+enum {
+    OUTLIERS = MEASURE_SAMPLES / 5,
+    WINDOW_US = MEASURE_SAMPLES * MEASURE_INTERVAL_MS * 1000,
+    SILENCE_MIN_MS = 5 * MEASURE_INTERVAL_MS,
+    FIGURE_MAX_US = 1000 * 1000 * 1000,
+};
+
+#define UNANSWERED UINT32_MAX
+
+struct link {
+    uint64_t id;                       /* of the other member; 0: the slot is free */
+    uint32_t took_us[MEASURE_SAMPLES]; /* by seq; 0: not sent */
+    uint64_t replied_ms;               /* 0: never */
+    uint64_t reported_ms;              /* likewise */
+    struct peer_ping report;
+};
+
+struct node_measure {
+    struct timer timer; /* runs from the first link on */
+    uint64_t seq;       /* of the last round of pings */
+    uint64_t sent_us[MEASURE_SAMPLES];
+    struct link links[RAFT_MEMBERS_MAX];
+    uint32_t writes_us[MEASURE_SAMPLES]; /* at most one per round */
+    uint64_t write_count;
+    uint64_t sampled_end_us; /* when the newest of those ended */
+    struct node_last_move last_move;
+};
+
+/* ---- figures ---- */
+
+static uint32_t figure_of(uint64_t us)
+{
+    return (uint32_t)min_u64(us, FIGURE_MAX_US);
+}
+
+static uint32_t percentile_us(const uint32_t samples_us[MEASURE_SAMPLES])
+{
+    uint32_t top[OUTLIERS + 1] = { 0 }; /* descending */
+    for (uint32_t i = 0; i < MEASURE_SAMPLES; i++) {
+        uint32_t us = samples_us[i];
+        for (uint32_t place = 0; place <= OUTLIERS; place++) {
+            uint32_t other_us = top[place];
+            top[place] = us > other_us ? us : other_us;
+            us = us > other_us ? other_us : us;
+        }
+    }
+    return top[OUTLIERS];
+}
+
+static struct link *link_to(const struct node *node, uint64_t id)
+{
+    for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
+        if (node->measure->links[i].id == id)
+            return &node->measure->links[i];
+    return NULL;
+}
+
+static bool is_recent(const struct node *node, uint64_t at_ms)
+{
+    uint64_t silence_ms = max_u64(node->options.election_timeout_ms, SILENCE_MIN_MS);
+    return at_ms != 0 && io_now_ms(node->io) < at_ms + silence_ms;
+}
+
+static bool is_old(const struct node *node, uint64_t id)
+{
+    return peer_net_is_up(node->peers, id) && !peer_net_takes_pings(node->peers, id);
+}
+
+/* Returns NULL if the member has not reported lately. */
+static const struct peer_ping *report_of(const struct node *node, uint64_t id)
+{
+    const struct link *link = link_to(node, id);
+    return link && is_recent(node, link->reported_ms) && !is_old(node, id) ? &link->report : NULL;
+}
+
+static uint32_t link_us(const struct node *node, uint64_t id, uint64_t now_us)
+{
+    const struct link *link = link_to(node, id);
+    if (is_old(node, id))
+        return PLACEMENT_UNKNOWN;
+    if (!link || !peer_net_is_up(node->peers, id) || !is_recent(node, link->replied_ms))
+        return PLACEMENT_BROKEN;
+    uint32_t samples_us[MEASURE_SAMPLES];
+    for (uint32_t i = 0; i < MEASURE_SAMPLES; i++)
+        samples_us[i] = link->took_us[i] == UNANSWERED
+                            ? figure_of(now_us - node->measure->sent_us[i])
+                            : link->took_us[i];
+    return percentile_us(samples_us);
+}
+
+/* A slow disk yields few samples, so the last write counts too. Without it, disks that all become
+ * slow together would differ by how far each has got with its current write. */
+static void report_fill(const struct node *node, struct peer_ping *report)
+{
+    const struct membership *m = node_config_current(node);
+    uint64_t now_us = node->io->ops->now_us(node->io);
+    struct node_disk_times disk = node_persist_times(node, now_us);
+    bool has_written = disk.ended_us != 0 && now_us - disk.ended_us < WINDOW_US;
+    uint64_t current_us = max_u64(disk.waiting_us, has_written ? disk.took_us : 0);
+    *report = (struct peer_ping){
+        .disk_us = figure_of(max_u64(current_us, percentile_us(node->measure->writes_us))),
+        .is_idle = !has_written && disk.waiting_us == 0,
+    };
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        uint64_t id = m->members[i].id;
+        if (id == node->identity.member_id)
+            continue;
+        const struct peer_ping *theirs = report_of(node, id);
+        report->link_disks_us[report->link_count] = theirs ? theirs->disk_us : 0;
+        report->link_ids[report->link_count] = id;
+        report->link_rtts_us[report->link_count++] = link_us(node, id, now_us);
+    }
+}
+
+uint64_t node_measure_distance_us(const struct node *node)
+{
+    uint64_t sum_us = 0;
+    for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        const struct link *link = &node->measure->links[i];
+        uint64_t least_us = UNANSWERED;
+        for (uint32_t j = 0; j < MEASURE_SAMPLES; j++)
+            if (link->took_us[j] != 0)
+                least_us = min_u64(least_us, link->took_us[j]);
+        sum_us += least_us == UNANSWERED ? 0 : least_us;
+    }
+    return sum_us;
+}
+
+/* ---- the matrix ---- */
+
+static void matrix_add(struct placement_matrix *m, uint32_t from, const struct peer_ping *report)
+{
+    m->members[from].source = PLACEMENT_REPORTED;
+    m->members[from].disk_us = figure_of(report->disk_us);
+    m->members[from].is_idle = report->is_idle;
+    for (uint32_t i = 0; i < report->link_count; i++) {
+        uint32_t us = report->link_rtts_us[i];
+        for (uint32_t to = 0; to < m->count && us != PLACEMENT_UNKNOWN; to++) {
+            struct placement_member *member = &m->members[to];
+            if (member->id != report->link_ids[i] || to == from)
+                continue;
+            if (m->rtt_us[from][to] == PLACEMENT_UNKNOWN || us > m->rtt_us[from][to])
+                m->rtt_us[from][to] = m->rtt_us[to][from] = us;
+            if (member->source == PLACEMENT_SILENT)
+                member->disk_us = figure_of(max_u64(member->disk_us, report->link_disks_us[i]));
+        }
+    }
+}
+
+void node_measure_matrix(const struct node *node, struct placement_matrix *ret_matrix)
+{
+    const struct membership *config = node_config_current(node);
+    struct placement_matrix *m = ret_matrix;
+    m->count = config->member_count;
+    m->has_witness = config->witness.roles & RAFT_VOTER;
+    m->stall_us = figure_of(1000 * (uint64_t)node->options.election_timeout_ms);
+    for (uint32_t i = 0; i < m->count; i++) {
+        const struct membership_member *member = &config->members[i];
+        m->members[i] = (struct placement_member){
+            .id = member->id,
+            .votes = member->roles & RAFT_VOTER,
+            .priority = member->leader_priority,
+            .is_in_maintenance = member->is_in_maintenance,
+            .source = is_old(node, member->id) ? PLACEMENT_OLD : PLACEMENT_SILENT,
+        };
+        for (uint32_t j = 0; j < m->count; j++)
+            m->rtt_us[i][j] = i == j ? 0 : PLACEMENT_UNKNOWN;
+    }
+    struct peer_ping own;
+    report_fill(node, &own);
+    for (uint32_t i = 0; i < m->count; i++) {
+        uint64_t id = m->members[i].id;
+        const struct peer_ping *report =
+            id == node->identity.member_id ? &own : report_of(node, id);
+        if (report)
+            matrix_add(m, i, report);
+    }
+}
+
+/* ---- pings ---- */
+
+struct node_last_move *node_measure_last_move(struct node *node)
+{
+    return &node->measure->last_move;
+}
+
+static void links_follow_config(struct node *node)
+{
+    const struct membership *m = node_config_current(node);
+    for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
+        struct link *link = &node->measure->links[i];
+        if (link->id != 0 && !membership_by_id(m, link->id))
+            *link = (struct link){ 0 };
+    }
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        uint64_t id = m->members[i].id;
+        if (id != node->identity.member_id && !link_to(node, id))
+            link_to(node, 0)->id = id;
+    }
+}
+
+static void pings_send(struct node *node, uint64_t now_us)
+{
+    struct node_measure *s = node->measure;
+    struct peer_ping ping;
+    report_fill(node, &ping);
+    ping.seq = ++s->seq;
+    ping.move_serial = s->last_move.serial;
+    ping.move_wait_ms = (uint32_t)s->last_move.wait_ms;
+    ping.move_left_ms = (int64_t)(s->last_move.until_ms - io_now_ms(node->io));
+    ping.move_requested_to = s->last_move.requested_to;
+    uint64_t slot = s->seq % MEASURE_SAMPLES;
+    s->sent_us[slot] = now_us;
+    for (struct link *link = s->links; link < s->links + RAFT_MEMBERS_MAX; link++)
+        if (link->id != 0)
+            link->took_us[slot] = peer_net_send_ping(node->peers, link->id, &ping) ? UNANSWERED : 0;
+}
+
+/* Rounds are aligned to the clock, so that the checks of prefer.c share their wakeups. */
+static void schedule(struct node *node)
+{
+    uint64_t at_ms = (io_now_ms(node->io) / MEASURE_INTERVAL_MS + 1) * MEASURE_INTERVAL_MS;
+    if (!node->is_closing && !io_timer_set(node->io, &node->measure->timer, at_ms))
+        node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
+}
+
+static void on_timer(void *owner)
+{
+    struct node *node = owner;
+    struct node_measure *s = node->measure;
+    uint64_t now_us = node->io->ops->now_us(node->io);
+    struct node_disk_times disk = node_persist_times(node, now_us);
+    if (disk.ended_us != s->sampled_end_us)
+        s->writes_us[s->write_count++ % MEASURE_SAMPLES] = figure_of(disk.took_us);
+    s->sampled_end_us = disk.ended_us;
+    links_follow_config(node);
+    pings_send(node, now_us);
+    schedule(node);
+}
+
+static void on_reply(struct node *node, struct link *link, uint64_t seq)
+{
+    struct node_measure *s = node->measure;
+    uint64_t slot = seq % MEASURE_SAMPLES;
+    link->replied_ms = io_now_ms(node->io);
+    if (s->seq - seq < MEASURE_SAMPLES && link->took_us[slot] == UNANSWERED)
+        link->took_us[slot] = figure_of(node->io->ops->now_us(node->io) - s->sent_us[slot] + 1);
+}
+
+static void on_ping(void *owner, uint64_t member, const struct peer_ping *ping)
+{
+    struct node *node = owner;
+    struct link *link = link_to(node, member);
+    if (!ping->is_reply)
+        IGNORE(peer_net_send_ping(node->peers, member,
+                                  &(struct peer_ping){ .seq = ping->seq, .is_reply = true }),
+               "the sender counts it as unanswered");
+    if (!link)
+        return;
+    if (ping->is_reply) {
+        on_reply(node, link, ping->seq);
+        return;
+    }
+    uint64_t now_ms = io_now_ms(node->io);
+    link->report = *ping;
+    link->reported_ms = now_ms;
+    if (ping->move_serial > node->measure->last_move.serial)
+        node->measure->last_move = (struct node_last_move){
+            .serial = ping->move_serial,
+            .wait_ms = ping->move_wait_ms,
+            .until_ms = now_ms + (uint64_t)ping->move_left_ms,
+            .requested_to = ping->move_requested_to,
+        };
+}
+
+/* ---- module hooks ---- */
+
+static void measure_configure_peers(struct node *node, struct peer_options *options)
+{
+    (void)node;
+    options->self.takes_pings = true;
+    options->handlers.on_ping = on_ping;
+}
+
+static void measure_on_link(struct node *node, uint64_t member, bool is_up)
+{
+    (void)member;
+    if (is_up && node->measure->seq == 0)
+        schedule(node);
+}
+
+static bool measure_open(struct node *node)
+{
+    node->measure = calloc(1, sizeof *node->measure);
+    if (node->measure)
+        timer_init(&node->measure->timer, on_timer, node);
+    return node->measure != NULL;
+}
+
+static void measure_stop(struct node *node)
+{
+    io_timer_cancel(node->io, &node->measure->timer);
+}
+
+static void measure_done(struct node *node)
+{
+    if (node->measure)
+        measure_stop(node);
+    free(node->measure);
+}
+
+const struct node_module node_measure_module = {
+    .open = measure_open,
+    .configure_peers = measure_configure_peers,
+    .on_link = measure_on_link,
+    .stop = measure_stop,
+    .done = measure_done,
+};

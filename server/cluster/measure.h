@@ -1,0 +1,37 @@
+/* measure.h: times this member's disk and links, and exchanges the figures with the other members.
+ *
+ * Each member pings the others every MEASURE_INTERVAL_MS on the urgent connection, and each ping
+ * carries the sender's figures. A figure is the 80th percentile of the last MEASURE_SAMPLES. Pings
+ * cross TCP, so packet loss appears as delay. An unanswered ping or an unfinished write counts with
+ * its age, and a link without a reply for an election timeout (at least a second) is broken.
+ *
+ * Owner: the node. Thread: the event loop. Bounds: fixed tables for RAFT_MEMBERS_MAX members. */
+#ifndef SERVER_CLUSTER_MEASURE_H
+#define SERVER_CLUSTER_MEASURE_H
+
+#include "server/members/placement.h"
+#include "server/node/replica/module.h"
+
+enum { MEASURE_INTERVAL_MS = 200, MEASURE_SAMPLES = 15 };
+
+/* Returns the members of the current configuration, sorted by ID, with the figures that this member
+ * knows. If the two ends of a link disagree, it has the worse figure. Works on any member. */
+void node_measure_matrix(const struct node *node, struct placement_matrix *ret_matrix);
+
+/* Returns the sum of the shortest recent round trips of this member's links. Unlike the figures, it
+ * tells distance from loss. */
+uint64_t node_measure_distance_us(const struct node *node);
+
+/* The last leadership transfer that affects later ones (prefer.c). Pings spread the record with the
+ * highest serial number, so that the next leader inherits it. */
+struct node_last_move {
+    uint64_t serial;
+    uint64_t wait_ms;      /* the length of the wait that it began; 0: none */
+    uint64_t until_ms;     /* when that ends, on this member's clock */
+    uint64_t requested_to; /* the target, if an operator chose it; otherwise 0 */
+};
+struct node_last_move *node_measure_last_move(struct node *node);
+
+extern const struct node_module node_measure_module;
+
+#endif

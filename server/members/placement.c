@@ -1,0 +1,258 @@
+/* The rule, in order of precedence:
+ *   1. a leader whose disk is hung, or that is in maintenance, is replaced;
+ *   2. the leader serves as many members of fully connected majorities as any voter could;
+ *   3. it is not demonstrably slower than the fastest of those voters;
+ *   4. among the remaining ones, it reaches the most members, and then has the highest priority.
+ *
+ * A plain count of the members reached would not do for step 2. Of five members with A-B, C-D and
+ * C-E cut, both A and D reach four, but A leaves out B, which forms a majority with D and E. */
+#include "server/members/placement.h"
+
+#include "base/number.h"
+
+const char *placement_cause_name(enum placement_cause cause)
+{
+    static const char *const names[PLACEMENT_CAUSES] = { "none",  "disk",     "link",
+                                                         "reach", "priority", "maintenance" };
+    return names[cause];
+}
+
+bool placement_is_slower(uint64_t us, uint64_t than_us)
+{
+    return us >= 2 * than_us && us >= than_us + PLACEMENT_MARGIN_US;
+}
+
+/* ---- sets of members, as bitmasks ---- */
+
+static bool has(uint32_t set, uint32_t member)
+{
+    return set >> member & 1;
+}
+
+static uint32_t size_of(uint32_t set)
+{
+    return (uint32_t)__builtin_popcount(set);
+}
+
+static uint32_t voters_of(const struct placement_matrix *m)
+{
+    uint32_t set = 0;
+    for (uint32_t i = 0; i < m->count; i++)
+        set |= (uint32_t)m->members[i].votes << i;
+    return set;
+}
+
+static uint32_t majority_of(const struct placement_matrix *m)
+{
+    return size_of(voters_of(m)) / 2 + 1;
+}
+
+/* Returns the member and those to which its round trip is below the limit. */
+static uint32_t within(const struct placement_matrix *m, uint32_t member, uint32_t limit_us)
+{
+    uint32_t set = 0;
+    for (uint32_t i = 0; i < m->count; i++)
+        set |= (uint32_t)(m->rtt_us[member][i] < limit_us) << i;
+    return set;
+}
+
+static uint32_t reached_by(const struct placement_matrix *m, uint32_t member)
+{
+    return within(m, member, PLACEMENT_UNKNOWN);
+}
+
+/* A leader cannot see the link between two members that it does not reach. It assumes that the link
+ * works, because they might be part of a majority that it has to make way for. */
+static uint32_t maybe_reached_by(const struct placement_matrix *m, uint32_t member)
+{
+    return within(m, member, PLACEMENT_BROKEN);
+}
+
+/* Whether `size` members of the set all reach each other. */
+static bool has_clique(const struct placement_matrix *m, uint32_t set, uint32_t size)
+{
+    while (size > 0 && size_of(set) >= size) {
+        uint32_t first = (uint32_t)__builtin_ctz(set);
+        set &= set - 1;
+        if (has_clique(m, set & maybe_reached_by(m, first), size - 1))
+            return true;
+    }
+    return size == 0;
+}
+
+/* Returns the nth lowest value of the members in the set, or PLACEMENT_BROKEN if it has fewer. */
+static uint64_t nth_lowest(const uint64_t *values, uint32_t set, uint32_t n)
+{
+    uint64_t sorted[RAFT_MEMBERS_MAX];
+    uint32_t count = 0;
+    for (; set != 0; set &= set - 1) {
+        uint64_t value = values[__builtin_ctz(set)];
+        uint32_t place = count++;
+        for (; place > 0 && sorted[place - 1] > value; place--)
+            sorted[place] = sorted[place - 1];
+        sorted[place] = value;
+    }
+    return n > 0 && n <= count ? sorted[n - 1] : PLACEMENT_BROKEN;
+}
+
+/* ---- scores ---- */
+
+/* Returns the slowest disk that the best-placed voter would have to wait for. Unknown disks count
+ * as fast and the witness as one more, since a hung leader must not stay for lack of evidence. */
+static uint64_t quorum_disk_us(const struct placement_matrix *m)
+{
+    uint32_t voters = voters_of(m);
+    uint32_t needed = (size_of(voters) + m->has_witness) / 2 + 1 - m->has_witness;
+    uint64_t disks_us[RAFT_MEMBERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < m->count; i++)
+        disks_us[i] = m->members[i].disk_us;
+    uint64_t best_us = PLACEMENT_BROKEN;
+    for (uint32_t i = 0; i < m->count; i++) {
+        if (!has(voters, i) || m->members[i].source == PLACEMENT_SILENT)
+            continue;
+        uint64_t others_us = nth_lowest(disks_us, voters & maybe_reached_by(m, i), needed);
+        best_us = min_u64(best_us, max_u64(disks_us[i], others_us));
+    }
+    return best_us;
+}
+
+static uint32_t quorum_link_us(const struct placement_matrix *m, uint32_t member)
+{
+    uint64_t rtts_us[RAFT_MEMBERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < m->count; i++)
+        rtts_us[i] = m->rtt_us[member][i];
+    return (uint32_t)nth_lowest(rtts_us, voters_of(m) & reached_by(m, member), majority_of(m));
+}
+
+static uint64_t commit_us(const struct placement_matrix *m, uint32_t leader)
+{
+    uint64_t acks_us[RAFT_MEMBERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < m->count; i++)
+        acks_us[i] = (uint64_t)m->rtt_us[leader][i] + m->members[i].disk_us;
+    uint32_t set = voters_of(m) & reached_by(m, leader);
+    return max_u64(acks_us[leader], nth_lowest(acks_us, set, majority_of(m)));
+}
+
+static bool has_old_voter(const struct placement_matrix *m)
+{
+    for (uint32_t i = 0; i < m->count; i++)
+        if (m->members[i].votes && m->members[i].source == PLACEMENT_OLD)
+            return true;
+    return false;
+}
+
+/* During a rolling upgrade the matrix has gaps, so all members get the same score. */
+static void score_all(const struct placement_matrix *m, struct placement_score *scores)
+{
+    uint64_t hung_us = m->stall_us + 2 * quorum_disk_us(m);
+    uint32_t working = 0;
+    for (uint32_t i = 0; i < m->count; i++) {
+        scores[i] = (struct placement_score){ .is_hung = m->members[i].disk_us >= hung_us };
+        working |= (uint32_t)(m->members[i].votes && !scores[i].is_hung) << i;
+    }
+    if (has_old_voter(m))
+        return;
+    uint32_t connected = 0;
+    for (uint32_t i = 0; i < m->count; i++) {
+        uint32_t others = working & maybe_reached_by(m, i) & ~(1u << i);
+        connected |= (uint32_t)(has(working, i) && has_clique(m, others, majority_of(m) - 1)) << i;
+    }
+    for (uint32_t i = 0; i < m->count; i++) {
+        scores[i].served = size_of(connected & reached_by(m, i));
+        scores[i].reached = size_of(reached_by(m, i));
+        scores[i].commit_us = commit_us(m, i);
+        scores[i].link_us = quorum_link_us(m, i);
+    }
+}
+
+enum placement_cause placement_degradation(const struct placement_matrix *m, uint32_t member)
+{
+    const struct placement_member *own = &m->members[member];
+    if (own->source == PLACEMENT_REPORTED && !own->is_idle &&
+        placement_is_slower(own->disk_us, quorum_disk_us(m)))
+        return PLACEMENT_DISK;
+    if (size_of(reached_by(m, member)) == 1 || has_old_voter(m))
+        return PLACEMENT_NONE;
+    uint64_t best_us = PLACEMENT_BROKEN;
+    for (uint32_t i = 0; i < m->count; i++) {
+        if (m->rtt_us[member][i] == PLACEMENT_BROKEN && size_of(reached_by(m, i)) > 1)
+            return PLACEMENT_REACH;
+        if (m->members[i].votes)
+            best_us = min_u64(best_us, quorum_link_us(m, i));
+    }
+    bool is_slow = own->votes && placement_is_slower(quorum_link_us(m, member), best_us);
+    return is_slow ? PLACEMENT_LINK : PLACEMENT_NONE;
+}
+
+/* ---- the rule ---- */
+
+/* Returns the candidates that pass steps 2 and 3. */
+static uint32_t fit_of(const struct placement_matrix *m, const struct placement_score *scores,
+                       uint32_t candidates)
+{
+    const struct placement_score *best = NULL;
+    for (uint32_t i = 0; i < m->count; i++) {
+        const struct placement_score *s = &scores[i];
+        if (has(candidates, i) && (!best || s->served > best->served ||
+                                   (s->served == best->served && s->commit_us < best->commit_us)))
+            best = s;
+    }
+    uint32_t fit = 0;
+    for (uint32_t i = 0; best && i < m->count; i++)
+        if (has(candidates, i) && scores[i].served == best->served &&
+            !placement_is_slower(scores[i].commit_us, best->commit_us))
+            fit |= 1u << i;
+    return fit;
+}
+
+/* Step 4. */
+static uint64_t rank_of(const struct placement_matrix *m, const struct placement_score *scores,
+                        uint32_t member)
+{
+    return (uint64_t)scores[member].reached << 32 | m->members[member].priority;
+}
+
+/* Returns why a fit candidate should replace the leader. */
+static enum placement_cause cause_of(const struct placement_matrix *m,
+                                     const struct placement_score *scores, uint32_t leader,
+                                     uint32_t candidate, uint64_t load_us)
+{
+    const struct placement_score *ours = &scores[leader];
+    const struct placement_score *theirs = &scores[candidate];
+    if (ours->is_hung)
+        return PLACEMENT_DISK;
+    if (m->members[leader].is_in_maintenance)
+        return PLACEMENT_MAINTENANCE;
+    if (theirs->served > ours->served)
+        return PLACEMENT_REACH;
+    if (placement_is_slower(ours->commit_us - min_u64(load_us, ours->commit_us), theirs->commit_us))
+        return m->members[leader].disk_us == ours->commit_us ? PLACEMENT_DISK : PLACEMENT_LINK;
+    if (rank_of(m, scores, candidate) <= rank_of(m, scores, leader))
+        return PLACEMENT_NONE;
+    return theirs->reached > ours->reached ? PLACEMENT_REACH : PLACEMENT_PRIORITY;
+}
+
+void placement_judge(const struct placement_matrix *m, uint32_t leader, uint32_t eligible,
+                     uint64_t load_us, struct placement_verdict *ret_verdict)
+{
+    struct placement_verdict *v = ret_verdict;
+    const struct placement_score *scores = v->scores;
+    *v = (struct placement_verdict){ .successor = leader };
+    score_all(m, v->scores);
+    uint32_t candidates = 0;
+    for (uint32_t i = 0; i < m->count; i++)
+        if (has(eligible | 1u << leader, i) && m->members[i].votes && !scores[i].is_hung &&
+            !m->members[i].is_in_maintenance && m->rtt_us[leader][i] != PLACEMENT_BROKEN)
+            candidates |= 1u << i;
+    uint32_t fit = fit_of(m, scores, candidates) & ~(1u << leader);
+    for (uint32_t i = 0; i < m->count; i++) {
+        v->causes[i] = has(fit, i) ? cause_of(m, scores, leader, i, load_us) : PLACEMENT_NONE;
+        uint64_t rank = rank_of(m, scores, i);
+        uint64_t best_rank = rank_of(m, scores, v->successor);
+        if (v->causes[i] != PLACEMENT_NONE &&
+            (v->successor == leader || rank > best_rank ||
+             (rank == best_rank && scores[i].commit_us < scores[v->successor].commit_us)))
+            v->successor = i;
+    }
+    v->is_needed = scores[leader].is_hung || scores[v->successor].served > scores[leader].served;
+}
