@@ -5,8 +5,22 @@
  * Any role reverts to FOLLOWER on seeing a higher term or a leader of the current term, on losing
  * an election, or, for a leader, on losing its quorum. A node increments its term only when it
  * becomes CANDIDATE (thesis §9.6), so one that cannot reach a majority does not disrupt the
- * cluster. */
+ * cluster.
+ *
+ * An election takes two round trips and two disk writes, which may add up to far more than the
+ * election timeout. Three rules let it finish anyway, without knowing how long it will take:
+ *   - Of two members that campaign at once, the worse candidate yields (raft_election_yield_to).
+ *   - A member takes no part in the next election while it is still voting (raft_is_voting).
+ *   - A vote counts even if it arrives after the candidate's timeout (raft_election_on_vote). */
+#include "base/number.h"
 #include "raft/raft_internal.h"
+
+/* A disk that is merely slow must not count, because every member's may be. */
+bool raft_disk_is_stalled(const struct raft *r)
+{
+    uint64_t limit_ms = RAFT_STALL_TIMEOUTS * (uint64_t)r->options.election_timeout_ms;
+    return r->seq_durable < r->seq_last && r->now_ms >= r->disk_ms + limit_ms;
+}
 
 bool raft_is_promotable(const struct raft *r)
 {
@@ -58,13 +72,11 @@ void raft_election_reset(struct raft *r)
         r->election_deadline_ms = r->now_ms + base_ms + slot_ms(r, base_ms / 2);
 }
 
-/* Resets the election timer. If the leader is known to be dead, the next attempt comes quickly, but
- * is still staggered between members. */
-static void reset_for_retry(struct raft *r)
+/* Returns whether this node is writing its term or vote for an election that is still open. Its
+ * election timer does not run meanwhile. */
+bool raft_is_voting(const struct raft *r)
 {
-    raft_election_reset(r);
-    if (leader_is_dead(r))
-        r->election_deadline_ms = r->now_ms + RAFT_DEAD_RETRY_MS + slot_ms(r, RAFT_DEAD_RETRY_MS);
+    return r->term_leader == 0 && r->hard_seq > r->seq_durable;
 }
 
 static void set_leader(struct raft *r, uint64_t leader)
@@ -75,6 +87,7 @@ static void set_leader(struct raft *r, uint64_t leader)
     if (leader == 0)
         return;
     r->dead_leader = 0;
+    r->yielded_term = 0;
     if (leader != r->options.id)
         raft_reads_on_leader(r);
 }
@@ -87,6 +100,7 @@ static void enter_term(struct raft *r, uint64_t term)
     r->term_leader = 0;
     r->pending_vote = 0;
     r->has_requested_votes = false;
+    r->vote_sent_ms = 0;
     r->is_transfer_election = false;
     r->repair_has_target = false;
     r->verified = 0;
@@ -110,7 +124,7 @@ void raft_become_follower(struct raft *r, uint64_t term, uint64_t leader)
     if (leader != 0)
         r->term_leader = leader;
     if (before != RAFT_FOLLOWER)
-        reset_for_retry(r);
+        raft_election_reset(r);
 }
 
 /* Handles a valid message from this term's leader. Messages that a dead leader sent before it died
@@ -169,11 +183,10 @@ void raft_election_on_link_up(struct raft *r, struct raft_progress *member)
         request_vote(r, member);
 }
 
-static void clear_ballots(struct raft *r, bool keep_granted)
+static void clear_ballots(struct raft *r)
 {
     for (uint32_t i = 0; i < r->member_count; i++)
-        if (!keep_granted || r->members[i].ballot != RAFT_BALLOT_GRANTED)
-            r->members[i].ballot = RAFT_BALLOT_NONE;
+        r->members[i].ballot = RAFT_BALLOT_NONE;
 }
 
 static void cast_own_ballot(struct raft *r)
@@ -186,15 +199,12 @@ static void cast_own_ballot(struct raft *r)
 
 static void become_pre_candidate(struct raft *r)
 {
-    /* Retries can be faster than the round trip to distant members, so keep the pre-votes already
-     * granted for this term. */
-    bool is_retry = r->role == RAFT_PRE_CANDIDATE && leader_is_dead(r);
-    clear_ballots(r, is_retry);
-    if (!is_retry || r->witness.ballot == RAFT_BALLOT_REJECTED)
-        raft_witness_on_pre_vote(r);
+    clear_ballots(r);
+    raft_witness_on_pre_vote(r);
     r->role = RAFT_PRE_CANDIDATE;
+    r->campaign_ms = r->now_ms;
     set_leader(r, 0);
-    reset_for_retry(r);
+    raft_election_reset(r);
     cast_own_ballot(r);
     if (r->role == RAFT_PRE_CANDIDATE)
         request_votes(r);
@@ -214,21 +224,58 @@ static void become_candidate(struct raft *r)
     raft_witness_on_campaign(r);
     r->role = RAFT_CANDIDATE;
     set_leader(r, 0);
-    clear_ballots(r, false);
-    raft_election_reset(r);
-    if (raft_quorum_is_self(r))
-        r->election_deadline_ms = RAFT_NEVER_MS; /* only waiting for its own disk */
+    clear_ballots(r);
+    r->campaign_ms = r->now_ms;
 }
 
+/* The term and vote have just become durable. The voters' disks are probably no faster than the
+ * candidate's, and may have to finish another write first. */
 void raft_election_on_durable(struct raft *r)
 {
-    if (r->role != RAFT_CANDIDATE || r->has_requested_votes || r->hard_seq > r->seq_durable)
+    raft_election_reset(r);
+    if (r->role != RAFT_CANDIDATE)
         return;
     ASSERT(r->log.durable == r->log.last.index);
+    uint64_t votes_ms = 2 * (r->now_ms - r->campaign_ms);
+    r->election_deadline_ms += votes_ms;
+    r->witness.wait_until_ms = r->now_ms + votes_ms + r->options.election_timeout_ms / 2;
     r->has_requested_votes = true;
     cast_own_ballot(r);
     if (r->role == RAFT_CANDIDATE)
         request_votes(r);
+}
+
+/* Records a vote for this node, and resumes its candidacy if that had timed out. It may, because
+ * its vote is still its own, and its log cannot change until the term has a leader. */
+void raft_election_on_vote(struct raft *r, struct raft_progress *voter)
+{
+    bool is_new = voter->vote_term != r->term;
+    voter->vote_term = r->term;
+    if (r->role == RAFT_CANDIDATE || !is_new || !raft_is_promotable(r))
+        return;
+    r->role = RAFT_CANDIDATE;
+    r->witness.ballot = RAFT_BALLOT_NONE;
+    for (struct raft_progress *p = r->members; p < r->members + r->member_count; p++) {
+        bool has_voted = p->id == r->options.id || p->vote_term == r->term;
+        p->ballot = has_voted && p != voter ? RAFT_BALLOT_GRANTED : RAFT_BALLOT_NONE;
+    }
+    raft_election_reset(r);
+}
+
+/* Called when this node grants a pre-vote. Distant members that lose their leader at the same time
+ * all campaign before they hear from each other, and would split the vote. So a pre-candidate gives
+ * way to a longer log, or to an equal log and a lower ID, and a follower postpones its campaign,
+ * but only once per term, because the other may be unable to win. */
+void raft_election_yield_to(struct raft *r, const struct raft_msg *pre_vote)
+{
+    bool is_tie = raft_pos_is_up_to_date(pre_vote->vote.last, r->log.last);
+    bool is_better = !is_tie || pre_vote->from < r->options.id;
+    if (r->role == RAFT_PRE_CANDIDATE && is_better)
+        r->role = RAFT_FOLLOWER;
+    else if (r->role != RAFT_FOLLOWER || r->yielded_term == r->term + 1)
+        return;
+    r->yielded_term = r->term + 1;
+    raft_election_reset(r);
 }
 
 /* ---- election outcome ---- */
@@ -254,20 +301,37 @@ static void become_leader(struct raft *r)
     raft_witness_on_elected(r);
 }
 
+/* A rival's pre-vote request precedes its response to ours. So if the survivors all campaign at
+ * once, one that has won waits for the rest, but only as long again as it took to win. Two members
+ * of five could otherwise both win, and then split the vote. */
+static bool awaits_rival(struct raft *r)
+{
+    bool has_all = true;
+    for (uint32_t i = 0; i < r->member_count; i++)
+        has_all &= r->members[i].id == r->dead_leader || !needs_vote_request(r, &r->members[i]);
+    if (has_all || !leader_is_dead(r) || r->witness.ballot == RAFT_BALLOT_GRANTED)
+        return false;
+    uint64_t until_ms = r->now_ms + (r->now_ms - r->campaign_ms) + 2; /* the clock counts ms */
+    r->election_deadline_ms = min_u64(r->election_deadline_ms, until_ms);
+    return true;
+}
+
 void raft_tally_votes(struct raft *r)
 {
     switch (raft_quorum_vote(r)) {
     case RAFT_QUORUM_PENDING:
         return;
     case RAFT_QUORUM_LOST:
+        raft_election_reset(r);
+        if (r->role == RAFT_CANDIDATE && leader_is_dead(r) && r->options.pre_vote)
+            r->election_deadline_ms = r->now_ms; /* the vote was split */
         r->role = RAFT_FOLLOWER;
-        reset_for_retry(r);
         return;
     case RAFT_QUORUM_WON:
-        if (r->role == RAFT_PRE_CANDIDATE)
-            become_candidate(r);
-        else
+        if (r->role == RAFT_CANDIDATE)
             become_leader(r);
+        else if (!awaits_rival(r))
+            become_candidate(r);
         return;
     }
 }
@@ -286,12 +350,14 @@ static void campaign(struct raft *r)
  * for a new one. */
 void raft_on_election_tick(struct raft *r)
 {
-    if (r->role == RAFT_LEADER || r->now_ms < r->election_deadline_ms)
+    if (r->role == RAFT_LEADER || raft_is_voting(r) || r->now_ms < r->election_deadline_ms)
         return;
-    if (raft_is_promotable(r))
-        campaign(r);
-    else
+    if (!raft_is_promotable(r))
         raft_become_follower(r, r->term, 0);
+    else if (r->role == RAFT_PRE_CANDIDATE && raft_quorum_vote(r) == RAFT_QUORUM_WON)
+        become_candidate(r);
+    else
+        campaign(r);
 }
 
 /* Skips the pre-vote: the leader requested this election, and the others still hear from it. The
@@ -305,12 +371,11 @@ void raft_campaign_for_transfer(struct raft *r)
 void raft_on_started(struct raft *r)
 {
     bool never_had_leader = r->role == RAFT_FOLLOWER && r->leader == 0 && r->leader_heard_ms == 0;
-    if (never_had_leader && r->options.pre_vote && raft_is_promotable(r))
+    if (never_had_leader && r->options.pre_vote && raft_is_promotable(r) && !raft_is_voting(r))
         campaign(r);
 }
 
-/* All members detect the failure at the same time. The first in rank campaigns immediately, and the
- * others wait about as long as an election takes on a local network. */
+/* All members campaign at once, since none knows which of the others are alive. */
 void raft_on_leader_dead(struct raft *r)
 {
     if (r->leader == 0 || r->role == RAFT_LEADER)
@@ -319,15 +384,12 @@ void raft_on_leader_dead(struct raft *r)
     r->dead_term = r->term;
     r->dead_grace_ms = r->now_ms + 2 * (uint64_t)r->options.heartbeat_ms;
     set_leader(r, 0);
-    uint64_t count;
-    uint64_t rank = rank_of(r, &count);
-    r->election_deadline_ms = r->now_ms + rank * RAFT_DEAD_STAGGER_MS;
-    if (rank == 0 && raft_is_promotable(r))
+    if (r->yielded_term != r->term + 1 && raft_is_promotable(r))
         campaign(r);
 }
 
 uint64_t raft_election_deadline_ms(const struct raft *r)
 {
     bool needs_timer = raft_is_promotable(r) || r->role != RAFT_FOLLOWER || r->leader != 0;
-    return needs_timer ? r->election_deadline_ms : RAFT_NEVER_MS;
+    return needs_timer && !raft_is_voting(r) ? r->election_deadline_ms : RAFT_NEVER_MS;
 }

@@ -53,6 +53,7 @@ void raft_members_install(struct raft *r, const struct raft_config *config)
             r->members[at].id = config->members[i].id;
             r->members[at].fetching = false;
             r->members[at].roles = 0;
+            r->members[at].vote_term = 0;
             raft_progress_reset(r, &r->members[at], 1);
             raft_progress_reset_match(r, &r->members[at]);
         }

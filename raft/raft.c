@@ -101,12 +101,14 @@ static void on_durable(struct raft *r, uint64_t persist_seq)
     r->disk_ms = r->now_ms; /* a partly completed write also counts as progress */
     if (persist_seq <= r->seq_durable)
         return;
+    bool was_voting = raft_is_voting(r);
     r->seq_durable = persist_seq;
     raft_log_on_durable(&r->log, persist_seq);
     raft_repair_advance(r); /* must come before the durable part is acknowledged */
     raft_vote_on_durable(r);
     raft_append_ack_if_due(r);
-    raft_election_on_durable(r);
+    if (was_voting && !raft_is_voting(r))
+        raft_election_on_durable(r);
 }
 
 static void on_propose(struct raft *r, const struct raft_event *event)

@@ -29,7 +29,8 @@ enum { RAFT_READS_WAITING_MAX = 1024 };
 enum { RAFT_WITNESS_TIMEOUTS = 5 };
 
 /* A member is stalled if it lacks entries, and has acknowledged none for this many election
- * timeouts. Heartbeats do not show that: they also cross a link that drops large packets. */
+ * timeouts. Heartbeats do not show that: they also cross a link that drops large packets. A disk is
+ * stalled if it completes no write for as long. */
 enum { RAFT_STALL_TIMEOUTS = 5 };
 
 #define RAFT_ERRORS(X)                                                                     \

@@ -16,8 +16,6 @@
 enum {
     RAFT_APPENDS_PER_STEP_MAX = 16, /* per member; its next response triggers more */
     RAFT_ROUNDS_INFLIGHT_MAX = 4,   /* further reads share the next round */
-    RAFT_DEAD_STAGGER_MS = 5,       /* stagger of the first pre-votes after a leader dies */
-    RAFT_DEAD_RETRY_MS = 10,        /* retries follow after 1 to 2 times this */
     RAFT_MESSAGES_MAX =
         RAFT_MEMBERS_MAX * (RAFT_APPENDS_PER_STEP_MAX + 5) + RAFT_READS_WAITING_MAX + 8,
 };
@@ -71,6 +69,7 @@ struct raft_progress {
     uint64_t fetch_first;
 
     enum raft_ballot ballot; /* its vote in our election */
+    uint64_t vote_term;      /* the last term in which it voted for us */
     bool is_absent;          /* in our election: not waited for before the witness is asked */
     bool is_ignored;         /* in our election: its vote would elect a leader that cannot commit */
 
@@ -138,7 +137,10 @@ struct raft {
     uint64_t dead_term;        /* the term in which it was leader */
     uint64_t dead_grace_ms;    /* until then, assume that its messages predate its death */
     uint64_t pending_vote;     /* recipient of a vote that is not durable yet; 0: none */
-    bool has_requested_votes;  /* candidate: its own vote is durable, and the requests are sent */
+    uint64_t vote_sent_ms;     /* when it was sent, in this term; 0: none was */
+    uint64_t yielded_term;     /* the term whose election this node has left to another */
+    uint64_t campaign_ms;      /* when it became a candidate or pre-candidate */
+    bool has_requested_votes;  /* its vote for itself is durable, and it accepts others' votes */
     bool is_transfer_election; /* candidate: the previous leader requested this election */
 
     /* append.c: the follower's acknowledgement state */
@@ -223,10 +225,14 @@ void raft_on_election_tick(struct raft *r);
 void raft_on_started(struct raft *r);
 void raft_on_leader_dead(struct raft *r);
 void raft_election_on_durable(struct raft *r);
+void raft_election_on_vote(struct raft *r, struct raft_progress *voter);
+void raft_election_yield_to(struct raft *r, const struct raft_msg *pre_vote);
+bool raft_is_voting(const struct raft *r);
 void raft_election_on_link_up(struct raft *r, struct raft_progress *member);
 void raft_election_reset(struct raft *r);
 void raft_on_leader_heard(struct raft *r, uint64_t from);
 void raft_campaign_for_transfer(struct raft *r);
+bool raft_disk_is_stalled(const struct raft *r);
 bool raft_is_promotable(const struct raft *r);
 
 /* vote.c */
@@ -309,7 +315,6 @@ bool raft_is_leave_joint_due(const struct raft *r);
 bool raft_is_voter(const struct raft *r);
 
 /* transfer.c */
-bool raft_disk_is_stalled(const struct raft *r);
 uint64_t raft_disk_stall_ms(const struct raft *r); /* when the disk will count as stalled */
 enum raft_err raft_transfer_check(const struct raft *r, uint64_t to);
 void raft_on_transfer(struct raft *r, uint64_t to);

@@ -18,12 +18,6 @@
 
 /* ---- stalled disks ---- */
 
-/* Returns whether pending writes have made no progress for an election timeout. */
-bool raft_disk_is_stalled(const struct raft *r)
-{
-    return r->now_ms >= raft_disk_stall_ms(r);
-}
-
 uint64_t raft_disk_stall_ms(const struct raft *r)
 {
     if (r->seq_durable == r->seq_last)

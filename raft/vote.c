@@ -24,6 +24,14 @@ bool raft_vote_is_ignored(const struct raft *r, const struct raft_msg *msg)
     return r->now_ms < r->leader_heard_ms + r->options.election_timeout_ms;
 }
 
+/* The same stickiness protects a candidate, for as long as this node's vote may still elect it. */
+static bool awaits_outcome(const struct raft *r)
+{
+    bool has_just_voted = r->term_leader == 0 && r->vote_sent_ms != 0 &&
+                          r->now_ms < r->vote_sent_ms + r->options.election_timeout_ms;
+    return raft_is_voting(r) || has_just_voted;
+}
+
 static void push_result(struct raft *r, const struct raft_msg *msg, uint64_t term, bool granted)
 {
     raft_push_message(r, &(struct raft_msg){
@@ -66,17 +74,21 @@ void raft_on_vote(struct raft *r, const struct raft_msg *msg)
      * election (raft_quorum_vote), and this node would reject every attempt. */
     if (raft_repair_abstains(r))
         return;
+    if (msg->vote.pre_vote && awaits_outcome(r))
+        return;
     if (!is_grantable(r, msg)) {
         raft_vote_reject(r, msg);
         return;
     }
     if (msg->vote.pre_vote) { /* a pre-vote promises nothing, so it needs no disk write */
         push_result(r, msg, msg->term, true);
+        raft_election_yield_to(r, msg);
         return;
     }
     if (r->vote != msg->from)
         raft_set_hard(r, r->term, msg->from);
     r->pending_vote = msg->from;
+    r->role = RAFT_FOLLOWER;
     raft_election_reset(r);
     raft_vote_on_durable(r);
 }
@@ -95,6 +107,7 @@ void raft_vote_on_durable(struct raft *r)
                              .vote_result = { .pre_vote = false, .granted = true },
                          });
     r->pending_vote = 0;
+    r->vote_sent_ms = r->now_ms;
 }
 
 /* Ignores responses to a past election or to a pre-vote for another term. A response to a request
@@ -110,12 +123,13 @@ static bool is_expected(const struct raft *r, const struct raft_msg *msg)
 
 void raft_on_vote_result(struct raft *r, const struct raft_msg *msg)
 {
-    if (!is_expected(r, msg))
-        return;
     struct raft_progress *p = raft_member(r, msg->from);
     ASSERT(p); /* responses from non-members were dropped earlier */
-    if (p->ballot == RAFT_BALLOT_GRANTED)
-        return; /* a delayed duplicate */
+    bool is_open = r->has_requested_votes && r->term_leader == 0;
+    if (is_open && !msg->vote_result.pre_vote && msg->vote_result.granted)
+        raft_election_on_vote(r, p);
+    if (!is_expected(r, msg) || p->ballot == RAFT_BALLOT_GRANTED)
+        return; /* delayed, or a duplicate */
     p->ballot = msg->vote_result.granted ? RAFT_BALLOT_GRANTED : RAFT_BALLOT_REJECTED;
     raft_tally_votes(r);
 }

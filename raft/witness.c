@@ -72,21 +72,24 @@ static uint64_t election_term(const struct raft *r)
 }
 
 /* The wait gives a leader that has lost its quorum, and does not wait, the first chance at the
- * witness, so that a broken link between the sites does not also move the leader. */
+ * witness, so that a broken link between the sites does not also move the leader.
+ *
+ * The next request replaces what this node knows of the last, so that candidacy cannot resume. */
 void raft_witness_on_pre_vote(struct raft *r)
 {
+    if (has_asked_in_term(r))
+        r->has_requested_votes = false;
     r->witness.ballot = RAFT_BALLOT_NONE;
     r->witness.wait_until_ms = r->now_ms + r->options.election_timeout_ms / 4;
     for (uint32_t i = 0; i < r->member_count; i++)
         r->members[i].is_absent = r->members[i].id == r->dead_leader;
 }
 
-/* Waits for the members that granted the pre-vote, since case 3 may need all of them. A vote takes
- * longer than a pre-vote, because it has to be durable. */
+/* Waits for the members that granted the pre-vote, since case 3 may need all of them. The wait
+ * begins when their votes are requested (raft_election_on_durable). */
 void raft_witness_on_campaign(struct raft *r)
 {
     r->witness.ballot = RAFT_BALLOT_NONE;
-    r->witness.wait_until_ms = r->now_ms + r->options.election_timeout_ms / 2;
     for (struct raft_progress *p = r->members; p < r->members + r->member_count; p++) {
         p->is_absent = r->role == RAFT_PRE_CANDIDATE && p->ballot != RAFT_BALLOT_GRANTED;
         p->is_ignored = false;

@@ -445,10 +445,9 @@ Test(raft_follower, delayed_messages_do_not_revive_a_dead_leader)
     rig_durable(&rig);
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_LEADER_DEAD });
     cr_assert_eq(raft_status(rig.raft).leader, 0);
-    rig_tick(&rig, 5);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE);
     cr_assert(rig_message(&rig, RAFT_MSG_VOTE, 3)->vote.leader_is_dead);
-    rig.now_ms += 34;
+    rig.now_ms += 39;
     rig_append(&rig, 1, (struct raft_pos){ 1, 1 }, "1", 0, 10);
     cr_assert_eq(raft_last_pos(rig.raft).index, 2, "its last entries are still accepted");
     cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE);
@@ -456,32 +455,6 @@ Test(raft_follower, delayed_messages_do_not_revive_a_dead_leader)
     receive_heartbeat(&rig, 2, 1);
     cr_assert_eq(raft_status(rig.raft).leader, 2, "the leader is alive after all");
     rig_close(&rig);
-}
-
-/* Both survivors detect the failure at the same time. One campaigns immediately while the other
- * waits, and in the next term the order is reversed. */
-Test(raft_follower, only_one_survivor_campaigns_immediately)
-{
-    for (uint64_t term = 1; term <= 4; term++) {
-        uint64_t first = 0;
-        for (uint64_t id = 1; id <= 3; id += 2) {
-            struct rig rig = rig_defaults();
-            rig.options.id = id;
-            rig.start.hard.term = term;
-            rig_open(&rig, "");
-            receive_heartbeat(&rig, 2, term);
-            rig_step(&rig, (struct raft_event){ .type = RAFT_EV_LEADER_DEAD });
-            if (raft_status(rig.raft).role == RAFT_PRE_CANDIDATE) {
-                cr_assert_eq(first, 0, "both campaign immediately in term %lu",
-                             (unsigned long)term);
-                first = id;
-            } else {
-                cr_assert_eq(rig.ready.deadline_ms, rig.now_ms + 5);
-            }
-            rig_close(&rig);
-        }
-        cr_assert_eq(first, term % 2 ? 3 : 1);
-    }
 }
 
 /* Two members' election timeouts never coincide, whatever the seeds. */
@@ -505,24 +478,6 @@ Test(raft_follower, election_timeouts_use_disjoint_slots)
             }
         }
     }
-}
-
-Test(raft_follower, retries_quickly_while_the_leader_is_dead)
-{
-    struct rig rig = open_rig("", 0);
-    receive_heartbeat(&rig, 2, 1);
-    rig_durable(&rig);
-    rig_step(&rig, (struct raft_event){ .type = RAFT_EV_LEADER_DEAD });
-    for (int i = 0; i < 20; i++) {
-        uint64_t wait_ms = rig.ready.deadline_ms - rig.now_ms;
-        if (i > 0)
-            cr_assert(wait_ms >= 10 && wait_ms < 20);
-        rig_tick(&rig, wait_ms);
-        cr_assert_not_null(rig_message(&rig, RAFT_MSG_VOTE, 3));
-    }
-    receive_heartbeat(&rig, 3, 2);
-    cr_assert_geq(rig.ready.deadline_ms, rig.now_ms + 100);
-    rig_close(&rig);
 }
 
 /* ---- reads ---- */

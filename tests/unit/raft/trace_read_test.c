@@ -54,27 +54,27 @@ Test(raft_trace_read, read_index_at_a_new_leader)
 }
 
 static const char trace_stale_reads_at_a_deposed_leader[] =
-    "256ms n3 persist 3-3\n"
-    "256ms n3 append term=2 prev=2.2 count=1 commit=2 to=n2\n"
-    "257ms n3 durable\n"
-    "257ms n2 persist 3-3\n"
-    "258ms n2 durable\n"
-    "258ms n2 append-resp term=2 match=3 to=n3\n"
-    "259ms n3 apply 3-3\n"
-    "259ms n3 append term=2 prev=2.3 count=0 commit=3 to=n2\n"
-    "260ms n2 apply 3-3\n"
-    "263ms n3 read index=3\n"
+    "256ms n2 persist 3-3\n"
+    "256ms n2 append term=2 prev=2.2 count=1 commit=2 to=n3\n"
+    "257ms n2 durable\n"
+    "257ms n3 persist 3-3\n"
+    "258ms n3 durable\n"
+    "258ms n3 append-resp term=2 match=3 to=n2\n"
+    "259ms n2 apply 3-3\n"
+    "259ms n2 append term=2 prev=2.3 count=0 commit=3 to=n3\n"
+    "260ms n3 apply 3-3\n"
+    "263ms n2 read index=3\n"
     "433ms n1 follower term=1 leader=n0\n"
     "433ms n1 read refused\n"
-    "482ms n1 follower term=2 leader=n3\n"
+    "482ms n1 follower term=2 leader=n2\n"
     "482ms n1 persist term=2 vote=n0\n"
     "483ms n1 durable\n"
-    "483ms n3 append term=2 prev=1.1 count=2 commit=3 to=n1\n"
+    "483ms n2 append term=2 prev=1.1 count=2 commit=3 to=n1\n"
     "484ms n1 persist 2-3\n"
-    "484ms n1 append-resp term=2 match=1 to=n3\n"
+    "484ms n1 append-resp term=2 match=1 to=n2\n"
     "485ms n1 durable\n"
     "485ms n1 apply 2-3\n"
-    "485ms n1 append-resp term=2 match=3 to=n3\n";
+    "485ms n1 append-resp term=2 match=3 to=n2\n";
 
 /* Raft §8, thesis §6.4 (etcd issue 741): a partitioned leader still believes that it is the leader
  * while the others elect a new one. A read at the old leader gets no quorum for its round, so it is

@@ -90,11 +90,11 @@ Test(raft_trace, lone_voter_elects_itself_at_its_first_tick)
 }
 
 static const char trace_partitioned_node_is_not_disruptive[] =
-    "256ms n2 precandidate term=1 leader=n0\n"
-    "256ms n2 prevote term=2 last=1.1 to=n1\n"
-    "256ms n2 prevote term=2 last=1.1 to=n3\n"
-    "397ms n2 prevote term=2 last=1.1 to=n1\n"
-    "397ms n2 prevote term=2 last=1.1 to=n3\n"
+    "259ms n2 precandidate term=1 leader=n0\n"
+    "259ms n2 prevote term=2 last=1.1 to=n1\n"
+    "259ms n2 prevote term=2 last=1.1 to=n3\n"
+    "396ms n2 prevote term=2 last=1.1 to=n1\n"
+    "396ms n2 prevote term=2 last=1.1 to=n3\n"
     "532ms n2 follower term=1 leader=n1\n";
 
 /* A partitioned node requests pre-votes without incrementing its term, so the leader does not have
@@ -226,36 +226,40 @@ Test(raft_trace, figure_8_old_terms_are_not_counted)
 }
 
 static const char trace_dead_leader_is_replaced_at_once[] =
-    "126ms n2 follower term=1 leader=n0\n"
+    "126ms n2 precandidate term=1 leader=n0\n"
+    "126ms n2 prevote term=2 last=1.1 dead to=n1\n"
+    "126ms n2 prevote term=2 last=1.1 dead to=n3\n"
     "126ms n3 precandidate term=1 leader=n0\n"
     "126ms n3 prevote term=2 last=1.1 dead to=n1\n"
     "126ms n3 prevote term=2 last=1.1 dead to=n2\n"
+    "127ms n3 follower term=1 leader=n0\n"
+    "127ms n3 prevote-grant term=2 to=n2\n"
     "127ms n2 prevote-grant term=2 to=n3\n"
-    "128ms n3 candidate term=2 leader=n0\n"
-    "128ms n3 persist term=2 vote=n3\n"
-    "129ms n3 durable\n"
-    "129ms n3 vote term=2 last=1.1 dead to=n1\n"
-    "129ms n3 vote term=2 last=1.1 dead to=n2\n"
-    "130ms n2 follower term=2 leader=n0\n"
-    "130ms n2 persist term=2 vote=n3\n"
-    "131ms n2 durable\n"
-    "131ms n2 vote-grant term=2 to=n3\n"
-    "132ms n3 leader term=2 leader=n3\n"
-    "132ms n3 persist 2-2\n"
-    "132ms n3 append term=2 prev=1.1 count=1 commit=1 to=n1\n"
-    "132ms n3 append term=2 prev=1.1 count=1 commit=1 to=n2\n"
-    "133ms n2 follower term=2 leader=n3\n"
-    "133ms n3 durable\n"
-    "133ms n2 persist 2-2\n"
-    "133ms n2 append-resp term=2 match=1 to=n3\n"
-    "134ms n2 durable\n"
-    "134ms n2 append-resp term=2 match=2 to=n3\n"
-    "135ms n3 apply 2-2\n"
-    "135ms n3 append term=2 prev=2.2 count=0 commit=2 to=n2\n"
-    "136ms n2 apply 2-2\n";
+    "128ms n2 candidate term=2 leader=n0\n"
+    "128ms n2 persist term=2 vote=n2\n"
+    "129ms n2 durable\n"
+    "129ms n2 vote term=2 last=1.1 dead to=n1\n"
+    "129ms n2 vote term=2 last=1.1 dead to=n3\n"
+    "130ms n3 follower term=2 leader=n0\n"
+    "130ms n3 persist term=2 vote=n2\n"
+    "131ms n3 durable\n"
+    "131ms n3 vote-grant term=2 to=n2\n"
+    "132ms n2 leader term=2 leader=n2\n"
+    "132ms n2 persist 2-2\n"
+    "132ms n2 append term=2 prev=1.1 count=1 commit=1 to=n1\n"
+    "132ms n2 append term=2 prev=1.1 count=1 commit=1 to=n3\n"
+    "133ms n3 follower term=2 leader=n2\n"
+    "133ms n2 durable\n"
+    "133ms n3 persist 2-2\n"
+    "133ms n3 append-resp term=2 match=1 to=n2\n"
+    "134ms n3 durable\n"
+    "134ms n3 append-resp term=2 match=2 to=n2\n"
+    "135ms n2 apply 2-2\n"
+    "135ms n2 append term=2 prev=2.2 count=0 commit=2 to=n3\n"
+    "136ms n3 apply 2-2\n";
 
 /* Thesis §4.2.3 explains leader stickiness. Here the leader's process dies and both followers
- * detect it, so they need not wait. n3 ranks first, n2 holds back, and there is a new leader long
+ * detect it, so they need not wait. Both campaign, n3 yields to n2, and there is a new leader long
  * before the election timeout. */
 Test(raft_trace, dead_leader_is_replaced_at_once)
 {

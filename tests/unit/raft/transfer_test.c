@@ -328,17 +328,18 @@ Test(raft_transfer, a_lone_voter_waits_for_its_disk)
     rig_close(&rig);
 }
 
-/* A candidate whose vote does not become durable reverts to follower. */
+/* A candidate's timeout begins when it requests votes. */
 Test(raft_transfer, a_candidate_whose_disk_stalls)
 {
     struct rig rig = follower_of("123");
     rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_TIMEOUT_NOW, .term = 1 });
     rig_tick(&rig, 300);
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
     cr_assert_eq(rig.ready.deadline_ms, UINT64_MAX);
     rig_durable(&rig);
-    rig_tick(&rig, 0);
-    rig_tick(&rig, 300);
+    cr_assert(rig_message(&rig, RAFT_MSG_VOTE, 3)->vote.transfer);
+    rig_tick(&rig, 699);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_CANDIDATE, "the voters' disks may be as slow");
+    rig_tick(&rig, 51);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE);
     rig_close(&rig);
 }

@@ -196,7 +196,7 @@ Test(raft_witness, pre_votes_after_a_death_ask_immediately_but_once_per_timeout)
         rig_tick(&rig, 1);
         cr_assert_null(rig.ready.witness_ask);
     }
-    rig_tick(&rig, 1);
+    rig_tick(&rig, 51);
     assert_asks(&rig, true, "1");
     cr_assert_eq(raft_status(rig.raft).term, 1);
     rig_close(&rig);
