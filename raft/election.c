@@ -225,20 +225,24 @@ static void become_candidate(struct raft *r)
     r->role = RAFT_CANDIDATE;
     set_leader(r, 0);
     clear_ballots(r);
-    r->campaign_ms = r->now_ms;
 }
 
-/* The term and vote have just become durable. The voters' disks are probably no faster than the
- * candidate's, and may have to finish another write first. */
+/* Estimates how long another member takes to sync a vote. Its disk is probably like ours, and may
+ * have to finish another write first. */
+static uint64_t vote_ms(const struct raft *r)
+{
+    return 2 * min_u64(r->write_ms, RAFT_STALL_TIMEOUTS * (uint64_t)r->options.election_timeout_ms);
+}
+
+/* Called when raft_is_voting ceases to hold. */
 void raft_election_on_durable(struct raft *r)
 {
     raft_election_reset(r);
     if (r->role != RAFT_CANDIDATE)
         return;
     ASSERT(r->log.durable == r->log.last.index);
-    uint64_t votes_ms = 2 * (r->now_ms - r->campaign_ms);
-    r->election_deadline_ms += votes_ms;
-    r->witness.wait_until_ms = r->now_ms + votes_ms + r->options.election_timeout_ms / 2;
+    r->election_deadline_ms += vote_ms(r);
+    r->witness.wait_until_ms = r->now_ms + vote_ms(r) + r->options.election_timeout_ms / 2;
     r->has_requested_votes = true;
     cast_own_ballot(r);
     if (r->role == RAFT_CANDIDATE)
@@ -276,6 +280,7 @@ void raft_election_yield_to(struct raft *r, const struct raft_msg *pre_vote)
         return;
     r->yielded_term = r->term + 1;
     raft_election_reset(r);
+    r->election_deadline_ms += vote_ms(r);
 }
 
 /* ---- election outcome ---- */

@@ -98,6 +98,7 @@ static void on_tick(struct raft *r)
 
 static void on_durable(struct raft *r, uint64_t persist_seq)
 {
+    r->write_ms = r->now_ms - r->disk_ms;
     r->disk_ms = r->now_ms; /* a partly completed write also counts as progress */
     if (persist_seq <= r->seq_durable)
         return;

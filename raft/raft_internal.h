@@ -123,6 +123,7 @@ struct raft {
     uint64_t seq_last;        /* the last persist_seq issued */
     uint64_t seq_durable;     /* the last persist_seq that is durable */
     uint64_t disk_ms;         /* when the pending writes last made progress */
+    uint64_t write_ms;        /* how long the last write took */
     uint64_t restored_commit; /* the persisted commit index; only a hint */
     struct raft_log log;
 
@@ -139,7 +140,7 @@ struct raft {
     uint64_t pending_vote;     /* recipient of a vote that is not durable yet; 0: none */
     uint64_t vote_sent_ms;     /* when it was sent, in this term; 0: none was */
     uint64_t yielded_term;     /* the term whose election this node has left to another */
-    uint64_t campaign_ms;      /* when it became a candidate or pre-candidate */
+    uint64_t campaign_ms;      /* when it last became a pre-candidate */
     bool has_requested_votes;  /* its vote for itself is durable, and it accepts others' votes */
     bool is_transfer_election; /* candidate: the previous leader requested this election */
 

@@ -89,6 +89,17 @@ Test(raft_election, a_candidate_that_cannot_win_delays_the_others_once)
     rig_close(&rig);
 }
 
+Test(raft_election, a_member_with_a_slow_disk_expects_a_slow_candidate)
+{
+    struct rig rig = follower_among(5);
+    rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT, .from = 5, .term = 2 });
+    rig.now_ms += 300;
+    rig_durable(&rig);
+    request(&rig, 1, 3, true, 1);
+    cr_assert_geq(rig.ready.deadline_ms, rig.now_ms + 700);
+    rig_close(&rig);
+}
+
 Test(raft_election, a_winner_waits_briefly_for_a_rival)
 {
     struct rig rig = follower_among(5);
