@@ -15,7 +15,8 @@ enum {
     SENDS_MAX = 2,
     RETRY_MS = 1000,    /* chunks are resent after this long without an ack */
     GIVE_UP_MS = 30000, /* a session fails after this long without progress */
-    PIN_MS = 60000,     /* pins the store's rows; must outlast GIVE_UP_MS */
+    INSTALL_MS = 60000, /* the same for the last chunk: the installation takes a dozen syncs */
+    PIN_MS = 90000,     /* pins the store's rows; must outlast both */
 };
 
 enum send_state {
@@ -264,7 +265,8 @@ static void on_timer(void *owner)
 {
     struct node_snapshot_send *s = owner;
     uint64_t now_ms = io_now_ms(s->node->io);
-    if (now_ms - s->progress_ms >= GIVE_UP_MS)
+    bool is_installing = s->has_last && s->acked_seq == s->last_seq;
+    if (now_ms - s->progress_ms >= (is_installing ? INSTALL_MS : GIVE_UP_MS))
         send_end(s, "the member stopped acknowledging chunks");
     else if (must_yield(s))
         send_end(s, "the member is unreachable, and another one needs a snapshot");
