@@ -137,6 +137,17 @@ groups:
           summary: "{{ $labels.instance }} saw {{ $value }} leader changes in 15 minutes"
           runbook: docs/runbook.md#holdfastleaderchanges
 
+      # The links of a member in a distant site are always slower, so links count only if they are usually fast.
+      - alert: HoldfastMemberDegraded
+        expr: |
+          avg_over_time(holdfast_member_degraded{job!=""}[10m]) > 0.5
+            unless avg_over_time(holdfast_member_degraded{job!="",cause="link"}[1d]) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is degraded: {{ if eq $labels.cause "disk" }}its disk is slow{{ else if eq $labels.cause "link" }}its links are slow{{ else }}one of its links is broken{{ end }}'
+          runbook: docs/runbook.md#holdfastmemberdegraded
+
       - alert: HoldfastDiskSlow
         expr: |
           histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job!=""}[5m]))
@@ -152,11 +163,11 @@ groups:
         expr: |
           histogram_quantile(0.99, rate(etcd_network_peer_round_trip_time_seconds_bucket{job!=""}[5m]))
             > 0.15
-            and holdfast_standby{job!=""} == 0
+            and ignoring (To) holdfast_standby{job!=""} == 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "p99 round-trip time from {{ $labels.instance }} to its peers is {{ $value }} s"
+          summary: "p99 round-trip time from {{ $labels.instance }} to member {{ $labels.To }} is {{ $value }} s"
           runbook: docs/runbook.md#holdfastnetworkslow
 
       - alert: HoldfastPeerUnreachable

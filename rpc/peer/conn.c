@@ -321,10 +321,8 @@ static struct peer_out *out_take(struct peer_conn *c)
     list_remove(&out->append_link);
     *(out->is_bulk ? &c->bulk_bytes : &c->waiting_bytes) -= out->size;
     c->out_frames++;
-    if (out->is_ping) {
+    if (out->is_ping)
         c->ping_sent = true;
-        c->ping_us = c->net->options.io->ops->now_us(c->net->options.io);
-    }
     return out;
 }
 
@@ -480,10 +478,6 @@ static bool on_ping(struct peer_conn *c)
         IGNORE(peer_conn_queue(c, peer_encode_ping()),
                "if the queue is full, the next ping will do");
         return true;
-    }
-    if (c->ping_sent) {
-        struct io *io = c->net->options.io;
-        histogram_add(&c->net->counters.round_trips, io->ops->now_us(io) - c->ping_us);
     }
     c->ping_waiting = false;
     c->ping_sent = false;

@@ -131,7 +131,6 @@ struct peer_conn {
     bool has_input;    /* input has arrived since the last tick */
     bool ping_waiting; /* queued, or sent and awaiting a reply */
     bool ping_sent;
-    uint64_t ping_us; /* when the ping was sent */
     uint32_t ping_ticks;
     uint32_t idle_ticks;
     uint32_t send_ticks;

@@ -42,7 +42,6 @@
 
 #include "base/buffer.h"
 #include "base/error.h"
-#include "base/histogram.h"
 #include "base/io.h"
 #include "proto/promotion_point.h"
 #include "raft/raft.h"
@@ -363,7 +362,6 @@ struct peer_counters {
     uint64_t dials_failed;           /* refused, timed out, unresolved */
     uint64_t accepts_refused;        /* over the connection limit */
     uint64_t connections_timed_out;  /* timed out: no reply, no input, or a stalled send */
-    struct histogram round_trips;    /* of pings, to all members */
 };
 
 #define PEER_ERRORS(X)                         \

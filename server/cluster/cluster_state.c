@@ -3,6 +3,7 @@
 #include "operations.pb-c.h"
 #include "proto/pb_arena.h"
 #include "server/cluster/feature_level.h"
+#include "server/cluster/measure.h"
 #include "server/cluster/spare.h"
 #include "server/node/replica/state.h"
 
@@ -56,6 +57,37 @@ static bool member_to_pb(const struct node *node, const struct membership_member
     return true;
 }
 
+/* The matrix follows the latest configuration, which may not have the member any more. */
+static bool measurements_to_pb(const struct placement_matrix *m, struct arena *a,
+                               Holdfastpb__MemberState *pb)
+{
+    uint32_t own = 0;
+    while (own < m->count && m->members[own].id != pb->id)
+        own++;
+    if (own == m->count)
+        return true;
+    enum placement_cause cause = placement_degradation(m, own);
+    if (cause != PLACEMENT_NONE)
+        pb->degradation = (char *)(uintptr_t)placement_cause_name(cause);
+    pb->disk_us = m->members[own].disk_us;
+    pb->is_disk_idle = m->members[own].is_idle;
+    Holdfastpb__LinkState *links = arena_alloc(a, m->count * sizeof *links);
+    pb->links = arena_alloc(a, m->count * sizeof *pb->links);
+    if (!links || !pb->links)
+        return false;
+    for (uint32_t i = 0; i < m->count; i++) {
+        uint32_t us = m->rtt_us[own][i];
+        if (i == own || us == PLACEMENT_UNKNOWN)
+            continue;
+        holdfastpb__link_state__init(&links[i]);
+        links[i].to = m->members[i].id;
+        links[i].is_broken = us == PLACEMENT_BROKEN;
+        links[i].rtt_us = links[i].is_broken ? 0 : us;
+        pb->links[pb->n_links++] = &links[i];
+    }
+    return true;
+}
+
 static void witness_to_pb(const struct node_witness_status *status, Holdfastpb__WitnessState *pb)
 {
     pb->id = status->id;
@@ -80,11 +112,14 @@ bool node_cluster_state_pack(const struct node *node, struct arena *a, struct sl
     struct node_witness_status status = node_witness_status(node);
     witness_to_pb(&status, &witness);
     response.witness = status.is_wanted ? &witness : NULL;
+    struct placement_matrix matrix;
+    node_measure_matrix(node, &matrix);
     response.members = pointers;
     response.n_members = m->member_count;
     for (uint32_t i = 0; i < m->member_count; i++) {
         pointers[i] = &members[i];
-        if (!member_to_pb(node, &m->members[i], a, &members[i]))
+        if (!member_to_pb(node, &m->members[i], a, &members[i]) ||
+            !measurements_to_pb(&matrix, a, &members[i]))
             return false;
     }
     const struct membership *offered = node_spares(node);

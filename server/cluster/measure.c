@@ -22,6 +22,7 @@ struct link {
     uint64_t replied_ms;               /* 0: never */
     uint64_t reported_ms;              /* likewise */
     struct peer_ping report;
+    struct histogram round_trips;
 };
 
 struct node_measure {
@@ -252,8 +253,17 @@ static void on_reply(struct node *node, struct link *link, uint64_t seq)
     struct node_measure *s = node->measure;
     uint64_t slot = seq % MEASURE_SAMPLES;
     link->replied_ms = io_now_ms(node->io);
-    if (s->seq - seq < MEASURE_SAMPLES && link->took_us[slot] == UNANSWERED)
-        link->took_us[slot] = figure_of(node->io->ops->now_us(node->io) - s->sent_us[slot] + 1);
+    if (s->seq - seq >= MEASURE_SAMPLES || link->took_us[slot] != UNANSWERED)
+        return;
+    link->took_us[slot] = figure_of(node->io->ops->now_us(node->io) - s->sent_us[slot] + 1);
+    histogram_add(&link->round_trips, link->took_us[slot]);
+    histogram_add(&node->counters.round_trips, link->took_us[slot]);
+}
+
+const struct histogram *node_measure_round_trips(const struct node *node, uint64_t member)
+{
+    const struct link *link = link_to(node, member);
+    return link ? &link->round_trips : NULL;
 }
 
 static void on_ping(void *owner, uint64_t member, const struct peer_ping *ping)

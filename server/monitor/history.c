@@ -72,7 +72,7 @@ static void add_sample(struct history *h, const struct services *s, const struct
         .now_us = now_us,
         .watch_events = hub_counters(s->watches.hub).events,
         .syncs = node.journal_times,
-        .rtts = node.peers.round_trips,
+        .rtts = node.round_trips,
         .cpu_us = process_cpu_us(),
     };
     const struct totals *last = &h->last;

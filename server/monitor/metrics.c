@@ -4,6 +4,7 @@
 
 #include "base/log.h"
 #include "rpc/wire/tls.h"
+#include "server/cluster/measure.h"
 #include "server/monitor/metrics_internal.h"
 #include "server/monitor/metrics_values.h"
 
@@ -45,6 +46,9 @@ static const struct metric metrics[] = {
       "Number of failed /health checks." },
     { "etcd_disk_wal_fsync_duration_seconds", HISTOGRAM, AT(node.journal_times),
       "Latency of journal writes, including fsync." },
+    { "holdfast_disk_latency_seconds", AGE, AT(disk_us),
+      "Recent latency of journal writes, including an unfinished one, as used to place the "
+      "leader." },
     { "etcd_disk_backend_commit_duration_seconds", HISTOGRAM, AT(node.commit_times),
       "Latency of store commits, excluding deliberate pauses." },
     { "etcd_disk_wal_write_bytes_total", GAUGE, AT(node.journal_written_bytes),
@@ -71,8 +75,8 @@ static const struct metric metrics[] = {
       "Bytes sent to peers." },
     { "etcd_network_peer_sent_failures_total", COUNTER, AT(peer_failures),
       "Number of peer connections that could not be established or timed out." },
-    { "etcd_network_peer_round_trip_time_seconds", HISTOGRAM, AT(node.peers.round_trips),
-      "Round-trip time of pings, across all peers." },
+    { "etcd_network_peer_round_trip_time_seconds", HISTOGRAM, AT(node.round_trips),
+      "Round-trip time of pings to each peer." },
     { "process_cpu_seconds_total", SECONDS, AT(process.cpu_us),
       "Total user and system CPU time in seconds." },
     { "process_start_time_seconds", GAUGE, AT(started_s),
@@ -417,7 +421,33 @@ void metrics_write_hist(FILE *out, const char *name, const char *labels, const s
     fprintf(out, "%s_count%s%.*s%s %" PRIu64 "\n", name, open, labels_size, labels, close, count);
 }
 
-static void write_metric(FILE *out, const struct metric *m, const struct values *v)
+/* As in etcd, Prometheus gets a series for each peer instead of their sum. */
+static void write_round_trips(FILE *out, const char *name, const struct node *node)
+{
+    const struct membership *m = node_membership(node);
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        char label[32];
+        const struct histogram *h = node_measure_round_trips(node, m->members[i].id);
+        snprintf(label, sizeof label, "To=\"%" PRIx64 "\",", m->members[i].id);
+        if (h)
+            metrics_write_hist(out, name, label, h);
+    }
+}
+
+static void write_degradation(FILE *out, enum placement_cause degradation)
+{
+    static const enum placement_cause causes[] = { PLACEMENT_DISK, PLACEMENT_LINK,
+                                                   PLACEMENT_REACH };
+    metrics_write_help(out, "holdfast_member_degraded", "gauge",
+                       "Whether this member's disk or links are much slower than those of the "
+                       "others, or one of its links is broken (1 or 0).");
+    for (size_t i = 0; i < sizeof causes / sizeof causes[0]; i++)
+        fprintf(out, "holdfast_member_degraded{cause=\"%s\"} %d\n", placement_cause_name(causes[i]),
+                degradation == causes[i]);
+}
+
+static void write_metric(FILE *out, const struct monitor *p, const struct metric *m,
+                         const struct values *v)
 {
     static const char *const types[] = { [COUNTER] = "counter",
                                          [GAUGE] = "gauge",
@@ -425,13 +455,15 @@ static void write_metric(FILE *out, const struct metric *m, const struct values 
                                          [AGE] = "gauge",
                                          [HISTOGRAM] = "histogram" };
     metrics_write_help(out, m->name, types[m->type], m->help);
-    if (m->type == HISTOGRAM) {
+    if (m->offset == AT(node.round_trips)) {
+        write_round_trips(out, m->name, p->api->options.node);
+    } else if (m->type == HISTOGRAM) {
         metrics_write_hist(out, m->name, "", histogram_of(v, m));
-        return;
+    } else {
+        fprintf(out, "%s ", m->name);
+        write_value(out, m, v);
+        fputc('\n', out);
     }
-    fprintf(out, "%s ", m->name);
-    write_value(out, m, v);
-    fputc('\n', out);
 }
 
 static void write_identity(FILE *out, const struct monitor *p, const struct values *v)
@@ -485,7 +517,8 @@ void metrics_write(const struct monitor *p, FILE *out)
     struct values v;
     metrics_values_read(p, &v);
     for (size_t i = 0; i < sizeof metrics / sizeof metrics[0]; i++)
-        write_metric(out, &metrics[i], &v);
+        write_metric(out, p, &metrics[i], &v);
+    write_degradation(out, v.degradation);
     write_identity(out, p, &v);
     write_tls(out, p);
     metrics_write_methods(out, grpc_server_method_counters(p->gateway.grpc));

@@ -4,6 +4,7 @@
 #include "server/backup/standby/standby.h"
 #include "server/cluster/blank.h"
 #include "server/cluster/forming.h"
+#include "server/cluster/measure.h"
 #include "server/cluster/spare.h"
 #include "server/node/suspend.h"
 
@@ -15,6 +16,18 @@ static void read_alarms(struct values *v, const struct machine_alarms *alarms)
                      machine_alarm_is_on(alarms, 0, MACHINE_ALARM_READONLY);
     v->alarm_corrupt = machine_alarm_is_on(alarms, self, MACHINE_ALARM_CORRUPT);
     v->disk_low = machine_alarm_is_on(alarms, self, MACHINE_ALARM_DISK);
+}
+
+static void read_measurements(struct values *v, const struct node *node)
+{
+    struct placement_matrix matrix;
+    node_measure_matrix(node, &matrix);
+    for (uint32_t i = 0; i < matrix.count; i++) {
+        if (matrix.members[i].id != v->status.member_id)
+            continue;
+        v->disk_us = matrix.members[i].disk_us;
+        v->degradation = placement_degradation(&matrix, i);
+    }
 }
 
 static void read_standby(struct values *v, const struct standby *standby)
@@ -114,6 +127,7 @@ void metrics_values_read(const struct monitor *p, struct values *v)
     read_archive(v, p->archive);
     read_standby(v, p->standby);
     read_witness(v, node);
+    read_measurements(v, node);
     v->log_sender = log_sender_counters(p->log_sender);
     v->process = process_usage();
 }

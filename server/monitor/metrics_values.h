@@ -8,6 +8,7 @@
 #include "rpc/loop/loop.h"
 #include "server/backup/archiver/archives.h"
 #include "server/backup/standby/log_sender.h"
+#include "server/members/placement.h"
 #include "server/monitor/endpoints.h"
 #include "server/monitor/process.h"
 #include "server/node/witness.h"
@@ -28,6 +29,8 @@ struct values {
     uint64_t alarm_moved;
     uint64_t state_differs;
     uint64_t alarm_corrupt;
+    uint64_t disk_us;
+    enum placement_cause degradation;
     uint64_t disk_low;
     uint64_t disk_free_bytes;
     uint64_t old_data_bytes;

@@ -393,6 +393,7 @@ struct node_counters {
     uint64_t snapshots_received;    /* received and installed */
     uint64_t snapshots_failed;      /* sending or receiving, for any reason */
     struct histogram journal_times; /* per write, until it is durable */
+    struct histogram round_trips;   /* of pings, to all members */
     struct histogram flush_times;   /* includes pauses for pacing */
     struct histogram commit_times;  /* per store transaction, excluding pauses */
     struct histogram apply_times;   /* apply time per turn */

@@ -13,7 +13,8 @@ from selenium.webdriver.common.keys import Keys
 from harness.backup import Backup, add_base_backup, wait_archived
 from harness.certs import Authority
 from harness.cluster import Cluster, Node, free_ports, holdfastctl, leader_of, wait_until
-from harness.faults import FAST
+from harness.faultfs import FaultFs
+from harness.faults import FAST, Writers
 from harness.standby import standbys_of, wait_replicating, wait_value
 from harness.tls import TlsNode, server_flags
 from harness.witness import two_sites
@@ -100,6 +101,7 @@ def test_heading_shows_fault_tolerance(page):
         page.shows("h1", "Degraded: one more failure loses quorum")
         page.wait_for("document.querySelector('.findings').innerText.includes('n2 is unreachable')")
         wait_until(lambda: dot_colors(page) == ["good", "bad", "good"])
+        wait_until(lambda: texts(page, ".latencies td.bad") == 4 * ["broken"])
         others[1].kill()
         page.shows("h1", "Unavailable: quorum is lost")
         page.click(".findings a")
@@ -109,6 +111,21 @@ def test_heading_shows_fault_tolerance(page):
         page.shows("h1", "State unknown")
         assert dot_colors(page) == 3 * ["quiet"]
         page.errors()  # discard the errors of requests without a quorum
+
+
+def test_a_degraded_member_is_named(page):
+    with FaultFs() as disk, Cluster(3, directory=disk.mount) as cluster:
+        leader = leader_of(cluster.start())
+        slow = next(n for n in cluster.nodes if n is not leader)
+        disk.send(f"slow sync {slow.name}/member/journal/* 400")
+        with Writers([leader]) as writers:
+            writers.run()
+            page.open(console(leader))
+            contains(page, ".findings", f"{slow.name} is degraded by a slow disk")
+            contains(page, ".latencies", f"{slow.name} has a slow disk")
+            page.click(".findings a", f"{slow.name} is degraded")
+            contains(page, ".finding[open]", "latency of every disk and link")
+            disk.send("clear")
 
 
 def test_keys_and_values_are_not_interpreted_as_html(node, page):

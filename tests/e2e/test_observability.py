@@ -12,7 +12,7 @@ import pytest
 import yaml
 from etcd3 import etcdrpc as pb
 
-from harness.cluster import WAIT_S, Cluster, Node, run
+from harness.cluster import WAIT_S, Cluster, Node, run, wait_until
 from harness.rpc import Client, Put
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
@@ -20,6 +20,8 @@ RULES = ROOT / "deploy/observability/alerts.yaml"
 DASHBOARD = ROOT / "deploy/observability/dashboard.json"
 RULE_TESTS = sorted((ROOT / "tests/e2e/data").glob("alerts*_test.yaml"))
 METRIC = re.compile(r"\b(?:etcd|grpc|process|holdfast)_\w+")
+ROUND_TRIPS = "etcd_network_peer_round_trip_time_seconds"
+LABELS = {"holdfast_version": {"version"}, "holdfast_member_degraded": {"cause"}, f"{ROUND_TRIPS}_bucket": {"To", "le"}}
 
 
 def alert_rules():
@@ -39,13 +41,21 @@ class EncryptedPeers(Node):
         return f"https://127.0.0.1:{self.peer_port}"
 
 
+def metrics_with_a_peer(node):
+    """A link has a series once it has been pinged."""
+    def read():
+        with urllib.request.urlopen(f"{node.client_url}/metrics") as page:
+            return page.read().decode()
+    wait_until(lambda: f"{ROUND_TRIPS}_count" in read(), "no link was measured")
+    return read()
+
+
 def test_metrics_exist():
-    with Cluster(1, flags=["--peer-auto-tls"], node_class=EncryptedPeers) as cluster:
+    with Cluster(2, flags=["--peer-auto-tls"], node_class=EncryptedPeers) as cluster:
         node = cluster.start().nodes[0]
         with Client(node.endpoint) as client:
             client.put(b"key", b"value")  # a method has a latency histogram once it has been called
-        with urllib.request.urlopen(f"{node.client_url}/metrics") as page:
-            text = page.read().decode()
+        text = metrics_with_a_peer(node)
     served = set(METRIC.findall(text))
     rules = "\n".join(rule["expr"] for rule in alert_rules())
     queried = set(METRIC.findall(rules + "\n".join(dashboard_expressions())))
@@ -54,7 +64,7 @@ def test_metrics_exist():
     # The rules match series of different metrics by their labels, so one more label would silence an alert.
     labelled = {name: set(re.findall(r"(\w+)=", labels)) for name, labels in re.findall(r"^(\w+){(.*)}", text, re.MULTILINE)}
     for name in METRIC.findall(rules):
-        expected = {"version"} if name == "holdfast_version" else {"of"} if "_tls_" in name else {"le"}
+        expected = {"of"} if "_tls_" in name else LABELS.get(name, {"le"})
         assert labelled.get(name, set()) <= expected, name
 
 
@@ -102,12 +112,11 @@ GRPC_LABELS = {"grpc_code", "grpc_method", "grpc_service", "grpc_type"}
 
 
 def test_dashboards_for_etcd_find_their_metrics():
-    with Cluster(1) as cluster:
+    with Cluster(2) as cluster:
         node = cluster.start().nodes[0]
         with Client(node.endpoint) as client:
             client.kv.Put(Put(key=b"key", value=b"value"))
-        with urllib.request.urlopen(f"{node.client_url}/metrics") as page:
-            text = page.read().decode()
+        text = metrics_with_a_peer(node)
     types = dict(re.findall(r"^# TYPE (\w+) (\w+)$", text, re.MULTILINE))
     assert {name: types.get(name) for name in ETCD_METRICS} == ETCD_METRICS
     for name, kind in ETCD_METRICS.items():
@@ -152,7 +161,7 @@ def test_each_alert_has_a_test_that_makes_it_fire():
 def test_each_selector_can_be_restricted_to_a_job():
     """The Helm chart replaces this matcher, and a selector without it would see other releases."""
     for rule in alert_rules():
-        assert not re.search(rf'(?:{METRIC.pattern}|\bup)\b(?!{{job!=""}})', rule["expr"]), rule["alert"]
+        assert not re.search(rf'(?:{METRIC.pattern}|\bup)\b(?!{{job!=""[,}}])', rule["expr"]), rule["alert"]
 
 
 def test_a_slow_request_is_explained():

@@ -22,6 +22,8 @@ function median(member, name) {
   return values.length < SAMPLES_MIN ? 0 : values[Math.floor(values.length / 2)];
 }
 
+export const DEGRADATIONS = { disk: "a slow disk", link: "slow or distant links", reach: "a broken link" };
+
 function checkCluster() {
   const found = [];
   const s = faultTolerance();
@@ -53,6 +55,8 @@ function checkMember(m) {
   else if (!m.up && !m.reachable) found.push(warn("HoldfastMemberDown", `${m.name} is unreachable.`));
   if (m.up && m.behind > BEHIND_ENTRIES)
     found.push(warn("HoldfastMemberBehind", `${m.name} is ${number(m.behind)} entries behind.`));
+  if (m.isDegraded)
+    found.push(warn("HoldfastMemberDegraded", `${m.name} is degraded by ${DEGRADATIONS[m.degradation]}.`));
   if (!m.now || !m.reachable) return found;
 
   const value = (name) => m.now.values.get(name) ?? 0;

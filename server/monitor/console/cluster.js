@@ -174,6 +174,12 @@ function updateMember(state) {
     behind: Number(state.entries_behind ?? 0),
     inMaintenance: Boolean(state.is_in_maintenance),
     autoPromote: Boolean(state.auto_promote),
+    disk: state.disk_us ?? 0,
+    isDiskIdle: Boolean(state.is_disk_idle),
+    links: new Map((state.links ?? []).map((l) => [l.to, { rtt: l.rtt_us ?? 0, isBroken: Boolean(l.is_broken) }])),
+    degradation: state.degradation ?? "", // "disk", "link" or "reach"
+    // One poll may catch a spike, and slow links are permanent in a distant site.
+    isDegraded: ["disk", "reach"].includes(state.degradation) && state.degradation === old?.degradation,
   });
 }
 

@@ -1,7 +1,7 @@
 // overview.js: the Cluster view: fault tolerance, members, requests and limits.
 
 import { CAUGHT_UP_ENTRIES, cluster, faultTolerance, memberOf, onChange, quantile, statOf } from "./cluster.js";
-import { findings } from "./checks.js";
+import { DEGRADATIONS, findings } from "./checks.js";
 import { bytes, clock, duration, h, headRow, number, plural, show, span } from "./dom.js";
 import { strips } from "./strips.js";
 
@@ -57,7 +57,7 @@ function stateOf(m) {
   if (cluster.isStandby) return ["quiet", "running"];
   if (m.inMaintenance) return ["warn", "in maintenance"];
   if (!m.healthy) return ["warn", m.behind > 0 ? `${number(m.behind)} entries behind` : "catching up"];
-  return ["good", "healthy"];
+  return m.isDegraded ? ["warn", "degraded"] : ["good", "healthy"];
 }
 
 function roleOf(m) {
@@ -141,6 +141,32 @@ function memberTable() {
     !cluster.isStale && h("ul", { class: "others" }, [...witnessLines(), ...spareLines(), ...standbyLines()].map(([level, name, text]) =>
       h("li", null, h("span", { class: `dot ${level}` }, name), h("span", { class: "quiet" }, ` ${text}`)))),
     note && h("p", { class: "quiet" }, note));
+}
+
+// ---- disks and links, as the leader sees them ----
+
+function latencyRow(m) {
+  const cell = (level, text) => h("td", { class: `number ${level}` }, text);
+  const linkCell = (to) => {
+    const link = m.links.get(to.id);
+    if (link?.isBroken) return cell("bad", "broken");
+    return link?.rtt ? cell("", duration(link.rtt)) : cell("quiet", "–");
+  };
+  const disk = m.disk ? `${duration(m.disk)}${m.isDiskIdle ? " (idle)" : ""}` : m.isDiskIdle ? "idle" : "–";
+  return h("tr", { "data-key": m.id },
+    h("th", { scope: "row" }, m.name, m.degradation &&
+      h("span", { class: m.degradation === "link" ? "quiet" : "warn" }, ` has ${DEGRADATIONS[m.degradation]}`)),
+    cell(m.degradation === "disk" ? "warn" : "", disk),
+    cluster.members.map(linkCell));
+}
+
+function latencyTable() {
+  return !cluster.isStale && cluster.members.some((m) => m.links.size > 0) &&
+    h("section", { class: "latencies", "aria-labelledby": "latencies-title" },
+      h("h2", { id: "latencies-title" }, "Disks and links (p80, last 3 s)"),
+      h("table", null,
+        h("thead", null, headRow(["Member"], ["Fsync", ...cluster.members.map((m) => `RTT to ${m.name}`)])),
+        h("tbody", null, cluster.members.map(latencyRow))));
 }
 
 // ---- requests ----
@@ -240,7 +266,7 @@ function limitTable() {
 
 export function open(root) {
   const draw = () => show(root, headline(), memberTable(), strips(draw),
-    h("div", { class: "columns" }, callTable(), slowTable(), limitTable()));
+    latencyTable(), h("div", { class: "columns" }, callTable(), slowTable(), limitTable()));
   draw();
   return onChange(draw);
 }

@@ -267,21 +267,46 @@ tests:
               summary: n1 cannot write its audit log
               runbook: docs/runbook.md#holdfastauditfails
 
+  - name: members stay degraded, but a distant member and a short spell do not count
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_member_degraded{job="kv",instance="n1",cause="disk"}', values: '1x55 0 1x5'}
+      - {series: 'holdfast_member_degraded{job="kv",instance="n2",cause="link"}', values: '0x40 1x20'}
+      - {series: 'holdfast_member_degraded{job="kv",instance="n3",cause="reach"}', values: '1x60'}
+      - {series: 'holdfast_member_degraded{job="kv",instance="distant",cause="link"}', values: '0 1x60'}
+      - {series: 'holdfast_member_degraded{job="kv",instance="busy",cause="disk"}', values: '0x50 1x3 0x6'}
+    alert_rule_test:
+      - eval_time: 1h
+        alertname: HoldfastMemberDegraded
+        exp_alerts:
+          - exp_labels: {severity: warning, job: kv, instance: n1, cause: disk}
+            exp_annotations:
+              summary: "n1 is degraded: its disk is slow"
+              runbook: docs/runbook.md#holdfastmemberdegraded
+          - exp_labels: {severity: warning, job: kv, instance: n2, cause: link}
+            exp_annotations:
+              summary: "n2 is degraded: its links are slow"
+              runbook: docs/runbook.md#holdfastmemberdegraded
+          - exp_labels: {severity: warning, job: kv, instance: n3, cause: reach}
+            exp_annotations:
+              summary: "n3 is degraded: one of its links is broken"
+              runbook: docs/runbook.md#holdfastmemberdegraded
+
   - name: the network is slow and loses connections
     interval: 1m
     input_series:
       - {series: 'holdfast_standby{job="kv",instance="n1"}', values: '0x20'}
-      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="kv",instance="n1",le="0.5"}', values: '0x20'}
-      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="kv",instance="n1",le="+Inf"}', values: '0+60x20'}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="kv",instance="n1",To="b2",le="0.5"}', values: '0x20'}
+      - {series: 'etcd_network_peer_round_trip_time_seconds_bucket{job="kv",instance="n1",To="b2",le="+Inf"}', values: '0+60x20'}
       - {series: 'etcd_network_peer_sent_failures_total{job="kv",instance="n1"}', values: '0+60x20'}
       - {series: 'holdfast_snapshots_failed_total{job="kv",instance="n1"}', values: '0+1x20'}
     alert_rule_test:
       - eval_time: 15m
         alertname: HoldfastNetworkSlow
         exp_alerts:
-          - exp_labels: {severity: warning, job: kv, instance: n1}
+          - exp_labels: {severity: warning, job: kv, instance: n1, To: b2}
             exp_annotations:
-              summary: p99 round-trip time from n1 to its peers is 0.5 s
+              summary: p99 round-trip time from n1 to member b2 is 0.5 s
               runbook: docs/runbook.md#holdfastnetworkslow
       - eval_time: 15m
         alertname: HoldfastPeerUnreachable

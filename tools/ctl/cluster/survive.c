@@ -1,5 +1,6 @@
 /* survive: shows whether quorum would survive the loss of each member, zone and pair of members. */
 #include <stdio.h>
+#include <string.h>
 
 #include "server/members/quorum.h"
 #include "tools/ctl/cli/output.h"
@@ -108,6 +109,101 @@ static void print_pairs(const struct cluster *c)
     }
 }
 
+/* ---- measurements, which never affect the exit status ---- */
+
+struct cell {
+    char text[32];
+};
+
+static struct cell latency_cell(uint32_t us, const char *suffix)
+{
+    struct cell cell = { "?" };
+    if (us != 0)
+        snprintf(cell.text, sizeof cell.text, "%.*f ms%s", us < 1000 ? 2 : us < 10000, us / 1000.0,
+                 suffix);
+    return cell;
+}
+
+static struct cell link_cell(const Holdfastpb__MemberState *m, uint64_t to)
+{
+    for (size_t i = 0; i < m->n_links; i++)
+        if (m->links[i]->to == to)
+            return m->links[i]->is_broken ? (struct cell){ "BROKEN" }
+                                          : latency_cell(m->links[i]->rtt_us, "");
+    return m->id == to ? (struct cell){ "-" } : latency_cell(0, "");
+}
+
+static struct cell disk_cell(const Holdfastpb__MemberState *m)
+{
+    if (m->is_disk_idle && m->disk_us == 0)
+        return (struct cell){ "idle" };
+    return latency_cell(m->disk_us, m->is_disk_idle ? " (idle)" : "");
+}
+
+static void print_matrix(const struct cluster *c)
+{
+    struct output *o = c->out;
+    Holdfastpb__MemberState *const *members = c->state->members;
+    int name_width = 2;
+    for (size_t i = 0; i < c->count; i++)
+        if ((int)strlen(ctl_state_name(members[i])) > name_width)
+            name_width = (int)strlen(ctl_state_name(members[i]));
+    output_line(o, "\n%-*s  %14s", name_width + 9, "LATENCY", "FSYNC");
+    for (size_t i = 0; i < c->count; i++) {
+        const char *name = ctl_state_name(members[i]);
+        output_line(o, "  %*s%s", name_width + 7 - (int)strlen(name), "RTT TO ", name);
+    }
+    for (size_t i = 0; i < c->count; i++) {
+        const char *name = ctl_state_name(members[i]);
+        output_line(o, "\n%s%-*s  %14s", name, name_width + 9 - (int)strlen(name),
+                    members[i]->id == c->state->leader ? " (leader)" : "",
+                    disk_cell(members[i]).text);
+        for (size_t k = 0; k < c->count; k++)
+            output_line(o, "  %*s", name_width + 7, link_cell(members[i], members[k]->id).text);
+    }
+    output_line(o, "\n");
+}
+
+static void print_degradation(struct output *o, const Holdfastpb__MemberState *m)
+{
+    const char *name = ctl_state_name(m);
+    if (strcmp(m->degradation, "disk") == 0)
+        output_line(o, "%s is degraded: its fsyncs take %s, much longer than the others'\n", name,
+                    disk_cell(m).text);
+    else if (strcmp(m->degradation, "reach") == 0)
+        output_line(o, "%s is degraded: it has a broken link to a member that is running\n", name);
+    else if (strcmp(m->degradation, "link") == 0)
+        output_line(
+            o, "%s is distant or degraded: its round trips take much longer than the others'\n",
+            name);
+}
+
+static void print_latency_field(struct output *o, const char *name, uint32_t us)
+{
+    if (us == 0)
+        output_null(o, name);
+    else
+        output_uint(o, name, us);
+}
+
+static void print_measurement_fields(struct output *o, const Holdfastpb__MemberState *m)
+{
+    output_text(o, "degradation", m->degradation);
+    print_latency_field(o, "disk_us", m->disk_us);
+    output_bool(o, "is_disk_idle", m->is_disk_idle);
+    output_list(o, "links");
+    for (size_t i = 0; i < m->n_links; i++) {
+        output_object(o, NULL);
+        output_id(o, "to", m->links[i]->to);
+        print_latency_field(o, "rtt_us", m->links[i]->rtt_us);
+        output_bool(o, "is_broken", m->links[i]->is_broken);
+        output_close(o);
+    }
+    output_close(o);
+}
+
+/* ---- members ---- */
+
 static void print_member_fields(const struct cluster *c, size_t i)
 {
     struct output *o = c->out;
@@ -121,6 +217,7 @@ static void print_member_fields(const struct cluster *c, size_t i)
     output_uint(o, "entries_behind", m->entries_behind);
     output_bool(o, "is_in_maintenance", m->is_in_maintenance);
     output_bool(o, "reaches_witness", c->reaching_witness >> i & 1);
+    print_measurement_fields(o, m);
     output_close(o);
 }
 
@@ -138,6 +235,7 @@ static void print_member_notes(const struct cluster *c)
         else if (!m->is_caught_up)
             output_line(o, "%s is %llu entries behind\n", ctl_state_name(m),
                         (unsigned long long)m->entries_behind);
+        print_degradation(o, m);
         if (!m->votes)
             output_line(o, "%s is a learner%s\n", ctl_state_name(m),
                         m->auto_promote ? ", and will be promoted once it has caught up" : "");
@@ -267,6 +365,7 @@ static enum ctl_exit survive_run(struct ctl *ctl)
     output_uint(&o, "quorum", voters / 2 + 1);
     print_member_notes(&c);
     print_spares(&o, state);
+    print_matrix(&c);
     output_line(&o, "\n%-32s %s\n", "IF THIS FAILS", "SERVICE");
     output_list(&o, "failures");
     print_members(&c);
@@ -285,6 +384,7 @@ const struct ctl_command ctl_survive_command = {
     .name = "survive",
     .summary = "Shows which failures the cluster can currently tolerate",
     .details = "Checks whether quorum survives the loss of each member, zone and pair of members.\n"
+               "Also shows the latency of every disk and link, and names degraded members.\n"
                "Exits with status 1 if losing a single member would lose quorum.",
     .examples = "holdfastctl survive\n"
                 "holdfastctl survive -w json",
