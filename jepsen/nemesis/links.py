@@ -1,6 +1,9 @@
 """Network partitions and degraded links."""
 
+from testbed import hold_for
 from nemesis import fault, hosts, names, some
+
+HANDOVER_S = 3  # for which a leader must be worse than another voter before it hands over
 
 # ---- partitions between members; clients can still reach all of them ----
 
@@ -65,6 +68,17 @@ def partition_bridge(testbed, rng):
     testbed.network.heal()
 
 
+@fault(needs="three-members")
+def partition_link(testbed, rng):
+    """Cuts one of the leader's links, for long enough that it hands over."""
+    one = testbed.leaders()[:1] or some(rng, testbed.nodes, 1)
+    other = some(rng, [n for n in testbed.nodes if n not in one], 1)
+    testbed.network.cut(hosts(one), hosts(other))
+    hold_for(HANDOVER_S)
+    yield f"{names(one)} | {names(other)}"
+    testbed.network.heal()
+
+
 @fault
 def partition_one_way(testbed, rng):
     """Drops either all outgoing or all incoming packets of one member."""
@@ -92,6 +106,16 @@ def delay(testbed, rng):
     ms = rng.choice([5, 30, 100])
     testbed.network.between(hosts(testbed.nodes), hosts(testbed.nodes), delay_ms=ms, jitter_ms=ms)
     yield f"{ms} to {2 * ms} ms"
+    testbed.network.heal()
+
+
+@fault
+def delay_leader(testbed, rng):
+    """Delays only the leader's links, for long enough that it hands over."""
+    one = testbed.leaders() or some(rng, testbed.nodes, 1)
+    testbed.network.between(hosts(one), hosts(testbed.nodes), delay_ms=100)
+    hold_for(HANDOVER_S)
+    yield names(one)
     testbed.network.heal()
 
 
