@@ -15,9 +15,9 @@ disaster: e2e-tools ## lose a disk, a site and all disks under load, and recover
 	@HOLDFAST_BUILD=$(B) tests/e2e/healing.py $(MEGABYTES)
 	@HOLDFAST_BUILD=$(B) tests/e2e/disaster.py
 
-netns: ZONES := aabbc
-netns: e2e-tools ## measure failover when a zone, a host or a link fails: ZONES=aabbc (or ab) T=NAME
-	@HOLDFAST_BUILD=$(B) jepsen/scenarios --zones $(ZONES) $(T)
+netns: ETCD := $(wildcard build/peers/etcd)
+netns: e2e-tools ## measure service with a dead or degraded member: T=NAME ETCD=PROGRAM; or lose zones: ZONES=aabbc
+	@HOLDFAST_BUILD=$(B) $(if $(ZONES),jepsen/scenarios --zones $(ZONES),jepsen/availability $(ETCD:%=--etcd %)) $(T)
 
 small: e2e-tools ## end-to-end tests on one core with little memory and disk: T=test_watch.py
 	@HOLDFAST_BUILD=$(B) tools/make/small env $(PYTEST) tests/e2e/$(T)
