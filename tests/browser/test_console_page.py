@@ -126,6 +126,7 @@ def test_a_degraded_member_is_named(page):
             page.click(".findings a", f"{slow.name} is degraded")
             contains(page, ".finding[open]", "latency of every disk and link")
             disk.send("clear")
+            page.open("about:blank")  # a poll of the stopped cluster would log an error
 
 
 def test_keys_and_values_are_not_interpreted_as_html(node, page):
