@@ -26,7 +26,8 @@ bool raft_is_promotable(const struct raft *r)
 {
     if (r->is_passive || !raft_pos_is_up_to_date(r->campaign_floor, r->log.last))
         return false;
-    return r->may_vote && !r->awaits_repair && raft_is_voter(r) && !raft_disk_is_stalled(r);
+    return r->may_vote && raft_repair_may_campaign(r) && raft_is_voter(r) &&
+           !raft_disk_is_stalled(r);
 }
 
 static bool leader_is_dead(const struct raft *r)
@@ -88,6 +89,7 @@ static void set_leader(struct raft *r, uint64_t leader)
         return;
     r->dead_leader = 0;
     r->yielded_term = 0;
+    r->has_refused_shorter_log = false;
     if (leader != r->options.id)
         raft_reads_on_leader(r);
 }

@@ -78,7 +78,7 @@ void raft_on_heartbeat(struct raft *r, const struct raft_msg *msg)
                                                 .state = r->state,
                                                 .window_free_bytes = raft_log_free_bytes(&r->log),
                                                 .repair_id = raft_repair_id(r),
-                                                .is_damaged = r->is_damaged },
+                                                .is_damaged = r->is_damaged || r->awaits_repair },
                       });
 }
 

@@ -174,6 +174,8 @@ static void check_transfer(const struct raft *r)
 /* I7: no vote, and no repair target unless a leader set it in this term. */
 static void check_repair(const struct raft *r)
 {
+    ASSERT(!r->is_halted || (!r->awaits_repair && r->log.applying == r->log.applied));
+    ASSERT(!r->is_halted || r->role != RAFT_LEADER || r->log.last.index <= r->term_first_index);
     if (!r->awaits_repair)
         return;
     ASSERT(r->repair_id != 0);

@@ -168,6 +168,7 @@ enum raft_err raft_open(struct raft **ret_r, void *memory, const struct raft_opt
     r->state = start->state;
     r->campaign_floor = start->campaign_floor;
     r->restored_commit = start->hard.commit;
+    r->is_halted = start->is_halted;
     if (start->awaits_repair) {
         raft_repair_begin(r, start->discarded);
         r->restored_commit = 0; /* may refer to overwritten entries (repair.c) */

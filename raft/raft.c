@@ -231,6 +231,7 @@ static void leader_step(struct raft *r)
     raft_reads_begin_round(r);
     raft_reads_confirm(r);
     raft_replicate(r);
+    raft_repair_hand_over(r);
     raft_transfer_advance(r);
 }
 
@@ -257,7 +258,7 @@ static struct raft_range take_committed(struct raft *r)
         .first = r->log.applying + 1,
         .last = min_u64(r->log.commit, r->log.durable),
     };
-    if (range.first > range.last)
+    if (range.first > range.last || r->is_halted)
         return (struct raft_range){ .first = 1, .last = 0 };
     r->log.applying = range.last;
     return range;
@@ -442,7 +443,7 @@ bool raft_member_progress(const struct raft *r, uint64_t member,
         .match = p->match,
         .active = raft_progress_is_active(r, p),
         .heard_ms = p->heard_ms,
-        .repairing = p->repairing != 0,
+        .repairing = p->repairing != 0 || (p->is_damaged && p->state == RAFT_PROGRESS_SNAPSHOT),
         .is_damaged = p->is_damaged,
         .is_stalled = raft_progress_is_stalled(r, p, 1),
         .needs_snapshot = p->state == RAFT_PROGRESS_SNAPSHOT,

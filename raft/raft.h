@@ -108,7 +108,7 @@ struct raft_msg_heartbeat_result {
     struct raft_state_hash state; /* the follower's state hash */
     uint64_t window_free_bytes;
     uint64_t repair_id; /* nonzero: the sender is awaiting repair; unique per process start */
-    bool is_damaged;    /* raft_set_damaged */
+    bool is_damaged;    /* raft_set_damaged, or awaiting repair */
 };
 
 struct raft_msg_read_index {
@@ -185,7 +185,7 @@ enum raft_event_type {
      * or if no voter is eligible. */
     RAFT_EV_TRANSFER,
     /* Follows ready.repair_caught_up, once the caller has durably discarded the data that it had
-     * set aside. From now on, this node votes and counts toward quorums. */
+     * set aside. From now on, this node is an ordinary member. */
     RAFT_EV_REPAIRED,
     /* Completes one of ready.snapshots. Ignored if the snapshot is no longer needed. */
     RAFT_EV_SNAPSHOT_SENT,
@@ -331,8 +331,8 @@ struct raft_ready {
      * ready until that is done. */
     bool leave_joint_due;
 
-    /* The data that this node had lost is durable again; reported once. The node neither votes nor
-     * counts toward quorums until RAFT_EV_REPAIRED. */
+    /* The data that this node had lost is durable again; reported once. The repair lasts until
+     * RAFT_EV_REPAIRED. */
     bool repair_caught_up;
 
     bool status_changed; /* on becoming leader, propose the NOOP now (RAFT_EV_PROPOSE) */
@@ -371,11 +371,16 @@ struct raft_start {
     struct raft_state_hash state; /* reported until an entry is applied (I5); index 0: none */
     const struct raft_term_start *term_starts; /* of (log_start, flushed], ascending */
     uint32_t term_start_count;
+    /* The state machine is damaged, but the log is intact (I7). No entries are applied, and this
+     * node leads only to pass on its log: it then refuses reads and all proposals but the NOOP, and
+     * requests no snapshots. Excludes awaits_repair. */
+    bool is_halted;
     /* Durable data other than the term and vote was lost (I7). Until RAFT_EV_REPAIRED, this node
-     * grants no votes and does not count toward quorums. */
+     * does not campaign. */
     bool awaits_repair;
-    /* With awaits_repair: the end of the log, if it was discarded on purpose. The node then votes
-     * as if it still had that log, and counts toward quorums. {0, 0}: unknown. */
+    /* With awaits_repair: where the lost log ended. The node votes as if it still had that log, and
+     * counts toward quorums. The restored entries must not include any that were overwritten.
+     * {0, 0}: unknown, so it grants no votes and does not count. */
     struct raft_pos discarded;
     struct raft_pos campaign_floor; /* do not campaign with a log less up-to-date than this */
     uint64_t now_ms;
@@ -476,6 +481,9 @@ enum raft_err raft_snapshot_check(const struct raft *r, struct raft_pos pos,
 
 bool raft_awaits_repair(const struct raft *r);
 
+/* Returns whether their log is at least as up-to-date as ours (Raft §5.4.1). */
+bool raft_pos_is_up_to_date(struct raft_pos ours, struct raft_pos theirs);
+
 /* Returns the position that a candidate's log must have reached to get this node's vote, which is
  * what raft_start.discarded has to preserve. It is {0, 0} during a repair without that position. */
 struct raft_pos raft_vote_pos(const struct raft *r);
@@ -510,7 +518,7 @@ struct raft_member_progress {
     uint64_t match;
     bool active;       /* heard from within an election timeout */
     uint64_t heard_ms; /* last heard from; 0: not in this term */
-    bool repairing;    /* excluded from quorums until it is repaired */
+    bool repairing;    /* excluded from quorums, or damaged and in need of a snapshot */
     bool is_damaged;   /* as it last reported in this term (raft_set_damaged) */
     bool needs_snapshot;
     bool is_stalled;            /* RAFT_STALL_TIMEOUTS; also while it receives a large snapshot */

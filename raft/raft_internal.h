@@ -174,6 +174,8 @@ struct raft {
     uint64_t timeout_now_to; /* the last recipient of TIMEOUT_NOW in this term; 0: none */
 
     /* repair.c */
+    bool is_halted;               /* as in raft_start */
+    bool has_refused_shorter_log; /* since it last had a leader */
     bool awaits_repair;
     struct raft_pos discarded; /* as in raft_start */
     uint64_t repair_id;
@@ -237,7 +239,6 @@ bool raft_disk_is_stalled(const struct raft *r);
 bool raft_is_promotable(const struct raft *r);
 
 /* vote.c */
-bool raft_pos_is_up_to_date(struct raft_pos ours, struct raft_pos theirs);
 bool raft_vote_is_ignored(const struct raft *r, const struct raft_msg *msg);
 void raft_on_vote(struct raft *r, const struct raft_msg *msg);
 void raft_on_vote_result(struct raft *r, const struct raft_msg *msg);
@@ -335,6 +336,8 @@ void raft_on_snapshot_installed(struct raft *r, struct raft_pos pos,
 void raft_repair_begin(struct raft *r, struct raft_pos discarded);
 bool raft_repair_abstains(const struct raft *r); /* it does not know what it has lost */
 uint64_t raft_repair_id(const struct raft *r);   /* 0: this node counts toward quorums */
+bool raft_repair_may_campaign(const struct raft *r);
+void raft_repair_hand_over(struct raft *r); /* after each event on a leader */
 void raft_repair_on_heartbeat(struct raft *r, const struct raft_msg_heartbeat *heartbeat);
 void raft_repair_advance(struct raft *r);
 void raft_on_repaired(struct raft *r);

@@ -131,7 +131,7 @@ void raft_on_read_index(struct raft *r, const struct raft_msg *msg)
         .arrived_ms = r->now_ms,
     };
     struct raft_progress *p = raft_member(r, msg->from);
-    if (r->role != RAFT_LEADER || !p) {
+    if (r->role != RAFT_LEADER || !p || r->is_halted) { /* it cannot tell if it is fenced */
         push_result(r, &read, 0, true);
         return;
     }

@@ -1,6 +1,25 @@
-/* Repair (I7): a node that has lost durable data, but not its term and vote, recovers that data
- * from a leader. Until then it grants no votes, and its responses carry a repair_id, which makes
- * the leader exclude it from commit, ReadIndex and check-quorum decisions.
+/* Repair (I7): a node whose data is damaged, but whose term and vote are not, recovers that data
+ * from a leader. It is in one of three states, depending on what it still knows about its log.
+ *
+ * 1. HALTED: the state machine is damaged, and the log is intact. Raft's proofs never refer to the
+ * state machine, so the node votes and acknowledges as usual, and merely applies nothing. As a
+ * leader it could serve nobody, so it campaigns only after it has refused a candidate for a shorter
+ * log: the others may then be unable to elect anyone. It appends only its NOOP, and transfers
+ * leadership to the first voter that has its whole log. It gives up that log only when another
+ * leader allows it, so the only copy of a committed entry is never set aside.
+ *
+ * 2. DISCARDED: the log is gone, but the position at which it ended is durable. A vote depends only
+ * on the term, the vote and that position, so the node votes exactly as it would have: by that
+ * position, or by its new log once that is more up-to-date. An acknowledgement promises nothing but
+ * such votes, so the earlier ones remain valid and the new ones count. So do its responses to
+ * heartbeats, which vouch only for its term. It first makes the leader reset its match index, and
+ * acknowledges only what it has received again. It does not campaign until its durable log is as
+ * up-to-date as the discarded one, and thus has every entry of that log that can be committed (Raft
+ * §5.4.3). If it loses the new log too, the later of the two positions applies.
+ *
+ * 3. ABSTAINING: it is unknown where the log ended. The node grants no votes, and its responses
+ * carry a repair_id, which makes the leader exclude it from commit, ReadIndex and check-quorum
+ * decisions. The rest of this comment is about that state.
  *
  * The node has caught up when its log durably matches a leader's up to the repair target: the
  * leader's last index, taken from a heartbeat that was sent after the node restarted.
@@ -30,12 +49,7 @@
  * The surviving part of the log may consist of entries that had been overwritten, so the persisted
  * commit index cannot be trusted:
  *   1. the journal has 6..8 of term 1, then a write replaces them with 6..7 of term 2 and commit 7
- *   2. the second write is corrupted, leaving 6..8 of term 1, none of which is committed.
- *
- * A node that has discarded its log on purpose knows where it ended, and needs no target. A vote
- * depends only on the term, the vote and that position, so the node votes exactly as it would have,
- * and its responses count. It does not campaign until its durable log is as up-to-date as the
- * discarded one, and thus has every entry of that log that can be committed (Raft §5.4.3). */
+ *   2. the second write is corrupted, leaving 6..8 of term 1, none of which is committed. */
 #include "raft/raft_internal.h"
 
 bool raft_repair_abstains(const struct raft *r)
@@ -71,6 +85,30 @@ void raft_repair_begin(struct raft *r, struct raft_pos discarded)
     r->repair_start_term = r->term;
 }
 
+/* ---- the halted node ---- */
+
+bool raft_repair_may_campaign(const struct raft *r)
+{
+    return !r->awaits_repair && (!r->is_halted || r->has_refused_shorter_log);
+}
+
+/* A successor whose own store is damaged can still serve, unless it is halted too. It then ignores
+ * TIMEOUT_NOW, and an intact one takes its place as soon as that has caught up. */
+void raft_repair_hand_over(struct raft *r)
+{
+    const struct raft_progress *best = NULL;
+    if (!r->is_halted || r->log.last.index < r->term_first_index)
+        return;
+    for (uint32_t i = 0; i < r->member_count; i++) {
+        const struct raft_progress *p = &r->members[i];
+        if (p->id != r->options.id && (p->roles & RAFT_VOTER) && raft_progress_is_active(r, p) &&
+            raft_progress_quorum_index(p) == r->log.last.index && (!best || best->is_damaged))
+            best = p;
+    }
+    if (best)
+        raft_on_transfer(r, best->id);
+}
+
 /* ---- the node under repair ---- */
 
 void raft_repair_on_heartbeat(struct raft *r, const struct raft_msg_heartbeat *heartbeat)
@@ -101,8 +139,7 @@ void raft_repair_advance(struct raft *r)
 }
 
 /* Completes the repair. Since catching up, the node has kept everything that it acknowledged, like
- * any follower. None of its responses have counted so far, so until this event the caller may still
- * revert to the data that it set aside; to the other members, that looks like a pause. */
+ * any follower. */
 void raft_on_repaired(struct raft *r)
 {
     if (!r->awaits_repair || !r->repair_is_caught_up)

@@ -77,6 +77,8 @@ enum raft_err raft_propose_check(const struct raft *r, const struct raft_event *
         return RAFT_E_CONFIG;
     if (r->transferee != 0 && !is_term_start)
         return RAFT_E_FULL; /* more entries would keep the transfer target from catching up */
+    if (r->is_halted && !is_term_start)
+        return RAFT_E_FULL;
     if (r->log.last.index > RAFT_INDEX_MAX - count || !has_capacity(r, entries, count))
         return RAFT_E_FULL;
     return RAFT_OK;

@@ -8,6 +8,8 @@
  * skipped, because it would not receive the snapshot either. */
 void raft_snapshot_request(struct raft *r, struct raft_progress *p)
 {
+    if (r->is_halted)
+        return;
     if (p->snapshot_requested || r->now_ms < p->snapshot_retry_ms || !raft_progress_is_active(r, p))
         return;
     p->snapshot_requested = true;

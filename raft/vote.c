@@ -2,7 +2,6 @@
  * recording the responses. */
 #include "raft/raft_internal.h"
 
-/* Returns whether their log is at least as up-to-date as ours (Raft §5.4.1). */
 bool raft_pos_is_up_to_date(struct raft_pos ours, struct raft_pos theirs)
 {
     if (theirs.term != ours.term)
@@ -77,6 +76,7 @@ void raft_on_vote(struct raft *r, const struct raft_msg *msg)
     if (msg->vote.pre_vote && awaits_outcome(r))
         return;
     if (!is_grantable(r, msg)) {
+        r->has_refused_shorter_log |= !raft_pos_is_up_to_date(r->log.last, msg->vote.last);
         raft_vote_reject(r, msg);
         return;
     }

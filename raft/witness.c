@@ -231,8 +231,8 @@ void raft_witness_on_quorum_lost(struct raft *r)
 
 /* A member that answers heartbeats but receives no entries blocks commits like a lost one, so the
  * leader campaigns without it. If the witness is unreachable too, that only interrupts a transfer
- * that may merely be slow. Each attempt therefore waits twice as long, and none aborts a snapshot.
- */
+ * that may merely be slow. Each attempt therefore waits twice as long, and none aborts a snapshot,
+ * except that the first does not wait for a repair. */
 void raft_witness_on_leader_tick(struct raft *r)
 {
     enum { DOUBLINGS_MAX = 6 };
@@ -243,8 +243,10 @@ void raft_witness_on_leader_tick(struct raft *r)
     uint64_t usable[RAFT_MEMBERS_MAX] = { 0 };
     for (uint32_t i = 0; i < r->member_count; i++) {
         const struct raft_progress *p = &r->members[i];
-        usable[i] = is_in_contact(r, p) && (p->state == RAFT_PROGRESS_SNAPSHOT ||
-                                            !raft_progress_is_stalled(r, p, periods));
+        bool is_worth_waiting = p->state == RAFT_PROGRESS_SNAPSHOT
+                                    ? !p->is_damaged || attempts > 0
+                                    : !raft_progress_is_stalled(r, p, periods);
+        usable[i] = is_in_contact(r, p) && is_worth_waiting;
     }
     if (raft_quorum_value(r, usable) != 0 || raft_quorum_value_with(r, usable, 1) == 0)
         return;

@@ -337,7 +337,7 @@ static void handle_finish_upgrade(struct incoming *in)
 static void handle_repair(struct incoming *in, const Holdfastpb__RepairRequest *request)
 {
     bool is_allowed = (request->is_damaged || node_is_outvoted(in->node, in->member)) &&
-                      node_discard_allow_repair(in->node, in->member);
+                      node_discard_allow_repair(in->node, in->member, request->is_halted);
     respond(in, is_allowed ? ETCD_OK : ETCD_E_UNHEALTHY, 0, (struct slice){ 0 });
 }
 

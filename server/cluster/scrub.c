@@ -94,10 +94,9 @@ static void on_allowed(struct node_rpc *rpc, enum etcd_error error, struct slice
     if (error != ETCD_OK || work_is_active(&node->work, WORK_INSTALL))
         return;
     if (node_is_damaged(node))
-        node_fail_damaged(node, "the store has failed verification",
-                          "the other voters can spare this member");
+        node_fail_for_repair(node, REPAIR_CAUSE_ROW);
     else if (node_differs_from(node, rpc->sent_to))
-        node_fail_outvoted(node);
+        node_fail_for_repair(node, REPAIR_CAUSE_OUTVOTED);
 }
 
 static void ask_leader(struct node_scrub *s)
@@ -107,6 +106,7 @@ static void ask_leader(struct node_scrub *s)
     Holdfastpb__RepairRequest repair = HOLDFASTPB__REPAIR_REQUEST__INIT;
     Holdfastpb__LeaderRequest request = HOLDFASTPB__LEADER_REQUEST__INIT;
     repair.is_damaged = s->is_damaged;
+    repair.is_halted = node_is_halted(s->node);
     request.body_case = HOLDFASTPB__LEADER_REQUEST__BODY_REPAIR;
     request.repair = &repair;
     size_t size = holdfastpb__leader_request__pack(&request, s->request);
@@ -217,7 +217,7 @@ static void scrub_on_turn(struct node *node)
         return;
     enum node_trust trust = node_trust(node);
     bool is_damaged = node_is_damaged(node);
-    if (is_damaged && !s->is_damaged)
+    if (is_damaged && !s->is_damaged && !node_is_halted(node))
         LOG_ERRORF(
             "the store is damaged. This member will restart and repair itself as soon as the "
             "other voters can spare it; if they never can, replace it or restore a backup");

@@ -17,7 +17,7 @@
 
 /* Borrows `kv`, and loads the small tables (table.h). */
 enum keyspace_err keyspace_open(struct keyspace **ret_ks, struct kv *kv,
-                                const struct keyspace_state *state) MUST_USE;
+                                const struct keyspace_state *state, bool loads_tables) MUST_USE;
 void keyspace_close(struct keyspace *ks); /* ks may be NULL */
 
 /* Moves the contents of `from` into `ks`, and frees `from`. `ks` keeps its slice settings. */

@@ -20,7 +20,7 @@ enum kv_err kv_err_of_keyspace(enum keyspace_err err)
 }
 
 enum keyspace_err keyspace_open(struct keyspace **ret_ks, struct kv *kv,
-                                const struct keyspace_state *state)
+                                const struct keyspace_state *state, bool loads_tables)
 {
     static const struct keyspace_loader loaders[] = {
         { KEYSPACE_TABLE_AUTH, keyspace_auth_load },
@@ -45,8 +45,9 @@ enum keyspace_err keyspace_open(struct keyspace **ret_ks, struct kv *kv,
     ks->users = users_open(kv, &ks->auth);
     struct hash_seed seed = kv_hash_seed_new(kv);
     ks->lease_writers = lease_writers_new(seed, kv_hash_seed_new(kv));
-    enum keyspace_err err =
-        ks->users && ks->lease_writers ? keyspace_tables_load(kv, loaders, ks) : KEYSPACE_E_NOMEM;
+    enum keyspace_err err = ks->users && ks->lease_writers ? KEYSPACE_OK : KEYSPACE_E_NOMEM;
+    if (err == KEYSPACE_OK && loads_tables)
+        err = keyspace_tables_load(kv, loaders, ks);
     if (err != KEYSPACE_OK) {
         keyspace_close(ks);
         return err;

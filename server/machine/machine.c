@@ -26,8 +26,8 @@ static enum machine_err err_of(enum keyspace_err err)
     return errors[err];
 }
 
-enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct membership *membership,
-                              const struct machine_state *state)
+static enum machine_err create(struct machine **ret_m, struct kv *kv, struct membership *membership,
+                               const struct machine_state *state, bool loads_tables)
 {
     static const struct keyspace_loader loaders[] = {
         { MACHINE_TABLE_ALARMS, machine_alarm_load },
@@ -45,8 +45,8 @@ enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct memb
     struct keyspace_state data = { .revision = state->revision,
                                    .compact_revision = state->compact_revision,
                                    .hash = state->state_hash };
-    enum keyspace_err err = keyspace_open(&m->keyspace, kv, &data);
-    if (err == KEYSPACE_OK)
+    enum keyspace_err err = keyspace_open(&m->keyspace, kv, &data, loads_tables);
+    if (err == KEYSPACE_OK && loads_tables)
         err = keyspace_tables_load(kv, loaders, m);
     if (err != KEYSPACE_OK) {
         machine_close(m);
@@ -54,6 +54,19 @@ enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct memb
     }
     *ret_m = m;
     return MACHINE_OK;
+}
+
+enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct membership *membership,
+                              const struct machine_state *state)
+{
+    return create(ret_m, kv, membership, state, true);
+}
+
+enum machine_err machine_open_halted(struct machine **ret_m, struct kv *kv,
+                                     struct membership *membership,
+                                     const struct machine_state *state)
+{
+    return create(ret_m, kv, membership, state, false);
 }
 
 void machine_close(struct machine *m)

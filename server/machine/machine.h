@@ -73,6 +73,11 @@ struct machine;
 /* Opens the machine and its keyspace. `membership` is borrowed and modified in place. */
 enum machine_err machine_open(struct machine **ret_m, struct kv *kv, struct membership *membership,
                               const struct machine_state *state) MUST_USE;
+/* Reads nothing from the store, so the result has no users or alarms. It must not apply or serve.
+ */
+enum machine_err machine_open_halted(struct machine **ret_m, struct kv *kv,
+                                     struct membership *membership,
+                                     const struct machine_state *state) MUST_USE;
 void machine_close(struct machine *m); /* m may be NULL */
 
 /* Reloads from another store after a snapshot was installed. The addresses of the machine and its

@@ -1,6 +1,6 @@
 /* Recovers the durable state. The node serves nothing until all of it has been synced again (I6).
  * Damaged data (I7) is marked and set aside, and then restored from the other members
- * (raft_start.awaits_repair). Everything here blocks. */
+ * (storage/disk/repair_marker.h). Everything here blocks. */
 #include "server/node/recover.h"
 
 #include "base/log.h"
@@ -109,6 +109,59 @@ static bool is_discarding(const struct node *node)
     return node->repair.state == REPAIR_QUARANTINE && node->repair.cause == REPAIR_CAUSE_NO_SPACE;
 }
 
+static bool has_lost_log(const struct node *node)
+{
+    return node_repair_is_needed(node) && !node_is_halted(node);
+}
+
+/* Whether other members rely on this one's votes and acknowledgements. A standby has made none, and
+ * those of an old cluster mean nothing in a new one. */
+static bool has_made_promises(const struct node *node)
+{
+    return !node_is_read_only(node) && !node->new_cluster_due && !is_sole_member(node);
+}
+
+static enum exit_code journal_error(const struct node *node, enum journal_err err, const char *what,
+                                    struct error *error)
+{
+    return node_error_set(error, exit_code_of_journal(err), what, node->options.data_dir,
+                          journal_strerror(err));
+}
+
+static enum exit_code marker_save(struct node *node, struct repair_marker marker,
+                                  struct error *error)
+{
+    enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &marker);
+    node->repair = marker;
+    return err == REPAIR_MARKER_OK ? EXIT_CODE_OK : marker_error(node, err, error);
+}
+
+/* Saves a marker with the position to vote by (raft_vote_pos), before the log is set aside. If the
+ * journal itself is damaged, `flushed` is the store's position. Its end must then be beyond doubt:
+ * what looks like a torn write may be part of the damage. */
+static enum exit_code position_save(struct node *node, struct repair_marker marker,
+                                    const struct raft_pos *flushed, struct error *error)
+{
+    struct journal_options options = journal_options_of(node);
+    struct raft_pos earlier = node->repair.discarded;
+    struct journal_end end;
+    if (!has_made_promises(node) ||
+        repair_marker_on_damage(node->repair, marker.cause).state != REPAIR_DAMAGED)
+        return marker_save(node, marker, error);
+    enum journal_err err = journal_find_end(&options, false, &end);
+    if (err != JOURNAL_OK && err != JOURNAL_E_CORRUPT)
+        return journal_error(node, err, "cannot read the journal in", error);
+    if (err != JOURNAL_OK ||
+        (flushed && (end.is_torn || !raft_pos_is_up_to_date(*flushed, end.pos))))
+        return marker_save(node, marker, error);
+    marker.discarded = raft_pos_is_up_to_date(earlier, end.pos) ? end.pos : earlier;
+    /* What an earlier repair set aside is older than this log, so it must never be reinstated. */
+    if (earlier.index > 0 && !raft_pos_is_up_to_date(end.pos, earlier))
+        err = journal_quarantine_remove(node->io, node->dir_fd);
+    return err == JOURNAL_OK ? marker_save(node, marker, error)
+                             : journal_error(node, err, "cannot delete the old journal in", error);
+}
+
 /* Saves the repair marker, then quarantines the store. */
 static enum exit_code quarantine_store(struct node *node, enum repair_cause cause,
                                        struct error *error)
@@ -119,12 +172,11 @@ static enum exit_code quarantine_store(struct node *node, enum repair_cause caus
             "it is damaged, and there is no other voter to repair it from; restore a backup, or "
             "delete the file \"repair\" to start with the damaged data");
     struct repair_marker marker = { .state = REPAIR_QUARANTINE, .cause = cause };
-    if (node->repair.state != REPAIR_QUARANTINE) {
-        enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &marker);
-        if (err != REPAIR_MARKER_OK)
-            return marker_error(node, err, error);
-        node->repair = marker;
-    }
+    enum exit_code code = node->repair.state == REPAIR_QUARANTINE
+                              ? EXIT_CODE_OK
+                              : position_save(node, marker, NULL, error);
+    if (code != EXIT_CODE_OK)
+        return code;
     enum store_err err = store_quarantine(node->store_parent);
     if (err == STORE_OK && is_discarding(node))
         err = store_quarantine_remove(node->store_parent);
@@ -134,6 +186,24 @@ static enum exit_code quarantine_store(struct node *node, enum repair_cause caus
                                             node->options.data_dir, store_strerror(err));
 }
 
+/* Checks that journal.lost has all that this member has promised since it was set aside. Otherwise:
+ *   1. the member sets its journal aside in term 5, and votes or acknowledges entries in term 6;
+ *   2. the operator deletes the marker, and the old journal returns;
+ *   3. the member votes in term 6 again, or for a log that lacks those entries. */
+static enum journal_err undo_check(const struct node *node, bool *ret_is_safe)
+{
+    struct journal_options options = journal_options_of(node);
+    struct journal_end lost, now = { 0 };
+    options.must_exist = false; /* an interrupted undo has removed it */
+    enum journal_err err = journal_find_end(&options, true, &lost);
+    if (err == JOURNAL_OK && lost.hard.term > 0)
+        err = journal_find_end(&options, false, &now);
+    bool has_same_vote = now.hard.term == lost.hard.term && now.hard.vote == lost.hard.vote;
+    *ret_is_safe = err == JOURNAL_OK && (now.hard.term < lost.hard.term || has_same_vote) &&
+                   raft_pos_is_up_to_date(now.pos, lost.pos);
+    return err == JOURNAL_E_CORRUPT ? JOURNAL_OK : err;
+}
+
 /* Reinstates data that was set aside. Such data exists without a marker only if an operator deleted
  * the marker, typically because a majority had set its data aside and no member was left to repair
  * from. */
@@ -141,15 +211,23 @@ static enum exit_code undo_quarantine(struct node *node, struct error *error)
 {
     bool has_store = false;
     bool has_journal = false;
+    bool is_safe = true;
+    enum journal_err checked = has_made_promises(node) ? undo_check(node, &is_safe) : JOURNAL_OK;
+    if (checked != JOURNAL_OK)
+        return journal_error(node, checked, "cannot read the journal in", error);
+    if (!is_safe) {
+        LOG_WARNF(
+            "the file \"repair\" was deleted, but the data from before the repair lacks later "
+            "votes or entries, so the repair continues");
+        return marker_save(node, (struct repair_marker){ .state = REPAIR_CATCH_UP }, error);
+    }
     enum store_err err = store_quarantine_undo(node->store_parent, &has_store);
     if (err != STORE_OK)
         return node_error_set(error, exit_code_of_store(err), "cannot reinstate the store in",
                               node->options.data_dir, store_strerror(err));
     enum journal_err journal_err = journal_quarantine_undo(node->io, node->dir_fd, &has_journal);
     if (journal_err != JOURNAL_OK)
-        return node_error_set(error, exit_code_of_journal(journal_err),
-                              "cannot reinstate the journal in", node->options.data_dir,
-                              journal_strerror(journal_err));
+        return journal_error(node, journal_err, "cannot reinstate the journal in", error);
     if (has_store || has_journal)
         LOG_WARNF("the file \"repair\" was deleted: using the data from before the repair again");
     return EXIT_CODE_OK;
@@ -169,7 +247,8 @@ static enum exit_code finish_interrupted(struct node *node, struct error *error)
         node->repair.state == REPAIR_NONE ? undo_quarantine(node, error) : EXIT_CODE_OK;
     if (code != EXIT_CODE_OK)
         return code;
-    if (node->repair.state == REPAIR_QUARANTINE)
+    bool may_halt = repair_marker_may_halt(&node->repair) && has_made_promises(node);
+    if (node->repair.state == REPAIR_QUARANTINE || (node_is_halted(node) && !may_halt))
         return quarantine_store(node, node->repair.cause, error);
     struct store_options store = node_store_options(node);
     struct journal_options journal = journal_options_of(node);
@@ -197,11 +276,12 @@ static void repair_log(const struct node *node)
                   log_number("last-index", node->repair.discarded.index));
         return;
     }
-    LOG_WARNF("this member's data is damaged and will be repaired from the leader. Until then, the "
-              "member does not vote or count towards a quorum, and the damaged data is kept. If "
-              "too few members remain to elect a leader, stop this member, delete the file "
-              "\"repair\" in its data directory, and restart it",
-              log_text("cause", repair_cause_text(node->repair.cause)));
+    LOG_WARNF(
+        "this member's data is damaged and will be repaired from the leader. Until then, it "
+        "serves no clients, and the damaged data is kept. If no intact member can become the "
+        "leader, see HoldfastDataRepaired in the runbook",
+        log_text("cause", repair_cause_text(node->repair.cause)),
+        log_text("votes", node_is_halted(node) || node->repair.discarded.index > 0 ? "yes" : "no"));
 }
 
 /* The journal has dropped the entries of the quarantined store, so the node now only has to
@@ -213,16 +293,13 @@ static enum exit_code marker_advance(struct node *node, struct error *error)
     enum journal_err removed =
         is_discarding(node) ? journal_quarantine_remove(node->io, node->dir_fd) : JOURNAL_OK;
     if (removed != JOURNAL_OK)
-        return node_error_set(error, exit_code_of_journal(removed),
-                              "cannot delete the old journal in", node->options.data_dir,
-                              journal_strerror(removed));
+        return journal_error(node, removed, "cannot delete the old journal in", error);
     repair_log(node);
-    node->counters.repairs_started++;
-    if (node->repair.state == REPAIR_CATCH_UP)
+    node->counters.repairs_started += !node_is_halted(node);
+    if (node->repair.state != REPAIR_QUARANTINE)
         return EXIT_CODE_OK;
     node->repair.state = REPAIR_CATCH_UP;
-    enum repair_marker_err err = repair_marker_save(node->io, node->dir_fd, &node->repair);
-    return err == REPAIR_MARKER_OK ? EXIT_CODE_OK : marker_error(node, err, error);
+    return marker_save(node, node->repair, error);
 }
 
 /* ---- opening the components ---- */
@@ -252,16 +329,19 @@ static enum exit_code open_store(struct node *node, struct store_state *state, s
     return EXIT_CODE_OK;
 }
 
-/* Saves the repair marker before anything is dropped. */
+/* Saves the repair marker before anything is dropped. A member that keeps its vote keeps no
+ * entries, since those that survive may have been overwritten (raft/repair.c). */
 static enum journal_err salvage(struct node *node, struct journal_options *options,
                                 struct raft_pos flushed, struct journal_recovery *recovery)
 {
     struct repair_marker marker = { .state = REPAIR_CATCH_UP, .cause = REPAIR_CAUSE_JOURNAL };
-    LOG_WARNF("the journal is damaged", log_text("why", recovery->error.message));
-    if (repair_marker_save(node->io, node->dir_fd, &marker) != REPAIR_MARKER_OK)
-        return JOURNAL_E_IO;
-    node->repair = marker;
+    if (node->repair.state != REPAIR_QUARANTINE) {
+        LOG_WARNF("the journal is damaged", log_text("why", recovery->error.message));
+        if (position_save(node, marker, &flushed, &recovery->error) != EXIT_CODE_OK)
+            return JOURNAL_E_IO;
+    }
     options->salvage = true;
+    options->drops_entries = node->repair.discarded.index > 0;
     journal_recovery_done(recovery);
     return journal_open(&node->journal, options, flushed, recovery);
 }
@@ -272,11 +352,12 @@ static enum exit_code open_journal(struct node *node, struct raft_pos flushed,
     struct journal_options options = journal_options_of(node);
     options.drops_entries = is_discarding(node) || (node->repair.state == REPAIR_QUARANTINE &&
                                                     node->repair.cause == REPAIR_CAUSE_UNVERIFIED);
-    /* Acknowledgements count after a discard, so a salvage must not drop entries unnoticed. */
+    /* Unless the member abstains, a salvage must not drop entries unnoticed. */
     options.salvage =
-        options.drops_entries || (node_repair_is_needed(node) && node->repair.discarded.index == 0);
+        options.drops_entries || (has_lost_log(node) && node->repair.discarded.index == 0);
     enum journal_err err = journal_open(&node->journal, &options, flushed, recovery);
-    if (err == JOURNAL_E_CORRUPT && !options.salvage && !is_sole_member(node))
+    if (err == JOURNAL_E_CORRUPT && !options.salvage && !is_sole_member(node) &&
+        !node_is_halted(node))
         err = salvage(node, &options, flushed, recovery);
     if (err != JOURNAL_OK) {
         const char *why =
@@ -328,7 +409,8 @@ static enum exit_code open_machine(struct node *node, const struct store_state *
                               node->options.data_dir,
                               "it has a newer feature level; install the version that wrote it");
     node_apply_begin(node, &machine);
-    enum machine_err err = machine_open(&node->machine, node->kv, &node->membership, &machine);
+    enum machine_err err = (node_is_halted(node) ? machine_open_halted : machine_open)(
+        &node->machine, node->kv, &node->membership, &machine);
     if (err != MACHINE_OK)
         return node_error_set(
             error, err == MACHINE_E_CORRUPT ? EXIT_CODE_CORRUPT : EXIT_CODE_FAILURE,
@@ -337,6 +419,9 @@ static enum exit_code open_machine(struct node *node, const struct store_state *
     keyspace_set_slices(node->keyspace, &node->options.slices);
     return EXIT_CODE_OK;
 }
+
+static enum exit_code reopen_state(struct node *node, struct store_state *state,
+                                   struct error *error);
 
 /* A store that opens may still have damage in the rows that are loaded from it. */
 static enum exit_code open_state(struct node *node, struct store_state *state, struct error *error)
@@ -350,13 +435,26 @@ static enum exit_code open_state(struct node *node, struct store_state *state, s
     if (code != EXIT_CODE_CORRUPT || node->repair.state == REPAIR_QUARANTINE)
         return code;
     LOG_WARNF("the store is damaged", log_text("why", error->message));
+    return reopen_state(node, state, error);
+}
+
+/* Starts over after damage: halted if possible, and otherwise with an empty store. */
+static enum exit_code reopen_state(struct node *node, struct store_state *state,
+                                   struct error *error)
+{
+    machine_close(node->machine);
     kv_close(node->kv);
     store_close(node->store);
+    node->machine = NULL;
+    node->keyspace = NULL;
     node->kv = NULL;
     node->store = NULL;
     membership_done(&node->membership);
     membership_init(&node->membership);
-    code = quarantine_store(node, REPAIR_CAUSE_ROW, error);
+    struct repair_marker marker = repair_marker_on_damage(node->repair, REPAIR_CAUSE_ROW);
+    enum exit_code code = repair_marker_may_halt(&marker) && has_made_promises(node)
+                              ? marker_save(node, marker, error)
+                              : quarantine_store(node, REPAIR_CAUSE_ROW, error);
     return code == EXIT_CODE_OK ? open_state(node, state, error) : code;
 }
 
@@ -370,10 +468,20 @@ enum exit_code node_recover(struct node *node, struct error *error)
         return code;
     struct journal_recovery recovery = { 0 };
     code = open_journal(node, state.applied, &recovery, error);
+    if (code == EXIT_CODE_CORRUPT && node_is_halted(node)) { /* its log is damaged too */
+        code = position_save(
+            node,
+            (struct repair_marker){ .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_JOURNAL },
+            &state.applied, error);
+        if (code == EXIT_CODE_OK)
+            code = reopen_state(node, &state, error);
+        if (code == EXIT_CODE_OK)
+            code = open_journal(node, state.applied, &recovery, error);
+    }
     if (code == EXIT_CODE_OK)
         code = marker_advance(node, error);
     if (code == EXIT_CODE_OK)
-        code = node_core_recover(node, &state, &recovery, node_repair_is_needed(node), error);
+        code = node_core_recover(node, &state, &recovery, has_lost_log(node), error);
     node_persist_begin(node, recovery.hard);
     if (code == EXIT_CODE_OK)
         LOG_INFOF("recovered", log_number("applied-index", state.applied.index),

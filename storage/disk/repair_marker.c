@@ -15,7 +15,6 @@ enum {
     AT_ZERO = 28,
     AT_TERM = 32,
     AT_INDEX = 40,
-    BYTES_MAX = 48,
 };
 
 enum { REPAIR_MARKER_FORMAT = 1, MAGIC_BYTES = 8 };
@@ -36,6 +35,21 @@ const char *repair_cause_text(enum repair_cause cause)
     return "unknown";
 }
 
+/* A node that does not know where its log ended must not take its journal's end for that. */
+struct repair_marker repair_marker_on_damage(struct repair_marker m, enum repair_cause cause)
+{
+    if (m.state == REPAIR_DAMAGED)
+        return (struct repair_marker){ REPAIR_DAMAGED, REPAIR_CAUSE_OPEN, m.discarded };
+    bool abstains = m.state != REPAIR_NONE && m.discarded.index == 0;
+    return (struct repair_marker){ abstains ? REPAIR_QUARANTINE : REPAIR_DAMAGED, cause,
+                                   m.discarded };
+}
+
+bool repair_marker_may_halt(const struct repair_marker *m)
+{
+    return m->state == REPAIR_DAMAGED && m->cause != REPAIR_CAUSE_OPEN && m->discarded.index == 0;
+}
+
 static enum repair_marker_err err_of(int64_t negative_errno)
 {
     return negative_errno == -ENOSPC || negative_errno == -EDQUOT ? REPAIR_MARKER_E_NOSPACE
@@ -48,46 +62,40 @@ static uint64_t checksum_of(const uint8_t *bytes, size_t size)
 }
 
 /* Earlier builds reject the longer form, and so repair the node without the position. */
-static size_t encode(uint8_t to[BYTES_MAX], const struct repair_marker *marker)
+size_t repair_marker_encode(uint8_t *to, const struct repair_marker *marker)
 {
-    size_t size = marker->discarded.index > 0 ? BYTES_MAX : REPAIR_MARKER_BYTES;
+    size_t size = marker->discarded.index > 0 ? REPAIR_MARKER_BYTES_MAX : REPAIR_MARKER_BYTES;
     ASSERT(marker->state != REPAIR_NONE);
     memcpy(to + AT_MAGIC, magic, MAGIC_BYTES);
     put_le32(to + AT_FORMAT, REPAIR_MARKER_FORMAT);
     put_le32(to + AT_STATE, marker->state);
     put_le32(to + AT_CAUSE, marker->cause);
     put_le32(to + AT_ZERO, 0);
-    put_le64(to + AT_TERM, marker->discarded.term);
-    put_le64(to + AT_INDEX, marker->discarded.index);
+    if (size > AT_TERM) {
+        put_le64(to + AT_TERM, marker->discarded.term);
+        put_le64(to + AT_INDEX, marker->discarded.index);
+    }
     put_le64(to + AT_CHECKSUM, checksum_of(to, size));
     return size;
 }
 
-void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *marker)
-{
-    uint8_t bytes[BYTES_MAX];
-    size_t size = encode(bytes, marker);
-    ASSERT(size == REPAIR_MARKER_BYTES);
-    memcpy(to, bytes, size);
-}
-
 /* An unknown cause, written by a newer version, is accepted and treated as damage. */
-static enum repair_marker_err decode(struct slice in, struct repair_marker *ret)
+enum repair_marker_err repair_marker_decode(struct slice in, struct repair_marker *ret)
 {
     *ret = (struct repair_marker){ .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_UNKNOWN };
-    if ((in.size != REPAIR_MARKER_BYTES && in.size != BYTES_MAX) ||
+    if ((in.size != REPAIR_MARKER_BYTES && in.size != REPAIR_MARKER_BYTES_MAX) ||
         memcmp(in.data + AT_MAGIC, magic, MAGIC_BYTES) != 0 ||
         get_le64(in.data + AT_CHECKSUM) != checksum_of(in.data, in.size))
         return REPAIR_MARKER_OK;
     uint32_t state = get_le32(in.data + AT_STATE);
     uint32_t cause = get_le32(in.data + AT_CAUSE);
     if (get_le32(in.data + AT_FORMAT) != REPAIR_MARKER_FORMAT || state == REPAIR_NONE ||
-        state > REPAIR_CATCH_UP)
+        state > REPAIR_DAMAGED)
         return REPAIR_MARKER_E_VERSION;
     ret->state = (enum repair_state)state;
     if (cause <= REPAIR_CAUSE_OUTVOTED)
         ret->cause = (enum repair_cause)cause;
-    if (in.size == BYTES_MAX)
+    if (in.size == REPAIR_MARKER_BYTES_MAX)
         ret->discarded = (struct raft_pos){ .term = get_le64(in.data + AT_TERM),
                                             .index = get_le64(in.data + AT_INDEX) };
     return REPAIR_MARKER_OK;
@@ -96,18 +104,18 @@ static enum repair_marker_err decode(struct slice in, struct repair_marker *ret)
 enum repair_marker_err repair_marker_load(struct io *io, int dir_fd, struct repair_marker *ret)
 {
     *ret = (struct repair_marker){ .state = REPAIR_NONE };
-    uint8_t bytes[BYTES_MAX + 1]; /* one extra byte, to reject an oversized file */
+    uint8_t bytes[REPAIR_MARKER_BYTES_MAX + 1]; /* one extra byte, to reject an oversized file */
     int64_t got = whole_file_load(io, dir_fd, REPAIR_MARKER_NAME, bytes, sizeof bytes);
     if (got == -ENOENT)
         return REPAIR_MARKER_OK;
-    return got < 0 ? REPAIR_MARKER_E_IO : decode(slice_of(bytes, (size_t)got), ret);
+    return got < 0 ? REPAIR_MARKER_E_IO : repair_marker_decode(slice_of(bytes, (size_t)got), ret);
 }
 
 enum repair_marker_err repair_marker_save(struct io *io, int dir_fd, const struct repair_marker *m)
 {
-    uint8_t bytes[BYTES_MAX];
+    uint8_t bytes[REPAIR_MARKER_BYTES_MAX];
     int err = whole_file_replace(io, dir_fd, REPAIR_MARKER_NAME, REPAIR_MARKER_TEMP,
-                                 slice_of(bytes, encode(bytes, m)));
+                                 slice_of(bytes, repair_marker_encode(bytes, m)));
     return err == 0 ? REPAIR_MARKER_OK : err_of(err);
 }
 

@@ -1,19 +1,22 @@
 /* repair_marker.h: a marker file recording that this node has lost durable data (I7).
  *
- * A repair passes through these states, in order:
- *   QUARANTINE  The store cannot be trusted. Startup calls store_quarantine, creates an empty
- *               store, opens the journal with `salvage`, and then saves CATCH_UP.
+ * A repair passes through these states, in order (raft/repair.c has the reasons):
+ *   DAMAGED     The store cannot be trusted, but nothing has been set aside for that. The node runs
+ *               halted (raft_start.is_halted) until a leader allows the repair. If it cannot
+ *               (repair_marker_may_halt), startup saves QUARANTINE with the journal's end.
+ *   QUARANTINE  Startup calls store_quarantine, creates an empty store, salvages the journal if it
+ *               does not continue that store, and then saves CATCH_UP.
  *   CATCH_UP    The store is correct but may be old, and the log may lack entries that the node
- *               has acknowledged. The node neither votes nor acknowledges entries
- *               (raft_start.awaits_repair) until it has caught up (ready.repaired), and then
- *               clears the marker. With REPAIR_CAUSE_UNVERIFIED it lacks nothing that it has
- *               acknowledged, so it may vote (server/cluster/force.c).
+ *               has acknowledged (raft_start.awaits_repair). It votes by the marker's position, or
+ *               not at all, until it has caught up, and then clears the marker. With
+ *               REPAIR_CAUSE_UNVERIFIED it lacks nothing that it has acknowledged, so it may vote
+ *               (server/cluster/force.c).
  *
  * The marker is saved before the damaged store or journal is quarantined (as store.lost or
  * journal.lost), and is cleared only after the repair is complete and those directories are
- * removed. Such a directory without a marker therefore means that the operator deleted the marker,
- * and startup puts the directory back into use. With REPAIR_CAUSE_NO_SPACE, startup deletes them
- * before it saves CATCH_UP, and the marker keeps the log's position (raft_start.discarded).
+ * removed. Such a directory without a marker therefore means that the operator deleted the marker
+ * (server/node/recover.c). With REPAIR_CAUSE_NO_SPACE, startup deletes them before it saves
+ * CATCH_UP.
  *
  * The file `repair` is little-endian and replaced atomically:
  *   0 checksum of the rest (8) | 8 magic "HFREPAIR" (8) | 16 format, 1 (4) | 20 state (4) |
@@ -30,7 +33,7 @@
 #include "base/io.h"
 #include "raft/types.h"
 
-enum { REPAIR_MARKER_BYTES = 32 }; /* without a position */
+enum { REPAIR_MARKER_BYTES = 32, REPAIR_MARKER_BYTES_MAX = 48 }; /* without and with a position */
 
 #define REPAIR_MARKER_NAME "repair"
 #define REPAIR_MARKER_TEMP "repair.new"
@@ -49,9 +52,10 @@ enum repair_state {
     REPAIR_NONE = 0, /* no marker */
     REPAIR_QUARANTINE = 1,
     REPAIR_CATCH_UP = 2,
+    REPAIR_DAMAGED = 3,
 };
 
-/* Causes are purely informational, except for UNVERIFIED, NO_SPACE and WRITE
+/* Causes are purely informational, except for OPEN, UNVERIFIED, NO_SPACE and WRITE
  * (server/node/replica/repair.h). */
 #define REPAIR_CAUSES(X)                                                                         \
     X(REPAIR_CAUSE_UNKNOWN, 0, "unknown")                                                        \
@@ -74,11 +78,20 @@ const char *repair_cause_text(enum repair_cause cause);
 struct repair_marker {
     enum repair_state state;
     enum repair_cause cause;
-    struct raft_pos discarded; /* {0, 0}: unknown */
+    struct raft_pos discarded; /* raft_start.discarded; {0, 0}: unknown, or nothing if DAMAGED */
 };
 
-/* Encodes the file's contents. state must not be REPAIR_NONE, and there must be no position. */
-void repair_marker_encode(uint8_t to[REPAIR_MARKER_BYTES], const struct repair_marker *marker);
+/* The next four are pure and async-signal-safe. */
+
+/* Returns the marker that replaces `m` when damage is found in the store. */
+struct repair_marker repair_marker_on_damage(struct repair_marker m, enum repair_cause cause);
+
+/* Whether the log is complete, and running halted has not failed before. */
+bool repair_marker_may_halt(const struct repair_marker *m);
+
+/* Encodes the file's contents, and returns their size. state must not be REPAIR_NONE. */
+size_t repair_marker_encode(uint8_t *to, const struct repair_marker *marker);
+enum repair_marker_err repair_marker_decode(struct slice in, struct repair_marker *ret) MUST_USE;
 
 /* Loads the marker, syncing it before it is relied on (I6). The state is REPAIR_NONE if the file
  * does not exist. */

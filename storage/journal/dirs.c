@@ -157,6 +157,16 @@ static int quarantine_find(struct io *io, int parent_fd, bool *ret_is_complete)
     return err;
 }
 
+enum journal_err journal_dir_open_lost(struct journal *j)
+{
+    bool is_complete;
+    int err = quarantine_find(j->io, j->parent_fd, &is_complete);
+    if (err != 0 || !is_complete)
+        return outcome(err);
+    j->dir_fd = j->io->ops->dir_open(j->io, j->parent_fd, DIR_QUARANTINE, 0);
+    return outcome(j->dir_fd < 0 ? j->dir_fd : 0);
+}
+
 enum journal_err journal_quarantine_undo(struct io *io, int parent_fd, bool *ret_undone)
 {
     int err = quarantine_find(io, parent_fd, ret_undone);

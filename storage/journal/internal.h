@@ -190,6 +190,9 @@ enum journal_err journal_grow_resume(struct journal *j) MUST_USE;
  * directory switch that was interrupted by a crash. */
 enum journal_err journal_dir_open(struct journal *j, bool create) MUST_USE;
 
+/* Opens journal.lost as j->dir_fd, which stays negative if there is none. */
+enum journal_err journal_dir_open_lost(struct journal *j) MUST_USE;
+
 /* Points j->dir_fd at a new, empty directory next to the journal. The journal's files must be
  * closed. */
 enum journal_err journal_dir_begin(struct journal *j) MUST_USE;
@@ -313,6 +316,9 @@ bool journal_hard_merge(struct raft_hard_state *hard, struct raft_hard_state oth
 /* Merges both slots into *hard in the same way. */
 bool journal_hard_merge_slots(struct raft_hard_state *hard,
                               const struct journal_slots_found *slots);
+
+/* Implements journal_find_end. */
+enum journal_err journal_recover_end(struct journal *j, struct journal_end *ret_end) MUST_USE;
 
 /* Implements journal_find_reset, syncing what it reads. */
 enum journal_err journal_recover_reset(struct journal *j, bool *ret_found, struct raft_pos *ret_pos)

@@ -332,6 +332,22 @@ enum journal_err journal_find_reset(const struct journal_options *options, bool 
     return err;
 }
 
+enum journal_err journal_find_end(const struct journal_options *options, bool is_lost,
+                                  struct journal_end *ret_end)
+{
+    *ret_end = (struct journal_end){ 0 };
+    struct journal *j = journal_new(options);
+    if (!j)
+        return JOURNAL_E_NOMEM;
+    enum journal_err err = is_lost ? journal_dir_open_lost(j) : journal_dir_open(j, false);
+    if (err == JOURNAL_OK && j->dir_fd >= 0)
+        err = journal_grow_resume(j);
+    if (err == JOURNAL_OK && j->dir_fd >= 0)
+        err = journal_recover_end(j, ret_end);
+    journal_free(j);
+    return err;
+}
+
 void journal_close_check(struct journal *j)
 {
     if (!j->closing || j->prealloc.running || j->watermark.op.busy)

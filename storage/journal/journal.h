@@ -81,8 +81,8 @@ struct journal_recovery {
  * journal keeps the valid entries that continue `flushed`, as many as fit in one batch, and
  * continues in a new generation and directory. The same happens if the store has been reset to {0,
  * 0} and the journal does not reach back that far. The node has then lost acknowledged entries, so
- * the repair marker must be durable before this call, and the node must acknowledge nothing until
- * it has caught up (I7). JOURNAL_E_CORRUPT then means that the vote may be lost too. */
+ * the repair marker must be durable before this call (I7). JOURNAL_E_CORRUPT then means that the
+ * vote may be lost too. */
 enum journal_err journal_open(struct journal **ret_j, const struct journal_options *options,
                               struct raft_pos flushed, struct journal_recovery *ret_recovery)
     MUST_USE;
@@ -97,6 +97,18 @@ enum journal_err journal_peek(const struct journal_options *options, struct raft
  * journal, or if there is damage after the reset. Blocking. */
 enum journal_err journal_find_reset(const struct journal_options *options, bool *ret_found,
                                     struct raft_pos *ret_pos) MUST_USE;
+
+struct journal_end {
+    struct raft_hard_state hard;
+    struct raft_pos pos;
+    bool is_torn; /* a later write was begun, but is not known to have been durable */
+};
+
+/* Finds where the log ends, whatever happened to the store and to earlier writes. With `is_lost`,
+ * reads journal.lost instead. The result is zero if there is no such journal, and JOURNAL_E_CORRUPT
+ * means that the newest durable write is damaged. Blocking. */
+enum journal_err journal_find_end(const struct journal_options *options, bool is_lost,
+                                  struct journal_end *ret_end) MUST_USE;
 
 /* A salvage quarantines the damaged journal as "journal.lost" until the node has recovered
  * everything from its peers.

@@ -267,10 +267,9 @@ static enum journal_err existence_check(const struct journal *j, struct journal_
     return FAIL(scan->error, JOURNAL_E_CORRUPT, "the journal is missing; %s", journal_hint);
 }
 
-/* Scans, checks and replays the journal without changing it. */
-static enum journal_err inspect(struct journal *j, struct journal_scan *scan,
-                                struct raft_pos flushed, struct journal_slots_found *ret_slots,
-                                struct journal_recovery *recovery)
+/* Finds and checks the batches after flushed_index, and the hard state. */
+static enum journal_err chain_find(struct journal *j, struct journal_scan *scan,
+                                   uint64_t flushed_index, struct journal_slots_found *ret_slots)
 {
     struct journal_slots_found found;
     enum journal_err err = journal_scan_segments(j, scan);
@@ -279,7 +278,7 @@ static enum journal_err inspect(struct journal *j, struct journal_scan *scan,
     if (err == JOURNAL_OK)
         err = journal_slots_load(&j->watermark, &found);
     if (err == JOURNAL_OK)
-        err = journal_scan_chain(j, scan, flushed.index);
+        err = journal_scan_chain(j, scan, flushed_index);
     if (err != JOURNAL_OK)
         return err;
     for (size_t i = 0; i < 2; i++)
@@ -288,11 +287,37 @@ static enum journal_err inspect(struct journal *j, struct journal_scan *scan,
     err = existence_check(j, scan);
     if (err == JOURNAL_OK)
         err = chain_check(scan);
-    if (err == JOURNAL_OK)
-        err = hard_recover(j, scan, ret_slots);
+    return err == JOURNAL_OK ? hard_recover(j, scan, ret_slots) : err;
+}
+
+/* Scans, checks and replays the journal without changing it. */
+static enum journal_err inspect(struct journal *j, struct journal_scan *scan,
+                                struct raft_pos flushed, struct journal_slots_found *ret_slots,
+                                struct journal_recovery *recovery)
+{
+    enum journal_err err = chain_find(j, scan, flushed.index, ret_slots);
     if (err == JOURNAL_OK)
         err = journal_replay(j, scan, flushed, recovery);
     return err == JOURNAL_OK ? flushed_check(j, scan, flushed) : err;
+}
+
+/* Every batch ends the log, so this recovers the journal as if the store had all that precedes the
+ * newest one. */
+enum journal_err journal_recover_end(struct journal *j, struct journal_end *ret_end)
+{
+    struct journal_recovery recovery = { 0 };
+    struct journal_scan scan = { .error = &recovery.error };
+    struct journal_slots_found slots;
+    enum journal_err err = chain_find(j, &scan, UINT64_MAX, &slots);
+    if (err == JOURNAL_OK && scan.chain_count > 0) {
+        err = journal_replay(j, &scan, scan.chain[0].header.prev, &recovery);
+        ret_end->is_torn = scan.newest_header > scan.chain[0].header.number;
+    }
+    ret_end->hard = j->hard;
+    ret_end->pos = j->last;
+    journal_recovery_done(&recovery);
+    journal_scan_done(&scan);
+    return err;
 }
 
 /* The caller switches stores based on this reset, which may be only in a cache, so sync it first

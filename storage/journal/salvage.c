@@ -1,7 +1,6 @@
 /* Rebuilds a damaged journal (I7). Acknowledged entries may be lost. The caller has already
- * recorded that durably (repair_marker.h) and acknowledges nothing until it has caught up with a
- * leader, so keeping entries only saves transferring them again. The hard state, however, must be
- * exact: a forgotten vote could elect two leaders in one term. */
+ * recorded that durably (repair_marker.h), so keeping entries only saves transferring them again.
+ * The hard state, however, must be exact: a forgotten vote could elect two leaders in one term. */
 #include <stdlib.h>
 
 #include "base/assert.h"

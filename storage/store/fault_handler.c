@@ -31,7 +31,6 @@ static _Thread_local int section_depth;
 static _Thread_local sigjmp_buf *volatile escape; /* during store_fault_handler_try */
 
 static struct store_fault_handler_options config;
-static uint8_t marker[REPAIR_MARKER_BYTES];
 static const int signals[] = { SIGSEGV, SIGBUS, SIGABRT };
 enum { SIGNALS = sizeof signals / sizeof signals[0] };
 static struct sigaction saved[SIGNALS];
@@ -184,13 +183,32 @@ static bool is_in_library(const ucontext_t *context)
 
 /* ---- signal context: async-signal-safe calls only ---- */
 
+/* A marker that cannot be read counts as a damaged one. */
+static struct repair_marker marker_read(void)
+{
+    struct repair_marker marker = { .state = REPAIR_NONE };
+    uint8_t bytes[REPAIR_MARKER_BYTES_MAX];
+    int fd = openat(config.dir_fd, REPAIR_MARKER_NAME, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT)
+        return marker;
+    ssize_t size = fd < 0 ? 0 : read(fd, bytes, sizeof bytes);
+    if (fd >= 0)
+        close(fd);
+    IGNORE(repair_marker_decode(slice_of(bytes, size > 0 ? (size_t)size : 0), &marker),
+           "it is then QUARANTINE");
+    return marker;
+}
+
 static bool marker_write(void)
 {
+    uint8_t bytes[REPAIR_MARKER_BYTES_MAX];
+    struct repair_marker marker = repair_marker_on_damage(marker_read(), REPAIR_CAUSE_FAULT);
+    size_t size = repair_marker_encode(bytes, &marker);
     int fd =
         openat(config.dir_fd, REPAIR_MARKER_TEMP, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return false;
-    bool ok = write(fd, marker, sizeof marker) == (ssize_t)sizeof marker && fsync(fd) == 0;
+    bool ok = write(fd, bytes, size) == (ssize_t)size && fsync(fd) == 0;
     close(fd);
     return ok &&
            renameat(config.dir_fd, REPAIR_MARKER_TEMP, config.dir_fd, REPAIR_MARKER_NAME) == 0 &&
@@ -281,8 +299,6 @@ bool store_fault_handler_install(const struct store_fault_handler_options *optio
     ASSERT(!atomic_load(&is_installed));
     config = *options;
     library_locate();
-    const struct repair_marker mark = { .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_FAULT };
-    repair_marker_encode(marker, &mark);
     struct sigaction action = { .sa_sigaction = on_fault, .sa_flags = SA_SIGINFO };
     sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < SIGNALS; i++)

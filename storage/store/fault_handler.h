@@ -7,9 +7,9 @@
  *     store_fault_handler_enter section, except near address 0;
  *   - an abort in such a section other than our own ASSERT, which indicates a corrupted heap;
  *   - a failed assertion in LMDB.
- * The handler durably writes the repair marker (QUARANTINE) through the directory's descriptor
- * and calls `on_fault`, which restarts or exits the process. Other signals go to the previous
- * handler.
+ * The handler durably updates the repair marker (repair_marker_on_damage) through the directory's
+ * descriptor and calls `on_fault`, which restarts or exits the process. Other signals go to the
+ * previous handler.
  *
  * Lifetime: install .. uninstall, once per process. store_open and store_close register maps
  *           whether or not the handler is installed.

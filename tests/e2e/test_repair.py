@@ -153,26 +153,34 @@ def test_a_member_that_was_down_for_long_gets_a_snapshot():
         verify_all(cluster, writers)
 
 
-@pytest.mark.parametrize("victim_count", [2, 3])
-def test_a_majority_whose_data_was_wrongly_set_aside_recovers(victim_count):
+def outgrow_the_log(cluster, leader):
+    """Afterwards neither the journal nor the log has the earlier writes, so a repair needs a snapshot."""
+    for _ in range(4):
+        for _ in range(20):
+            Rpc(leader).put(b"filler", bytes(1 << 20))
+        for node in cluster.nodes:
+            flush(node)
+
+
+def test_a_cluster_whose_data_was_wrongly_set_aside_recovers():
     """No member is left to repair them, but nothing is lost: once the `repair` file is removed, each resumes
     with its old data."""
     with Cluster(3, FAST) as cluster, loaded(cluster, writes=300) as writers:
         writers.stop()
+        outgrow_the_log(cluster, leader_of(cluster))
         for node in cluster.nodes:
             node.stop()  # flushes everything to the stores
-        victims = cluster.nodes[:victim_count]
         intact = {}
-        for node in victims:
+        for node in cluster.nodes:
             path = os.path.join(node.member_dir, "snap", "db")
             with open(path, "rb") as file:
                 intact[node] = file.read()
             damage_store(path, "meta pages")
         for node in cluster.nodes:
             node.start()
-        for node in victims:
+        for node in cluster.nodes:
             node.wait_for(DAMAGED)
-        for node in victims:
+        for node in cluster.nodes:
             node.kill()
             with open(os.path.join(node.member_dir, "store.lost", "db"), "wb") as file:
                 file.write(intact[node])
@@ -183,7 +191,7 @@ def test_a_majority_whose_data_was_wrongly_set_aside_recovers(victim_count):
         writers.run().wait(300)
         writers.stop()
         verify_all(cluster, writers)
-        for node in victims:
+        for node in cluster.nodes:
             for name in ("repair", "store.lost", "journal.lost"):
                 assert not os.path.exists(os.path.join(node.member_dir, name))
 
@@ -204,6 +212,28 @@ def test_damage_in_a_table_that_is_loaded_at_startup_is_repaired():
         stop_and_damage(node, b"damaged-role")
         node.start().wait_for(REPAIRED).wait_ready()
         assert b"a-damaged-role" in holdfastctl(node.endpoint, "role", "list").stdout
+
+
+@pytest.mark.parametrize("met_by", ["startup", "apply"])
+def test_with_one_member_down_a_damaged_member_with_the_longest_log_is_repaired(met_by):
+    with Cluster(3, [*FAST, "--scrub-interval=0s"]) as cluster:
+        damaged, behind, down = cluster.start().nodes
+
+        def put(node, *arguments):
+            wait_until(lambda: holdfastctl(node.endpoint, "put", *arguments, check=False).returncode == 0)
+
+        holdfastctl(behind.endpoint, "role", "add", "met by startup")
+        put(behind, "bad", "met by apply")
+        behind.stop()
+        put(damaged, "key", "missed")
+        down.kill()
+        stop_and_damage(damaged, f"met by {met_by}".encode())
+        damaged.start()
+        behind.start()
+        put(behind, "bad", "--ignore-value")
+        damaged.wait_for(DAMAGED).wait_for(REPAIRED).wait_ready()
+        for key, value in ("key", b"missed\n"), ("bad", b"met by apply\n"):
+            assert holdfastctl(damaged.endpoint, "get", key, "--print-value-only").stdout == value
 
 
 def test_the_scrub_repairs_cold_damage_once_the_others_can_spare_the_member():
@@ -227,11 +257,7 @@ def test_a_leader_with_cold_damage_leaves_the_repair_of_another_member_to_an_int
         leader.flags = [*leader.flags, "--leader-priority=1"]
         follower.flags = [*follower.flags, "--scrub-interval=1s"]
         Rpc(leader).put(b"cold", b"a value that nobody reads")
-        for _ in range(4):  # so that neither the journal nor the log has it, and a repair needs a snapshot
-            for _ in range(20):
-                Rpc(leader).put(b"filler", bytes(1 << 20))
-            for node in cluster.nodes:
-                flush(node)
+        outgrow_the_log(cluster, leader)
         stop_and_damage(leader, b"nobody reads")
         leader.start().wait_ready()
         wait_until(lambda: leader_of(cluster) is leader)

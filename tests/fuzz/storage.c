@@ -457,7 +457,7 @@ static void repair_marker_run(struct slice input)
     struct repair_marker mark;
     struct repair_marker again;
     if (repair_marker_load(io, root_fd, &mark) == REPAIR_MARKER_OK) {
-        ASSERT(mark.state == REPAIR_QUARANTINE || mark.state == REPAIR_CATCH_UP);
+        ASSERT(mark.state != REPAIR_NONE && mark.state <= REPAIR_DAMAGED);
         ASSERT(repair_cause_text(mark.cause) != NULL);
         ASSERT(repair_marker_save(io, root_fd, &mark) == REPAIR_MARKER_OK);
         ASSERT(repair_marker_load(io, root_fd, &again) == REPAIR_MARKER_OK);

@@ -50,6 +50,9 @@
 #ifndef REPAIRS
 #define REPAIRS 0
 #endif
+#ifndef KEEPS_POSITION
+#define KEEPS_POSITION 0 /* whether a damaged member knows where its log ended */
+#endif
 #ifndef LATE
 #define LATE 0
 #endif
@@ -68,6 +71,7 @@
 #define WITNESS_IS_NO_CHANGE  10 /* a single step may change the witness and a member */
 #define DAMAGED_MEMBER_VOTES  11 /* a member votes before it is repaired */
 #define LONE_MEMBER           12 /* a configuration may consist of one member and the witness */
+#define FORGETS_POSITION      13 /* it votes by what it has received since */
 #ifndef WEAKENED
 #define WEAKENED 0
 #endif
@@ -116,6 +120,7 @@ byte loyal;          /* the members that have not entered a later term */
 
 byte damaged = NOBODY;
 short repair_target;
+short discarded; /* with KEEPS_POSITION, the log that it has lost */
 
 /* A request that is still on its way to the witness. */
 byte late_witness, late_term, late_last_term, late_half;
@@ -327,7 +332,7 @@ inline end_elections() {
 
 inline acknowledge() {
     for (e : 0 .. ENTRIES - 1) {
-        acked[who] = acked[who] | (who != damaged && entry_term[e] == term -> log[who] & BIT(e) : 0)
+        acked[who] = acked[who] | ((who != damaged || KEEPS_POSITION) && entry_term[e] == term -> log[who] & BIT(e) : 0)
     }
     advance_commit()
 }
@@ -374,6 +379,7 @@ inline change_members() {
  * the restart if the leader is of this term, and otherwise as early as the leader's election. */
 inline damage() {
     damaged = who;
+    discarded = (KEEPS_POSITION -> log[who] : 0);
     log[who] = 0;
     repair_target = (is_leading -> leader_log : 0);
     repairs++
@@ -382,6 +388,7 @@ inline damage() {
 inline finish_repair() {
     who = damaged;
     damaged = NOBODY;
+    discarded = 0;
     repair_target = 0;
     acknowledge()
 }
@@ -407,7 +414,8 @@ inline choose(i) {
 
 #define MAY_VOTE(i)                                                                   \
     (i < MEMBERS && log[i] <= log[who] && (vote[i] == NOBODY || vote[i] == who) && \
-     (i != damaged || WEAKENED == DAMAGED_MEMBER_VOTES))
+     (i != damaged || WEAKENED == DAMAGED_MEMBER_VOTES ||                           \
+      (KEEPS_POSITION && i != who && (discarded <= log[who] || WEAKENED == FORGETS_POSITION))))
 
 inline choose_voter(i) {
     if
@@ -453,7 +461,8 @@ active proctype cluster() {
         d_step { damage(); done() }
     }
     :: d_step {
-        is_replicating && damaged != NOBODY && SUBSET(repair_target, log[damaged]) ->
+        is_replicating && damaged != NOBODY &&
+        (KEEPS_POSITION -> log[damaged] >= discarded : SUBSET(repair_target, log[damaged])) ->
         finish_repair();
         done()
     }

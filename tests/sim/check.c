@@ -286,7 +286,8 @@ void sim_check_turn(struct sim_host *h)
     check_auth_state(h, node, !v->is_known);
     check_fence(h, node);
     damage_clear_if_repaired(h, node);
-    if (node->status.role == RAFT_LEADER)
+    check_halted(h, node);
+    if (raft_status(node->raft).role == RAFT_LEADER)
         check_leader(h, node);
     bool has_changed = !v->is_known || v->role != node->status.role || v->term != node->status.term;
     check_progress(h, node, v);

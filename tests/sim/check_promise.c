@@ -36,10 +36,17 @@ static void note_vote(struct sim_promise *promise, struct sim_host *h, const str
     promise->vote = r->vote;
 }
 
+/* Whether it has discarded the acknowledged entry, but votes as if it had not. */
+static bool is_vouched_for(const struct sim_promise *promise, const struct raft *r)
+{
+    return r->awaits_repair && raft_pos_is_up_to_date(promise->acked, r->discarded);
+}
+
 static void note_match(struct sim_promise *promise, struct sim_host *h, const struct raft *r)
 {
     uint64_t term;
-    if (promise->acked.index > 0 && promise->acked.index >= r->log.start.index &&
+    if (!is_vouched_for(promise, r) && promise->acked.index > 0 &&
+        promise->acked.index >= r->log.start.index &&
         (!raft_log_term(&r->log, promise->acked.index, &term) || term != promise->acked.term))
         promise->acked = (struct raft_pos){ 0 }; /* overwritten by a later leader */
     uint64_t match = acked_match(r);
@@ -83,8 +90,8 @@ void sim_promise_on_start(struct sim_promise *promise, struct sim_host *h,
     uint64_t term;
     if (raft_repair_abstains(r) || index < r->log.start.index)
         promise->acked = (struct raft_pos){ 0 };
-    else if (r->awaits_repair && raft_pos_is_up_to_date(promise->acked, r->discarded))
-        return; /* it has discarded the entry, but votes as if it had not */
+    else if (is_vouched_for(promise, r))
+        return;
     else if (index > 0 && (!raft_log_term(&r->log, index, &term) || term != promise->acked.term))
         sim_fail(h->sim,
                  "promises: %s acknowledged %" PRIu64 " of term %" PRIu64

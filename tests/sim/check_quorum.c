@@ -180,6 +180,17 @@ void check_election(struct sim_host *h, const struct node_debug_state *node)
                  term);
 }
 
+void check_halted(struct sim_host *h, const struct node_debug_state *node)
+{
+    if (!node->raft->is_halted)
+        return;
+    if (h->damage == DAMAGE_NONE)
+        sim_fail(h->sim, "%s is halted although it was not damaged", h->name);
+    if (node->is_serving || node->is_flushing || node->status.role == RAFT_LEADER ||
+        node->newest->applied.index != store_published(node->store)->applied.index)
+        sim_fail(h->sim, "%s uses its damaged store", h->name);
+}
+
 /* ---- recording votes and durable entries ---- */
 
 static void note_vote(struct sim_host *h, struct check_member *m, const struct raft *r,

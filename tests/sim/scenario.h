@@ -22,6 +22,7 @@ extern const struct scenario scenarios_of_reads[];
 extern const struct scenario scenarios_of_elections[];
 extern const struct scenario scenarios_of_disks[];
 extern const struct scenario scenarios_of_stale_disks[];
+extern const struct scenario scenarios_of_damage[];
 extern const struct scenario scenarios_of_storage[];
 extern const struct scenario scenarios_of_members[];
 extern const struct scenario scenarios_of_spares[];

@@ -137,7 +137,7 @@ static bool rot(struct scenario_run *s, uint32_t node, uint64_t flushed)
 static bool awaits_repair(struct scenario_run *s, uint32_t node)
 {
     const struct node_debug_state *n = sim_host_inspect(scenario_host(s, node));
-    return n && raft_awaits_repair(n->raft);
+    return n && node_log_awaits_repair(n->node);
 }
 
 /* Checks that an isolated member remembers that it is damaged across repeated restarts. */
@@ -159,8 +159,8 @@ static bool stays_damaged(struct scenario_run *s, uint32_t node)
     return true;
 }
 
-/* The member detects the damage at startup. It may not vote until the leader has resent everything
- * that it ever acknowledged. It then rejoins automatically (I7), without an election. */
+/* The member detects the damage at startup. Once the leader has resent everything that it ever
+ * acknowledged, it rejoins automatically (I7), without an election. */
 static void test_bit_rot(struct scenario_run *s)
 {
     uint32_t leader = start_and_write(s);
@@ -182,6 +182,20 @@ static void test_bit_rot(struct scenario_run *s)
                     "%s rejoined without a repair", scenario_host(s, damaged)->name);
     sim_host_kill(scenario_host(s, leader)); /* now the repaired member's vote counts again */
     scenario_put(s, scenario_leader_except(s, leader), "key", "with the repaired one");
+}
+
+/* The newest write is intact, so the member knows where its log ended. */
+static void test_bit_rot_one_down(struct scenario_run *s)
+{
+    uint32_t leader = start_and_write(s);
+    uint32_t damaged = scenario_other(s, leader, leader);
+    uint64_t flushed = kill_with_tail(s, damaged, leader);
+    if (flushed == UINT64_MAX || !rot(s, damaged, flushed))
+        return;
+    scenario_put(s, leader, "key", "without the damaged one");
+    sim_host_kill(scenario_host(s, leader));
+    scenario_start_node(s, damaged);
+    scenario_put(s, scenario_leader_except(s, leader), "key", "with its vote");
 }
 
 /* Simulates a row that fails verification on a running member. */
@@ -242,9 +256,8 @@ static void mark_remove(struct scenario_run *s, uint32_t node)
     h->damage = DAMAGE_NONE;
 }
 
-/* All members believe their stores to be damaged at the same time. Each sets its data aside,
- * leaving no member to repair from. Once their marks are removed, they must recover every
- * acknowledged write. */
+/* All members believe their stores to be damaged at the same time. Each halts, leaving no member
+ * to repair from. Once their marks are removed, they must recover every acknowledged write. */
 static void test_quarantined_majority(struct scenario_run *s)
 {
     scenario_start(s);
@@ -390,6 +403,8 @@ const struct scenario scenarios_of_disks[] = {
       test_damage_during_repair, 0 },
     { "quarantined-majority", "a majority that has set its data aside can be brought back",
       test_quarantined_majority, 0 },
+    { "bit-rot-one-down", "a member keeps its vote if only older journal writes are damaged",
+      test_bit_rot_one_down, 0 },
     { "bit-rot-single-member", "a single member reports bit rot and exits",
       test_bit_rot_single_member, 1 },
     { "quiet-flush", "a write reaches the store within a minute", test_quiet_flush, 1 },

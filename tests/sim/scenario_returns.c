@@ -5,6 +5,7 @@
 #include "server/backup/format/timelines.h"
 #include "server/members/epoch.h"
 #include "server/node/inspect.h"
+#include "server/node/replica/repair.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
@@ -148,7 +149,7 @@ static void test_partial_log(struct scenario_run *s)
 static bool awaits_repair(const struct sim_host *h)
 {
     const struct node_debug_state *w = sim_host_inspect(h);
-    return w && raft_awaits_repair(w->raft) && !start_is_read_only(&w->options->start);
+    return w && node_log_awaits_repair(w->node) && !start_is_read_only(&w->options->start);
 }
 
 /* It still reaches the repository. */
@@ -160,8 +161,9 @@ static void host_isolate(struct scenario_run *s, const struct sim_host *h)
     }
 }
 
-/* Leaves the member isolated, so that it is not repaired. */
-static void store_lose(struct scenario_run *s, uint32_t node)
+/* Leaves the member isolated, so that it is not repaired. Unless it halts, it sets its store aside
+ * without a log position. */
+static void store_damage(struct scenario_run *s, uint32_t node, bool halts)
 {
     struct sim_host *h = scenario_host(s, node);
     if (scenario_has_failed(s))
@@ -169,11 +171,19 @@ static void store_lose(struct scenario_run *s, uint32_t node)
     host_isolate(s, h);
     h->damage = DAMAGE_STORE;
     struct sim_proc *before = sim_proc_enter(h->proc);
-    node_fail_store(sim_host_node(h), sim_host_inspect(h)->kv, KV_E_CORRUPT);
+    if (halts)
+        node_fail_store(sim_host_node(h), sim_host_inspect(h)->kv, KV_E_CORRUPT);
+    else
+        node_fail_diverged(sim_host_node(h));
     sim_proc_enter(before);
     sim_proc_wake(h->proc, s->sim->now_us);
     scenario_advance(s, IDLE_MS);
     scenario_expect(s, awaits_repair(h), "%s is not a member that awaits repair", h->name);
+}
+
+static void store_lose(struct scenario_run *s, uint32_t node)
+{
+    store_damage(s, node, s->sim->options.seed % 2);
 }
 
 /* Unlike an initial member, an added one cannot take a membership from its flags. */
@@ -348,7 +358,7 @@ static struct region *promoted_without_store_find(struct scenario_run *s,
     struct region *region = regions_begin(s, false);
     fail_over(s, region);
     scenario_wait_region(s, region, is_followed, "the new cluster was not archived");
-    store_lose(s, NODES);
+    store_damage(s, NODES, false);
     timeline_add(s, NODES, describe);
     scenario_advance(s, IDLE_MS);
     return region;
@@ -430,7 +440,8 @@ static void force_and_grow(struct scenario_run *s)
 
 static bool victim_is_refilling(struct scenario_run *s)
 {
-    return awaits_repair(scenario_host(s, VICTIM)) && raft_last_pos(victim(s)->raft).index > 0;
+    return awaits_repair(scenario_host(s, VICTIM)) && raft_awaits_repair(victim(s)->raft) &&
+           raft_last_pos(victim(s)->raft).index > 0;
 }
 
 /* The repair stops at an entry from before the forced restart, which already lists the member. */

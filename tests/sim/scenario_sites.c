@@ -409,6 +409,26 @@ static void test_damaged_store(struct scenario_run *s)
     wait_tolerant(s);
 }
 
+/* The witness refuses the member that has missed a write, which only the damaged one has. */
+static void test_damaged_half(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    struct sim_host *h = scenario_host(s, leader);
+    site_power_off(s, 1 - leader);
+    scenario_put(s, expect_continues(s, leader, SITE_LOST_MS), "key", "alone");
+    if (scenario_has_failed(s))
+        return;
+    h->damage = DAMAGE_STORE;
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    node_fail_store(sim_host_node(h), NULL, KV_E_CORRUPT);
+    sim_proc_enter(before);
+    sim_proc_wake(h->proc, s->sim->now_us);
+    site_start(s, 1 - leader);
+    expect_continues(s, 1 - leader, LONG_MS);
+    wait_tolerant(s);
+    expect_value(s, leader, "alone");
+}
+
 /* As in a rolling restart, one member is stopped as soon as the other is ready. */
 static void test_ready_means_tolerant(struct scenario_run *s)
 {
@@ -476,6 +496,7 @@ const struct scenario scenarios_of_sites[] = {
     { "site-killed", "a member quickly notices that the other was killed", test_member_killed, 2 },
     { "site-damaged", "the witness lets one of two members repair its store", test_damaged_store,
       2 },
+    { "site-damaged-half", "a damaged member passes on what it wrote alone", test_damaged_half, 2 },
     { "site-link", "the leader's site wins when the link breaks", test_link_broken, 2 },
     { "site-link-4", "the same with two members per site", test_link_broken, 4 },
     { "site-half-lost", "a site that has missed writes is refused", test_half_lost, 2 },

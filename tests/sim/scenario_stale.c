@@ -136,6 +136,7 @@ static uint32_t fall_behind(struct scenario_run *s, uint32_t count)
     }
     scenario_start(s);
     uint32_t leader = scenario_leader(s);
+    scenario_reconnect(s);
     scenario_put(s, leader, "key", "value");
     for (uint32_t i = 1; i <= count && !scenario_has_failed(s); i++) {
         scenario_restart_flushed(s, (leader + i) % nodes);
@@ -236,9 +237,14 @@ static void test_half_full_crashes(struct scenario_run *s)
     scenario_heal(s);
 }
 
-/* The store that a repair has set aside takes the space. That member does not know its position. */
+/* The store that a repair has set aside takes the space. The first writes make sure that the
+ * journal alone cannot repair the member. */
 static void test_half_full_repair(struct scenario_run *s)
 {
+    scenario_start(s);
+    scenario_write_bulk(s, scenario_leader(s));
+    for (uint32_t i = 0; i < 3; i++)
+        sim_host_kill(scenario_host(s, i));
     uint32_t leader = fall_behind(s, 1);
     struct sim_host *h = scenario_host(s, (leader + 1) % 3);
     char path[PATH_MAX];
@@ -249,7 +255,7 @@ static void test_half_full_repair(struct scenario_run *s)
     scenario_start_node(s, h->index);
     scenario_wait_exit(s, h->index, EXIT_CODE_REPAIR);
     if (!scenario_has_failed(s) && scenario_expect(s, sim_host_start(h), "it does not start"))
-        scenario_expect(s, raft_vote_pos(sim_host_inspect(h)->raft).index == 0, "it votes");
+        scenario_expect(s, raft_vote_pos(sim_host_inspect(h)->raft).index > 0, "it abstains");
     scenario_heal(s);
 }
 

@@ -121,6 +121,7 @@ enum exit_code node_core_recover(struct node *node, const struct store_state *st
         .term_starts = state->term_starts,
         .term_start_count = state->term_start_count,
         .now_ms = io_now_ms(node->io),
+        .is_halted = node_is_halted(node),
         .awaits_repair = awaits_repair,
         .discarded = node->repair.discarded,
         .campaign_floor =
@@ -162,6 +163,10 @@ static void on_status(struct node *node, const struct raft_status *status)
 {
     struct raft_status before = node->status;
     node->status = *status;
+    /* A leader's duties, such as leases and the archive, depend on its state, so the modules never
+     * learn that a halted member leads. */
+    if (status->role == RAFT_LEADER && node_is_halted(node))
+        node->status = (struct raft_status){ .role = RAFT_CANDIDATE, .term = status->term };
     LOG_INFOF("raft role", log_text("role", role_name(status->role)),
               log_number("term", status->term), log_id("leader", status->leader),
               log_text("leader-name", node_config_name(node, status->leader)));
@@ -169,7 +174,7 @@ static void on_status(struct node *node, const struct raft_status *status)
         node->requests.leader_was_lost = true;
         node->reads.leader_was_lost = true;
     }
-    if (status->leader != 0 && status->leader != before.leader)
+    if (node->status.leader != 0 && status->leader != before.leader)
         node->counters.leader_changes++;
     node->effects->on_status(node, &before);
 }

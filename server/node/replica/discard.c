@@ -36,8 +36,9 @@ bool node_discard_is_allowed(const struct node *node, uint64_t member)
            raft_can_spare(node->raft, member);
 }
 
-/* One of two voters can be spared if the witness can take its place. */
-bool node_discard_allow_repair(struct node *node, uint64_t member)
+/* One of two voters can be spared if the witness can take its place. A halted member flushes
+ * nothing, so it would soon stop acknowledging entries anyway. */
+bool node_discard_allow_repair(struct node *node, uint64_t member, bool is_halted)
 {
     const struct membership *m = &node->membership;
     uint32_t voters = 0;
@@ -52,7 +53,7 @@ bool node_discard_allow_repair(struct node *node, uint64_t member)
     bool has_witness = voters == 2 && node_witness_status(node).is_usable;
     if (another_has_permit(node, member) || member == node->identity.member_id ||
         node_is_damaged(node) || node_trust(node) != NODE_TRUSTED ||
-        !(has_witness || raft_can_spare(node->raft, member)))
+        !(is_halted || has_witness || raft_can_spare(node->raft, member)))
         return false;
     node->discard_permit = (struct discard_permit){ member, permit_end_ms(node) };
     return true;

@@ -24,7 +24,7 @@ bool node_discard_is_allowed(const struct node *node, uint64_t member);
 
 /* Grants the same permit to a member that wants to give up its store for a repair. This leader must
  * be fit to send it a snapshot, and no other member may be under repair. */
-bool node_discard_allow_repair(struct node *node, uint64_t member);
+bool node_discard_allow_repair(struct node *node, uint64_t member, bool is_halted);
 
 /* ---- the receiver ---- */
 

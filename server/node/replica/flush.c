@@ -511,7 +511,7 @@ static void reclaim_journal_space(struct node *node)
  * partly applied entry is complete. */
 static bool flush_is_blocked(const struct node *node)
 {
-    return node->is_closing || !work_may_start(&node->work, WORK_FLUSH) ||
+    return node->is_closing || node_is_halted(node) || !work_may_start(&node->work, WORK_FLUSH) ||
            (machine_has_partial_entry(node->machine) && !pending_is_due(node));
 }
 

@@ -162,7 +162,7 @@ enum node_trust node_trust(const struct node *node)
 
 bool node_is_damaged(const struct node *node)
 {
-    return node->store && store_is_damaged(node->store);
+    return node_is_halted(node) || (node->store && store_is_damaged(node->store));
 }
 
 bool node_must_hand_over(const struct node *node)

@@ -34,5 +34,5 @@ struct raft_config_at node_log_config(const struct node *node)
 
 bool node_log_awaits_repair(const struct node *node)
 {
-    return raft_awaits_repair(node->raft);
+    return raft_awaits_repair(node->raft) || node_is_halted(node);
 }

@@ -592,6 +592,8 @@ void node_propose_queued(struct node *node, bool is_blocked)
         lead_proposals(node, is_blocked);
         return;
     }
+    if (node_is_halted(node) && raft_status(node->raft).role == RAFT_LEADER)
+        node_propose_has_noop(node); /* its only entry; node->status hides that it leads */
     node->propose->query_count = 0;
     if (!list_is_empty(&node->propose->forwarded))
         forwarded_refuse_all(node, PEER_REFUSED_NOT_LEADER);

@@ -64,7 +64,7 @@ static void mark_done(struct io_job *job)
                            node->repairing->text.message);
 }
 
-static void fail_marked(struct node *node, enum repair_cause cause, const char *what,
+static void fail_marked(struct node *node, struct repair_marker marker, const char *what,
                         const char *why)
 {
     if (node->has_failed)
@@ -76,7 +76,7 @@ static void fail_marked(struct node *node, enum repair_cause cause, const char *
     node->has_failed = true; /* stop all output now, before the marker is written */
     error_set(&node->repairing->text,
               "%s: %s; restarting this node to repair its data from the other members", what, why);
-    node->repair = (struct repair_marker){ .state = REPAIR_QUARANTINE, .cause = cause };
+    node->repair = marker;
     if (!node->repairing->is_saving)
         job_begin(node, mark_run, mark_done); /* otherwise clear_done starts it */
 }
@@ -106,19 +106,24 @@ enum etcd_error node_read_error(struct node *node, const struct kv *kv, enum kv_
 
 void node_fail_damaged(struct node *node, const char *what, const char *why)
 {
-    fail_marked(node, REPAIR_CAUSE_ROW, what, why);
+    fail_marked(node, repair_marker_on_damage(node->repair, REPAIR_CAUSE_ROW), what, why);
 }
 
-void node_fail_outvoted(struct node *node)
+/* The node acknowledges nothing beyond that position, because it stops at once. */
+void node_fail_for_repair(struct node *node, enum repair_cause cause)
 {
-    fail_marked(node, REPAIR_CAUSE_OUTVOTED, "this member is corrupt",
-                repair_cause_text(REPAIR_CAUSE_OUTVOTED));
+    struct repair_marker marker = { .state = REPAIR_QUARANTINE, .cause = cause };
+    if (!node->new_cluster_due)
+        marker.discarded = raft_vote_pos(node->raft);
+    fail_marked(node, marker, "the leader allows this member to give up its store",
+                repair_cause_text(cause));
 }
 
 void node_fail_diverged(struct node *node)
 {
-    fail_marked(node, REPAIR_CAUSE_DIVERGED, "the new cluster started without this standby",
-                repair_cause_text(REPAIR_CAUSE_DIVERGED));
+    struct repair_marker marker = { .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_DIVERGED };
+    fail_marked(node, marker, "the new cluster started without this standby",
+                repair_cause_text(marker.cause));
 }
 
 /* ---- continuing despite damage ---- */
@@ -206,8 +211,8 @@ bool node_repair_is_needed(const struct node *node)
            (node->repair.cause != REPAIR_CAUSE_UNVERIFIED || is_sole_member);
 }
 
-/* Remove the old data before the marker, or the next start could reinstate that data. This node
- * does not vote while the marker exists, so reverting to an older state is harmless until then. */
+/* Remove the old data before the marker, or the next start would take the marker for deleted by
+ * an operator. */
 static void clear_run(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
@@ -220,7 +225,7 @@ static void clear_done(struct io_job *job)
 {
     struct node *node = LIST_ENTRY(job, struct node_repair, job)->node;
     job_end(node);
-    if (node->has_failed && node->repair.state == REPAIR_QUARANTINE) {
+    if (node->has_failed && node->repair.state != REPAIR_CATCH_UP) {
         job_begin(node, mark_run, mark_done); /* damage was found in the meantime */
         return;
     }
@@ -229,7 +234,7 @@ static void clear_done(struct io_job *job)
                   repair_marker_strerror(node->repairing->err));
         return;
     }
-    node->repair.state = REPAIR_NONE;
+    node->repair = (struct repair_marker){ .state = REPAIR_NONE, .cause = node->repair.cause };
     node->repairing->is_finished = true;
 }
 

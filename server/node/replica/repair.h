@@ -4,16 +4,17 @@
 #define SERVER_NODE_REPLICA_REPAIR_H
 
 #include "server/node/replica/module.h"
+#include "storage/disk/repair_marker.h"
 
-/* Stops the node because a row of the store is damaged, and marks it so that the next start copies
- * all data from the other members. Without other voters, it only stops. */
+/* Restarts the node because it cannot go on with its damaged store. It then runs halted, with its
+ * log, until server/cluster/scrub.h starts the repair. Without other voters, it only stops. */
 void node_fail_damaged(struct node *node, const char *what, const char *why);
 
-/* Like node_fail_damaged, once a majority agrees on another state hash. */
-void node_fail_outvoted(struct node *node);
+/* Restarts the node without its data, once the leader allows that. It keeps its log position. */
+void node_fail_for_repair(struct node *node, enum repair_cause cause);
 
-/* Like node_fail_damaged, for a store that holds entries of a previous cluster that the current one
- * lacks. */
+/* Restarts the node without its data, which holds entries of a previous cluster that the current
+ * one lacks. */
 void node_fail_diverged(struct node *node);
 
 /* Reports that a read has met damage. That marks the store, and leaves the repair to
@@ -35,7 +36,7 @@ bool node_write_meets_damage(struct node *node, struct slice command);
 void node_fail_entry(struct node *node, struct raft_pos pos, const char *what, const char *why);
 void node_fail_flush(struct node *node, const char *what, const char *why);
 
-/* Whether the node may have lost entries that it acknowledged, and so must not vote. */
+/* Whether the node is halted, or may have lost entries that it acknowledged. */
 bool node_repair_is_needed(const struct node *node);
 
 /* Call once Raft has recovered all data. Removes the data that was set aside, then the marker, and

@@ -138,6 +138,12 @@ static inline bool node_is_read_only(const struct node *node)
     return start_is_read_only(&node->options.start);
 }
 
+/* Whether the node keeps a damaged store, which it must neither change nor serve from. */
+static inline bool node_is_halted(const struct node *node)
+{
+    return node->repair.state == REPAIR_DAMAGED;
+}
+
 static inline const struct membership *node_promoted_group(const struct node *node)
 {
     return start_promoted_group(&node->options.start);

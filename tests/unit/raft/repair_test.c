@@ -132,7 +132,7 @@ Test(raft_repair, an_old_heartbeat_sets_no_target)
     cr_assert(rig.ready.repair_caught_up, "the first target counts");
     rig_tick(&rig, 1);
     cr_assert_not(rig.ready.repair_caught_up, "reported once");
-    cr_assert(raft_awaits_repair(rig.raft), "the data that was set aside may still be used");
+    cr_assert(raft_awaits_repair(rig.raft), "the repair marker still exists");
     heartbeat(&rig, 3, 7, id);
     cr_assert_eq(repair_id_of(&rig), id);
     cr_assert_eq(rig_step(&rig, (struct raft_event){ .type = RAFT_EV_REPAIRED }), RAFT_OK);
@@ -213,6 +213,81 @@ Test(raft_repair, node_still_requests_read_indexes)
     heartbeat(&rig, 3, 9, 0);
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_READ, .read = { 5 } });
     cr_assert_not_null(rig_message(&rig, RAFT_MSG_READ_INDEX, 2));
+    rig_close(&rig);
+}
+
+/* ---- the halted node ---- */
+
+/* A node in term 1 whose three entries are committed. */
+static struct rig halted(void)
+{
+    struct rig rig = rig_defaults();
+    rig.start.hard = (struct raft_hard_state){ .term = 1, .commit = 3 };
+    rig.start.is_halted = true;
+    rig_open(&rig, "111");
+    rig_tick(&rig, 0);
+    return rig;
+}
+
+Test(raft_repair, a_halted_node_acknowledges_but_applies_nothing)
+{
+    struct rig rig = halted();
+    rig_append(&rig, 1, (struct raft_pos){ 1, 3 }, "1", 4, 10);
+    rig_durable(&rig);
+    const struct raft_msg *m = rig_message(&rig, RAFT_MSG_APPEND_RESULT, 2);
+    cr_assert(m->append_result.match == 4 && m->append_result.repair_id == 0);
+    cr_assert_eq(rig.commit_seen, 0);
+    rig_close(&rig);
+}
+
+Test(raft_repair, a_halted_node_campaigns_only_after_refusing_a_shorter_log)
+{
+    struct rig rig = halted();
+    cr_assert(grants(&rig, (struct raft_pos){ 1, 3 }));
+    rig_tick(&rig, 1000);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    cr_assert_not(grants(&rig, (struct raft_pos){ 1, 2 }));
+    rig_tick(&rig, 1000);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE);
+    heartbeat(&rig, 2, 4, 0);
+    rig_tick(&rig, 1000);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER, "another member could be elected");
+    rig_close(&rig);
+}
+
+Test(raft_repair, a_halted_leader_only_passes_on_its_log)
+{
+    struct rig rig = halted();
+    cr_assert_not(grants(&rig, (struct raft_pos){ 1, 2 }));
+    rig_elect(&rig);
+    cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_E_FULL);
+    rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_READ_INDEX, .term = 2 });
+    cr_assert(rig_message(&rig, RAFT_MSG_READ_INDEX_RESULT, 2)->read_index_result.refused);
+    rig_accept(&rig, 2, 3);
+    cr_assert_eq(raft_transferee(rig.raft), 0, "it lacks the NOOP");
+    rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT_RESULT,
+                                         .term = 2,
+                                         .heartbeat_result = { .is_damaged = true } });
+    rig_accept(&rig, 2, 4);
+    cr_assert_not_null(rig_message(&rig, RAFT_MSG_TIMEOUT_NOW, 2));
+    rig_accept(&rig, 3, 4);
+    cr_assert_not_null(rig_message(&rig, RAFT_MSG_TIMEOUT_NOW, 3), "an intact member is preferred");
+    rig_close(&rig);
+}
+
+Test(raft_repair, a_halted_leader_sends_no_snapshot)
+{
+    struct rig rig = rig_defaults();
+    rig.start.hard = (struct raft_hard_state){ .term = 1 };
+    rig.start.log_start = rig.start.flushed = (struct raft_pos){ 1, 5 };
+    rig.start.is_halted = true;
+    rig_open(&rig, "");
+    cr_assert_not(grants(&rig, (struct raft_pos){ 1, 2 }));
+    rig_elect(&rig);
+    rig_reject(&rig, 2, 5, (struct raft_pos){ 1, 2 });
+    struct raft_member_progress progress;
+    cr_assert(raft_member_progress(rig.raft, 2, &progress) && progress.needs_snapshot);
+    cr_assert_eq(rig.ready.snapshot_count, 0);
     rig_close(&rig);
 }
 

@@ -437,3 +437,25 @@ Test(raft_witness, a_site_that_receives_only_heartbeats_counts_as_lost)
         cluster_free(c);
     }
 }
+
+Test(raft_witness, a_leader_tries_once_to_continue_without_a_member_under_repair)
+{
+    struct rig rig = rig_defaults();
+    rig.start.config.member_count = 2;
+    rig.start.config.witness = (struct raft_member){ 9, RAFT_VOTER };
+    rig.start.hard = (struct raft_hard_state){ .term = 1 };
+    rig.start.log_start = rig.start.flushed = (struct raft_pos){ 1, 5 };
+    rig_open(&rig, "");
+    for (int attempt = 0; attempt < 2; attempt++) {
+        rig_elect(&rig);
+        rig_reject(&rig, 2, 5, (struct raft_pos){ 0, 0 });
+        rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT_RESULT,
+                                             .term = raft_status(rig.raft).term,
+                                             .heartbeat_result = { .is_damaged = true } });
+        rig_tick(&rig, 1);
+        cr_assert_eq(raft_status(rig.raft).role, attempt == 0 ? RAFT_CANDIDATE : RAFT_LEADER);
+        rig_durable(&rig);
+        rig_tick(&rig, 10000);
+    }
+    rig_close(&rig);
+}

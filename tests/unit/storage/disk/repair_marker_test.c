@@ -89,7 +89,21 @@ Test(repair_marker, keeps_the_position_of_a_discarded_log)
     cr_assert_eq(load().cause, REPAIR_CAUSE_NO_SPACE);
     cr_assert(load().discarded.term == 7 && load().discarded.index == 1000);
     cr_assert_eq(repair_marker_save(io, root_fd, &lost), REPAIR_MARKER_OK);
-    cr_assert_eq(load().discarded.index, 0, "later damage makes it unknown");
+    cr_assert_eq(load().discarded.index, 0);
+}
+
+Test(repair_marker, only_a_node_with_its_whole_log_halts)
+{
+    struct repair_marker m = repair_marker_on_damage(load(), REPAIR_CAUSE_FAULT);
+    cr_assert(repair_marker_may_halt(&m));
+    m = repair_marker_on_damage(m, REPAIR_CAUSE_FAULT);
+    cr_assert(m.state == REPAIR_DAMAGED && !repair_marker_may_halt(&m), "no crash loop");
+    m = repair_marker_on_damage(catch_up, REPAIR_CAUSE_FAULT);
+    cr_assert_eq(m.state, REPAIR_QUARANTINE, "its journal does not show what it has acknowledged");
+    m = (struct repair_marker){ REPAIR_CATCH_UP, REPAIR_CAUSE_ROW, { 7, 1000 } };
+    m = repair_marker_on_damage(m, REPAIR_CAUSE_FAULT);
+    cr_assert(m.state == REPAIR_DAMAGED && m.discarded.index == 1000 &&
+              !repair_marker_may_halt(&m));
 }
 
 static void file_write(const uint8_t *bytes, size_t size)
@@ -123,7 +137,7 @@ Test(repair_marker, damaged_mark_means_the_store_is_lost)
 Test(repair_marker, reports_a_newer_version)
 {
     static const size_t at[] = { 16, 20, 20 };
-    static const uint32_t values[] = { 2, 3, 0 };
+    static const uint32_t values[] = { 2, 4, 0 };
     for (size_t i = 0; i < 3; i++) {
         uint8_t bytes[REPAIR_MARKER_BYTES];
         memcpy(bytes, golden, sizeof bytes);

@@ -71,6 +71,25 @@ static void expect_usable(struct journal_rig *rig)
     cr_assert_eq(journal_rig_open(rig), JOURNAL_OK, "%s", rig->recovery.error.message);
 }
 
+Test(journal_salvage, the_end_is_known_unless_the_newest_write_is_damaged)
+{
+    for (uint64_t batch = 0; batch < BATCHES; batch++) {
+        struct journal_rig *rig = journal_rig_filled(1 + batch);
+        struct journal_end end;
+        fake_disk_flip(fake_io_disk(rig->fake), journal_rig_segment_path(1), batch_at(batch) + 777,
+                       8);
+        enum journal_err err = journal_find_end(&rig->options, false, &end);
+        cr_assert_eq(err, batch == BATCHES - 1 ? JOURNAL_E_CORRUPT : JOURNAL_OK);
+        cr_assert(err != JOURNAL_OK || (end.pos.index == BATCHES && !end.is_torn));
+        cr_assert_eq(journal_find_end(&rig->options, true, &end), JOURNAL_OK);
+        cr_assert_eq(end.hard.term, 0, "nothing has been set aside");
+        cr_assert_eq(salvage(rig), JOURNAL_OK);
+        cr_assert_eq(journal_find_end(&rig->options, true, &end), err);
+        cr_assert(err != JOURNAL_OK || (end.pos.index == BATCHES && end.hard.vote == 2));
+        journal_rig_free(rig);
+    }
+}
+
 Test(journal_salvage, keeps_entries_before_a_damaged_page)
 {
     for (uint64_t page = 0; page < 3 + BATCHES * BATCH_PAGES; page++) {

@@ -86,7 +86,7 @@ static bool has_marker(void)
 {
     uint8_t got[REPAIR_MARKER_BYTES + 1];
     uint8_t expected[REPAIR_MARKER_BYTES];
-    const struct repair_marker mark = { .state = REPAIR_QUARANTINE, .cause = REPAIR_CAUSE_FAULT };
+    const struct repair_marker mark = { .state = REPAIR_DAMAGED, .cause = REPAIR_CAUSE_FAULT };
     repair_marker_encode(expected, &mark);
     int fd = openat(dir_fd, REPAIR_MARKER_NAME, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
@@ -140,6 +140,22 @@ static void truncated_read_body(void)
 Test(store_fault_handler, read_past_the_end_of_the_file_is_damage)
 {
     expect_marked(child_run(truncated_read_body));
+}
+
+Test(store_fault_handler, damage_during_a_repair_keeps_the_log_position)
+{
+    uint8_t bytes[REPAIR_MARKER_BYTES_MAX];
+    struct repair_marker marker = { REPAIR_CATCH_UP, REPAIR_CAUSE_ROW, { 7, 1000 } };
+    size_t size = repair_marker_encode(bytes, &marker);
+    int fd = openat(dir_fd, REPAIR_MARKER_NAME, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    cr_assert_eq(write(fd, bytes, size), (ssize_t)size);
+    close(fd);
+    cr_assert_eq(WEXITSTATUS(child_run(truncated_read_body)), EXIT_MARKED);
+    fd = openat(dir_fd, REPAIR_MARKER_NAME, O_RDONLY | O_CLOEXEC);
+    cr_assert_eq(read(fd, bytes, size), (ssize_t)size);
+    close(fd);
+    cr_assert_eq(repair_marker_decode(slice_of(bytes, size), &marker), REPAIR_MARKER_OK);
+    cr_assert(marker.state == REPAIR_DAMAGED && marker.discarded.index == 1000);
 }
 
 static void truncated_write_body(void)
