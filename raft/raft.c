@@ -70,7 +70,7 @@ static enum raft_err check(const struct raft *r, const struct raft_event *event)
         ASSERT(event->flushed_index <= r->log.applied);
         return RAFT_OK;
     case RAFT_EV_TRANSFER:
-        return raft_transfer_check(r, event->transfer.to);
+        return raft_transfer_check(r, event);
     case RAFT_EV_SNAPSHOT_INSTALLED:
         return raft_snapshot_check(r, event->snapshot_installed.pos,
                                    &event->snapshot_installed.config);
@@ -179,7 +179,7 @@ static void dispatch(struct raft *r, const struct raft_event *event)
         raft_on_leader_dead(r);
         return;
     case RAFT_EV_TRANSFER:
-        raft_on_transfer(r, event->transfer.to);
+        raft_on_transfer(r, event);
         return;
     case RAFT_EV_REPAIRED:
         raft_on_repaired(r);

@@ -180,9 +180,9 @@ enum raft_event_type {
     /* The leader's process has died: its port refuses connections, or a different process responds
      * there. A connection reset is not sufficient evidence. Overrides leader stickiness. */
     RAFT_EV_LEADER_DEAD,
-    /* Transfers leadership (thesis §3.10); leader only. If no new leader emerges within an election
-     * timeout, this one resumes. Fails with RAFT_E_TRANSFEREE if the target is not another voter,
-     * or if no voter is eligible. */
+    /* Transfers leadership (thesis §3.10); leader only. The leader resumes if the target takes
+     * longer than an election timeout to catch up, or then to campaign. Fails with
+     * RAFT_E_TRANSFEREE if the target is not another voter, or if no voter is eligible. */
     RAFT_EV_TRANSFER,
     /* Follows ready.repair_caught_up, once the caller has durably discarded the data that it had
      * set aside. From now on, this node is an ordinary member. */
@@ -232,7 +232,9 @@ struct raft_event {
             bool up;
         } link;
         struct {
-            uint64_t to; /* the target; 0: the most up-to-date voter */
+            uint64_t to;       /* the target; 0: the most up-to-date voter */
+            uint32_t extra_ms; /* for a slow target to catch up, beyond the election timeout */
+            bool resigns;      /* step down even if the transfer fails, or there is no target */
         } transfer;
         struct {
             uint64_t member;

@@ -171,6 +171,7 @@ struct raft {
     uint64_t transferee; /* 0: no transfer is in progress */
     bool transfer_is_sent;
     uint64_t transfer_deadline_ms;
+    bool resigns;            /* as in RAFT_EV_TRANSFER */
     uint64_t timeout_now_to; /* the last recipient of TIMEOUT_NOW in this term; 0: none */
 
     /* repair.c */
@@ -317,9 +318,8 @@ bool raft_is_leave_joint_due(const struct raft *r);
 bool raft_is_voter(const struct raft *r);
 
 /* transfer.c */
-uint64_t raft_disk_stall_ms(const struct raft *r); /* when the disk will count as stalled */
-enum raft_err raft_transfer_check(const struct raft *r, uint64_t to);
-void raft_on_transfer(struct raft *r, uint64_t to);
+enum raft_err raft_transfer_check(const struct raft *r, const struct raft_event *event);
+void raft_on_transfer(struct raft *r, const struct raft_event *event);
 void raft_on_timeout_now(struct raft *r);
 void raft_transfer_advance(struct raft *r);
 void raft_transfer_end(struct raft *r);

@@ -1,10 +1,10 @@
-/* Leadership transfer (thesis §3.10). It happens on request, when the leader is no longer a voter
- * (thesis §4.2.2), and when its disk has stalled.
+/* Leadership transfer (thesis §3.10). It happens on request, and when the leader is no longer a
+ * voter (thesis §4.2.2).
  *
  * The leader stops accepting proposals, waits for the target to catch up, and sends it TIMEOUT_NOW,
- * which makes it campaign immediately. If there is no new leader after an election timeout, the
- * leader resumes. A leader that has to resign (must_resign) becomes a follower instead, as soon as
- * it has sent TIMEOUT_NOW or given up.
+ * which makes it campaign immediately. If either step takes too long, the leader resumes. A leader
+ * that has to resign (must_resign) becomes a follower instead, as soon as it has sent TIMEOUT_NOW
+ * or given up.
  *
  * The target's vote requests set `transfer` to override leader stickiness, since all members have
  * just heard from the leader. The flag is set only in the election that the leader requested:
@@ -15,15 +15,6 @@
  * The leader itself yields only to the member to which it sent TIMEOUT_NOW. If that message arrives
  * after the leader has given up, it still starts an election, which costs time but is safe. */
 #include "raft/raft_internal.h"
-
-/* ---- stalled disks ---- */
-
-uint64_t raft_disk_stall_ms(const struct raft *r)
-{
-    if (r->seq_durable == r->seq_last)
-        return RAFT_NEVER_MS;
-    return r->disk_ms + r->options.election_timeout_ms;
-}
 
 /* ---- choosing the target ---- */
 
@@ -55,46 +46,45 @@ static uint64_t target_of(const struct raft *r, uint64_t to)
 
 /* ---- the leader ---- */
 
-enum raft_err raft_transfer_check(const struct raft *r, uint64_t to)
+enum raft_err raft_transfer_check(const struct raft *r, const struct raft_event *event)
 {
     if (r->role != RAFT_LEADER || !r->may_vote)
         return RAFT_E_NOT_LEADER;
-    return target_of(r, to) != 0 ? RAFT_OK : RAFT_E_TRANSFEREE;
+    bool has_target = target_of(r, event->transfer.to) != 0;
+    return has_target || event->transfer.resigns ? RAFT_OK : RAFT_E_TRANSFEREE;
 }
 
-static void begin(struct raft *r, uint64_t to)
+static void begin(struct raft *r, uint64_t to, uint32_t extra_ms)
 {
     r->transferee = to;
     r->transfer_is_sent = false;
-    r->transfer_deadline_ms = r->now_ms + r->options.election_timeout_ms;
+    r->transfer_deadline_ms = r->now_ms + r->options.election_timeout_ms + extra_ms;
 }
 
-void raft_on_transfer(struct raft *r, uint64_t to)
+void raft_on_transfer(struct raft *r, const struct raft_event *event)
 {
+    uint64_t to = event->transfer.to;
     uint64_t target = target_of(r, to);
     if (r->transferee == 0 || (to != 0 && r->transferee != target))
-        begin(r, target);
+        begin(r, target, event->transfer.extra_ms);
+    r->resigns |= event->transfer.resigns;
 }
 
 void raft_transfer_end(struct raft *r)
 {
     r->transferee = 0;
+    r->resigns = false;
 }
 
-/* Returns when this leader must resign because of a stalled disk. A leader that is a quorum on its
- * own keeps waiting, since no other member could replace it. */
-static uint64_t disk_limit_ms(const struct raft *r)
-{
-    return raft_quorum_is_self(r) ? RAFT_NEVER_MS : raft_disk_stall_ms(r);
-}
-
-/* Returns whether this leader's removal is committed or its disk has stalled. */
+/* Returns whether this leader's removal is committed, or it was told to resign. */
 static bool must_resign(const struct raft *r)
 {
     bool is_removed = r->config.index <= r->log.commit && !raft_is_voter(r);
-    return is_removed || r->now_ms >= disk_limit_ms(r);
+    return is_removed || r->resigns;
 }
 
+/* An entry that is proposed while the message is on its way would cost the target its election, so
+ * the deadline starts again. */
 static void send_timeout_now(struct raft *r)
 {
     const struct raft_progress *p = raft_member(r, r->transferee);
@@ -104,6 +94,7 @@ static void send_timeout_now(struct raft *r)
     raft_push_message(r, &(struct raft_msg){ .type = RAFT_MSG_TIMEOUT_NOW, .to = p->id });
     r->transfer_is_sent = true;
     r->timeout_now_to = p->id;
+    r->transfer_deadline_ms = r->now_ms + r->options.election_timeout_ms;
 }
 
 /* Called at the end of each leader step, after the appends are queued. */
@@ -111,7 +102,7 @@ void raft_transfer_advance(struct raft *r)
 {
     bool resigns = must_resign(r);
     if (resigns && r->transferee == 0 && best_voter(r) != 0)
-        begin(r, best_voter(r));
+        begin(r, best_voter(r), 0);
     if (r->transferee != 0 && r->now_ms >= r->transfer_deadline_ms)
         r->transferee = 0;
     if (r->transferee != 0)
@@ -122,7 +113,7 @@ void raft_transfer_advance(struct raft *r)
 
 uint64_t raft_transfer_deadline_ms(const struct raft *r)
 {
-    return r->transferee != 0 ? r->transfer_deadline_ms : disk_limit_ms(r);
+    return r->transferee != 0 ? r->transfer_deadline_ms : RAFT_NEVER_MS;
 }
 
 uint64_t raft_transferee(const struct raft *r)

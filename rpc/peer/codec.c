@@ -511,10 +511,12 @@ struct peer_out *peer_encode_timed_ping(const struct peer_ping *ping)
     pb.is_reply = ping->is_reply;
     pb.disk_us = ping->disk_us;
     pb.is_idle = ping->is_idle;
-    pb.n_link_ids = pb.n_link_rtts_us = pb.n_link_disks_us = ping->link_count;
+    pb.n_link_ids = pb.n_link_rtts_us = pb.n_link_disks_us = pb.n_link_peaks_us = ping->link_count;
     pb.link_ids = copy.link_ids;
     pb.link_rtts_us = copy.link_rtts_us;
     pb.link_disks_us = copy.link_disks_us;
+    pb.link_peaks_us = copy.link_peaks_us;
+    pb.disk_peak_us = ping->disk_peak_us;
     pb.move_serial = ping->move_serial;
     pb.move_wait_ms = ping->move_wait_ms;
     pb.move_left_ms = ping->move_left_ms;
@@ -525,11 +527,12 @@ struct peer_out *peer_encode_timed_ping(const struct peer_ping *ping)
 bool peer_decode_timed_ping(const Holdfastpb__Ping *pb, struct peer_ping *ret_ping)
 {
     if (pb->n_link_ids > RAFT_MEMBERS_MAX || pb->n_link_rtts_us != pb->n_link_ids ||
-        pb->n_link_disks_us != pb->n_link_ids)
+        pb->n_link_disks_us != pb->n_link_ids || pb->n_link_peaks_us != pb->n_link_ids)
         return false;
     *ret_ping = (struct peer_ping){ .seq = pb->seq,
                                     .is_reply = pb->is_reply,
                                     .disk_us = pb->disk_us,
+                                    .disk_peak_us = pb->disk_peak_us,
                                     .is_idle = pb->is_idle,
                                     .link_count = (uint32_t)pb->n_link_ids,
                                     .move_serial = pb->move_serial,
@@ -540,6 +543,7 @@ bool peer_decode_timed_ping(const Holdfastpb__Ping *pb, struct peer_ping *ret_pi
         ret_ping->link_ids[i] = pb->link_ids[i];
         ret_ping->link_rtts_us[i] = pb->link_rtts_us[i];
         ret_ping->link_disks_us[i] = pb->link_disks_us[i];
+        ret_ping->link_peaks_us[i] = pb->link_peaks_us[i];
     }
     return true;
 }

@@ -193,6 +193,8 @@ struct peer_ping {
     uint64_t link_ids[RAFT_MEMBERS_MAX];
     uint32_t link_rtts_us[RAFT_MEMBERS_MAX];
     uint32_t link_disks_us[RAFT_MEMBERS_MAX];
+    uint32_t disk_peak_us;
+    uint32_t link_peaks_us[RAFT_MEMBERS_MAX];
     uint64_t move_serial;
     uint32_t move_wait_ms;
     int64_t move_left_ms;

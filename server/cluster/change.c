@@ -15,6 +15,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/cluster/prefer.h"
+#include "server/cluster/transfer.h"
 #include "server/members/membership_change.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
@@ -302,6 +303,7 @@ static bool hand_over(struct node *node, const struct membership *next)
         return false;
     LOG_INFOF("transferring leadership before this member loses its vote",
               LOG_MEMBER(node, event.transfer.to));
+    event.transfer.extra_ms = node_transfer_extra_ms(node, event.transfer.to);
     node->change->handover_term = node->status.term;
     finish(node, ETCD_E_NOT_LEADER);
     node_step(node, &event);

@@ -43,7 +43,7 @@ static uint32_t figure_of(uint64_t us)
     return (uint32_t)min_u64(us, FIGURE_MAX_US);
 }
 
-static uint32_t percentile_us(const uint32_t samples_us[MEASURE_SAMPLES])
+static uint32_t percentile_us(const uint32_t samples_us[MEASURE_SAMPLES], uint32_t *ret_peak_us)
 {
     uint32_t top[OUTLIERS + 1] = { 0 }; /* descending */
     for (uint32_t i = 0; i < MEASURE_SAMPLES; i++) {
@@ -54,6 +54,7 @@ static uint32_t percentile_us(const uint32_t samples_us[MEASURE_SAMPLES])
             us = us > other_us ? other_us : us;
         }
     }
+    *ret_peak_us = top[0];
     return top[OUTLIERS];
 }
 
@@ -83,7 +84,8 @@ static const struct peer_ping *report_of(const struct node *node, uint64_t id)
     return link && is_recent(node, link->reported_ms) && !is_old(node, id) ? &link->report : NULL;
 }
 
-static uint32_t link_us(const struct node *node, uint64_t id, uint64_t now_us)
+static uint32_t link_us(const struct node *node, uint64_t id, uint64_t now_us,
+                        uint32_t *ret_peak_us)
 {
     const struct link *link = link_to(node, id);
     if (is_old(node, id))
@@ -95,7 +97,7 @@ static uint32_t link_us(const struct node *node, uint64_t id, uint64_t now_us)
         samples_us[i] = link->took_us[i] == UNANSWERED
                             ? figure_of(now_us - node->measure->sent_us[i])
                             : link->took_us[i];
-    return percentile_us(samples_us);
+    return percentile_us(samples_us, ret_peak_us);
 }
 
 /* A slow disk yields few samples, so the last write counts too. Without it, disks that all become
@@ -107,18 +109,18 @@ static void report_fill(const struct node *node, struct peer_ping *report)
     struct node_disk_times disk = node_persist_times(node, now_us);
     bool has_written = disk.ended_us != 0 && now_us - disk.ended_us < WINDOW_US;
     uint64_t current_us = max_u64(disk.waiting_us, has_written ? disk.took_us : 0);
-    *report = (struct peer_ping){
-        .disk_us = figure_of(max_u64(current_us, percentile_us(node->measure->writes_us))),
-        .is_idle = !has_written && disk.waiting_us == 0,
-    };
+    *report = (struct peer_ping){ .is_idle = !has_written && disk.waiting_us == 0 };
+    uint32_t usual_us = percentile_us(node->measure->writes_us, &report->disk_peak_us);
+    report->disk_us = figure_of(max_u64(current_us, usual_us));
     for (uint32_t i = 0; i < m->member_count; i++) {
         uint64_t id = m->members[i].id;
         if (id == node->identity.member_id)
             continue;
         const struct peer_ping *theirs = report_of(node, id);
-        report->link_disks_us[report->link_count] = theirs ? theirs->disk_us : 0;
-        report->link_ids[report->link_count] = id;
-        report->link_rtts_us[report->link_count++] = link_us(node, id, now_us);
+        uint32_t at = report->link_count++;
+        report->link_ids[at] = id;
+        report->link_rtts_us[at] = link_us(node, id, now_us, &report->link_peaks_us[at]);
+        report->link_disks_us[at] = theirs ? theirs->disk_us : 0;
     }
 }
 
@@ -142,6 +144,7 @@ static void matrix_add(struct placement_matrix *m, uint32_t from, const struct p
 {
     m->members[from].source = PLACEMENT_REPORTED;
     m->members[from].disk_us = figure_of(report->disk_us);
+    m->members[from].disk_peak_us = report->disk_peak_us;
     m->members[from].is_idle = report->is_idle;
     for (uint32_t i = 0; i < report->link_count; i++) {
         uint32_t us = report->link_rtts_us[i];
@@ -151,6 +154,8 @@ static void matrix_add(struct placement_matrix *m, uint32_t from, const struct p
                 continue;
             if (m->rtt_us[from][to] == PLACEMENT_UNKNOWN || us > m->rtt_us[from][to])
                 m->rtt_us[from][to] = m->rtt_us[to][from] = us;
+            if (report->link_peaks_us[i] > m->peak_us[from][to])
+                m->peak_us[from][to] = m->peak_us[to][from] = report->link_peaks_us[i];
             if (member->source == PLACEMENT_SILENT)
                 member->disk_us = figure_of(max_u64(member->disk_us, report->link_disks_us[i]));
         }
@@ -161,15 +166,18 @@ void node_measure_matrix(const struct node *node, struct placement_matrix *ret_m
 {
     const struct membership *config = node_config_current(node);
     struct placement_matrix *m = ret_matrix;
+    memset(m->peak_us, 0, sizeof m->peak_us);
     m->count = config->member_count;
     m->has_witness = config->witness.roles & RAFT_VOTER;
     m->stall_us = figure_of(1000 * (uint64_t)node->options.election_timeout_ms);
     for (uint32_t i = 0; i < m->count; i++) {
         const struct membership_member *member = &config->members[i];
+        /* The priority is published by a command, so only the applied membership has it. */
+        const struct membership_member *applied = membership_by_id(&node->membership, member->id);
         m->members[i] = (struct placement_member){
             .id = member->id,
             .votes = member->roles & RAFT_VOTER,
-            .priority = member->leader_priority,
+            .priority = applied ? applied->leader_priority : 0,
             .is_in_maintenance = member->is_in_maintenance,
             .source = is_old(node, member->id) ? PLACEMENT_OLD : PLACEMENT_SILENT,
         };
@@ -226,10 +234,14 @@ static void pings_send(struct node *node, uint64_t now_us)
             link->took_us[slot] = peer_net_send_ping(node->peers, link->id, &ping) ? UNANSWERED : 0;
 }
 
-/* Rounds are aligned to the clock, so that the checks of prefer.c share their wakeups. */
+uint64_t node_measure_next_ms(const struct node *node)
+{
+    return (io_now_ms(node->io) / MEASURE_INTERVAL_MS + 1) * MEASURE_INTERVAL_MS;
+}
+
 static void schedule(struct node *node)
 {
-    uint64_t at_ms = (io_now_ms(node->io) / MEASURE_INTERVAL_MS + 1) * MEASURE_INTERVAL_MS;
+    uint64_t at_ms = node_measure_next_ms(node);
     if (!node->is_closing && !io_timer_set(node->io, &node->measure->timer, at_ms))
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }

@@ -1,36 +1,99 @@
-/* The leader periodically checks whether another voter should lead instead. That voter must have
- * been healthy for a while; otherwise a flapping member would cause repeated leader changes. */
+/* The leader judges itself against the other voters (server/members/placement.h) at every round of
+ * measurements, and acts on a verdict once it has lasted:
+ *
+ *   its disk is hung              at once, and even without a successor
+ *   it is in maintenance          at once
+ *   a healthy majority needs it   after NEEDED_MS
+ *   anything else                 after STABLE_TIMEOUTS, and subject to may_optimise
+ *
+ * Evidence is kept for each candidate. It is lost twice as fast as it is gained, so that a lossy
+ * link is noticed, but a flapping member or a single stall is not. */
 #include "server/cluster/prefer.h"
 
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/number.h"
+#include "server/cluster/measure.h"
 #include "server/cluster/transfer.h"
 #include "server/node/replica/config.h"
+#include "server/node/replica/core.h"
 #include "server/node/replica/integrity.h"
+#include "server/node/replica/persist.h"
 #include "server/node/replica/state.h"
 
 enum {
-    CHECK_INTERVAL_MS = 500,
     STABLE_TIMEOUTS = 5, /* in election timeouts */
-    BEHIND_MAX = 1024,   /* in entries */
+    /* For measured causes. A stall stays in the figures for three seconds after it has ended. */
+    STABLE_MIN_MS = 5000,
+    NEEDED_MS = 3000, /* after a partition, one link may take this much longer to reconnect */
+    CONDITION_AFTER_MS = 1000, /* polling the condition is costly, so it waits for some evidence */
+    CHANGED_MS = 2000,         /* ends the hold of a requested transfer */
+    WAIT_MIN_MS = 30 * 1000,
+    WAIT_MAX_MS = 10 * 60 * 1000,
+    WAIT_FORGOTTEN_MS = 30 * 60 * 1000, /* after its end */
+    RETRY_MS = 1000,
+    RETRY_DOUBLINGS_MAX = 4,
+    BEHIND_MAX = 1024, /* in entries */
+    /* The delay that the leader's own load can explain (load_us). */
+    LOAD_US_PER_REQUEST = 20, /* for each request per second */
+    LOAD_REQUESTS_MAX_US = 100 * 1000,
+    LOAD_QUEUE_BYTES = 128 << 10,
+};
+
+struct evidence {
+    uint64_t better_ms; /* that the candidate should lead, for any cause */
+    uint64_t needed_ms; /* that a healthy majority needs it to */
+};
+
+/* What a requested transfer has accepted. */
+struct conditions {
+    uint64_t link_us;
+    uint64_t distance_us;
+    uint64_t disk_us;
+    uint64_t best_commit_us;
+};
+
+/* A moving average over about two seconds. */
+struct rate {
+    uint64_t total;
+    uint64_t per_s;
+};
+
+/* Starts afresh with each term. */
+struct tenure {
+    uint64_t config_index;                      /* of the matrix to which the evidence refers */
+    struct evidence evidence[RAFT_MEMBERS_MAX]; /* by position in the matrix */
+    struct rate requests;
+    struct rate peer_bytes;
+    struct conditions accepted;
+    bool is_held;        /* an operator chose this leader, and `accepted` still applies */
+    uint64_t changed_ms; /* evidence that it does not */
+    uint32_t failures;
+    uint64_t retry_ms; /* no transfer begins before this */
+    bool has_resigned;
 };
 
 struct node_prefer {
     struct node *node;
-    struct timer timer; /* runs while we lead and another member ranks higher */
-    uint64_t chosen;    /* the intended leader; 0: this member */
-    uint64_t since_ms;  /* when `chosen` last changed */
+    struct timer timer; /* runs while we lead other members */
+    struct tenure tenure;
+    uint64_t seen_serial; /* of the last move */
     struct node_transfer transfer;
     node_prefer_condition_fn *condition; /* NULL: none */
     void *condition_owner;
 };
 
-/* The member with the highest rank leads. */
-static int64_t rank(const struct membership_member *member)
-{
-    return member->is_in_maintenance ? -1 : (int64_t)member->leader_priority;
-}
+/* One check's view of the cluster. */
+struct check {
+    struct placement_matrix matrix;
+    uint32_t own; /* our position in it */
+    uint32_t eligible;
+    uint64_t load_us;
+    struct placement_verdict verdict;
+};
+
+/* ---- candidates ---- */
 
 static bool is_healthy(const struct node *node, uint64_t id)
 {
@@ -55,92 +118,334 @@ void node_prefer_set_condition(struct node *node, node_prefer_condition_fn *fn, 
     node->prefer->condition_owner = owner;
 }
 
-/* A transfer would restart the repair, and the successor may have just failed at it. */
-static bool is_repairing_member(const struct node *node)
+/* Returns false if this member is not in the configuration. */
+static bool check_begin(const struct node *node, struct check *c)
 {
-    struct raft_member_progress progress;
-    for (uint32_t i = 0; i < node->membership.member_count; i++)
-        if (raft_member_progress(node->raft, node->membership.members[i].id, &progress) &&
-            progress.active && progress.repairing)
-            return true;
-    return false;
-}
-
-static bool may_succeed(const struct node *node, const struct membership_member *own,
-                        const struct membership_member *member)
-{
-    const struct node_prefer *p = node->prefer;
-    return node_prefer_is_eligible(node, member) &&
-           (own->is_in_maintenance ||
-            (!is_repairing_member(node) &&
-             (!p->condition || p->condition(p->condition_owner, member->id))));
-}
-
-/* Returns the highest-ranking member that outranks us, or NULL. */
-static const struct membership_member *successor(const struct node *node, bool must_be_healthy)
-{
-    const struct membership *m = &node->membership;
+    const struct membership *m = node_config_current(node);
     const struct membership_member *own = membership_by_id(m, node->identity.member_id);
-    const struct membership_member *best = own;
-    for (uint32_t i = 0; own && i < m->member_count; i++) {
-        const struct membership_member *member = &m->members[i];
-        if ((member->roles & RAFT_VOTER) && rank(member) > rank(best) &&
-            (!must_be_healthy || may_succeed(node, own, member)))
-            best = member;
+    if (!own)
+        return false;
+    *c = (struct check){ .own = (uint32_t)(own - m->members) };
+    node_measure_matrix(node, &c->matrix);
+    /* An old figure counts against a candidate, but is no reason to move. */
+    if (c->matrix.members[c->own].is_idle)
+        c->matrix.members[c->own].disk_us = 0;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        c->eligible |= (uint32_t)node_prefer_is_eligible(node, &m->members[i]) << i;
+    placement_judge(&c->matrix, c->own, c->eligible, 0, &c->verdict);
+    return true;
+}
+
+bool node_prefer_serves_as_many(const struct node *node, uint64_t member)
+{
+    struct check c;
+    for (uint32_t i = 0, count = check_begin(node, &c) ? c.matrix.count : 0; i < count; i++)
+        if (c.matrix.members[i].id == member)
+            return c.verdict.scores[i].served >= c.verdict.scores[c.own].served;
+    return true;
+}
+
+/* ---- evidence ---- */
+
+static void weigh(uint64_t *evidence_ms, bool holds, uint64_t max_ms)
+{
+    *evidence_ms = holds ? min_u64(*evidence_ms + MEASURE_INTERVAL_MS, max_ms)
+                         : *evidence_ms - min_u64(*evidence_ms, 2 * MEASURE_INTERVAL_MS);
+}
+
+static uint64_t stable_ms(const struct node *node, enum placement_cause cause)
+{
+    uint64_t ms = STABLE_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
+    return cause == PLACEMENT_PRIORITY ? ms : max_u64(ms, STABLE_MIN_MS);
+}
+
+static uint64_t rate_update(struct rate *rate, uint64_t total)
+{
+    uint64_t added = rate->total != 0 && total > rate->total ? total - rate->total : 0;
+    rate->per_s = (7 * rate->per_s + added * 1000 / MEASURE_INTERVAL_MS) / 8;
+    rate->total = total;
+    return rate->per_s;
+}
+
+/* A busy leader is slower than its followers, and so would its successor be. Requests lengthen its
+ * turns, up to a limit (I10). Its own traffic can explain the whole round trip if enough of it is
+ * in flight to fill a queue. */
+static uint64_t load_us(struct node *node, uint64_t link_us)
+{
+    struct tenure *tenure = &node->prefer->tenure;
+    struct node_counters counters = node_counters(node);
+    uint64_t requests_per_s =
+        rate_update(&tenure->requests, raft_last_pos(node->raft).index + counters.reads_served);
+    uint64_t bytes_per_ms = rate_update(&tenure->peer_bytes,
+                                        counters.peers.sent_bytes + counters.peers.received_bytes) /
+                            1000;
+    bool may_be_queue = bytes_per_ms * link_us / 1000 >= LOAD_QUEUE_BYTES;
+    return min_u64(requests_per_s * LOAD_US_PER_REQUEST, LOAD_REQUESTS_MAX_US) +
+           (may_be_queue ? link_us : 0);
+}
+
+/* Judges the leader, and again without each successor that fails the condition. */
+static void judge(struct node *node, struct check *c)
+{
+    struct node_prefer *p = node->prefer;
+    struct placement_verdict *v = &c->verdict;
+    uint32_t better = 0;
+    uint32_t needed = 0;
+    for (;;) {
+        placement_judge(&c->matrix, c->own, c->eligible, c->load_us, v);
+        for (uint32_t i = 0; i < c->matrix.count; i++) {
+            bool has_cause = v->causes[i] != PLACEMENT_NONE;
+            better |= (uint32_t)has_cause << i;
+            needed |= (uint32_t)(has_cause && v->scores[i].served > v->scores[c->own].served) << i;
+        }
+        uint32_t to = v->successor;
+        if (to == c->own || v->causes[to] == PLACEMENT_MAINTENANCE || !p->condition ||
+            p->tenure.evidence[to].better_ms < CONDITION_AFTER_MS ||
+            p->condition(p->condition_owner, c->matrix.members[to].id, needed >> to & 1))
+            break;
+        c->eligible &= ~(1u << to);
     }
-    return best == own ? NULL : best;
+    for (uint32_t i = 0; i < c->matrix.count; i++) {
+        struct evidence *e = &p->tenure.evidence[i];
+        weigh(&e->better_ms, better >> i & 1, stable_ms(node, PLACEMENT_LINK));
+        weigh(&e->needed_ms, needed >> i & 1, NEEDED_MS);
+    }
+}
+
+/* ---- requested transfers ---- */
+
+static struct conditions conditions_of(const struct node *node, const struct check *c)
+{
+    struct conditions now = { .link_us = c->verdict.scores[c->own].link_us,
+                              .distance_us = node_measure_distance_us(node),
+                              .disk_us = c->matrix.members[c->own].disk_us,
+                              .best_commit_us = UINT64_MAX };
+    for (uint32_t i = 0; i < c->matrix.count; i++)
+        if (c->matrix.members[i].votes)
+            now.best_commit_us = min_u64(now.best_commit_us, c->verdict.scores[i].commit_us);
+    return now;
+}
+
+static void conditions_accept(struct node *node)
+{
+    struct check c;
+    if (check_begin(node, &c))
+        node->prefer->tenure.accepted = conditions_of(node, &c);
+    node->prefer->tenure.changed_ms = 0;
+}
+
+static bool differs(uint64_t a_us, uint64_t b_us)
+{
+    return placement_is_slower(a_us, b_us) || placement_is_slower(b_us, a_us);
+}
+
+/* The record of the request may arrive after the election that it caused. */
+static void hold_update(struct node *node, const struct check *c)
+{
+    struct node_prefer *p = node->prefer;
+    const struct node_last_move *move = node_measure_last_move(node);
+    if (move->serial != p->seen_serial)
+        p->tenure.is_held = move->requested_to == node->identity.member_id &&
+                            io_now_ms(node->io) < move->until_ms + WAIT_MIN_MS;
+    p->seen_serial = move->serial;
+    const struct conditions *then = &p->tenure.accepted;
+    struct conditions now = conditions_of(node, c);
+    bool has_changed = differs(now.link_us, then->link_us) ||
+                       differs(now.distance_us, then->distance_us) ||
+                       (!c->matrix.members[c->own].is_idle &&
+                        (differs(now.disk_us, then->disk_us) ||
+                         placement_is_slower(then->best_commit_us, now.best_commit_us)));
+    weigh(&p->tenure.changed_ms, has_changed, CHANGED_MS);
+    p->tenure.is_held &= p->tenure.changed_ms < CHANGED_MS;
+}
+
+void node_prefer_on_request(struct node *node, uint64_t to)
+{
+    if (node->status.role != RAFT_LEADER || !membership_by_id(node_config_current(node), to))
+        return;
+    struct node_last_move *move = node_measure_last_move(node);
+    *move = (struct node_last_move){ .serial = move->serial + 1,
+                                     .until_ms = io_now_ms(node->io),
+                                     .requested_to = to };
+    if (to == node->identity.member_id)
+        conditions_accept(node);
+}
+
+/* ---- transfers ---- */
+
+/* A transfer would restart a repair, and the successor may have just failed at it. */
+static bool is_repairing_or_changing(const struct node *node)
+{
+    const struct membership *m = node_config_current(node);
+    struct raft_member_progress progress;
+    for (uint32_t i = 0; i < m->member_count; i++)
+        if ((m->members[i].roles & RAFT_VOTER_OUTGOING) ||
+            (raft_member_progress(node->raft, m->members[i].id, &progress) && progress.active &&
+             progress.repairing))
+            return true;
+    return m->config_index != node->membership.config_index;
+}
+
+/* These limits apply only to transfers that no healthy majority depends on. */
+static bool may_optimise(struct node *node, enum placement_cause cause)
+{
+    const struct node_last_move *move = node_measure_last_move(node);
+    bool is_waiting = move->wait_ms != 0 && io_now_ms(node->io) < move->until_ms;
+    return !is_waiting && !node_transfer_is_risky(node) && !is_repairing_or_changing(node) &&
+           (cause == PLACEMENT_PRIORITY || !node->prefer->tenure.is_held);
+}
+
+/* A return to the preferred member counts only after a transfer for speed, which it might undo. */
+static void wait_begin(struct node *node, enum placement_cause cause)
+{
+    struct node_last_move *move = node_measure_last_move(node);
+    uint64_t now_ms = io_now_ms(node->io);
+    uint64_t last_ms = now_ms < move->until_ms + WAIT_FORGOTTEN_MS ? move->wait_ms : 0;
+    if (cause == PLACEMENT_PRIORITY && last_ms == 0)
+        return;
+    uint64_t wait_ms = min_u64(max_u64(2 * last_ms, WAIT_MIN_MS), WAIT_MAX_MS);
+    *move = (struct node_last_move){ .serial = move->serial + 1,
+                                     .wait_ms = wait_ms,
+                                     .until_ms = now_ms + wait_ms };
+}
+
+/* Returns a member that the successor reaches and we do not, or ourselves. */
+static uint64_t unreached_id(const struct check *c)
+{
+    const struct placement_matrix *m = &c->matrix;
+    for (uint32_t i = 0; i < m->count; i++)
+        if (m->rtt_us[c->own][i] == PLACEMENT_BROKEN &&
+            m->rtt_us[c->verdict.successor][i] < PLACEMENT_UNKNOWN)
+            return m->members[i].id;
+    return m->members[c->own].id;
+}
+
+static void announce(struct node *node, const struct check *c, enum placement_cause cause)
+{
+    const struct placement_member *own = &c->matrix.members[c->own];
+    const struct placement_member *to = &c->matrix.members[c->verdict.successor];
+    const struct placement_score *ours = &c->verdict.scores[c->own];
+    const struct placement_score *theirs = &c->verdict.scores[c->verdict.successor];
+    struct log_field why = log_text("cause", placement_cause_name(cause));
+    node->counters.automatic_transfers[cause]++;
+    if (to == own)
+        LOG_WARNF("resigning leadership, because this member's disk is not responding", why,
+                  log_seconds("disk", own->disk_us));
+    else if (cause == PLACEMENT_PRIORITY)
+        LOG_INFOF("transferring leadership to the member with the highest priority",
+                  LOG_MEMBER(node, to->id), why, log_number("priority", to->priority));
+    else if (cause == PLACEMENT_MAINTENANCE)
+        LOG_INFOF("transferring leadership, because this member is in maintenance",
+                  LOG_MEMBER(node, to->id), why);
+    else if (cause == PLACEMENT_REACH)
+        LOG_WARNF("transferring leadership, because a link of this member is broken",
+                  LOG_MEMBER(node, to->id), why,
+                  log_text("unreachable", node_config_name(node, unreached_id(c))),
+                  log_number("reached", ours->reached),
+                  log_number("successor-reached", theirs->reached));
+    else
+        LOG_WARNF("transferring leadership to a faster member", LOG_MEMBER(node, to->id), why,
+                  log_seconds("disk", own->disk_us), log_seconds("successor-disk", to->disk_us),
+                  log_seconds("quorum-rtt", ours->link_us),
+                  log_seconds("successor-quorum-rtt", theirs->link_us),
+                  log_seconds("commit", ours->commit_us),
+                  log_seconds("successor-commit", theirs->commit_us));
+}
+
+/* Each attempt blocks writes for a while, so repeated failures back off. */
+static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
+{
+    struct node_prefer *p = LIST_ENTRY(transfer, struct node_prefer, transfer);
+    if (error != ETCD_OK)
+        p->tenure.retry_ms = io_now_ms(p->node->io) +
+                             (RETRY_MS << min_u64(p->tenure.failures++, RETRY_DOUBLINGS_MAX));
+}
+
+/* A slow write that has completed is left to the rule for speed. */
+static bool must_resign(const struct node *node, const struct check *c)
+{
+    uint64_t waiting_us = node_persist_times(node, node->io->ops->now_us(node->io)).waiting_us;
+    return c->verdict.scores[c->own].is_hung && waiting_us >= c->matrix.stall_us;
+}
+
+static void resign(struct node *node, const struct check *c)
+{
+    uint64_t to = c->verdict.successor == c->own ? 0 : c->matrix.members[c->verdict.successor].id;
+    struct raft_event event = {
+        .type = RAFT_EV_TRANSFER,
+        .transfer = { .to = to, .extra_ms = node_transfer_extra_ms(node, to), .resigns = true },
+    };
+    announce(node, c, PLACEMENT_DISK);
+    node->prefer->tenure.has_resigned = true;
+    node_step(node, &event);
+}
+
+static void transfer_if_due(struct node *node, const struct check *c)
+{
+    struct node_prefer *p = node->prefer;
+    enum placement_cause cause = c->verdict.causes[c->verdict.successor];
+    const struct evidence *e = &p->tenure.evidence[c->verdict.successor];
+    if (cause == PLACEMENT_NONE || p->transfer.node || raft_transferee(node->raft) != 0 ||
+        io_now_ms(node->io) < p->tenure.retry_ms)
+        return;
+    bool is_needed = e->needed_ms >= NEEDED_MS;
+    if (!is_needed && cause == PLACEMENT_MAINTENANCE) {
+        if (node_transfer_is_risky(node))
+            return;
+    } else if (!is_needed) {
+        if (e->better_ms < stable_ms(node, cause) || !may_optimise(node, cause))
+            return;
+        wait_begin(node, cause);
+    }
+    announce(node, c, cause);
+    p->transfer = (struct node_transfer){ .to = c->matrix.members[c->verdict.successor].id,
+                                          .is_essential = is_needed,
+                                          .done = on_transferred };
+    node_transfer(node, &p->transfer);
+}
+
+/* ---- module hooks ---- */
+
+static bool should_check(const struct node *node)
+{
+    return node->status.role == RAFT_LEADER && !node->is_draining &&
+           node_config_current(node)->member_count > 1;
 }
 
 static void schedule_check(struct node *node)
 {
-    if (node->status.role != RAFT_LEADER || node->is_draining || !successor(node, false))
-        return;
-    if (!io_timer_set(node->io, &node->prefer->timer, io_now_ms(node->io) + CHECK_INTERVAL_MS))
+    if (should_check(node) &&
+        !io_timer_set(node->io, &node->prefer->timer, node_measure_next_ms(node)))
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
-}
-
-static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
-{
-    struct node_prefer *p = LIST_ENTRY(transfer, struct node_prefer, transfer);
-    p->chosen = 0; /* start over after a failure */
-    if (error != ETCD_OK)
-        schedule_check(p->node);
-}
-
-/* A member in maintenance is about to be stopped, so it hands over leadership without delay. */
-static uint64_t stable_ms(const struct node *node)
-{
-    const struct membership_member *own =
-        membership_by_id(&node->membership, node->identity.member_id);
-    return own->is_in_maintenance ? 0
-                                  : STABLE_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
 }
 
 static void on_timer(void *owner)
 {
     struct node *node = owner;
-    struct node_prefer *p = node->prefer;
-    uint64_t now_ms = io_now_ms(node->io);
-    bool may_transfer =
-        node->status.role == RAFT_LEADER && !node->is_draining && !node_transfer_is_risky(node);
-    const struct membership_member *best = may_transfer ? successor(node, true) : NULL;
-    if (!best || best->id != p->chosen) {
-        p->chosen = best ? best->id : 0;
-        p->since_ms = now_ms;
-    } else if (now_ms - p->since_ms >= stable_ms(node) && !p->transfer.node) {
-        LOG_INFOF("transferring leadership to the member with the highest priority",
-                  LOG_MEMBER(node, best->id), log_number("priority", best->leader_priority));
-        p->transfer = (struct node_transfer){ .to = best->id, .done = on_transferred };
-        node_transfer(node, &p->transfer);
+    struct tenure *tenure = &node->prefer->tenure;
+    struct check c;
+    schedule_check(node);
+    if (!should_check(node) || tenure->has_resigned || !check_begin(node, &c))
+        return;
+    if (must_resign(node, &c)) {
+        resign(node, &c);
         return;
     }
-    schedule_check(node);
+    if (tenure->config_index != node_config_current(node)->config_index)
+        memset(tenure->evidence, 0, sizeof tenure->evidence);
+    tenure->config_index = node_config_current(node)->config_index;
+    hold_update(node, &c);
+    c.load_us = load_us(node, c.verdict.scores[c.own].link_us);
+    judge(node, &c);
+    transfer_if_due(node, &c);
 }
 
 static void prefer_on_status(struct node *node, const struct raft_status *before)
 {
     (void)before;
-    node->prefer->chosen = 0;
+    node->prefer->tenure = (struct tenure){ 0 };
+    if (node->status.role == RAFT_LEADER)
+        conditions_accept(node);
     schedule_check(node);
 }
 

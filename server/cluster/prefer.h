@@ -1,5 +1,7 @@
-/* prefer.h: transfers leadership to the preferred member (--leader-priority), and away from a
- * member in maintenance. */
+/* prefer.h: transfers leadership to a member that is demonstrably better, by the measurements of
+ * measure.h or by --leader-priority, and away from a member in maintenance.
+ *
+ * Owner: the node. Thread: the event loop. */
 #ifndef SERVER_CLUSTER_PREFER_H
 #define SERVER_CLUSTER_PREFER_H
 
@@ -10,9 +12,17 @@
  * state must not differ from the leader's either, unless that is the one in doubt. */
 bool node_prefer_is_eligible(const struct node *node, const struct membership_member *member);
 
-/* A further condition for leading by priority. It is polled twice a second for each healthy member
- * that outranks the leader, but does not hold up a leader in maintenance. */
-typedef bool node_prefer_condition_fn(void *owner, uint64_t member);
+/* On the leader: false if this member would have to hand back because of its broken links. */
+bool node_prefer_serves_as_many(const struct node *node, uint64_t member);
+
+/* Reports that an operator has requested a transfer. That ends the wait between transfers, and the
+ * target is not replaced for speed until its measurements change. */
+void node_prefer_on_request(struct node *node, uint64_t to);
+
+/* A further condition for a successor, polled five times a second while there is one. `is_needed`
+ * means that a healthy majority is not served without the transfer. The condition does not hold up
+ * a leader that is in maintenance or has a hung disk. */
+typedef bool node_prefer_condition_fn(void *owner, uint64_t member, bool is_needed);
 void node_prefer_set_condition(struct node *node, node_prefer_condition_fn *fn,
                                void *owner); /* NULL: none */
 

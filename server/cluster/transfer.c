@@ -4,11 +4,13 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
+#include "server/cluster/measure.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/state.h"
 
-enum { TRANSFERS_MAX = 64 };
+enum { TRANSFERS_MAX = 64, EXTRA_MAX_MS = 10 * 1000 };
 
 struct node_transfers {
     struct list all; /* of struct node_transfer */
@@ -35,6 +37,27 @@ bool node_transfer_is_risky(const struct node *node)
     return raft_witness_half(node->raft) != NULL;
 }
 
+/* The target may have to finish one write and make another. A target that is hung or unreachable
+ * gets no extra time, since writes are blocked meanwhile. */
+uint32_t node_transfer_extra_ms(const struct node *node, uint64_t to)
+{
+    const struct membership *config = node_config_current(node);
+    const struct membership_member *own = membership_by_id(config, node->identity.member_id);
+    const struct membership_member *target = membership_by_id(config, to);
+    if (!own || !target)
+        return 0;
+    uint32_t own_i = (uint32_t)(own - config->members);
+    uint32_t to_i = (uint32_t)(target - config->members);
+    struct placement_matrix m;
+    struct placement_verdict verdict;
+    node_measure_matrix(node, &m);
+    placement_judge(&m, own_i, 0, 0, &verdict);
+    if (verdict.scores[to_i].is_hung || m.rtt_us[own_i][to_i] >= PLACEMENT_UNKNOWN)
+        return 0;
+    uint64_t ack_us = (uint64_t)m.rtt_us[own_i][to_i] + m.members[to_i].disk_us;
+    return (uint32_t)min_u64(2 * ack_us / 1000, EXTRA_MAX_MS);
+}
+
 /* Returns the same errors as etcd's MoveLeader, checked in the same order. */
 static enum etcd_error refusal(const struct node *node, uint64_t to)
 {
@@ -59,9 +82,10 @@ void node_transfer(struct node *node, struct node_transfer *transfer)
         transfer->done(transfer, ETCD_E_SITE_ALONE);
         return;
     }
-    /* The Raft core gives up after one election timeout, but the target may still be campaigning at
-     * that point. */
-    uint64_t deadline_ms = io_now_ms(node->io) + 2ull * node->options.election_timeout_ms;
+    /* The target may still be campaigning when the Raft core gives up. */
+    uint32_t extra_ms = node_transfer_extra_ms(node, transfer->to);
+    uint64_t deadline_ms =
+        io_now_ms(node->io) + 2ull * node->options.election_timeout_ms + 3ull * extra_ms;
     timer_init(&transfer->timer, on_timeout, transfer);
     if (!io_timer_set(node->io, &transfer->timer, deadline_ms)) {
         transfer->done(transfer, ETCD_E_TOO_MANY_REQUESTS);
@@ -71,7 +95,8 @@ void node_transfer(struct node *node, struct node_transfer *transfer)
     list_init(&transfer->link);
     list_push_back(&node->transfers->all, &transfer->link);
     node->transfers->count++;
-    struct raft_event event = { .type = RAFT_EV_TRANSFER, .transfer = { .to = transfer->to } };
+    struct raft_event event = { .type = RAFT_EV_TRANSFER,
+                                .transfer = { .to = transfer->to, .extra_ms = extra_ms } };
     if (!node_step(node, &event))
         finish(transfer, ETCD_E_BAD_TRANSFEREE);
 }

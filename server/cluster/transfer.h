@@ -19,6 +19,9 @@ struct node_transfer {
 void node_transfer(struct node *node, struct node_transfer *transfer);
 void node_cancel_transfer(struct node *node, struct node_transfer *transfer);
 
+/* Returns how long this target may need to catch up, by its measured link and disk. */
+uint32_t node_transfer_extra_ms(const struct node *node, uint64_t to);
+
 /* Whether the leader depends on the witness. Its vote holds for this term only, so a transfer would
  * stop the cluster if the successor could not reach it. */
 bool node_transfer_is_risky(const struct node *node);

@@ -124,11 +124,12 @@ static uint32_t quorum_link_us(const struct placement_matrix *m, uint32_t member
     return (uint32_t)nth_lowest(rtts_us, voters_of(m) & reached_by(m, member), majority_of(m));
 }
 
-static uint64_t commit_us(const struct placement_matrix *m, uint32_t leader)
+static uint64_t commit_us(const struct placement_matrix *m, uint32_t leader, bool at_worst)
 {
     uint64_t acks_us[RAFT_MEMBERS_MAX] = { 0 };
     for (uint32_t i = 0; i < m->count; i++)
-        acks_us[i] = (uint64_t)m->rtt_us[leader][i] + m->members[i].disk_us;
+        acks_us[i] = max_u64(m->rtt_us[leader][i], at_worst ? m->peak_us[leader][i] : 0) +
+                     max_u64(m->members[i].disk_us, at_worst ? m->members[i].disk_peak_us : 0);
     uint32_t set = voters_of(m) & reached_by(m, leader);
     return max_u64(acks_us[leader], nth_lowest(acks_us, set, majority_of(m)));
 }
@@ -160,7 +161,7 @@ static void score_all(const struct placement_matrix *m, struct placement_score *
     for (uint32_t i = 0; i < m->count; i++) {
         scores[i].served = size_of(connected & reached_by(m, i));
         scores[i].reached = size_of(reached_by(m, i));
-        scores[i].commit_us = commit_us(m, i);
+        scores[i].commit_us = commit_us(m, i, false);
         scores[i].link_us = quorum_link_us(m, i);
     }
 }
@@ -225,7 +226,11 @@ static enum placement_cause cause_of(const struct placement_matrix *m,
         return PLACEMENT_MAINTENANCE;
     if (theirs->served > ours->served)
         return PLACEMENT_REACH;
-    if (placement_is_slower(ours->commit_us - min_u64(load_us, ours->commit_us), theirs->commit_us))
+    /* If all members suffer from sporadic delays, such as packet loss, chance decides whose
+     * percentile shows them. So the candidate must be faster even at its worst. */
+    uint64_t ours_us = ours->commit_us - min_u64(load_us, ours->commit_us);
+    if (placement_is_slower(ours_us, theirs->commit_us) &&
+        4 * ours_us > 5 * commit_us(m, candidate, true))
         return m->members[leader].disk_us == ours->commit_us ? PLACEMENT_DISK : PLACEMENT_LINK;
     if (rank_of(m, scores, candidate) <= rank_of(m, scores, leader))
         return PLACEMENT_NONE;

@@ -29,15 +29,17 @@ struct placement_member {
     uint32_t priority;
     bool is_in_maintenance;
     enum placement_source source;
-    uint32_t disk_us; /* time per journal write; 0: unknown */
-    bool is_idle;     /* it has not written lately, so disk_us may be out of date */
+    uint32_t disk_us;      /* time per journal write; 0: unknown */
+    uint32_t disk_peak_us; /* the slowest of the writes behind disk_us */
+    bool is_idle;          /* it has not written lately, so disk_us may be out of date */
 };
 
 /* The cluster as one member sees it. */
 struct placement_matrix {
     uint32_t count;
     struct placement_member members[RAFT_MEMBERS_MAX];
-    uint32_t rtt_us[RAFT_MEMBERS_MAX][RAFT_MEMBERS_MAX]; /* symmetric, with 0 on the diagonal */
+    uint32_t rtt_us[RAFT_MEMBERS_MAX][RAFT_MEMBERS_MAX];  /* symmetric, with 0 on the diagonal */
+    uint32_t peak_us[RAFT_MEMBERS_MAX][RAFT_MEMBERS_MAX]; /* the slowest pings behind rtt_us */
     bool has_witness;
     uint32_t stall_us; /* a disk that lags by this much counts as hung: the election timeout */
 };

@@ -512,6 +512,16 @@ static void write_tls(FILE *out, const struct monitor *p)
     }
 }
 
+static void write_transfers(FILE *out, const struct node_counters *counters)
+{
+    static const char name[] = "holdfast_leader_automatic_transfers_total";
+    metrics_write_help(out, name, "counter",
+                       "Number of leadership transfers that this member began, by cause.");
+    for (enum placement_cause cause = PLACEMENT_NONE + 1; cause < PLACEMENT_CAUSES; cause++)
+        fprintf(out, "%s{cause=\"%s\"} %" PRIu64 "\n", name, placement_cause_name(cause),
+                counters->automatic_transfers[cause]);
+}
+
 void metrics_write(const struct monitor *p, FILE *out)
 {
     struct values v;
@@ -521,6 +531,7 @@ void metrics_write(const struct monitor *p, FILE *out)
     write_degradation(out, v.degradation);
     write_identity(out, p, &v);
     write_tls(out, p);
+    write_transfers(out, &v.node);
     metrics_write_methods(out, grpc_server_method_counters(p->gateway.grpc));
     metrics_write_etcd(p, out);
 }

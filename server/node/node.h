@@ -18,6 +18,7 @@
 #include "rpc/peer/peer.h"
 #include "rpc/wire/addr.h"
 #include "server/members/membership_change.h"
+#include "server/members/placement.h"
 #include "server/members/start_over.h"
 #include "server/node/exit_code.h"
 #include "server/node/flow/reads.h"
@@ -398,6 +399,7 @@ struct node_counters {
     struct histogram commit_times;  /* per store transaction, excluding pauses */
     struct histogram apply_times;   /* apply time per turn */
     struct peer_counters peers;
+    uint64_t automatic_transfers[PLACEMENT_CAUSES]; /* begun by this member, by cause */
 };
 struct node_counters node_counters(const struct node *node);
 

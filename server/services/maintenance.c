@@ -5,6 +5,7 @@
 #include "maintenance.pb-c.h"
 #include "server/api/caller.h"
 #include "server/cluster/feature_level.h"
+#include "server/cluster/prefer.h"
 #include "server/cluster/transfer.h"
 #include "server/services/handlers.h"
 
@@ -99,6 +100,13 @@ static void move_on_cancel(void *owner, struct api_call *call)
     node_cancel_transfer(call->api->options.node, &m->transfer);
 }
 
+static void move_begin(struct move_call *m)
+{
+    struct node *node = m->call->api->options.node;
+    node_prefer_on_request(node, m->transfer.to);
+    node_transfer(node, &m->transfer);
+}
+
 static void move_on_confirmed(struct read *read, enum etcd_error error)
 {
     struct move_call *m = LIST_ENTRY(read, struct move_call, read);
@@ -106,7 +114,7 @@ static void move_on_confirmed(struct read *read, enum etcd_error error)
     if (error != ETCD_OK)
         api_call_finish(m->call, error);
     else
-        node_transfer(m->call->api->options.node, &m->transfer);
+        move_begin(m);
 }
 
 void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessage *request)
@@ -126,7 +134,7 @@ void service_maintenance_move_leader(struct api_call *call, const ProtobufCMessa
     if (node_status(node).raft.role == RAFT_LEADER && caller_identity(call).is_client)
         api_read(call, &m->read);
     else
-        node_transfer(node, &m->transfer);
+        move_begin(m);
 }
 
 /* ---- Defragment ---- */

@@ -20,6 +20,7 @@ struct scenario {
 extern const struct scenario scenarios_of_writes[];
 extern const struct scenario scenarios_of_reads[];
 extern const struct scenario scenarios_of_elections[];
+extern const struct scenario scenarios_of_placement[];
 extern const struct scenario scenarios_of_disks[];
 extern const struct scenario scenarios_of_stale_disks[];
 extern const struct scenario scenarios_of_damage[];

@@ -669,6 +669,7 @@ static void test_unconfirmed(struct scenario_run *s)
     scenario_block(s, h->index, leader);
     scenario_block(s, h->index, scenario_other(s, leader, follower));
     scenario_block(s, follower, leader);
+    scenario_block(s, follower, scenario_other(s, leader, follower)); /* or that would lead */
     sim_host_power_on(h);
     for (uint32_t ms = 0; ms < LAG_MS && !scenario_has_failed(s); ms += STEP_MS) {
         step(&t);

@@ -464,6 +464,12 @@ enum raft_err cluster_transfer(struct cluster *c, uint64_t id, uint64_t to)
     return cluster_feed(c, id, (struct raft_event){ .type = RAFT_EV_TRANSFER, .transfer = { to } });
 }
 
+void cluster_resign(struct cluster *c, uint64_t id)
+{
+    struct raft_event event = { .type = RAFT_EV_TRANSFER, .transfer.resigns = true };
+    IGNORE(cluster_feed(c, id, event), "only a leader resigns");
+}
+
 void cluster_stall(struct cluster *c, uint64_t id, uint64_t for_ms)
 {
     cluster_node(c, id)->stalled_until_ms = c->now_ms + for_ms;

@@ -220,6 +220,8 @@ enum raft_err cluster_transfer(struct cluster *c, uint64_t id, uint64_t to);
 
 /* No write of this node completes within the next for_ms. */
 void cluster_stall(struct cluster *c, uint64_t id, uint64_t for_ms);
+/* What a node does when it finds that its disk is hung. */
+void cluster_resign(struct cluster *c, uint64_t id);
 
 /* Corrupts the disk of a stopped node, which loses the entries after `kept`, or its whole log if
  * `kept` is below the flushed index. With `overwritten`, the entries that were last overwritten

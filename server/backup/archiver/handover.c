@@ -208,6 +208,12 @@ static void on_transferred(struct node_transfer *transfer, enum etcd_error error
     h->transfers += error == ETCD_OK; /* after a failure, later rounds try again */
 }
 
+/* With the lease, a leader that cannot archive does not serve either. */
+static bool is_essential(const struct handover *h)
+{
+    return h->archives[0]->options.has_lease && is_stalled(h->archives[0], io_now_ms(h->io));
+}
+
 /* Returns the candidate that should lead instead of this member, or NULL. */
 static const struct candidate *round_end(struct handover *h)
 {
@@ -221,6 +227,8 @@ static const struct candidate *round_end(struct handover *h)
         c->rounds_ahead = c->reach > own ? c->rounds_ahead + 1 : 0;
         if (c->rounds_ahead < ROUNDS_MIN || !member || !node_prefer_is_eligible(h->node, member))
             continue;
+        if (!is_essential(h) && !node_prefer_serves_as_many(h->node, c->id))
+            continue;
         if (!best || c->reach > best->reach ||
             (c->reach == best->reach && member->leader_priority > best_priority)) {
             best = c;
@@ -228,12 +236,6 @@ static const struct candidate *round_end(struct handover *h)
         }
     }
     return best;
-}
-
-/* With the lease, a leader that cannot archive does not serve either. */
-static bool is_essential(const struct handover *h)
-{
-    return h->archives[0]->options.has_lease && is_stalled(h->archives[0], io_now_ms(h->io));
 }
 
 static void transfer_begin(struct handover *h, const struct candidate *to)
@@ -279,10 +281,13 @@ static void rounds_turn(struct handover *h, uint64_t now_ms)
     io_wake_at(h->io, min_u64(h->poll_ms, h->round_end_ms));
 }
 
-/* While no member reaches the first repository, nothing shows whether this one will afterwards. */
-static bool on_preferred(void *owner, uint64_t member)
+/* While no member reaches the first repository, nothing shows whether this one will afterwards.
+ * Serving comes before archiving, except that with the lease the one depends on the other. */
+static bool on_preferred(void *owner, uint64_t member, bool is_needed)
 {
     struct handover *h = owner;
+    if (is_needed && !h->archives[0]->options.has_lease)
+        return true;
     const struct candidate *c = candidate_find(h->candidates, h->candidate_count, member);
     h->is_requested = true;
     return c && max_u64(c->reach, c->last_reach) >= (leader_reach(h) | reach_bit(0));

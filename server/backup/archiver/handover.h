@@ -3,8 +3,9 @@
  * Only the leader archives. While one of its archives is stalled, it has itself and the other
  * voters probe all repositories (write_probe.h), in rounds. A member's *reach* is the set of
  * repositories that passed, and reaches are ordered by the first repository in which they differ.
- * Leadership moves only to a greater reach, and --leader-priority never moves it to a lesser one
- * (server/cluster/prefer.h), so it cannot move in a circle.
+ * Leadership moves only to a greater reach, and priority or speed never move it to a lesser one
+ * (server/cluster/prefer.h). A broken link can, but then it does not come back, so it cannot move
+ * in a circle.
  *
  * Owner:    the archives.
  * Lifetime: handover_open; handover_stop before the node closes; handover_free once it is idle.

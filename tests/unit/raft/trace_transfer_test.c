@@ -221,7 +221,7 @@ static const char trace_a_long_stall_of_the_leaders_disk[] =
     "2650ms n1 vote-grant term=2 to=n2\n"
     "2650ms n1 append-resp term=2 match=3 to=n2\n";
 
-/* Thesis §3.10: a leader whose disk stalls for an election timeout transfers leadership. During the
+/* Thesis §3.10: a leader that resigns because of its disk transfers leadership. During the
  * stall it neither votes nor campaigns, and afterwards it is a follower. */
 Test(raft_trace_transfer, a_long_stall_of_the_leaders_disk)
 {
@@ -230,7 +230,9 @@ Test(raft_trace_transfer, a_long_stall_of_the_leaders_disk)
     cluster_trace_begin(c);
     cluster_stall(c, leader, 1500);
     IGNORE(cluster_propose(c, leader, 8), "accepted");
-    cluster_run(c, 1510);
+    cluster_run(c, 1000);
+    cluster_resign(c, leader);
+    cluster_run(c, 510);
     golden_expect(c, trace_a_long_stall_of_the_leaders_disk);
     cr_assert_neq(cluster_leader(c), leader);
     cr_assert_eq(c->elections, 2);

@@ -28,6 +28,11 @@ static enum raft_err transfer(struct rig *rig, uint64_t to)
     return rig_step(rig, (struct raft_event){ .type = RAFT_EV_TRANSFER, .transfer = { to } });
 }
 
+static enum raft_err resign(struct rig *rig)
+{
+    return rig_step(rig, (struct raft_event){ .type = RAFT_EV_TRANSFER, .transfer.resigns = true });
+}
+
 static const struct raft_msg *timeout_now(const struct rig *rig, uint64_t to)
 {
     return rig_message(rig, RAFT_MSG_TIMEOUT_NOW, to);
@@ -276,11 +281,10 @@ Test(raft_transfer, a_leader_whose_disk_stalls_hands_over)
     struct rig rig = leader();
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 10);
     rig_accept(&rig, 2, 2);
-    exchange_heartbeats(&rig, 90);
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
+    exchange_heartbeats(&rig, 1000);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER, "the others may be as slow");
     cr_assert_eq(raft_transferee(rig.raft), 0);
-    cr_assert_leq(rig.ready.deadline_ms, rig.now_ms + 10);
-    rig_tick(&rig, 10);
+    cr_assert_eq(resign(&rig), RAFT_OK);
     cr_assert_not_null(timeout_now(&rig, 2), "2 has the entry that is stuck on the leader's disk");
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
     rig_tick(&rig, 500);
@@ -296,25 +300,23 @@ Test(raft_transfer, a_stalled_leader_without_a_target_steps_down)
 {
     struct rig rig = leader_of("12");
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 10);
-    for (int i = 0; i < 9; i++) {
-        rig_tick(&rig, 10);
-        rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_HEARTBEAT_RESULT, .term = 1 });
-    }
-    rig_tick(&rig, 10);
+    cr_assert_eq(resign(&rig), RAFT_OK);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
     rig_close(&rig);
 }
 
-/* A long write that keeps making progress is not a stall. */
-Test(raft_transfer, partial_disk_progress_is_not_a_stall)
+Test(raft_transfer, a_slow_target_gets_extra_time)
 {
     struct rig rig = leader();
     rig_propose(&rig, RAFT_ENTRY_COMMAND, 10);
-    for (int i = 0; i < 4; i++) {
-        exchange_heartbeats(&rig, 80);
-        rig_step(&rig, (struct raft_event){ .type = RAFT_EV_DURABLE, .persist_seq = rig.seq - 1 });
-    }
-    cr_assert_eq(raft_status(rig.raft).role, RAFT_LEADER);
+    rig_step(&rig, (struct raft_event){ .type = RAFT_EV_TRANSFER, .transfer = { 2, 200 } });
+    exchange_heartbeats(&rig, 290);
+    rig_accept(&rig, 2, 2);
+    cr_assert_not_null(timeout_now(&rig, 2));
+    exchange_heartbeats(&rig, 90);
+    cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_E_FULL, "until it has arrived");
+    exchange_heartbeats(&rig, 10);
+    cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_OK);
     rig_close(&rig);
 }
 

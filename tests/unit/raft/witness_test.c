@@ -417,7 +417,9 @@ Test(raft_witness, a_stalled_disk_counts_as_a_lost_member)
         struct cluster *c = two_sites(2, 1);
         cluster_stall(c, id, 10000);
         cr_assert_eq(cluster_propose(c, cluster_leader(c), 8), RAFT_OK);
-        cluster_run(c, 600);
+        cluster_run(c, 100);
+        cluster_resign(c, id);
+        cluster_run(c, 500);
         cr_assert(commits(c));
         cluster_free(c);
     }

@@ -24,7 +24,8 @@ Test(peer_ping, a_ping_has_one_figure_for_each_link)
     cr_assert(got.link_ids[1] == 4 && got.link_rtts_us[1] == UINT32_MAX);
     pb->n_link_rtts_us = 1;
     cr_assert_not(peer_decode_timed_ping(pb, &got));
-    pb->n_link_ids = pb->n_link_rtts_us = pb->n_link_disks_us = RAFT_MEMBERS_MAX + 1;
+    pb->n_link_ids = pb->n_link_rtts_us = pb->n_link_disks_us = pb->n_link_peaks_us =
+        RAFT_MEMBERS_MAX + 1;
     cr_assert_not(peer_decode_timed_ping(pb, &got));
     arena_done(&a);
     free(out);

@@ -102,6 +102,18 @@ Test(placement, leaves_a_distant_site_unless_the_load_explains_the_delay)
     cr_assert_eq(v.successor, C);
 }
 
+Test(placement, a_successor_is_faster_even_at_its_worst)
+{
+    struct placement_matrix m = uniform(3, 200 * MS, MS);
+    set_link(&m, B, C, MS);
+    m.peak_us[B][C] = m.peak_us[C][B] = 200 * MS;
+    EXPECT_STAY(&m, A);
+    m.peak_us[B][C] = m.peak_us[C][B] = 100 * MS;
+    EXPECT_MOVE(&m, A, B, PLACEMENT_LINK, false);
+    m.members[C].disk_peak_us = 200 * MS;
+    EXPECT_STAY(&m, A);
+}
+
 Test(placement, priority_decides_among_those_that_are_not_demonstrably_worse)
 {
     struct placement_matrix m = uniform(3, MS, MS);

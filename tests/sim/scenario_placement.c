@@ -1,0 +1,383 @@
+/* Gray failures: the leader gives way to a better member, and only to a better one. */
+#include <stdlib.h>
+
+#include "maintenance.pb-c.h"
+#include "server/cluster/measure.h"
+#include "server/cluster/transfer.h"
+#include "tests/sim/scenario.h"
+
+enum { MS = 1000, RTT_US = 2 * MS, SAMPLES = 21, STEP_MS = 100, EVERYONE = 0xff };
+
+enum gray { GRAY_DISK, GRAY_DELAY, GRAY_LOSS, GRAY_CPU, GRAY_BANDWIDTH, GRAY_KINDS };
+
+static uint32_t node_count(const struct scenario_run *s)
+{
+    return s->sim->options.node_count;
+}
+
+static void set_gray(struct scenario_run *s, uint32_t node, enum gray kind, bool is_on)
+{
+    struct sim_host *h = scenario_host(s, node);
+    if (kind == GRAY_DISK)
+        h->disk_faults.slow_us = is_on ? 200 * MS : 0;
+    if (kind == GRAY_CPU)
+        h->busy_us = is_on ? 50 * MS : 0;
+    for (uint32_t i = 0; i < 2 * node_count(s); i++) {
+        if (i / 2 == node)
+            continue;
+        struct sim_link *l = sim_net_link(&s->sim->net, i % 2 ? node : i / 2, i % 2 ? i / 2 : node);
+        if (kind == GRAY_DELAY)
+            l->slow_us = is_on ? 100 * MS : 0;
+        if (kind == GRAY_LOSS)
+            l->loss_ppm = is_on ? 200 * 1000 : 0;
+        if (kind == GRAY_BANDWIDTH)
+            l->bytes_per_ms = is_on ? 8 : 100 * 1000;
+    }
+}
+
+static void set_rtt(struct scenario_run *s, uint32_t rtt_us)
+{
+    for (uint32_t a = 0; a < node_count(s); a++)
+        for (uint32_t b = 0; b < node_count(s); b++)
+            if (a != b)
+                sim_net_link(&s->sim->net, a, b)->base_us = rtt_us / 2;
+}
+
+static uint32_t start(struct scenario_run *s)
+{
+    set_rtt(s, RTT_US);
+    scenario_start(s);
+    scenario_advance(s, 1000 + prng_below(&s->rng, 1000));
+    return scenario_leader(s);
+}
+
+static void cut(struct scenario_run *s, uint32_t a, uint32_t b)
+{
+    scenario_block(s, a, b);
+    scenario_block(s, b, a);
+}
+
+/* Starts a put at each of these nodes in every step, without waiting for the responses. */
+static void write_for(struct scenario_run *s, uint32_t nodes, uint64_t for_ms, uint64_t step_ms)
+{
+    for (uint64_t ms = 0; ms < for_ms && !scenario_has_failed(s); ms += step_ms) {
+        for (uint32_t i = 0; i < node_count(s); i++)
+            if (nodes >> i & 1)
+                scenario_begin_put(s, i, "key", "value");
+        scenario_advance(s, step_ms);
+    }
+}
+
+static int compare_us(const void *a, const void *b)
+{
+    return (*(const uint64_t *)a > *(const uint64_t *)b) -
+           (*(const uint64_t *)a < *(const uint64_t *)b);
+}
+
+/* Returns the highest median put latency of these nodes. */
+static uint64_t median_us(struct scenario_run *s, uint32_t nodes)
+{
+    uint64_t highest_us = 0;
+    for (uint32_t node = 0; node < node_count(s); node++) {
+        uint64_t took_us[SAMPLES] = { 0 };
+        for (uint32_t i = 0; i < SAMPLES && (nodes >> node & 1); i++) {
+            struct scenario_op *op = scenario_begin_put(s, node, "key", "timed");
+            scenario_expect(s, scenario_await(s, op)->is_ok, "a put failed at node %u", node);
+            took_us[i] = op->ended_us - op->began_us;
+        }
+        qsort(took_us, SAMPLES, sizeof took_us[0], compare_us);
+        highest_us = took_us[SAMPLES / 2] > highest_us ? took_us[SAMPLES / 2] : highest_us;
+    }
+    return highest_us;
+}
+
+static uint64_t transfers(struct scenario_run *s, uint32_t node, enum placement_cause cause)
+{
+    const struct node *n = sim_host_node(scenario_host(s, node));
+    return n ? node_counters(n).automatic_transfers[cause] : 0;
+}
+
+static uint64_t applied_index(struct scenario_run *s, uint32_t node)
+{
+    const struct node *n = sim_host_node(scenario_host(s, node));
+    return n ? node_status(n).applied_index : 0;
+}
+
+static void move_leader(struct scenario_run *s, uint32_t to)
+{
+    Etcdserverpb__MoveLeaderRequest move = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
+    move.targetid = scenario_host(s, to)->member_id;
+    const char *path = "/etcdserverpb.Maintenance/MoveLeader";
+    uint32_t old = scenario_leader(s);
+    scenario_await(s, scenario_begin(s, old, path, &move.base));
+    scenario_expect(s, scenario_leader_except(s, old) == to, "the requested transfer failed");
+}
+
+/* Slows the leader's links until it has given way, which begins the wait. Returns its successor. */
+static uint32_t begin_wait(struct scenario_run *s)
+{
+    uint32_t old = scenario_leader(s);
+    set_gray(s, old, GRAY_DELAY, true);
+    scenario_advance(s, 10000);
+    set_gray(s, old, GRAY_DELAY, false);
+    scenario_expect(s, scenario_leader(s) != old, "a leader with slow links stayed");
+    return scenario_leader(s);
+}
+
+/* ---- one member is degraded ---- */
+
+static void degrade_leader(struct scenario_run *s, enum gray kind, enum placement_cause cause)
+{
+    uint32_t old = start(s);
+    uint32_t healthy = EVERYONE & ~(1u << old);
+    uint64_t normal_us = median_us(s, healthy);
+    uint64_t term = scenario_term(s);
+    set_gray(s, old, kind, true);
+    write_for(s, healthy, 10000, kind == GRAY_BANDWIDTH ? STEP_MS / 4 : STEP_MS);
+    scenario_expect(s, scenario_term(s) > term, "the degraded leader stayed for 10 s");
+    uint64_t now_us = median_us(s, healthy);
+    scenario_expect(s, now_us <= 2 * normal_us, "the median is %lu us instead of %lu",
+                    (unsigned long)now_us, (unsigned long)normal_us);
+    /* Loss may also cost the leader its quorum, or break one of its links. */
+    scenario_expect(s, kind == GRAY_LOSS || transfers(s, old, cause) == 1, "the cause is wrong");
+    term = scenario_term(s);
+    write_for(s, healthy, 40000, 5 * STEP_MS);
+    scenario_expect(s, scenario_term(s) == term, "a degraded follower caused an election");
+}
+
+static void test_slow_disk(struct scenario_run *s)
+{
+    degrade_leader(s, GRAY_DISK, PLACEMENT_DISK);
+}
+
+static void test_slow_links(struct scenario_run *s)
+{
+    degrade_leader(s, GRAY_DELAY, PLACEMENT_LINK);
+}
+
+static void test_lossy_links(struct scenario_run *s)
+{
+    degrade_leader(s, GRAY_LOSS, PLACEMENT_LINK);
+}
+
+static void test_slow_cpu(struct scenario_run *s)
+{
+    degrade_leader(s, GRAY_CPU, PLACEMENT_LINK);
+}
+
+static void test_narrow_links(struct scenario_run *s)
+{
+    degrade_leader(s, GRAY_BANDWIDTH, PLACEMENT_LINK);
+}
+
+/* ---- transfers that a healthy majority needs, even during the wait ---- */
+
+static void expect_served_by(struct scenario_run *s, uint32_t nodes, uint64_t at_ms)
+{
+    uint64_t deadline_us = s->sim->now_us + at_ms * MS;
+    scenario_advance(s, at_ms - 200);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        if (nodes >> i & 1)
+            scenario_put(s, i, "key", "served");
+    scenario_expect(s, s->sim->now_us <= deadline_us, "a member did not serve within %lu ms",
+                    (unsigned long)at_ms);
+}
+
+static void test_link_cut(struct scenario_run *s)
+{
+    start(s);
+    uint32_t old = begin_wait(s);
+    scenario_advance(s, 3000);
+    cut(s, old, (old + 1 + (uint32_t)prng_below(&s->rng, node_count(s) - 1)) % node_count(s));
+    expect_served_by(s, EVERYONE, 5000);
+    scenario_expect(s, transfers(s, old, PLACEMENT_REACH) == 1, "the cause is wrong");
+    uint64_t term = scenario_term(s);
+    scenario_advance(s, 30000);
+    scenario_expect(s, scenario_term(s) == term, "a cut between followers caused an election");
+}
+
+static void test_three_links_cut(struct scenario_run *s)
+{
+    uint32_t a = start(s);
+    uint32_t c = (a + 2) % 5;
+    cut(s, a, (a + 1) % 5);
+    cut(s, c, (a + 3) % 5);
+    cut(s, c, (a + 4) % 5);
+    expect_served_by(s, EVERYONE & ~(1u << c), 5000);
+}
+
+/* The disk hangs while the cluster is idle. With odd seeds, the leader's next entry reaches nobody
+ * else either. */
+static void test_hung_disk(struct scenario_run *s)
+{
+    start(s);
+    uint32_t old = begin_wait(s);
+    scenario_stall_disk(s, old, 20000);
+    scenario_advance(s, 5000);
+    if (s->sim->options.seed % 2)
+        scenario_isolate(s, old);
+    scenario_begin_put(s, old, "key", "stuck");
+    scenario_advance(s, 300);
+    scenario_unblock_all(s);
+    expect_served_by(s, EVERYONE & ~(1u << old), 3000);
+    scenario_expect(s, scenario_leader(s) != old, "a leader with a hung disk stayed");
+}
+
+/* ---- faults that must move nothing ---- */
+
+static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
+{
+    (void)transfer, (void)error;
+}
+
+static void test_all_disks_slow(struct scenario_run *s)
+{
+    uint32_t leader = start(s);
+    uint64_t term = scenario_term(s);
+    set_rtt(s, s->sim->options.seed % 2 ? 200 * MS : RTT_US);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        scenario_host(s, i)->disk_faults.slow_us = 3000 * MS;
+    for (uint32_t i = 0; i < 12; i++) {
+        uint64_t before = applied_index(s, leader);
+        scenario_begin_put(s, i % node_count(s), "key", "slow"); /* it may outlast the call */
+        scenario_advance(s, 10000 + prng_below(&s->rng, 5000));
+        scenario_expect(s, applied_index(s, leader) > before, "writes stopped");
+    }
+    write_for(s, EVERYONE, 30000, 5 * STEP_MS);
+    scenario_expect(s, scenario_term(s) == term, "slow disks caused an election");
+    if (scenario_has_failed(s))
+        return;
+    static struct node_transfer transfer; /* a call would time out */
+    uint32_t to = scenario_other(s, leader, leader);
+    transfer =
+        (struct node_transfer){ .to = scenario_host(s, to)->member_id, .done = on_transferred };
+    struct sim_proc *before = sim_proc_enter(scenario_host(s, leader)->proc);
+    node_transfer(sim_host_node(scenario_host(s, leader)), &transfer);
+    sim_proc_enter(before);
+    sim_proc_wake(scenario_host(s, leader)->proc, s->sim->now_us);
+    scenario_expect(s, scenario_leader_except(s, leader) == to, "the transfer failed");
+    for (uint32_t i = 0; i < node_count(s); i++)
+        set_gray(s, i, GRAY_DISK, false);
+}
+
+static void test_same_fault_everywhere(struct scenario_run *s)
+{
+    start(s);
+    uint64_t term = scenario_term(s);
+    for (enum gray kind = 0; kind <= GRAY_KINDS; kind++) { /* the last is no fault */
+        for (uint32_t i = 0; i < 2 * node_count(s); i++) {
+            set_gray(s, i % node_count(s), kind, i < node_count(s));
+            if (i + 1 == node_count(s))
+                write_for(s, EVERYONE, 20000, 5 * STEP_MS);
+        }
+        scenario_advance(s, prng_below(&s->rng, 10000));
+    }
+    scenario_expect(s, scenario_term(s) == term, "a fault of all members caused an election");
+}
+
+/* At these rates, each link's figure shows the loss only some of the time. */
+static void test_loss_everywhere(struct scenario_run *s)
+{
+    start(s);
+    uint64_t term = scenario_term(s);
+    uint32_t loss_ppm = 40000 + (uint32_t)prng_below(&s->rng, 60000);
+    for (uint32_t i = 0; i < node_count(s) * node_count(s); i++)
+        sim_net_link(&s->sim->net, i / node_count(s), i % node_count(s))->loss_ppm = loss_ppm;
+    scenario_advance(s, 300 * 1000);
+    scenario_expect(s, scenario_term(s) == term, "loss on all links caused an election");
+}
+
+static void test_brief_faults(struct scenario_run *s)
+{
+    uint32_t leader = start(s);
+    uint64_t term = scenario_term(s);
+    for (uint32_t i = 0; i < 150; i++) {
+        sim_host_pause(scenario_host(s, leader));
+        scenario_advance(s, 10);
+        sim_host_resume(scenario_host(s, leader));
+        write_for(s, 1u << leader, 1, 80 + prng_below(&s->rng, 20));
+    }
+    for (enum gray kind = GRAY_DISK; kind <= GRAY_DELAY; kind++) {
+        set_gray(s, leader, kind, true);
+        write_for(s, 1u << leader, 1500, STEP_MS);
+        set_gray(s, leader, kind, false);
+        scenario_advance(s, 10000);
+    }
+    scenario_expect(s, scenario_term(s) == term, "a brief fault caused an election");
+}
+
+/* The leader's appends fill its links, while the link between the followers is idle. */
+static void test_overload(struct scenario_run *s)
+{
+    enum { IN_FLIGHT = 8 };
+    static char value[32 << 10];
+    memset(value, 'v', sizeof value - 1);
+    uint32_t leader = start(s);
+    uint64_t term = scenario_term(s);
+    for (uint32_t i = 0; i < node_count(s) * node_count(s); i++)
+        sim_net_link(&s->sim->net, i / node_count(s), i % node_count(s))->bytes_per_ms = 500;
+    struct scenario_op *ops[IN_FLIGHT] = { 0 };
+    uint64_t end_us = s->sim->now_us + 8000 * MS;
+    for (uint32_t i = 0; s->sim->now_us < end_us && !scenario_has_failed(s); i++) {
+        if (ops[i % IN_FLIGHT])
+            scenario_await(s, ops[i % IN_FLIGHT]);
+        ops[i % IN_FLIGHT] = scenario_begin_put(s, leader, "key", value);
+    }
+    scenario_expect(s, scenario_term(s) == term, "the leader's own traffic caused an election");
+}
+
+/* ---- the wait, and requested transfers ---- */
+
+/* The slowness always finds the leader. One seed runs the full hour. */
+static void test_moving_slowness(struct scenario_run *s)
+{
+    bool is_long = s->sim->options.seed == 1;
+    start(s);
+    uint64_t term = scenario_term(s);
+    for (uint32_t i = 0; i < (is_long ? 360 : 12); i++) {
+        uint32_t leader = scenario_leader(s);
+        set_gray(s, leader, GRAY_DELAY, true);
+        scenario_advance(s, 10000);
+        set_gray(s, leader, GRAY_DELAY, false);
+    }
+    uint64_t count = scenario_term(s) - term;
+    scenario_expect(s, count >= 2 && count <= (is_long ? 12 : 3), "%lu transfers",
+                    (unsigned long)count);
+}
+
+static void test_requested_move(struct scenario_run *s)
+{
+    uint32_t far = start(s);
+    set_gray(s, far, GRAY_DELAY, true);
+    scenario_advance(s, 10000);
+    move_leader(s, far);
+    write_for(s, 1u << far, 12000, 5 * STEP_MS);
+    scenario_expect(s, scenario_leader(s) == far, "a requested transfer was undone");
+    /* The first transfer's wait would last for another four seconds. */
+    scenario_host(s, far)->disk_faults.slow_us = 500 * MS;
+    write_for(s, 1u << far, 7000, STEP_MS);
+    scenario_expect(s, scenario_leader(s) != far, "it held although the conditions had changed");
+}
+
+const struct scenario scenarios_of_placement[] = {
+    { "gray-disk", "a leader with a slow disk gives way within 10 s", test_slow_disk, 0 },
+    { "gray-delay", "so does one with slow links", test_slow_links, 0 },
+    { "gray-loss", "so does one with lossy links", test_lossy_links, 0 },
+    { "gray-cpu", "so does one that is short of CPU", test_slow_cpu, 0 },
+    { "gray-bandwidth", "so does one that is short of bandwidth", test_narrow_links, 0 },
+    { "link-cut", "every member serves within 5 s of losing one link", test_link_cut, 0 },
+    { "link-cut-of-five", "the same with five members", test_link_cut, 5 },
+    { "three-links-cut", "the leader serves the fully connected majority", test_three_links_cut,
+      5 },
+    { "hung-disk", "a leader with a hung disk hands over during the wait", test_hung_disk, 0 },
+    { "all-disks-slow", "with 3 s per fsync, writes and transfers work without an election",
+      test_all_disks_slow, 0 },
+    { "same-fault-everywhere", "a fault of all members moves nothing", test_same_fault_everywhere,
+      0 },
+    { "loss-everywhere", "nor does packet loss on all links", test_loss_everywhere, 0 },
+    { "brief-faults", "freezes and short faults of the leader move nothing", test_brief_faults, 0 },
+    { "overloaded-links", "links that the leader's appends fill move nothing", test_overload, 0 },
+    { "moving-slowness", "at most 12 transfers an hour", test_moving_slowness, 0 },
+    { "requested-move", "move-leader holds until the conditions change", test_requested_move, 0 },
+    { 0 },
+};
