@@ -106,7 +106,7 @@ void raft_repair_hand_over(struct raft *r)
             best = p;
     }
     if (best)
-        raft_on_transfer(r, best->id);
+        raft_on_transfer(r, &(struct raft_event){ .transfer.to = best->id });
 }
 
 /* ---- the node under repair ---- */
