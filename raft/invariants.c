@@ -8,7 +8,7 @@ static void check_cursors(const struct raft_log *log)
     ASSERT(log->flushed <= log->applied);
     ASSERT(log->applied <= log->applying);
     ASSERT(log->applying <= log->commit);
-    ASSERT(log->applying <= log->durable); /* I3 */
+    ASSERT(log->flushed <= log->durable); /* I3 */
     ASSERT(log->commit <= log->last.index);
     ASSERT(log->durable <= log->last.index);
     ASSERT(log->last.index + 1 - log->first <= log->capacity);

@@ -1,6 +1,7 @@
 /* log.h: the in-memory window of the log, the terms of older entries, and the log's cursors.
  *
- *   start <= flushed <= applied <= applying <= min(commit, durable) <= last
+ *   start <= flushed <= applied <= applying <= commit <= last
+ *   flushed <= durable <= last
  *   first - 1 <= flushed: entries that are not in the log store are always in memory
  *
  * Owner:    struct raft, whose memory holds the arrays. Each entry in the window holds one

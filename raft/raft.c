@@ -68,6 +68,7 @@ static enum raft_err check(const struct raft *r, const struct raft_event *event)
         return RAFT_OK;
     case RAFT_EV_FLUSHED:
         ASSERT(event->flushed_index <= r->log.applied);
+        ASSERT(event->flushed_index <= r->log.durable); /* I3 */
         return RAFT_OK;
     case RAFT_EV_TRANSFER:
         return raft_transfer_check(r, event);
@@ -250,14 +251,10 @@ static bool status_differs(struct raft_status a, struct raft_status b)
     return a.role != b.role || a.term != b.term || a.leader != b.leader;
 }
 
-/* Returns the entries to apply. Each is returned once, in order, when it is both committed and
- * durable on this node (I3). */
+/* Returns the entries to apply. Each is returned once, in order, when it is committed. */
 static struct raft_range take_committed(struct raft *r)
 {
-    struct raft_range range = {
-        .first = r->log.applying + 1,
-        .last = min_u64(r->log.commit, r->log.durable),
-    };
+    struct raft_range range = { .first = r->log.applying + 1, .last = r->log.commit };
     if (range.first > range.last || r->is_halted)
         return (struct raft_range){ .first = 1, .last = 0 };
     r->log.applying = range.last;
@@ -394,6 +391,16 @@ uint64_t raft_heartbeats_late(const struct raft *r)
 uint64_t raft_commit_index(const struct raft *r)
 {
     return r->log.commit;
+}
+
+uint64_t raft_durable_index(const struct raft *r)
+{
+    return r->log.durable;
+}
+
+uint64_t raft_unsynced_bytes(const struct raft *r)
+{
+    return raft_log_bytes(&r->log, r->log.durable, r->log.last.index);
 }
 
 uint64_t raft_term_at(const struct raft *r, uint64_t index)

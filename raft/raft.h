@@ -311,7 +311,7 @@ struct raft_ready {
     const struct raft_msg *messages; /* may be sent immediately */
     uint32_t message_count;
 
-    struct raft_range committed; /* to apply now: committed, and durable on this node (I3) */
+    struct raft_range committed; /* may be applied now, but flushed only once durable here (I3) */
 
     const struct raft_read_result *reads;
     uint32_t read_count;
@@ -441,6 +441,10 @@ bool raft_has_capacity(const struct raft *r, uint32_t count, uint64_t bytes);
 struct raft_status raft_status(const struct raft *r);
 struct raft_pos raft_last_pos(const struct raft *r);
 uint64_t raft_commit_index(const struct raft *r);
+
+/* The last entry that is durable on this node, and the total size of those after it. */
+uint64_t raft_durable_index(const struct raft *r);
+uint64_t raft_unsynced_bytes(const struct raft *r);
 
 /* Returns 0 if the term is unknown: before log_start or after the last entry. */
 uint64_t raft_term_at(const struct raft *r, uint64_t index);

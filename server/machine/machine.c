@@ -433,6 +433,23 @@ bool machine_is_write(struct slice payload)
     return which < COMMANDS && commands[which].is_write;
 }
 
+bool machine_is_routine(struct slice payload)
+{
+    switch (machine_command_case(payload)) {
+    case HOLDFASTPB__COMMAND__COMMAND_PUT:
+    case HOLDFASTPB__COMMAND__COMMAND_DELETE_RANGE:
+    case HOLDFASTPB__COMMAND__COMMAND_TXN:
+    case HOLDFASTPB__COMMAND__COMMAND_COMPACTION:
+    case HOLDFASTPB__COMMAND__COMMAND_LEASE_GRANT:
+    case HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE:
+    case HOLDFASTPB__COMMAND__COMMAND_LEASE_CHECKPOINT:
+    case HOLDFASTPB__COMMAND__COMMAND_REPLICATION_SLOT:
+        return true;
+    default:
+        return false;
+    }
+}
+
 /* Whether the MOVED alarm rejects this command, because another cluster now owns the keys, leases
  * and users. That includes expiries: the other cluster may continue from this revision. */
 static bool rejects_as_moved(const struct machine *m, const Holdfastpb__Command *command)

@@ -109,6 +109,9 @@ uint64_t machine_command_case(struct slice payload);
 /* Whether an encoded command changes keys, their history, leases or users. */
 bool machine_is_write(struct slice payload);
 
+/* Whether it concerns only keys, leases or replication slots, rather than users or the cluster. */
+bool machine_is_routine(struct slice payload);
+
 /* Whether an entry changes users, roles or whether authentication is enabled. The payload may be
  * arbitrary bytes. */
 bool machine_changes_auth(struct slice payload);

@@ -138,7 +138,8 @@ static void state_enter(struct node_auth_state *a, enum auth_state state)
     state_log(a);
 }
 
-/* Applied entries are locally durable (I3), so the file never claims more than is on disk. */
+/* Changes to users and roles are applied only once they are durable locally, so the file never
+ * claims more of them than is on disk. */
 void node_auth_state_on_caught_up(struct node *node)
 {
     struct node_auth_state *a = node->auth_state;

@@ -4,8 +4,10 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "server/node/open.h"
+#include "server/node/replica/apply.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/flush.h"
+#include "server/node/replica/persist.h"
 #include "server/node/replica/snapshot_install.h"
 #include "server/node/replica/state.h"
 
@@ -64,6 +66,8 @@ static void close_when_idle(void *owner)
     struct node *node = owner;
     if (!node->has_failed && journal_usage(node->journal).is_stuck)
         node_fail(node, EXIT_CODE_NO_SPACE, "cannot extend the journal", "the disk is full");
+    if (!node->has_failed && !node_persist_is_durable(node, node_apply_limit(node)))
+        node_persist_write(node);
     node_flush_pace(node);
     if (node->has_failed && node->journal)
         journal_stop(node->journal);

@@ -27,6 +27,18 @@ uint64_t journal_batch_bytes_max(const struct journal *j)
     return j->segment_bytes - JOURNAL_ALIGN_BYTES - JOURNAL_BATCH_HEADER_BYTES - overhead;
 }
 
+uint64_t journal_ready_bytes(const struct journal *j)
+{
+    const struct journal_segment *current = journal_current(j);
+    uint64_t bytes_max = journal_batch_bytes_max(j);
+    if (j->free_count > 0)
+        return bytes_max;
+    if (!current || j->write.waiting)
+        return 0;
+    uint64_t used = current->end - JOURNAL_ALIGN_BYTES + (j->write.active ? j->write.size : 0);
+    return used < bytes_max ? bytes_max - used : 0;
+}
+
 bool journal_is_writing(const struct journal *j)
 {
     return j->write.active;

@@ -163,6 +163,10 @@ bool journal_is_writing(const struct journal *j);
  * JOURNAL_E_TOO_LARGE. */
 uint64_t journal_batch_bytes_max(const struct journal *j);
 
+/* Returns the same for the next write, if it is not to depend on a segment being created or
+ * released. It accounts for the write in flight, and only the next write reduces it. */
+uint64_t journal_ready_bytes(const struct journal *j);
+
 /* Call this once LMDB durably holds everything up to flushed_index (I4). Frees the segments older
  * than the newest batch whose prev.index is at or below flushed_index, oldest first, but never the
  * current segment. Rewriting the live tail from the flushed position therefore frees everything

@@ -228,7 +228,8 @@ static bool entries_write(struct node_run *run, uint64_t until)
 static bool step_work(struct node_run *run)
 {
     const struct store_script *script = run->subject->script;
-    if (!entries_write(run, script->steps[run->step + 1].state.applied.index))
+    uint32_t written_step = run->step + (run->subject->faults.flushes_early ? 0 : 1);
+    if (!entries_write(run, script->steps[written_step].state.applied.index))
         return false;
     run->promise.step_high = run->step + 1;
     explore_promise(run->x, &run->promise);

@@ -18,6 +18,7 @@ struct subject_faults {
     enum record_drop in_journal;      /* in journal writes */
     enum record_drop in_store_reopen; /* when the store is reopened in a nested run */
     enum record_drop in_journal_reopen;
+    bool flushes_early; /* before the journal has the entries (I3) */
 };
 
 struct subject {

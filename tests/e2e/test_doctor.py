@@ -135,9 +135,10 @@ def test_lag_is_found_without_the_root_role():
         slow = next(node for node in cluster.nodes if node is not leader)
         disk.send(f"hold write {slow.name}/member/journal/*.seg 1000")  # the first may be a new segment's zeros
         with Client(leader.endpoint) as client:
-            for _ in range(21):  # a member counts as caught up to within 4096 entries
+            for _ in range(44):  # it may apply 4096 unsynced entries, and counts as caught up to within as many
                 assert send_all(client.kv.Put, [Put(key=b"key")] * 200) == 200
         for command in ("user add root:secret", "user grant-role root root", "user add ann:secret", "auth enable"):
             holdfastctl(leader.endpoint, *command.split())
-        wait_findings(leader.endpoint, f"quorum warning: {slow.name} is 42", "security unknown", flags=["--user=ann:secret"])
+        wait_findings(leader.endpoint, f"quorum warning: {slow.name} is ", " entries behind", "security unknown",
+                      flags=["--user=ann:secret"])
         disk.send("release")

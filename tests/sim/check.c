@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/checksum.h"
 #include "proto/config.h"
+#include "proto/entry.h"
 #include "raft/raft_internal.h"
 #include "server/members/epoch.h"
 #include "tests/sim/check_internal.h"
@@ -135,6 +136,13 @@ static void entry_take(struct sim_host *h, const struct node_debug_state *node,
         check_config_learn(h->sim->check, timeline, &config);
 }
 
+/* Whether the node's own journal must have the entry before it is applied. */
+static bool needs_journal(const struct node_debug_state *node, const struct raft_entry *entry)
+{
+    return start_is_read_only(&node->options->start) || entry->type == RAFT_ENTRY_CONFIG ||
+           machine_changes_auth(entry_payload(entry->bytes));
+}
+
 static void check_entry(struct sim_host *h, const struct node_debug_state *node, uint64_t index)
 {
     struct sim_check *check = h->sim->check;
@@ -146,6 +154,8 @@ static void check_entry(struct sim_host *h, const struct node_debug_state *node,
                  h->name, index);
         return;
     }
+    if (index > raft_durable_index(node->raft) && needs_journal(node, entry))
+        sim_fail(h->sim, "%s applied entry %" PRIu64 " before it was durable", h->name, index);
     struct check_timeline *timeline = check_timeline_of(check, entry->pos.term);
     if (epoch_of(entry->pos.term) > timeline->epoch)
         timeline = check_timeline_fork(h, entry->pos);
@@ -223,6 +233,9 @@ static void check_progress(struct sim_host *h, const struct node_debug_state *no
     if (state->applied.index > commit)
         sim_fail(h->sim, "%s applied index %" PRIu64 ", but its commit index is %" PRIu64, h->name,
                  state->applied.index, commit);
+    if (store_published(node->store)->applied.index > raft_durable_index(node->raft) &&
+        !node->has_failed)
+        sim_fail(h->sim, "%s has flushed entries that its journal lacks", h->name);
     partial_note(h, node);
     v->commit = commit;
     v->applied = state->applied.index;

@@ -7,6 +7,8 @@
  *   state machine safety, I5).
  * - A new leader has the whole log (leader completeness), so no acknowledged write is lost.
  * - The commit index, applied index and revision never decrease while a process runs.
+ * - The store never has more than the journal, and only a member's routine commands are applied
+ *   before the journal has them (I3).
  * - A member's votes and acknowledgements survive a restart (check_promise.h).
  * - Elections and commits have a quorum (check_quorum.c).
  * - No member authorises requests with stale users after a restart (check_auth.c).

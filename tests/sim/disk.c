@@ -30,7 +30,7 @@ static uint64_t disk_us(struct sim_host *h, enum sim_op_kind kind)
         us += prng_below(&h->disk_rng, WRITE_TAIL_US);
     if (kind == OP_SYNC)
         us += prng_below(&h->disk_rng, SYNC_MORE_US);
-    us += h->disk_faults.slow_us;
+    us += h->disk_faults.slow_us + h->disk_faults.journal_slow_us;
     uint64_t now_us = h->sim->now_us;
     if (h->disk_faults.stalled_until_us > now_us)
         us += h->disk_faults.stalled_until_us - now_us;

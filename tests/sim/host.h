@@ -27,6 +27,7 @@ enum sim_damage {
 struct sim_disk_faults {
     uint64_t stalled_until_us;
     uint32_t slow_us;          /* added to each operation */
+    uint32_t journal_slow_us;  /* added to asynchronous operations only, which flushes overtake */
     uint32_t write_errors_ppm; /* EIO */
     uint32_t read_errors_ppm;
     bool is_full;      /* ENOSPC */

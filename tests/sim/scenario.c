@@ -25,7 +25,7 @@ static const struct scenario *const tables[] = {
     scenarios_of_restores,    scenarios_of_storage,     scenarios_of_rebuilds,
     scenarios_of_gaps,        scenarios_of_budgets,     scenarios_of_returns,
     scenarios_of_stale_disks, scenarios_of_integrity,   scenarios_of_damage,
-    scenarios_of_placement,
+    scenarios_of_placement,   scenarios_of_slow_disks,
 };
 
 static const char FAILOVER[] = "failover";

@@ -22,6 +22,7 @@ extern const struct scenario scenarios_of_reads[];
 extern const struct scenario scenarios_of_elections[];
 extern const struct scenario scenarios_of_placement[];
 extern const struct scenario scenarios_of_disks[];
+extern const struct scenario scenarios_of_slow_disks[];
 extern const struct scenario scenarios_of_stale_disks[];
 extern const struct scenario scenarios_of_damage[];
 extern const struct scenario scenarios_of_storage[];

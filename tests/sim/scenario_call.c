@@ -325,4 +325,9 @@ void scenario_write_bulk(struct scenario_run *s, uint32_t node)
     }
     for (uint32_t i = 0; i < IN_FLIGHT; i++)
         scenario_await(s, ops[i]);
+    /* The appends in flight on a blocked link would arrive once it is restored. */
+    for (uint32_t a = 0; a < s->sim->host_count; a++)
+        for (uint32_t b = 0; b < s->sim->host_count; b++)
+            if (s->blocked[a] & (uint64_t)1 << b)
+                sim_net_reset(&s->sim->net, a, b);
 }

@@ -48,7 +48,7 @@ static void put_many(struct scenario_run *s, uint32_t node, int count)
 /* Writes enough that the leader discards the entries that an absent member needs. */
 static void write_bulk(struct scenario_run *s, uint32_t leader)
 {
-    enum { PUTS = 1000, VALUE_BYTES = 2 << 10 };
+    enum { PUTS = 2000, VALUE_BYTES = 2 << 10 }; /* more than may be in flight to it */
     static char value[VALUE_BYTES + 1];
     memset(value, 'v', VALUE_BYTES);
     for (int i = 0; i < PUTS && !scenario_has_failed(s); i++)

@@ -170,6 +170,7 @@ void cluster_start(struct cluster *c, uint64_t id)
     n->applied = n->disk.flushed;
     n->commit_seen = raft_commit_index(n->raft);
     n->hold_index = 0;
+    n->is_flush_waiting = false;
     n->is_up = true;
     n->boot_count++;
     cluster_trace(c, id, "start term=%lu last=%lu%s", (unsigned long)n->disk.hard.term,
@@ -274,6 +275,8 @@ static void execute_ready(struct cluster *c, struct cluster_node *n, const struc
         n->noop_due = ready->status.role == RAFT_LEADER;
     if (committed.first <= committed.last)
         apply(c, n, committed);
+    if (n->is_flush_waiting && raft_durable_index(n->raft) > n->disk.flushed)
+        cluster_flush(c, n->id);
     propose_noop(c, n);
     if (leaves_joint)
         leave_joint(c, n);
@@ -444,7 +447,9 @@ uint64_t cluster_read(struct cluster *c, uint64_t id)
 void cluster_flush(struct cluster *c, uint64_t id)
 {
     struct cluster_node *n = cluster_node(c, id);
-    n->disk.flushed = n->applied;
+    uint64_t durable = raft_durable_index(n->raft);
+    n->is_flush_waiting = n->applied > durable; /* I3 */
+    n->disk.flushed = n->is_flush_waiting ? durable : n->applied;
     uint64_t keep = raft_keep_index(n->raft);
     if (cluster_chance(c, c->options.trim_permille))
         keep = n->disk.flushed + 1;

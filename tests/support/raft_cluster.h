@@ -89,6 +89,7 @@ struct cluster_node {
     uint64_t state_hash;
     uint64_t commit_seen;
     bool noop_due;
+    bool is_flush_waiting;     /* for the disk */
     uint64_t refused_messages; /* count of RAFT_E_MESSAGE; stays 0 among honest nodes */
     uint64_t window_full_count;
     uint64_t fetch_count;

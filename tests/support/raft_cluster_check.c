@@ -149,8 +149,7 @@ static void check_quorum_holds(struct cluster *c, struct cluster_node *n)
         cluster_fail(c, n, "commits an entry that is not durable on a quorum");
 }
 
-/* State machine safety (Raft §5.4.3): all nodes apply the same entries, in order, once, and only
- * when durable on their own disk (I3). */
+/* State machine safety (Raft §5.4.3): all nodes apply the same entries, in order and once. */
 static void check_committed(struct cluster *c, struct cluster_node *n,
                             const struct raft_ready *ready)
 {
@@ -160,8 +159,6 @@ static void check_committed(struct cluster *c, struct cluster_node *n,
             cluster_fail(c, n, "applies an entry that is not in memory");
         if (i == ready->committed.first && i != n->applied + 1)
             cluster_fail(c, n, "skips or repeats an entry when applying");
-        if (!cluster_disk_holds(&n->disk, e->pos))
-            cluster_fail(c, n, "applies an entry that is not durable locally");
         if (i > c->committed_count) {
             ASSERT(i == c->committed_count + 1);
             c->committed_log[i] = *e;
@@ -203,6 +200,10 @@ void cluster_check_ready(struct cluster *c, struct cluster_node *n, const struct
     }
     if (ready->repair_caught_up)
         check_repaired(c, n);
+    uint64_t durable = raft_durable_index(n->raft);
+    if (durable > n->disk.flushed &&
+        !cluster_disk_holds(&n->disk, (struct raft_pos){ raft_term_at(n->raft, durable), durable }))
+        cluster_fail(c, n, "would allow a flush of an entry that is not durable locally");
     cluster_check_config(c, n);
     check_quorum_holds(c, n);
     check_committed(c, n, ready);

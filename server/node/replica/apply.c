@@ -5,9 +5,11 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "server/node/flow/write_order.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/integrity.h"
+#include "server/node/replica/persist.h"
 #include "server/node/replica/read_ahead.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
@@ -22,7 +24,8 @@ enum {
 };
 
 struct node_apply {
-    uint64_t to_index; /* committed and locally durable, so it may be applied */
+    uint64_t committed_index;
+    uint64_t to_index; /* node_apply_limit */
     uint64_t term;     /* of the last applied entry */
     uint64_t unflushed_bytes;
     uint64_t unflushed_us;       /* apply time since the last flush started */
@@ -55,7 +58,7 @@ void node_apply_begin(struct node *node, const struct machine_state *state)
 {
     struct node_apply *a = node->apply;
     uint64_t index = state->applied.index;
-    a->to_index = index;
+    a->committed_index = a->to_index = index;
     a->term = state->applied.term;
     a->progress.index = a->newest.index = index;
     remember_hash(a, state, index);
@@ -63,8 +66,40 @@ void node_apply_begin(struct node *node, const struct machine_state *state)
 
 void node_apply_add(struct node *node, struct raft_range committed)
 {
-    ASSERT(committed.first == node->apply->to_index + 1);
-    node->apply->to_index = committed.last;
+    ASSERT(committed.first == node->apply->committed_index + 1);
+    node->apply->committed_index = committed.last;
+}
+
+/* ---- applying before the journal write ----
+ *
+ * A committed entry is on a quorum's disks, so it need not wait for this member's. The flush waits
+ * instead (I3), and a crash in between leaves an ordinary lagging member. */
+
+/* A restart must not undo a change to users or roles that was already enforced (auth_state.h), and
+ * changes to the cluster lead to files being written. */
+static bool may_apply_early(const struct raft_entry *entry)
+{
+    return entry->type == RAFT_ENTRY_NOOP ||
+           (entry->type == RAFT_ENTRY_COMMAND && machine_is_routine(entry_payload(entry->bytes)));
+}
+
+/* A standby, or a member that starts a new cluster, has no quorum to resend what it loses. Without
+ * node_persist_assure, a full journal and a flush could wait for each other. */
+static void limit_advance(struct node *node)
+{
+    struct node_apply *a = node->apply;
+    a->to_index = max_u64(a->to_index, min_u64(a->committed_index, raft_durable_index(node->raft)));
+    if (a->to_index == a->committed_index || node_is_read_only(node) || node->new_cluster_due ||
+        !node_persist_assure(node))
+        return;
+    while (a->to_index < a->committed_index &&
+           may_apply_early(raft_entry_at(node->raft, a->to_index + 1)))
+        a->to_index++;
+}
+
+uint64_t node_apply_limit(const struct node *node)
+{
+    return node->apply->to_index;
 }
 
 /* ---- applying ---- */
@@ -368,6 +403,8 @@ static uint64_t apply_budget_us(const struct node *node, uint64_t now_us)
 void node_apply_committed(struct node *node)
 {
     struct node_apply *a = node->apply;
+    if (a->to_index < a->committed_index)
+        limit_advance(node);
     bool was_behind = a->has_more;
     uint64_t share_us = was_behind ? apply_budget_us(node, node->io->ops->now_us(node->io)) : 0;
     uint64_t used_us = 0;

@@ -13,9 +13,13 @@ enum { NODE_HASHES = 16384 };
 
 /* Sets the initial position of the state machine, and records its hash there. */
 void node_apply_begin(struct node *node, const struct machine_state *state);
-/* Adds entries that are committed and locally durable. */
+/* Adds committed entries, which need not be durable locally. */
 void node_apply_add(struct node *node, struct raft_range committed);
 void node_apply_committed(struct node *node);
+
+/* Returns the last entry that may have been applied, even in part. The next journal write at the
+ * latest makes it durable. */
+uint64_t node_apply_limit(const struct node *node);
 
 /* Returns the NODE_HASHES most recent hashes, each at index % NODE_HASHES. */
 const struct raft_state_hash *node_apply_hashes(const struct node *node);

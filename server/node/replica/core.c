@@ -12,7 +12,7 @@
 
 enum {
     APPEND_BYTES_MAX = 1 << 20,
-    APPENDS_INFLIGHT_MAX = 64,
+    APPENDS_INFLIGHT_MAX = 1024, /* a slow disk acknowledges late, but its member must keep up */
     START_RETRY_MS = 150,
     START_TRIES_MAX = 16,
 };

@@ -37,7 +37,8 @@ struct node_flush {
     uint32_t fill;              /* memory_fill when the flush started */
     uint64_t began_us;
     uint64_t clean_us;        /* when nothing was left to flush, or the last flush began */
-    bool is_delayed;          /* prepared, but waiting for the archive */
+    bool is_delayed;          /* prepared, but waiting for the journal or the archive */
+    uint64_t journal_index;   /* the index that must be durable (I3) */
     uint64_t archive_index;   /* the index that the archive must reach */
     int64_t overdue_revision; /* of the compaction before the newest one */
     uint32_t progress;        /* last observed value, and when it changed */
@@ -254,6 +255,9 @@ void node_flush_pace(struct node *node)
     bool is_urgent = node->is_closing || node->has_failed || writes_await_flush(node) ||
                      work_is_active(&node->work, WORK_INSTALL_WAITS) ||
                      node_flush_has_reclaim_requests(node) || node_modules_await_flush(node);
+    /* The memtable is already frozen, so entries that are applied meanwhile do not prolong this. */
+    if (!node->has_failed && !node_persist_is_durable(node, node->flush->journal_index))
+        return;
     uint32_t fill = memory_fill(node, node->flush->flush.state.applied.index);
     if (!archive_wait_update(node, is_urgent, fill))
         store_flush_pressure(node->store, is_urgent ? 1000 : fill);
@@ -491,6 +495,7 @@ static void flush_begin(struct node *node)
     work_begin(&node->work, WORK_FLUSH);
     f->began_us = f->clean_us = node->io->ops->now_us(node->io);
     f->archive_index = node_log_progress(node).index;
+    f->journal_index = node_apply_limit(node);
     f->is_delayed = true;
     node_flush_pace(node);
 }

@@ -36,6 +36,7 @@ struct node_persist {
     bool wants_rewrite; /* rewrite the live tail so that old segments can be freed */
     bool is_rewriting;  /* the write in progress is such a rewrite */
     bool has_logged_full;
+    uint64_t assured_index; /* by node_persist_assure */
     /* For node_persist_revoke. */
     struct raft_pos revoked;
     journal_done_fn *on_revoked; /* NULL: nothing is waiting to be revoked */
@@ -73,6 +74,26 @@ void node_persist_add(struct node *node, const struct raft_ready *ready)
     else
         p->range.last = ready->persist.last;
     ASSERT(p->range.first <= ready->persist.first);
+}
+
+bool node_persist_is_durable(const struct node *node, uint64_t index)
+{
+    const struct node_persist *p = node->persist;
+    if (index <= raft_durable_index(node->raft))
+        return true;
+    /* The core gets no events while the node is closing. */
+    return node->is_closing && !work_is_active(&node->work, WORK_JOURNAL) &&
+           (!p->is_pending || range_is_empty(p->range) || index < p->range.first);
+}
+
+bool node_persist_assure(struct node *node)
+{
+    struct node_persist *p = node->persist;
+    if ((p->is_pending && p->range.last >= p->range.first + NODE_BATCH_ENTRIES_MAX) ||
+        raft_unsynced_bytes(node->raft) > journal_ready_bytes(node->journal))
+        return false;
+    p->assured_index = raft_commit_index(node->raft);
+    return true;
 }
 
 static void record_latency(struct node *node)
@@ -169,13 +190,12 @@ static void on_written(void *owner, enum journal_err err)
 
 /* Returns a batch with as many entries of the range as fit. */
 static struct journal_batch batch_of(struct node *node, struct raft_range range,
-                                     uint32_t entries_max)
+                                     uint32_t entries_max, uint64_t bytes_max)
 {
     struct node_persist *p = node->persist;
     struct journal_batch batch = { .hard = p->hard,
                                    .entries = p->slices,
                                    .positions = p->positions };
-    uint64_t bytes_max = journal_batch_bytes_max(node->journal);
     uint64_t bytes = 0;
     for (uint64_t index = range.first; index <= range.last; index++) {
         const struct raft_entry *entry = raft_entry_at(node->raft, index);
@@ -207,11 +227,12 @@ static bool batch_of_tail(struct node *node, struct journal_batch *ret_batch)
     if (first > last || last - first >= REWRITE_ENTRIES_MAX)
         return false;
     struct raft_range tail = { .first = first, .last = last };
-    *ret_batch = batch_of(node, tail, REWRITE_ENTRIES_MAX);
+    *ret_batch = batch_of(node, tail, REWRITE_ENTRIES_MAX, journal_batch_bytes_max(node->journal));
     return ret_batch->entry_count == last + 1 - first;
 }
 
-/* Pending entries that do not fit stay pending. */
+/* Pending entries that do not fit stay pending, so later arrivals cannot make earlier ones wait for
+ * a segment (node_persist_assure). */
 static struct journal_batch batch_of_pending(struct node *node)
 {
     struct node_persist *p = node->persist;
@@ -219,15 +240,17 @@ static struct journal_batch batch_of_pending(struct node *node)
     uint64_t last = raft_last_pos(node->raft).index;
     if (p->range.last > last)
         p->range.last = last;
-    return batch_of(node, p->range, NODE_BATCH_ENTRIES_MAX);
+    return batch_of(node, p->range, NODE_BATCH_ENTRIES_MAX, journal_ready_bytes(node->journal));
 }
 
-/* Returns false if there was nothing to rewrite, or no space. */
+/* Returns false if there was nothing to rewrite, or no space. A rewrite may have to wait for a
+ * segment, so entries that were applied early go first. */
 static bool tail_write(struct node *node)
 {
     struct node_persist *p = node->persist;
     struct journal_batch batch;
-    if (!p->wants_rewrite || !batch_of_tail(node, &batch))
+    if (!p->wants_rewrite || !node_persist_is_durable(node, p->assured_index) ||
+        !batch_of_tail(node, &batch))
         return false;
     if (journal_write(node->journal, &batch, on_written, node) != JOURNAL_OK)
         return false; /* the write of pending entries will hit and report this error */
@@ -261,7 +284,7 @@ bool node_persist_write(struct node *node)
     p->range.first += batch.entry_count;
     p->is_pending = !range_is_empty(p->range);
     /* Report partial progress too. A follower that is catching up keeps receiving entries while it
-     * writes. If it reported nothing until all were written, it would never apply, flush or free
+     * writes. If it reported nothing until all were written, it would never flush or free
      * its journal. */
     p->writing_seq = p->is_pending ? raft_persist_seq_at(node->raft, p->range.first) - 1 : p->seq;
     return true;

@@ -12,6 +12,13 @@ void node_persist_add(struct node *node, const struct raft_ready *ready);
 /* Returns false if the journal is full and only a flush can free space. */
 bool node_persist_write(struct node *node);
 
+/* Whether the journal durably holds the log up to this committed index. */
+bool node_persist_is_durable(const struct node *node, uint64_t index);
+
+/* Promises that the committed entries will be durable after the next write, and that this write
+ * needs neither a flush nor free disk space. Returns false if that is not certain. */
+bool node_persist_assure(struct node *node);
+
 /* Rewrites all unflushed entries to the journal, if they fit in one batch, so that earlier segments
  * can be freed. */
 void node_persist_rewrite(struct node *node);

@@ -419,7 +419,8 @@ static bool admits_proposals(const struct node *node)
 /* Each batch costs one journal write and one append to each follower, so requests that arrive
  * during a write are gathered. Proposing them immediately would not apply them sooner, since their
  * journal write cannot start until this one ends, but every few entries would need their own
- * message, write and acknowledgement. */
+ * message, write and acknowledgement. That no longer holds once the followers have committed
+ * entries that this member's disk lacks, because they would commit the next ones without it too. */
 static void propose_as_leader(struct node *node)
 {
     struct batch *b = &node->propose->batch;
@@ -427,7 +428,8 @@ static void propose_as_leader(struct node *node)
     refuse_other_levels(node);
     refuse_expired(node);
     node->propose->checked_us = 0;
-    if (work_is_active(&node->work, WORK_JOURNAL))
+    if (work_is_active(&node->work, WORK_JOURNAL) &&
+        raft_commit_index(node->raft) <= raft_durable_index(node->raft))
         return;
     while (node->status.role == RAFT_LEADER && admits_proposals(node)) {
         uint64_t capacity = node_flush_capacity(node);

@@ -51,13 +51,14 @@ Test(raft_follower, acknowledges_only_durable_entries)
     cr_assert_null(append_result(&rig));
     cr_assert(rig.ready.hard_changed);
     cr_assert(rig.ready.persist.first == 1 && rig.ready.persist.last == 2);
-    cr_assert_gt(rig.ready.committed.first, rig.ready.committed.last, "not durable: not applied");
+    cr_assert(rig.ready.committed.first == 1 && rig.ready.committed.last == 2);
+    cr_assert_eq(raft_durable_index(rig.raft), 0, "applied, but not to be flushed");
     cr_assert_eq(rig.ready.hard.commit, 0, "the entries are not on disk yet");
     cr_assert_eq(rig_append(&rig, 1, (struct raft_pos){ 1, 2 }, "1", 2, 10), RAFT_OK);
     cr_assert_null(append_result(&rig));
     rig_step(&rig, durable(first));
     cr_assert_eq(append_result(&rig)->match, 2, "only the durable prefix");
-    cr_assert(rig.ready.committed.first == 1 && rig.ready.committed.last == 2);
+    cr_assert_eq(raft_durable_index(rig.raft), 2);
     rig_durable(&rig);
     cr_assert_eq(append_result(&rig)->match, 3);
     rig_close(&rig);
@@ -73,10 +74,10 @@ Test(raft_follower, durable_write_of_a_replaced_entry_does_not_count)
     cr_assert(rig.ready.persist.first == 2 && rig.ready.persist.last == 3);
     rig_step(&rig, durable(old));
     cr_assert_null(append_result(&rig), "the new term is not durable either");
-    cr_assert(rig.ready.committed.first == 1 && rig.ready.committed.last == 1);
+    cr_assert_eq(raft_durable_index(rig.raft), 1);
     rig_durable(&rig);
     cr_assert_eq(append_result(&rig)->match, 3);
-    cr_assert(rig.ready.committed.first == 2 && rig.ready.committed.last == 3);
+    cr_assert_eq(raft_durable_index(rig.raft), 3);
     cr_assert_eq(raft_entry_at(rig.raft, 2)->pos.term, 2);
     rig_close(&rig);
 }
@@ -371,7 +372,7 @@ Test(raft_follower, acknowledges_a_partly_completed_write)
     cr_assert_eq(third, raft_persist_seq_at(rig.raft, 4));
     rig_step(&rig, (struct raft_event){ .type = RAFT_EV_DURABLE, .persist_seq = third - 1 });
     cr_assert_eq(append_result(&rig)->match, 2);
-    cr_assert_eq(rig.ready.committed.last, 2);
+    cr_assert_eq(raft_durable_index(rig.raft), 2);
     rig_close(&rig);
 }
 

@@ -172,7 +172,8 @@ Test(raft_hostile, random_contents_break_nothing)
                 rig_tick(&rig, prng_below(&p, 150));
             if (flip(&p, 10)) {
                 rig_apply(&rig);
-                rig_flush(&rig, rig.commit_seen);
+                uint64_t durable = raft_durable_index(rig.raft);
+                rig_flush(&rig, rig.commit_seen < durable ? rig.commit_seen : durable);
             }
             if (flip(&p, 20))
                 rig_step(&rig, (struct raft_event){ .type = RAFT_EV_TRANSFER });

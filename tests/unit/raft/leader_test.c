@@ -64,7 +64,7 @@ Test(raft_leader, lone_voter_with_learners)
 }
 
 /* I1: the leader's own copy counts only once it is durable. Two followers can commit the entry
- * without it, but the leader does not apply it yet. */
+ * without it. The leader may then apply it, but does not persist that commit index. */
 Test(raft_leader, own_match_waits_for_the_disk)
 {
     struct rig rig = leader("", 0);
@@ -75,10 +75,12 @@ Test(raft_leader, own_match_waits_for_the_disk)
     cr_assert_eq(raft_commit_index(rig.raft), 1, "one follower, and the local write is pending");
     rig_accept(&rig, 3, 2);
     cr_assert_eq(raft_commit_index(rig.raft), 2, "two followers");
-    cr_assert_gt(rig.ready.committed.first, rig.ready.committed.last, "I3");
-    cr_assert_eq(rig.ready.hard.commit, 1);
-    rig_durable(&rig);
     cr_assert(rig.ready.committed.first == 2 && rig.ready.committed.last == 2);
+    cr_assert_eq(rig.ready.hard.commit, 1);
+    cr_assert(raft_durable_index(rig.raft) == 1 && raft_unsynced_bytes(rig.raft) == 10);
+    rig_durable(&rig);
+    cr_assert_gt(rig.ready.committed.first, rig.ready.committed.last);
+    cr_assert_eq(rig.ready.hard.commit, 2);
     rig_close(&rig);
 }
 

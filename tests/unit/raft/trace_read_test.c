@@ -71,9 +71,9 @@ static const char trace_stale_reads_at_a_deposed_leader[] =
     "483ms n1 durable\n"
     "483ms n2 append term=2 prev=1.1 count=2 commit=3 to=n1\n"
     "484ms n1 persist 2-3\n"
+    "484ms n1 apply 2-3\n"
     "484ms n1 append-resp term=2 match=1 to=n2\n"
     "485ms n1 durable\n"
-    "485ms n1 apply 2-3\n"
     "485ms n1 append-resp term=2 match=3 to=n2\n";
 
 /* Raft §8, thesis §6.4 (etcd issue 741): a partitioned leader still believes that it is the leader

@@ -346,8 +346,8 @@ static const char trace_lost_append_is_sent_again[] =
     "174ms n2 append-reject term=1 prev=4 hint=1.3 to=n1\n"
     "175ms n1 append term=1 prev=1.3 count=1 commit=4 to=n2\n"
     "176ms n2 persist 4-4\n"
+    "176ms n2 apply 4-4\n"
     "177ms n2 durable\n"
-    "177ms n2 apply 4-4\n"
     "177ms n2 append-resp term=1 match=4 to=n1\n";
 
 /* Thesis §10.2.1: appends are pipelined, and the link silently drops one. The gap is detected

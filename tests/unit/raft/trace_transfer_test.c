@@ -139,15 +139,15 @@ static const char trace_a_short_stall_of_a_disk[] =
     "1150ms n2 append-resp term=1 match=2 to=n1\n"
     "1150ms n3 durable\n"
     "1150ms n3 append-resp term=1 match=2 to=n1\n"
+    "1151ms n1 apply 2-2\n"
     "1151ms n1 append term=1 prev=1.2 count=0 commit=2 to=n2\n"
     "1151ms n1 append term=1 prev=1.2 count=0 commit=2 to=n3\n"
     "1152ms n2 apply 2-2\n"
     "1152ms n3 apply 2-2\n"
-    "1349ms n1 durable\n"
-    "1349ms n1 apply 2-2\n";
+    "1349ms n1 durable\n";
 
 /* Thesis §10.2.1: the leader's disk is just one member of a majority. If it stalls for 200 ms, the
- * others commit without it and there is no election. Only the leader's own state machine waits. */
+ * others commit without it and there is no election. The leader applies the entry meanwhile. */
 Test(raft_trace_transfer, a_short_stall_of_a_disk)
 {
     struct cluster *c = slow_cluster();
@@ -178,6 +178,7 @@ static const char trace_a_long_stall_of_the_leaders_disk[] =
     "1150ms n2 append-resp term=1 match=2 to=n1\n"
     "1150ms n3 durable\n"
     "1150ms n3 append-resp term=1 match=2 to=n1\n"
+    "1151ms n1 apply 2-2\n"
     "1151ms n1 append term=1 prev=1.2 count=0 commit=2 to=n2\n"
     "1151ms n1 append term=1 prev=1.2 count=0 commit=2 to=n3\n"
     "1152ms n2 apply 2-2\n"
@@ -211,15 +212,15 @@ static const char trace_a_long_stall_of_the_leaders_disk[] =
     "2156ms n2 append term=2 prev=2.3 count=0 commit=3 to=n3\n"
     "2157ms n3 apply 3-3\n"
     "2255ms n2 append term=2 prev=1.2 count=1 commit=3 to=n1\n"
+    "2256ms n1 apply 3-3\n"
     "2355ms n2 append term=2 prev=1.2 count=1 commit=3 to=n1\n"
     "2455ms n2 append term=2 prev=1.2 count=1 commit=3 to=n1\n"
     "2555ms n2 append term=2 prev=1.2 count=1 commit=3 to=n1\n"
     "2649ms n1 durable\n"
-    "2649ms n1 apply 2-2\n"
-    "2650ms n1 durable\n"
-    "2650ms n1 apply 3-3\n"
-    "2650ms n1 vote-grant term=2 to=n2\n"
-    "2650ms n1 append-resp term=2 match=3 to=n2\n";
+    "2649ms n1 vote-grant term=2 to=n2\n"
+    "2649ms n1 append-resp term=2 match=2 to=n2\n"
+    "2651ms n1 durable\n"
+    "2651ms n1 append-resp term=2 match=3 to=n2\n";
 
 /* Thesis §3.10: a leader that resigns because of its disk transfers leadership. During the
  * stall it neither votes nor campaigns, and afterwards it is a follower. */
