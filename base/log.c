@@ -5,12 +5,15 @@
 #include <poll.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/assert.h"
 #include "base/buffer.h"
+#include "base/thread.h"
 #include "base/utf8.h"
 
 static struct log_options log_config = { .level_min = LOG_INFO,
@@ -214,6 +217,103 @@ static bool output_write(int fd, struct slice text, int wait_ms)
     return n == (ssize_t)text.size;
 }
 
+/* ---- regular files ----
+ *
+ * A write to a file cannot be told not to wait, so a thread does it. The caller waits briefly for
+ * that thread, so that a crash loses no line unless the disk is slow. */
+
+enum { FILE_STACK_BYTES = 256 << 10 };
+
+struct log_file {
+    int fd;
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    size_t size; /* of the queued lines, including those being written */
+    uint8_t queue[LOG_FILE_QUEUE_BYTES];
+};
+
+static struct log_file *files[LOG_OUTPUTS_MAX]; /* parallel to log_config.fds; NULL: no thread */
+
+static void *file_run(void *owner)
+{
+    struct log_file *f = owner;
+    pthread_mutex_lock(&f->mutex);
+    for (;;) {
+        while (f->size == 0)
+            pthread_cond_wait(&f->changed, &f->mutex);
+        size_t size = f->size;
+        pthread_mutex_unlock(&f->mutex);
+        if (write(f->fd, f->queue, size) != (ssize_t)size) {
+            for (size_t i = 0; i < size; i++)
+                lines_dropped += f->queue[i] == '\n';
+            has_unreported_drops = true;
+        }
+        pthread_mutex_lock(&f->mutex);
+        f->size -= size;
+        memmove(f->queue, f->queue + size, f->size);
+        pthread_cond_broadcast(&f->changed);
+    }
+    return NULL;
+}
+
+/* Returns whether the text was queued. With a wait_ms of 0, it does not wait behind other lines. */
+static bool file_write(struct log_file *f, struct slice text, int wait_ms)
+{
+    struct timespec until;
+    pthread_mutex_lock(&f->mutex);
+    bool fits = text.size <= sizeof f->queue - f->size;
+    if (wait_ms == 0 && f->size == 0)
+        wait_ms = LOG_FILE_WAIT_MS;
+    if (fits) {
+        slice_copy(f->queue + f->size, text);
+        f->size += text.size;
+        pthread_cond_broadcast(&f->changed);
+    }
+    clock_gettime(CLOCK_MONOTONIC, &until);
+    int64_t ns = until.tv_nsec + (int64_t)wait_ms * 1000000;
+    until = (struct timespec){ until.tv_sec + ns / 1000000000, ns % 1000000000 };
+    while (f->size > 0 && pthread_cond_timedwait(&f->changed, &f->mutex, &until) == 0)
+        continue;
+    pthread_mutex_unlock(&f->mutex);
+    return fits;
+}
+
+void log_drain(void)
+{
+    for (size_t i = 0; i < log_config.fd_count; i++)
+        if (files[i])
+            file_write(files[i], slice_of_text(""), LOG_FATAL_WAIT_MS);
+}
+
+static struct log_file *file_start(int fd)
+{
+    struct stat st;
+    struct log_file *f = fstat(fd, &st) == 0 && S_ISREG(st.st_mode) ? calloc(1, sizeof *f) : NULL;
+    if (!f)
+        return NULL;
+    pthread_t thread;
+    pthread_condattr_t attributes;
+    f->fd = fd;
+    pthread_mutex_init(&f->mutex, NULL);
+    pthread_condattr_init(&attributes);
+    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    pthread_cond_init(&f->changed, &attributes);
+    pthread_condattr_destroy(&attributes);
+    if (thread_start(&thread, FILE_STACK_BYTES, file_run, f) == 0)
+        return f;
+    free(f);
+    return NULL;
+}
+
+void log_threads_start(void)
+{
+    for (size_t i = 0; i < log_config.fd_count; i++)
+        files[i] = file_start(log_config.fds[i]);
+    IGNORE(atexit(log_drain) != 0, "only lines that a slow disk has delayed are lost");
+}
+
+/* ---- writing lines ---- */
+
 void log_fatal_text(const char *text)
 {
     IGNORE(!output_write(STDERR_FILENO, slice_of_text(text), LOG_FATAL_WAIT_MS),
@@ -239,9 +339,11 @@ static bool line_write(enum log_level level, const char *file, int line, const c
     bool has_brace = json || fields->type != LOG_FIELD_END;
     buffer_add_text(&l.text, has_brace ? "}\n" : "\n");
     bool is_written = true;
+    int wait_ms = level == LOG_FATAL ? LOG_FATAL_WAIT_MS : 0;
+    struct slice text = buffer_slice(&l.text);
     for (size_t i = 0; i < log_config.fd_count; i++)
-        is_written &= output_write(log_config.fds[i], buffer_slice(&l.text),
-                                   level == LOG_FATAL ? LOG_FATAL_WAIT_MS : 0);
+        is_written &= files[i] ? file_write(files[i], text, wait_ms)
+                               : output_write(log_config.fds[i], text, wait_ms);
     return is_written;
 }
 

@@ -2,17 +2,19 @@
  *
  * Only server/ and the edges of rpc/ log; the libraries below them just return errors. Field names
  * and layout follow etcd's (zap): level, ts, caller, msg, then the fields.
- * Thread:   any; each line is a single write(2).
+ * Thread:   any; a line is never split across calls of write(2).
  * Bounds:   a line has at most LOG_LINE_BYTES_MAX bytes. Text that does not fit ends with "..." and
  *           later fields are omitted, but the line is still a valid JSON object.
  * Errors:   a line that a pipe, socket or terminal cannot take immediately is dropped and counted
- *           (I10). Only a fatal one waits, for up to LOG_FATAL_WAIT_MS. */
+ *           (I10), as is one that does not fit in a file's queue. Only a fatal one waits, for up to
+ *           LOG_FATAL_WAIT_MS. */
 #ifndef BASE_LOG_H
 #define BASE_LOG_H
 
 #include "base/slice.h"
 
 enum { LOG_LINE_BYTES_MAX = 4096, LOG_OUTPUTS_MAX = 16, LOG_FATAL_WAIT_MS = 1000 };
+enum { LOG_FILE_QUEUE_BYTES = 256 << 10, LOG_FILE_WAIT_MS = 10 };
 
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARN, LOG_ERROR, LOG_FATAL };
 enum log_format { LOG_JSON, LOG_CONSOLE };
@@ -50,6 +52,14 @@ void log_time_format(uint64_t wall_ms, char to[LOG_TIME_BYTES]);
 
 void log_setup(const struct log_options *options);
 bool log_is_on(enum log_level level);
+
+/* Gives each output that is a regular file a thread and a queue until the process exits, so that a
+ * stalled disk delays the caller by at most LOG_FILE_WAIT_MS. If no thread can be started, callers
+ * write that file themselves. Call it once, after log_setup and after blocking signals. */
+void log_threads_start(void);
+
+/* Waits for those queues like a fatal line. Call it before an exec; exit(3) does so itself. */
+void log_drain(void);
 
 /* Returns the number of lines that at least one output did not take. */
 uint64_t log_lines_dropped(void);

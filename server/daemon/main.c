@@ -106,6 +106,12 @@ static bool was_still_joining(const struct options *flags, const struct node *no
            !membership_is_removed(node_membership(node), id) && (!own || own->is_self_joined);
 }
 
+static void restart(void)
+{
+    log_drain();
+    reexec();
+}
+
 /* Restarts a removed member as a spare, or as a new member. `node` is NULL if it did not open.
  * Returns only on failure. */
 static void restart_blank(struct main *m, const struct node *node)
@@ -122,7 +128,7 @@ static void restart_blank(struct main *m, const struct node *node)
         return;
     LOG_WARNF(is_spare ? "this member was removed from the cluster: restarting as a spare"
                        : "this member was removed from the cluster: restarting to join it again");
-    reexec();
+    restart();
 }
 
 /* Restarts a member that has yielded, so that it rejoins. Returns for any other, and on failure. */
@@ -136,7 +142,7 @@ static void restart_if_yielded(struct main *m, const char *why)
     if (!former_peers_leave(loop_io(m->loop), m->options.member_dir, "yielded", &peers, NULL))
         return;
     LOG_ERRORF(why);
-    reexec();
+    restart();
 }
 
 /* Restarts a standby with its finished new copy. Returns only on failure. */
@@ -145,7 +151,7 @@ static void restart_with_copy(struct main *m, const char *why)
     struct error error;
     LOG_WARNF(why);
     if (standby_copy_commit(&m->copy, loop_io(m->loop), &error))
-        reexec();
+        restart();
     fail(error.message);
 }
 
@@ -170,13 +176,13 @@ static void on_fatal(void *owner, enum exit_code code, const char *text)
     if (code == EXIT_CODE_BLANK_DISK && m->options.restore_if_empty && node &&
         node_is_unused_restore(node) && old_data_keep(m->options.member_dir, "unused")) {
         LOG_WARNF("the restored data is out of date: restarting without it");
-        reexec();
+        restart();
     }
     if (code == EXIT_CODE_BLANK_DISK)
         restart_if_yielded(m, text);
     if (code == EXIT_CODE_REPAIR) {
         LOG_ERRORF(text);
-        reexec();
+        restart();
     }
     if (code == EXIT_CODE_DIVERGED)
         restart_with_copy(m, text);
@@ -335,6 +341,7 @@ static enum exit_code open_log(struct main *m)
         return EXIT_CODE_USAGE;
     }
     log_setup(&log);
+    log_threads_start();
     options_log(&m->options);
     for (size_t i = 0; i < m->options.warning_count; i++)
         LOG_WARNF(m->options.warnings[i]);

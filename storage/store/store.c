@@ -16,6 +16,7 @@
 #include "storage/disk/layout.h"
 #include "storage/store/address_space.h"
 #include "storage/store/fault_handler.h"
+#include "storage/store/lock_file.h"
 #include "storage/store/write.h"
 #include "storage/tree/count.h"
 #include "storage/tree/key.h"
@@ -239,6 +240,8 @@ static enum store_err file_open(struct store *s, const struct store_options *opt
 {
     int stale = 0;
     int rc = env_open(s, options, name, 0);
+    if (rc == MDB_SUCCESS)
+        rc = store_lock_file_detach(name);
     if (rc == MDB_SUCCESS)
         rc = page_size_load(s);
     if (rc == MDB_SUCCESS)

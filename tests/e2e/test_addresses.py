@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from harness.cluster import Cluster, Node, free_ports, holdfastctl
+from harness.cluster import Cluster, Node, free_ports, holdfastctl, wait_until
 from harness.membership import get, put
 
 
@@ -71,4 +71,4 @@ def test_missing_parents_of_the_data_directory_are_created(tmp_path):
 def test_the_log_goes_to_every_output(tmp_path):
     with Cluster(1, ["--log-outputs", f"{tmp_path}/first,file://{tmp_path}/second,stderr"]) as cluster:
         cluster.start()
-        assert all("ready to serve" in (tmp_path / name).read_text() for name in ("first", "second"))
+        wait_until(lambda: all("ready to serve" in (tmp_path / name).read_text() for name in ("first", "second")))
