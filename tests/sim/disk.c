@@ -53,7 +53,8 @@ static int op_begin(struct io *io, enum sim_op_kind kind, const struct sim_op *m
     op->bytes = made->bytes;
     op->offset = made->offset;
     op->is_durable = made->is_durable;
-    event_set(&p->sim->events, &op->due, sim_proc_now_us(p) + disk_us(p->host, kind));
+    uint64_t sync_us = kind == OP_SYNC || op->is_durable ? p->host->fsync_us : 0;
+    event_set(&p->sim->events, &op->due, sim_proc_now_us(p) + disk_us(p->host, kind) + sync_us);
     if (ret_ref)
         *ret_ref = (struct io_ref){ op->slot, op->generation };
     return 0;
@@ -177,6 +178,7 @@ int sim_disk_sync_now(struct io *io, int fd)
     struct sim_host *h = p->host;
     if (!sim_proc_may_continue(p))
         return -EIO;
+    h->job_sync_us += h->fsync_us;
     if (!sim_disk_has_error(h, h->disk_faults.write_errors_ppm))
         return fake_disk_sync(h->disk, fd);
     fake_disk_sync_failed(h->disk, fd);
@@ -212,6 +214,7 @@ int sim_disk_dir_open(struct io *io, int dir_fd, const char *name, enum io_open_
 int sim_disk_dir_sync(struct io *io, int dir_fd)
 {
     struct sim_proc *p = proc_of(io);
+    p->host->job_sync_us += p->host->fsync_us;
     return sim_proc_may_continue(p) ? fake_disk_sync(p->host->disk, dir_fd) : -EIO;
 }
 
@@ -242,6 +245,7 @@ int __wrap_mdb_txn_commit(MDB_txn *txn)
         return __real_mdb_txn_commit(txn);
     bool was_dead = p->is_dead;
     int error = 0;
+    p->host->job_sync_us += p->host->fsync_us;
     if (!was_dead && (sim_disk_is_full(p->host) || refuses_snapshot(p->host, txn)))
         error = ENOSPC;
     else if (!was_dead && sim_disk_has_error(p->host, p->host->disk_faults.write_errors_ppm))

@@ -199,23 +199,9 @@ static void begin_reset(struct fault_state *p)
 
 /* ---- nodes ---- */
 
-struct sim_host *fault_leader(const struct fault_state *p)
-{
-    struct sim_host *leader = NULL;
-    uint64_t term = 0;
-    for (uint32_t i = 0; i < fault_node_count(p); i++) {
-        const struct node_debug_state *node = sim_host_inspect(fault_host(p, i));
-        if (!node || node->status.role != RAFT_LEADER || node->status.term < term)
-            continue;
-        leader = fault_host(p, i);
-        term = node->status.term;
-    }
-    return leader;
-}
-
 static void target_leader(struct fault_state *p)
 {
-    const struct sim_host *leader = fault_leader(p);
+    const struct sim_host *leader = sim_leader(p->nemesis->sim);
     if (leader)
         p->nodes = 1u << leader->index;
 }
@@ -515,22 +501,54 @@ void sim_nemesis_free(struct sim_nemesis *n)
     free(n);
 }
 
-void sim_nemesis_heal(struct sim_nemesis *n)
+uint32_t sim_nemesis_targets(const struct sim_nemesis *n)
+{
+    uint32_t nodes = 0;
+    for (uint32_t i = 0; i < n->plan.count; i++)
+        nodes |= event_is_set(&n->planned[i].end) ? n->planned[i].nodes : 0;
+    return nodes;
+}
+
+/* Ends the faults of the links among these hosts. */
+static void links_heal(struct sim_nemesis *n, uint64_t hosts)
 {
     struct sim *sim = n->sim;
-    sim_trace_line(sim, "all faults end");
+    for (uint32_t from = 0; from < sim->host_count; from++) {
+        for (uint32_t to = 0; to < sim->host_count; to++) {
+            struct sim_link *l = sim_net_link(&sim->net, from, to);
+            if (!(hosts >> from & hosts >> to & 1))
+                continue;
+            l->slow_us = l->loss_ppm = 0;
+            l->clogged_until_us = 0;
+            for (uint32_t i = 0; i < n->plan.count; i++) {
+                l->blocked -= n->planned[i].links[from] >> to & 1;
+                n->planned[i].links[from] &= ~((uint64_t)1 << to);
+            }
+        }
+    }
+}
+
+void sim_nemesis_heal_only(struct sim_nemesis *n, uint32_t nodes)
+{
+    struct sim *sim = n->sim;
     for (uint32_t i = 0; i < n->plan.count; i++) {
         struct fault_state *p = &n->planned[i];
         event_cancel(&sim->events, &p->begin);
         if (!fault_change_continues(p))
             event_cancel(&sim->events, &p->step);
         event_cancel(&sim->events, &p->end);
-        fault_unblock_all(p);
-        p->nodes = ~0u;
-        links_change(p, 0, 0, 0);
     }
+    links_heal(n, nodes | UINT64_MAX << sim->options.node_count);
     for (uint32_t i = 0; i < sim->options.node_count; i++) {
-        disk_back(&sim->hosts[i]);
-        node_back(&sim->hosts[i]);
+        if (nodes & 1u << i) {
+            disk_back(&sim->hosts[i]);
+            node_back(&sim->hosts[i]);
+        }
     }
+}
+
+void sim_nemesis_heal(struct sim_nemesis *n)
+{
+    sim_trace_line(n->sim, "all faults end");
+    sim_nemesis_heal_only(n, UINT32_MAX);
 }

@@ -113,4 +113,14 @@ void sim_nemesis_free(struct sim_nemesis *n);
 /* Clears all faults: heals partitions, restarts stopped nodes and cancels the rest of the plan. */
 void sim_nemesis_heal(struct sim_nemesis *n);
 
+/* Does the same only for these nodes (one bit each), and for their links to each other and to the
+ * clients. The other faults that are in effect then last until sim_nemesis_heal. */
+void sim_nemesis_heal_only(struct sim_nemesis *n, uint32_t nodes);
+
+/* Returns the nodes (one bit each) whose fault has begun and not ended. */
+uint32_t sim_nemesis_targets(const struct sim_nemesis *n);
+
+/* Flips a bit in one of the store's trees, if that has a row. The host must have no process. */
+void fault_damage_row(struct sim_host *h, uint64_t tree_number, struct prng *rng);
+
 #endif

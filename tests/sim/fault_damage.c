@@ -161,10 +161,10 @@ static int row_flip_in(MDB_env *env, const char *tree, struct prng *rng)
     return rc;
 }
 
-static void damage_row(struct fault_state *p, struct sim_host *h)
+void fault_damage_row(struct sim_host *h, uint64_t tree_number, struct prng *rng)
 {
     static const char *const trees[TREES] = { "rev", "key", "log", "meta", "count", "part" };
-    const char *tree = trees[p->fault->size % TREES];
+    const char *tree = trees[tree_number % TREES];
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/db", h->store_path);
     MDB_env *env;
@@ -173,7 +173,7 @@ static void damage_row(struct fault_state *p, struct sim_host *h)
     if (mdb_env_set_mapsize(env, MAP_BYTES) == MDB_SUCCESS &&
         mdb_env_set_maxdbs(env, TREES) == MDB_SUCCESS &&
         mdb_env_open(env, path, MDB_NOSUBDIR | MDB_NOTLS | MDB_NOSYNC, 0600) == MDB_SUCCESS &&
-        row_flip_in(env, tree, &p->rng) == MDB_SUCCESS) {
+        row_flip_in(env, tree, rng) == MDB_SUCCESS) {
         h->damage = DAMAGE_STORE;
         sim_trace_line(h->sim, "%s has a damaged row in tree \"%s\"", h->name, tree);
     }
@@ -198,7 +198,7 @@ void fault_damage(struct fault_state *p, struct sim_host *h)
     if (p->fault->kind == FAULT_LOST_WRITE && is_there && is_killed)
         lose_write(p, h, path, end);
     if (p->fault->kind == FAULT_ROW)
-        damage_row(p, h);
+        fault_damage_row(h, p->fault->size, &p->rng);
     if (p->fault->kind == FAULT_LOSE_VOTE)
         lose_vote(p, h);
     if (p->fault->kind == FAULT_WIPE) {

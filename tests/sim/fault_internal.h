@@ -49,7 +49,6 @@ struct sim_host *fault_host(const struct fault_state *p, uint32_t i);
 struct sim_host *fault_host_of(const struct fault_state *p, uint64_t id); /* NULL: none */
 uint32_t fault_node_count(const struct fault_state *p);
 bool fault_targets(const struct fault_state *p, uint32_t i);
-struct sim_host *fault_leader(const struct fault_state *p); /* NULL: there is no leader */
 void fault_block(struct fault_state *p, uint32_t from, uint32_t to);
 void fault_block_both(struct fault_state *p, uint32_t a, uint32_t b);
 void fault_unblock_all(struct fault_state *p);

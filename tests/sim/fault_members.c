@@ -244,7 +244,7 @@ static void change_make(struct fault_state *p)
     else if (kind == FAULT_MEMBER_REMOVE)
         type = MEMBER_REMOVE;
     c->request.change_count = part_make(p, 0, type);
-    const struct sim_host *leader = fault_leader(p);
+    const struct sim_host *leader = sim_leader(p->nemesis->sim);
     bool of_leader = kind == FAULT_MEMBER_REMOVE || kind == FAULT_MEMBER_DEMOTE;
     if (of_leader && p->fault->size % 3 == 0 && leader && c->request.change_count > 0)
         c->changes[0].id = leader->member_id;
@@ -355,7 +355,7 @@ void fault_change_on_step(struct fault_state *p)
         c->is_done = true; /* an earlier attempt succeeded, but its response was lost */
         return;
     }
-    struct sim_host *leader = fault_leader(p);
+    struct sim_host *leader = sim_leader(p->nemesis->sim);
     if (leader && !leader->proc->is_paused && !leader->proc->is_dead)
         submit(p, leader);
 }

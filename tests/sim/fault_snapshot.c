@@ -55,7 +55,7 @@ static void cut(struct fault_state *p, const struct sim_host *h)
 void fault_snapshot_begin(struct fault_state *p)
 {
     struct sim_host *h = target_host(p);
-    if (h && h == fault_leader(p)) /* pick another node, if there is one */
+    if (h && h == sim_leader(p->nemesis->sim)) /* pick another node, if there is one */
         h = fault_host(p, (h->index + 1) % fault_node_count(p));
     if (!h || !h->is_used)
         return;
@@ -69,7 +69,7 @@ void fault_snapshot_begin(struct fault_state *p)
  * and from the log store. */
 static bool needs_snapshot(const struct fault_state *p, const struct sim_host *h)
 {
-    const struct sim_host *leader = fault_leader(p);
+    const struct sim_host *leader = sim_leader(p->nemesis->sim);
     const struct node_debug_state *node = sim_host_inspect(h);
     if (!leader || leader == h || !node)
         return false;
@@ -100,7 +100,7 @@ static bool is_triggered(const struct fault_state *p, const struct node_debug_st
 
 static void inject(struct fault_state *p, struct sim_host *h)
 {
-    struct sim_host *leader = fault_leader(p);
+    struct sim_host *leader = sim_leader(p->nemesis->sim);
     enum action action = (enum action)(p->fault->size / TRIGGERS % ACTIONS);
     sim_trace_line(h->sim, "fault %td: action %d while %s receives a snapshot",
                    p - p->nemesis->planned, (int)action, h->name);

@@ -144,6 +144,20 @@ const struct node_debug_state *sim_host_inspect(const struct sim_host *h)
     return node && node_debug_state(node, h->window) ? h->window : NULL;
 }
 
+struct sim_host *sim_leader(const struct sim *sim)
+{
+    struct sim_host *leader = NULL;
+    uint64_t term = 0;
+    for (uint32_t i = 0; i < sim->options.node_count; i++) {
+        const struct node_debug_state *node = sim_host_inspect(&sim->hosts[i]);
+        if (!node || node->status.role != RAFT_LEADER || node->status.term < term)
+            continue;
+        leader = &sim->hosts[i];
+        term = node->status.term;
+    }
+    return leader;
+}
+
 struct io *sim_host_io(struct sim_host *h)
 {
     ASSERT(!h->is_node);

@@ -60,6 +60,8 @@ struct sim_host {
     struct prng job_rng;
     int64_t clock_offset_ms; /* of the wall clock */
     int64_t clock_drift_ppm; /* of both clocks */
+    uint32_t fsync_us;       /* added to each durable write, sync and LMDB commit (timing.h) */
+    uint64_t job_sync_us;    /* what the running job has spent on those */
     uint32_t busy_us;        /* added to each turn, to simulate a request flood */
 
     bool runs_next_release; /* release.h */
@@ -127,6 +129,9 @@ struct node *sim_host_node(const struct sim_host *h);
 const struct operator_keys *sim_host_encryption(const struct sim_host *h); /* NULL: none */
 /* Returns the node's current internal state, or NULL if there is no node or it is closing. */
 const struct node_debug_state *sim_host_inspect(const struct sim_host *h);
+
+/* Returns the member that leads the highest term, or NULL. */
+struct sim_host *sim_leader(const struct sim *sim);
 
 /* For host.c: sets the usual flags, followed by this NULL-terminated list, which may be NULL. */
 void sim_host_flags_parse(struct sim_host *h, const char *const *more);

@@ -19,7 +19,6 @@ enum {
     WAN_BASE_US_MAX = 40000,
     WAN_BYTES_PER_MS = 12500,
     LOCAL_US = 20,
-    LOST_US = 200000,
 };
 
 /* ---- links ---- */
@@ -42,7 +41,7 @@ uint64_t sim_link_arrival(struct sim_net *net, struct sim_link *l, uint64_t now_
     if (prng_below(&l->rng, TAIL_ODDS) == 0)
         us += prng_below(&l->rng, 4 * (uint64_t)l->jitter_us);
     if (l->loss_ppm > 0 && prng_below(&l->rng, 1000000) < l->loss_ppm)
-        us += LOST_US;
+        us += NET_LOST_US;
     uint64_t at_us = l->free_us + us + l->slow_us;
     if (l->clogged_until_us > net->sim->now_us && at_us < l->clogged_until_us)
         at_us = l->clogged_until_us;

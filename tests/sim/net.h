@@ -17,7 +17,7 @@ struct sim;
 struct sim_op;
 struct sim_proc;
 
-enum { NET_SEND_BYTES_MAX = 1 << 20 };
+enum { NET_SEND_BYTES_MAX = 1 << 20, NET_LOST_US = 200000 };
 
 /* One direction between two hosts. */
 struct sim_link {

@@ -19,6 +19,7 @@
 #include "tests/sim/fake_witness.h"
 #include "tests/sim/history.h"
 #include "tests/sim/lease_clients.h"
+#include "tests/sim/majority.h"
 #include "tests/sim/operator/random.h"
 #include "tests/sim/release.h"
 #include "tests/sim/watchers.h"
@@ -35,6 +36,11 @@ enum {
     WATCHERS = 6,
     STANDBYS = 3,
     REGION_ONE_IN = 8, /* one run in this many has a second region */
+    TIMED_ONE_IN = 4,  /* one run in this many has its drawn timing from the start */
+    KEPT_ONE_IN = 4,   /* and one in this many keeps its faults outside the majority */
+    WAIT_FSYNCS = 100, /* added to each wait */
+    CALL_FSYNCS = 6,   /* added to the clients' timeout */
+    MAJORITY_THINK_MS = 1000,
 };
 
 struct run {
@@ -49,6 +55,9 @@ struct run {
     uint64_t watch_event_count;
     struct sim_nemesis *nemesis;
     struct sim_plan plan;
+    struct timing timing; /* all zero until it is in effect */
+    bool keeps_faults;    /* those outside the majority outlast the fault phase */
+    struct tally tally;
 };
 
 static void start_all(struct run *r)
@@ -61,7 +70,7 @@ static void start_all(struct run *r)
 /* Runs until the condition holds. Returns false on a checker failure or a timeout. */
 static bool wait_until(struct run *r, bool (*condition)(struct run *r), uint64_t for_us)
 {
-    uint64_t end_us = r->sim->now_us + for_us;
+    uint64_t end_us = r->sim->now_us + for_us + WAIT_FSYNCS * (uint64_t)r->timing.fsync_us_max;
     while (!r->sim->has_failed && !condition(r) && r->sim->now_us < end_us) {
         region_turn(r->region);
         sim_run_until(r->sim, r->sim->now_us + STEP_US);
@@ -206,6 +215,14 @@ static void clients_open(struct run *r)
         r->auth_workload = auth_workload_open(sim, may_write);
 }
 
+static void clients_pace(struct run *r, uint32_t think_ms)
+{
+    uint32_t timeout_ms = workload_options_default().call_timeout_ms;
+    if (r->clients)
+        workload_set_pace(r->clients, think_ms,
+                          timeout_ms + CALL_FSYNCS * r->timing.fsync_us_max / 1000);
+}
+
 static uint64_t ops_done(const struct run *r)
 {
     return r->clients ? workload_counters(r->clients)->ok : 0;
@@ -301,11 +318,20 @@ static void clients_end(struct run *r)
 
 /* ---- phases ---- */
 
+static void timing_begin(struct run *r)
+{
+    r->timing = timing_of(r->sim);
+    timing_apply(r->sim, &r->timing);
+    clients_pace(r, r->options->think_ms);
+}
+
 static void phase_faults(struct run *r)
 {
     r->nemesis = sim_nemesis_new(r->sim, &r->plan);
     fake_witness_set_faults(r->sim->fake_witness, true);
     uint64_t end_us = r->sim->now_us + (uint64_t)r->options->seconds * 1000000;
+    if (r->keeps_faults)
+        end_us -= STEP_US; /* by then, the plan would have ended them all */
     uint64_t middle_us = r->sim->now_us + (uint64_t)r->options->seconds * 500000;
     uint64_t steps = r->options->steps;
     while (!r->sim->has_failed && r->sim->now_us < end_us &&
@@ -318,6 +344,10 @@ static void phase_faults(struct run *r)
         if (was_before && r->sim->now_us >= middle_us)
             fake_repository_roll_back(r->sim->fake_repository);
     }
+}
+
+static void faults_end(struct run *r)
+{
     if (!r->sim->has_failed)
         sim_nemesis_heal(r->nemesis);
     fake_repository_heal(r->sim->fake_repository);
@@ -325,16 +355,38 @@ static void phase_faults(struct run *r)
     region_heal(r->region);
 }
 
+/* Returns false if the cluster has not recovered from the fault phase, which fails the run. */
+static bool settle(struct run *r)
+{
+    faults_end(r);
+    if (!wait_until(r, is_serving, CONVERGE_US))
+        report_host_problems(r);
+    return !r->sim->has_failed;
+}
+
+/* Checks L1 (majority.h). The clients slow down, since this phase may last minutes. */
+static void phase_majority(struct run *r)
+{
+    if (!r->keeps_faults && !settle(r))
+        return;
+    timing_begin(r);
+    clients_pace(r, MAJORITY_THINK_MS + 2 * r->timing.fsync_us_max / 1000);
+    majority_check(&(struct majority_options){ .sim = r->sim,
+                                               .timing = &r->timing,
+                                               .nemesis = r->keeps_faults ? r->nemesis : NULL,
+                                               .region = r->region,
+                                               .tally = &r->tally });
+    clients_pace(r, r->options->think_ms);
+}
+
 static void phase_liveness(struct run *r)
 {
     struct sim *sim = r->sim;
-    if (!wait_until(r, is_serving, CONVERGE_US)) {
-        report_host_problems(r);
+    if (!settle(r))
         return;
-    }
     uint64_t applied = sim_check_applied(sim);
     uint64_t ops = ops_done(r);
-    uint64_t end_us = sim->now_us + CONVERGE_US;
+    uint64_t end_us = sim->now_us + CONVERGE_US + WAIT_FSYNCS * (uint64_t)r->timing.fsync_us_max;
     while (!sim->has_failed && sim->now_us < end_us && r->clients &&
            (sim_check_applied(sim) == applied || ops_done(r) < ops + OPS_AFTER_FAULTS))
         sim_run_until(sim, sim->now_us + STEP_US);
@@ -370,6 +422,7 @@ static void phase_liveness(struct run *r)
 static void phase_failover(struct run *r, enum failover_kind how)
 {
     if (how != FAILOVER_SWITCH) {
+        faults_end(r);
         failover_begin(r->sim, how);
         clients_stop(r);
         if (!wait_until(r, is_drained, CONVERGE_US))
@@ -488,9 +541,15 @@ struct run_result run(const struct run_options *options)
     open_sim(&r);
     start_all(&r);
     clients_open(&r);
+    struct prng rng = sim_rng(r.sim, SIM_RNG_TIMING, 0, 1);
+    if (prng_below(&rng, TIMED_ONE_IN) == 0 && !r.region)
+        timing_begin(&r);
+    r.keeps_faults = prng_below(&rng, KEPT_ONE_IN) == 0;
     sim_run_until(r.sim, r.sim->now_us + WARM_UP_US);
     phase_faults(&r);
     enum failover_kind how = failover_kind_of(r.sim);
+    if (!r.sim->has_failed && how <= FAILOVER_SWITCH)
+        phase_majority(&r);
     if (!r.sim->has_failed && how <= FAILOVER_SWITCH)
         phase_liveness(&r);
     if (!r.sim->has_failed && how != FAILOVER_NONE)
@@ -510,6 +569,7 @@ struct run_result run(const struct run_options *options)
         .virtual_us = r.sim->now_us,
         .applied_count = sim_check_applied(r.sim),
         .fault_count = r.plan.count,
+        .tally = r.tally,
     };
     /* A failed simulation is not torn down; it ends with the process. */
     if (result.is_good) {

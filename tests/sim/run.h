@@ -1,9 +1,10 @@
 /* run.h: one randomized run, from a seed to a result.
  *
- * The members start, and clients send requests while faults are injected (fault.h). Then all faults
- * are cleared, and the cluster must elect a leader, commit and converge within a limit of virtual
- * time. Finally the clients stop and their history is checked. All members must have the same state
- * and shut down cleanly. */
+ * The members start, and clients send requests while faults are injected (fault.h). Next, a healthy
+ * majority must serve despite permanent faults outside it (majority.h). Then all faults are
+ * cleared, and the cluster must elect a leader, commit and converge within a limit of virtual time.
+ * Finally the clients stop and their history is checked. All members must have the same state and
+ * shut down cleanly. */
 #ifndef TESTS_SIM_RUN_H
 #define TESTS_SIM_RUN_H
 

@@ -41,6 +41,8 @@ enum sim_rng {
     SIM_RNG_REGION,          /* the second region's faults and failover */
     SIM_RNG_FAKE_WITNESS,    /* its faults */
     SIM_RNG_KERNEL,          /* what getrandom returns */
+    SIM_RNG_TIMING,          /* round-trip and fsync times */
+    SIM_RNG_MAJORITY,        /* the healthy majority, and the faults outside it */
 };
 
 struct sim_options {

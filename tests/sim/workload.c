@@ -374,6 +374,13 @@ void workload_start(struct workload *w)
     }
 }
 
+void workload_set_pace(struct workload *w, uint32_t think_max_ms, uint32_t call_timeout_ms)
+{
+    ASSERT(think_max_ms >= w->options.think_min_ms && call_timeout_ms > 0);
+    w->options.think_max_ms = think_max_ms;
+    w->options.call_timeout_ms = call_timeout_ms;
+}
+
 void workload_stop(struct workload *w)
 {
     w->running = false;

@@ -85,6 +85,8 @@ struct workload *workload_open(const struct workload_options *options);
 
 /* Starts issuing operations. May be called again after workload_stop. */
 void workload_start(struct workload *w);
+/* Replaces these two options, for the operations that begin from now on. */
+void workload_set_pace(struct workload *w, uint32_t think_max_ms, uint32_t call_timeout_ms);
 /* Stops issuing operations. Those in flight complete or time out. */
 void workload_stop(struct workload *w);
 bool workload_is_drained(const struct workload *w);
