@@ -199,9 +199,13 @@ static void judge(struct node *node, struct check *c)
             needed |= (uint32_t)(has_cause && v->scores[i].served > v->scores[c->own].served) << i;
         }
         uint32_t to = v->successor;
+        bool is_faster = v->causes[to] == PLACEMENT_DISK || v->causes[to] == PLACEMENT_LINK;
+        enum prefer_gain gain = is_faster ? PREFER_SPEED : PREFER_RANK;
+        if (needed >> to & 1)
+            gain = PREFER_SERVICE;
         if (to == c->own || v->causes[to] == PLACEMENT_MAINTENANCE || !p->condition ||
             p->tenure.evidence[to].better_ms < CONDITION_AFTER_MS ||
-            p->condition(p->condition_owner, c->matrix.members[to].id, needed >> to & 1))
+            p->condition(p->condition_owner, c->matrix.members[to].id, gain))
             break;
         c->eligible &= ~(1u << to);
     }

@@ -19,10 +19,16 @@ bool node_prefer_serves_as_many(const struct node *node, uint64_t member);
  * target is not replaced for speed until its measurements change. */
 void node_prefer_on_request(struct node *node, uint64_t to);
 
-/* A further condition for a successor, polled five times a second while there is one. `is_needed`
- * means that a healthy majority is not served without the transfer. The condition does not hold up
- * a leader that is in maintenance or has a hung disk. */
-typedef bool node_prefer_condition_fn(void *owner, uint64_t member, bool is_needed);
+/* What a transfer would gain. */
+enum prefer_gain {
+    PREFER_RANK,    /* nothing that the voters' clients would notice */
+    PREFER_SPEED,   /* faster writes */
+    PREFER_SERVICE, /* a healthy majority is not served without it */
+};
+
+/* A further condition for a successor, polled five times a second while there is one. It does not
+ * hold up a leader that is in maintenance or has a hung disk. */
+typedef bool node_prefer_condition_fn(void *owner, uint64_t member, enum prefer_gain gain);
 void node_prefer_set_condition(struct node *node, node_prefer_condition_fn *fn,
                                void *owner); /* NULL: none */
 

@@ -282,15 +282,17 @@ static void rounds_turn(struct handover *h, uint64_t now_ms)
 }
 
 /* While no member reaches the first repository, nothing shows whether this one will afterwards.
+ * That outweighs a priority, but an outage of the repository must not keep a slow leader in place.
  * Serving comes before archiving, except that with the lease the one depends on the other. */
-static bool on_preferred(void *owner, uint64_t member, bool is_needed)
+static bool on_preferred(void *owner, uint64_t member, enum prefer_gain gain)
 {
     struct handover *h = owner;
-    if (is_needed && !h->archives[0]->options.has_lease)
+    if (gain == PREFER_SERVICE && !h->archives[0]->options.has_lease)
         return true;
     const struct candidate *c = candidate_find(h->candidates, h->candidate_count, member);
     h->is_requested = true;
-    return c && max_u64(c->reach, c->last_reach) >= (leader_reach(h) | reach_bit(0));
+    uint32_t required = leader_reach(h) | (gain == PREFER_SPEED ? 0 : reach_bit(0));
+    return c && max_u64(c->reach, c->last_reach) >= required;
 }
 
 /* ---- life cycle ---- */
