@@ -74,7 +74,8 @@ static void begin(void *owner)
     login.name = login.password = root;
     write.key = read.key = (ProtobufCBinaryData){ strlen(key), (uint8_t *)key };
     const ProtobufCMessage *message = p->kind == CANARY_WRITE ? &write.base : &read.base;
-    call->path = p->kind == CANARY_WRITE ? "/etcdserverpb.KV/DeleteRange" : "/etcdserverpb.KV/Range";
+    call->path =
+        p->kind == CANARY_WRITE ? "/etcdserverpb.KV/DeleteRange" : "/etcdserverpb.KV/Range";
     call->token = p->token[0] != '\0' ? p->token : NULL;
     if (p->must_log_in) {
         message = &login.base;
@@ -90,7 +91,8 @@ static void begin(void *owner)
     ASSERT(sim_client_call(p->base.client, call));
 }
 
-struct canaries *canaries_open(struct sim *sim, uint32_t nodes, uint32_t pause_ms, uint32_t timeout_ms)
+struct canaries *canaries_open(struct sim *sim, uint32_t nodes, uint32_t pause_ms,
+                               uint32_t timeout_ms)
 {
     struct canaries *all = client_pool_open(sim, sizeof *all);
     all->pause_ms = pause_ms;
@@ -118,7 +120,8 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-struct canary_status canaries_status(const struct canaries *all, uint32_t node, enum canary_kind kind)
+struct canary_status canaries_status(const struct canaries *all, uint32_t node,
+                                     enum canary_kind kind)
 {
     const struct canary *p = &all->canaries[node][kind];
     uint64_t sorted[CANARY_WINDOW];

@@ -15,16 +15,19 @@ enum { CANARY_WINDOW = 9 };
 enum canary_kind { CANARY_WRITE, CANARY_READ, CANARY_KINDS };
 
 struct canary_status {
-    uint64_t ok_us;     /* when a request last succeeded, or the canary started */
-    uint64_t median_us; /* of the last CANARY_WINDOW latencies, retries included; UINT64_MAX: fewer */
-    const char *error;  /* of the last attempt, or ""; valid until the simulation continues */
+    uint64_t ok_us; /* when a request last succeeded, or the canary started */
+    uint64_t
+        median_us; /* of the last CANARY_WINDOW latencies, retries included; UINT64_MAX: fewer */
+    const char *error; /* of the last attempt, or ""; valid until the simulation continues */
 };
 
 struct canaries;
 
 /* `nodes` has one bit per host. Each client pauses for up to `pause_ms` between requests. */
-struct canaries *canaries_open(struct sim *sim, uint32_t nodes, uint32_t pause_ms, uint32_t timeout_ms);
-struct canary_status canaries_status(const struct canaries *all, uint32_t node, enum canary_kind kind);
+struct canaries *canaries_open(struct sim *sim, uint32_t nodes, uint32_t pause_ms,
+                               uint32_t timeout_ms);
+struct canary_status canaries_status(const struct canaries *all, uint32_t node,
+                                     enum canary_kind kind);
 void canaries_close(struct canaries *all, void (*fn)(void *owner), void *owner);
 
 #endif

@@ -4,14 +4,15 @@
 
 #include "base/assert.h"
 #include "base/number.h"
+#include "tests/sim/canary.h"
 #include "tests/sim/check.h"
 #include "tests/sim/majority_internal.h"
-#include "tests/sim/canary.h"
 
 enum {
     STEP_US = 50000,
     ELECTION_US = 1000000,
-    /* A member that was down or cut off must also outlast TCP's backoff, and may need a snapshot. */
+    /* A member that was down or cut off must also outlast TCP's backoff, and may need a snapshot.
+     */
     RECOVERY_US = 10000000,
     RECOVERY_FSYNCS = 30,
     PLACEMENT_US = 10000000,
@@ -174,8 +175,9 @@ void majority_check(const struct majority_options *options)
         timing_raise_limits(&sim->hosts[i]);
     c.gap_us_max = gap_us_max(&c.m);
     /* The pause keeps the requests from falling into step with the fsyncs. */
-    c.canaries = canaries_open(sim, c.m.nodes, CANARY_PAUSE_MS + options->timing->fsync_us_max / 1000,
-                           (uint32_t)(c.gap_us_max / 1000));
+    c.canaries =
+        canaries_open(sim, c.m.nodes, CANARY_PAUSE_MS + options->timing->fsync_us_max / 1000,
+                      (uint32_t)(c.gap_us_max / 1000));
     tally_add(options->tally, "majority: outcome: %s", observe(&c));
     if (sim->has_failed)
         return;

@@ -7,10 +7,10 @@
 struct majority {
     struct majority_options o;
     struct prng rng;
-    uint32_t nodes;               /* its members: one bit per host */
-    uint32_t cut[SIM_NODES_MAX];  /* the links that this phase has blocked: one bit per receiver */
-    struct sim_host *damaged;     /* the member whose store this phase has damaged, or NULL */
-    char faults[256];             /* described for a failure message */
+    uint32_t nodes;              /* its members: one bit per host */
+    uint32_t cut[SIM_NODES_MAX]; /* the links that this phase has blocked: one bit per receiver */
+    struct sim_host *damaged;    /* the member whose store this phase has damaged, or NULL */
+    char faults[256];            /* described for a failure message */
 };
 
 static inline bool majority_has(const struct majority *m, uint32_t node)

@@ -367,7 +367,8 @@ static void job_on_due(void *owner)
     if (!j->has_run) {
         p->host->job_sync_us = 0;
         job_run(j);
-        uint64_t delay_us = p->host->job_sync_us + fake_repository_delay_take(p->sim->fake_repository) +
+        uint64_t delay_us = p->host->job_sync_us +
+                            fake_repository_delay_take(p->sim->fake_repository) +
                             fake_witness_delay_take(p->sim->fake_witness);
         if (!p->is_dead)
             event_set(&p->sim->events, &j->due,

@@ -8,8 +8,8 @@ enum {
     US_MIN = 100,
     MEMTABLE_BYTES = 4 << 20,
     SSD_US_MAX = 10000, /* half of the seeds have disks that leave the links as the bottleneck */
-    SPREAD = 32,      /* between the fastest and the slowest, where they are unequal */
-    JITTER_PARTS = 20 /* of a link's latency */
+    SPREAD = 32,        /* between the fastest and the slowest, where they are unequal */
+    JITTER_PARTS = 20   /* of a link's latency */
 };
 
 enum shape { SHAPE_EQUAL, SHAPE_ONE_DISTANT, SHAPE_UNEQUAL, SHAPES };
@@ -45,9 +45,8 @@ struct timing timing_of(const struct sim *sim)
     struct prng rng = sim_rng(sim, SIM_RNG_TIMING, 0, 0);
     struct timing t = { 0 };
     t.rtt_us_max = slowest_draw(&rng, TIMING_RTT_US_MAX);
-    t.fsync_us_max = prng_below(&rng, 2) == 0
-                         ? slowest_draw(&rng, TIMING_FSYNC_US_MAX)
-                         : timing_log_uniform(&rng, US_MIN, SSD_US_MAX);
+    t.fsync_us_max = prng_below(&rng, 2) == 0 ? slowest_draw(&rng, TIMING_FSYNC_US_MAX)
+                                              : timing_log_uniform(&rng, US_MIN, SSD_US_MAX);
     enum shape shape = (enum shape)prng_below(&rng, SHAPES);
     bool are_disks_equal = prng_below(&rng, 2) == 0;
     uint64_t distant = prng_below(&rng, sim->options.node_count - sim->options.spare_count);
