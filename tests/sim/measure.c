@@ -8,18 +8,20 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/number.h"
 #include "tests/sim/check.h"
 #include "tests/sim/load.h"
 #include "tests/sim/run.h"
 #include "tests/sim/scenario_run.h"
+#include "tests/sim/timing.h"
 
 enum {
     RUNS = 500,
     RUNS_OF_TEST = 60,
     RUNS_MAX = 100000,
     WRITE_EACH_US = 1000,
-    WARM_UP_MS = 500,
-    TIMEOUT_MS = 20000,
+    WARM_UP_ROUNDS = 500,
+    TIMEOUT_MS = 60000,
     SPEED_CLIENTS = 64,
     SPEED_SECONDS = 10,
     SLOW_CLIENTS = 8,
@@ -52,13 +54,15 @@ static void terminate(struct scenario_run *s, uint32_t leader)
 static const struct loss {
     const char *name;
     void (*inject)(struct scenario_run *s, uint32_t leader);
-    uint64_t p99_ms_max; /* the target; 0: none */
+    uint64_t p99_ms_max; /* the target, besides the round trips and fsyncs of a distant cluster */
+    bool is_distant;     /* draws the members, their distances and their disks from the seed */
 } losses[] = {
-    { "kill -9", kill_it, 50 },
-    { "SIGTERM", terminate, 50 },
-    { "power cut", lose_power, 3 * SCENARIO_ELECTION_MS / 2 },
-    { "partition", scenario_isolate, 3 * SCENARIO_ELECTION_MS / 2 },
-    { "pause", pause_it, 3 * SCENARIO_ELECTION_MS / 2 },
+    { "kill -9", kill_it, 50, false },
+    { "distant", kill_it, 50, true },
+    { "SIGTERM", terminate, 50, false },
+    { "power cut", lose_power, 3 * SCENARIO_ELECTION_MS / 2, false },
+    { "partition", scenario_isolate, 3 * SCENARIO_ELECTION_MS / 2, false },
+    { "pause", pause_it, 3 * SCENARIO_ELECTION_MS / 2, false },
 };
 
 /* ---- a continuous writer ---- */
@@ -68,6 +72,7 @@ struct writer {
     uint32_t leader; /* the leader that fails */
     uint64_t lost_us;
     uint64_t served_us; /* when the first write started since then was acknowledged; 0: not yet */
+    uint64_t each_us;
     uint64_t count;
 };
 
@@ -91,28 +96,51 @@ static void write_round(struct writer *w)
         op->done = on_written;
         op->owner = w;
     }
-    scenario_advance_us(s, WRITE_EACH_US);
+    scenario_advance_us(s, w->each_us);
 }
 
-/* Returns the failover time in virtual microseconds, or UINT64_MAX if the run failed. */
+/* Returns the failover time in virtual microseconds, or UINT64_MAX if the run failed. That of a
+ * distant cluster excludes 7 round trips, 4 fsyncs and any write that was already in progress, and
+ * a second term counts as a timeout. */
 static uint64_t failover_us(const struct loss *loss, uint64_t seed, bool is_traced)
 {
     struct scenario_run s;
-    scenario_run_open(&s, &(struct scenario_run_options){
-                              .seed = seed, .node_count = 3, .is_traced = is_traced });
+    uint32_t node_count = loss->is_distant && seed % 2 == 0 ? 5 : 3;
+    scenario_run_open(&s, &(struct scenario_run_options){ .seed = seed,
+                                                          .node_count = node_count,
+                                                          .is_traced = is_traced,
+                                                          .uses_defaults = loss->is_distant });
     scenario_start(&s);
-    struct writer w = { .scenario_run = &s, .leader = scenario_leader(&s) };
-    uint64_t warm_up_ms = WARM_UP_MS + prng_below(&s.rng, 2 * SCENARIO_HEARTBEAT_MS);
-    for (uint64_t ms = 0; ms < warm_up_ms; ms++)
+    struct timing t = loss->is_distant ? timing_of(s.sim) : (struct timing){ 0 };
+    if (loss->is_distant)
+        timing_apply(s.sim, &t);
+    s.patience_ms = loss->is_distant ? TIMEOUT_MS : 0;
+    bool is_idle = loss->is_distant && seed % 4 < 2;
+    uint64_t allowed_us = 7 * (uint64_t)t.rtt_us_max + (5 - is_idle) * (uint64_t)t.fsync_us_max;
+    struct writer w = { .scenario_run = &s,
+                        .leader = SCENARIO_NO_NODE,
+                        .each_us = WRITE_EACH_US + allowed_us / 100 };
+    uint64_t rounds = WARM_UP_ROUNDS + prng_below(&s.rng, 2 * SCENARIO_HEARTBEAT_MS);
+    for (uint64_t i = 0; i < (loss->is_distant ? rounds / 4 : rounds); i++)
         write_round(&w);
-    scenario_advance_us(&s, prng_below(&s.rng, WRITE_EACH_US));
+    scenario_advance_us(&s, prng_below(&s.rng, WRITE_EACH_US) + (is_idle ? allowed_us : 0));
+    w.leader = scenario_leader(&s);
     w.lost_us = s.sim->now_us;
+    uint64_t term = scenario_term(&s);
     loss->inject(&s, w.leader);
-    for (uint64_t ms = 0; ms < TIMEOUT_MS && w.served_us == 0 && !scenario_has_failed(&s); ms++)
+    while (s.sim->now_us < w.lost_us + TIMEOUT_MS * 1000 && w.served_us == 0 &&
+           !scenario_has_failed(&s))
         write_round(&w);
     scenario_expect(&s, w.served_us > 0, "no write succeeded within %d s", TIMEOUT_MS / 1000);
+    uint64_t us = w.served_us - w.lost_us;
+    if (is_traced)
+        printf("%u members, RTT %lu us, fsync %lu us: %lu us, %lu terms\n", node_count,
+               (unsigned long)t.rtt_us_max, (unsigned long)t.fsync_us_max, (unsigned long)us,
+               (unsigned long)(scenario_term(&s) - term));
+    if (loss->is_distant)
+        us = scenario_term(&s) > term + 1 ? TIMEOUT_MS * 1000 : us - min_u64(us, allowed_us);
     scenario_heal(&s);
-    return scenario_run_close(&s) ? w.served_us - w.lost_us : UINT64_MAX;
+    return scenario_run_close(&s) ? us : UINT64_MAX;
 }
 
 /* ---- statistics ---- */
@@ -167,8 +195,7 @@ static bool measure_loss(const struct loss *loss, uint32_t runs)
         slowest = us[i] > us[slowest] ? i : slowest;
     uint64_t slowest_seed = slowest + 1;
     qsort(us, runs, sizeof *us, compare_us);
-    bool is_good = us[runs - 1] != UINT64_MAX &&
-                   (loss->p99_ms_max == 0 || percentile(us, runs, 99) < loss->p99_ms_max * 1000);
+    bool is_good = us[runs - 1] != UINT64_MAX && percentile(us, runs, 99) < loss->p99_ms_max * 1000;
     printf("%-10s median %8.1f ms, p90 %8.1f, p99 %8.1f, max %8.1f (seed %lu)%s\n", loss->name,
            ms_of(percentile(us, runs, 50)), ms_of(percentile(us, runs, 90)),
            ms_of(percentile(us, runs, 99)), ms_of(us[runs - 1]), (unsigned long)slowest_seed,

@@ -162,7 +162,7 @@ struct scenario_op *scenario_begin(struct scenario_run *s, uint32_t node, const 
     op->call = (struct sim_call){ .path = path,
                                   .request = slice_of(op->request, size),
                                   .token = s->token,
-                                  .timeout_ms = CALL_TIMEOUT_MS,
+                                  .timeout_ms = CALL_TIMEOUT_MS + s->patience_ms,
                                   .done = on_done,
                                   .owner = op };
     list_push_back(&s->ops, &op->link);

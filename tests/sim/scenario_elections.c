@@ -1,6 +1,9 @@
 /* Events that must not disrupt leadership. */
 #include "server/node/inspect.h"
 #include "tests/sim/scenario.h"
+#include "tests/sim/timing.h"
+
+enum { SLOWEST_MS = 1000000 };
 
 /* A partitioned node returns. Its pre-vote requests got no response, so its term has not advanced,
  * and the leader is undisturbed (thesis §9.6). */
@@ -73,6 +76,42 @@ static void test_stall_long(struct scenario_run *s)
     scenario_heal(s);
 }
 
+static void set_fsync(struct scenario_run *s, uint32_t us)
+{
+    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
+        scenario_host(s, i)->fsync_us = us;
+}
+
+static void test_slowest(struct scenario_run *s)
+{
+    scenario_start(s);
+    scenario_advance(s, SCENARIO_ELECTION_MS);
+    uint32_t old = scenario_leader(s);
+    uint32_t behind = scenario_other(s, old, old);
+    sim_host_kill(scenario_host(s, behind));
+    scenario_write_bulk(s, old);
+    scenario_host(s, behind)->memtable_bytes_max = 1 << 20; /* each one is synced */
+    scenario_start_node(s, behind);
+    scenario_reconnect(s);
+    struct timing slowest = timing_slowest();
+    set_fsync(s, TIMING_FSYNC_US_MAX);
+    for (uint32_t ms = 0; ms < SLOWEST_MS && scenario_snapshots_received(s, behind) == 0; ms += 100)
+        scenario_advance(s, 100);
+    scenario_wait_caught_up(s, behind);
+    scenario_expect(s, scenario_snapshots_received(s, behind) == 1, "not exactly one snapshot");
+    timing_apply(s->sim, &slowest);
+    uint64_t term = scenario_term(s);
+    s->patience_ms = SLOWEST_MS;
+    scenario_put(s, behind, "key", "slow");
+    sim_host_kill(scenario_host(s, old));
+    uint32_t leader = scenario_leader_except(s, old);
+    scenario_put(s, scenario_other(s, old, leader), "key", "slower");
+    scenario_expect(s, scenario_term(s) == term + 1, "the failover did not take one term");
+    set_fsync(s, 0);
+    scenario_advance(s, 60000); /* for the flushes in progress */
+    scenario_heal(s);
+}
+
 const struct scenario scenarios_of_elections[] = {
     { "rejoin", "a partitioned node rejoins without an election", test_rejoin, 0 },
     { "stall-leader", "a 200 ms stall of the leader's disk causes no election",
@@ -80,5 +119,6 @@ const struct scenario scenarios_of_elections[] = {
     { "stall-follower", "a 200 ms stall of a follower's disk causes no election",
       test_stall_of_follower, 0 },
     { "stall-long", "a leader whose disk stalls for five seconds hands over", test_stall_long, 0 },
+    { "slowest", "a snapshot and a failover with the slowest links and disks", test_slowest, 5 },
     { 0 },
 };

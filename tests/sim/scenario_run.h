@@ -31,7 +31,8 @@ struct scenario_run {
     struct list ops;
     uint64_t blocked[SIM_HOSTS_MAX]; /* blocked links: one bitmask of receivers per sender */
     struct workload *workload;
-    const char *token; /* sent with each call; NULL: none */
+    const char *token;    /* sent with each call; NULL: none */
+    uint32_t patience_ms; /* added to each call's timeout, which closes its connection */
 };
 
 struct scenario_run_options {

@@ -8,6 +8,7 @@
 #include "tests/sim/check.h"
 #include "tests/sim/fake_witness.h"
 #include "tests/sim/scenario.h"
+#include "tests/sim/timing.h"
 
 enum {
     TIMEOUT_MS = 60000,
@@ -165,6 +166,22 @@ static void test_member_killed(struct scenario_run *s)
         scenario_start_node(s, killed);
         wait_tolerant(s);
     }
+}
+
+/* Members whose disks are all slow must neither fall silent nor turn to the witness. */
+static void test_slow_disks(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    uint64_t term = scenario_term(s);
+    struct timing slowest = timing_slowest();
+    timing_apply(s->sim, &slowest);
+    for (int i = 0; i < 5; i++)
+        scenario_put(s, leader ^ 1, "key", "slow");
+    scenario_expect(s, scenario_term(s) == term, "slow disks caused an election");
+    site_power_off(s, leader);
+    scenario_put(s, expect_continues(s, leader + 1, LONG_MS), "key", "alone");
+    site_start(s, leader);
+    wait_tolerant(s);
 }
 
 static void test_link_broken(struct scenario_run *s)
@@ -497,6 +514,8 @@ const struct scenario scenarios_of_sites[] = {
     { "site-damaged", "the witness lets one of two members repair its store", test_damaged_store,
       2 },
     { "site-damaged-half", "a damaged member passes on what it wrote alone", test_damaged_half, 2 },
+    { "site-slow", "two members with slow disks serve, and so does one", test_slow_disks, 2 },
+    { "site-slow-4", "the same with two members per site", test_slow_disks, 4 },
     { "site-link", "the leader's site wins when the link breaks", test_link_broken, 2 },
     { "site-link-4", "the same with two members per site", test_link_broken, 4 },
     { "site-half-lost", "a site that has missed writes is refused", test_half_lost, 2 },

@@ -73,6 +73,17 @@ void timing_raise_limits(struct sim_host *h)
     keyspace_set_slices(sim_host_node(h)->keyspace, &h->slices);
 }
 
+struct timing timing_slowest(void)
+{
+    struct timing t = { .rtt_us_max = TIMING_RTT_US_MAX, .fsync_us_max = TIMING_FSYNC_US_MAX };
+    for (uint32_t a = 0; a < SIM_NODES_MAX; a++) {
+        t.fsync_us[a] = t.fsync_us_max;
+        for (uint32_t b = 0; b < a; b++)
+            t.rtt_us[a][b] = t.rtt_us[b][a] = t.rtt_us_max;
+    }
+    return t;
+}
+
 void timing_apply(struct sim *sim, const struct timing *t)
 {
     sim_trace_line(sim, "round trips take up to %u us, and fsyncs up to %u us", t->rtt_us_max,

@@ -19,6 +19,8 @@ struct timing {
 /* Returns the same result whenever it is called in a run. */
 struct timing timing_of(const struct sim *sim);
 
+struct timing timing_slowest(void); /* every link and disk at its maximum */
+
 /* Affects the packets and writes that begin from now on. */
 void timing_apply(struct sim *sim, const struct timing *t);
 
