@@ -15,6 +15,7 @@
 #include "server/node/replica/batch.h"
 #include "server/node/replica/commit_notice.h"
 #include "server/node/replica/flush.h"
+#include "server/node/replica/persist.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/suspension.h"
 #include "server/node/replica/write_policy.h"
@@ -420,7 +421,16 @@ static bool admits_proposals(const struct node *node)
  * during a write are gathered. Proposing them immediately would not apply them sooner, since their
  * journal write cannot start until this one ends, but every few entries would need their own
  * message, write and acknowledgement. That no longer holds once the followers have committed
- * entries that this member's disk lacks, because they would commit the next ones without it too. */
+ * entries that this member's disk lacks, because they would commit the next ones without it too.
+ * Nor is a very slow write worth waiting for, since the followers' next one may start meanwhile. */
+static bool gathers_proposals(const struct node *node)
+{
+    return work_is_active(&node->work, WORK_JOURNAL) &&
+           raft_commit_index(node->raft) <= raft_durable_index(node->raft) &&
+           node_persist_times(node, node->io->ops->now_us(node->io)).waiting_us <
+               1000ull * node->options.heartbeat_ms;
+}
+
 static void propose_as_leader(struct node *node)
 {
     struct batch *b = &node->propose->batch;
@@ -428,8 +438,7 @@ static void propose_as_leader(struct node *node)
     refuse_other_levels(node);
     refuse_expired(node);
     node->propose->checked_us = 0;
-    if (work_is_active(&node->work, WORK_JOURNAL) &&
-        raft_commit_index(node->raft) <= raft_durable_index(node->raft))
+    if (gathers_proposals(node))
         return;
     while (node->status.role == RAFT_LEADER && admits_proposals(node)) {
         uint64_t capacity = node_flush_capacity(node);
