@@ -55,8 +55,9 @@ struct run {
     uint64_t watch_event_count;
     struct sim_nemesis *nemesis;
     struct sim_plan plan;
-    struct timing timing; /* all zero until it is in effect */
-    bool keeps_faults;    /* those outside the majority outlast the fault phase */
+    struct timing timing;  /* all zero until it is in effect */
+    bool keeps_faults;     /* those outside the majority outlast the fault phase */
+    uint64_t healed_index; /* applied when that phase ended */
     struct tally tally;
 };
 
@@ -364,10 +365,24 @@ static bool settle(struct run *r)
     return !r->sim->has_failed;
 }
 
+static bool is_caught_up(struct run *r)
+{
+    for (uint32_t i = 0; i < r->sim->options.node_count; i++) {
+        const struct sim_host *h = &r->sim->hosts[i];
+        const struct node_debug_state *node = sim_host_inspect(h);
+        if (sim_host_must_serve(h) && (!node || node->state->applied.index < r->healed_index))
+            return false;
+    }
+    return true;
+}
+
 /* Checks L1 (majority.h). The clients slow down, since this phase may last minutes. */
 static void phase_majority(struct run *r)
 {
-    if (!r->keeps_faults && !settle(r))
+    r->healed_index = sim_check_applied(r->sim);
+    if (!r->keeps_faults && settle(r) && !wait_until(r, is_caught_up, CONVERGE_US))
+        sim_fail(r->sim, "liveness: a member did not catch up after the last fault");
+    if (r->sim->has_failed)
         return;
     timing_begin(r);
     clients_pace(r, MAJORITY_THINK_MS + 2 * r->timing.fsync_us_max / 1000);
