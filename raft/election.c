@@ -375,6 +375,18 @@ void raft_campaign_for_transfer(struct raft *r)
     r->is_transfer_election = r->role == RAFT_CANDIDATE;
 }
 
+/* A leader stands again at once. Otherwise its clients would wait for an election timeout, and the
+ * member that it had taken over from might win. */
+void raft_on_raise_term(struct raft *r, uint64_t term)
+{
+    bool was_leader = r->role == RAFT_LEADER;
+    if (term <= r->term)
+        return;
+    raft_become_follower(r, term, 0);
+    if (was_leader && raft_is_promotable(r))
+        raft_campaign_for_transfer(r);
+}
+
 void raft_on_started(struct raft *r)
 {
     bool never_had_leader = r->role == RAFT_FOLLOWER && r->leader == 0 && r->leader_heard_ms == 0;

@@ -167,8 +167,7 @@ static void dispatch(struct raft *r, const struct raft_event *event)
         raft_on_fetched(r, event);
         return;
     case RAFT_EV_RAISE_TERM:
-        if (event->term > r->term)
-            raft_become_follower(r, event->term, 0);
+        raft_on_raise_term(r, event->term);
         return;
     case RAFT_EV_LINK:
         on_link(r, event->link.member, event->link.up);

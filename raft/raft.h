@@ -169,7 +169,7 @@ enum raft_event_type {
      * this log, which means that the log store is corrupt. */
     RAFT_EV_FETCHED,
     /* Becomes a follower in `term`, if that is higher than the current term. This is always safe:
-     * it is what a message from that term would do. */
+     * it is what a message from that term would do. A leader then campaigns for the next. */
     RAFT_EV_RAISE_TERM,
     /* The link to a member has come up or gone down. */
     RAFT_EV_LINK,

@@ -271,8 +271,8 @@ bool node_digest_at(const struct node *node, uint64_t index, struct node_digest 
 /* Whether this member is the leader and has applied everything committed before its term. */
 bool node_leads(const struct node *node);
 
-/* Makes this member a follower in `term`, if that is higher, so that the cluster begins an epoch.
- */
+/* Moves this member to `term`, if that is higher, so that the cluster begins an epoch. A leader
+ * steps down and campaigns again. */
 void node_raise_term(struct node *node, uint64_t term);
 
 /* On the leader, appends a revision bump, which is never forwarded to another leader. Returns false

@@ -176,6 +176,18 @@ Test(raft_election, a_split_vote_is_retried_at_once)
     rig_close(&rig);
 }
 
+Test(raft_election, a_leader_that_skips_terms_campaigns_at_once)
+{
+    struct rig rig = rig_defaults();
+    rig_open(&rig, "");
+    rig_elect(&rig);
+    rig_step(&rig, (struct raft_event){ .type = RAFT_EV_RAISE_TERM, .term = 100 });
+    rig_durable(&rig);
+    const struct raft_msg *vote = rig_message(&rig, RAFT_MSG_VOTE, 2);
+    cr_assert(vote && vote->term == 101 && vote->vote.transfer);
+    rig_close(&rig);
+}
+
 /* Returns the number of terms until a dead leader has a successor. */
 static uint64_t terms_to_replace(uint32_t count, uint32_t link_ms, uint32_t disk_ms, uint64_t seed)
 {
