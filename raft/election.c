@@ -243,8 +243,9 @@ void raft_election_on_durable(struct raft *r)
     if (r->role != RAFT_CANDIDATE)
         return;
     ASSERT(r->log.durable == r->log.last.index);
-    r->election_deadline_ms += vote_ms(r);
-    r->witness.wait_until_ms = r->now_ms + vote_ms(r) + r->options.election_timeout_ms / 2;
+    uint64_t wait_ms = max_u64(vote_ms(r), r->witness.vote_ms);
+    r->election_deadline_ms += wait_ms;
+    r->witness.wait_until_ms = r->now_ms + wait_ms + r->options.election_timeout_ms / 2;
     r->has_requested_votes = true;
     cast_own_ballot(r);
     if (r->role == RAFT_CANDIDATE)

@@ -102,8 +102,10 @@ struct raft_witness {
     uint64_t pre_vote_retry_ms;
     uint64_t round_index; /* leader: the end of the round in which the members are catching up */
     uint64_t round_began_ms;
-    uint64_t stall_commit; /* the commit index when this node last stepped down for a stall */
-    uint32_t stall_count;  /* how often it has done so at that index */
+    uint64_t last_round_ms; /* how long the round before took */
+    uint64_t vote_ms;       /* candidate: how long a member may need for its vote, if known */
+    uint64_t stall_commit;  /* the commit index when this node last stepped down for a stall */
+    uint32_t stall_count;   /* how often it has done so at that index */
 };
 
 struct raft {

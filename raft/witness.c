@@ -90,6 +90,7 @@ void raft_witness_on_pre_vote(struct raft *r)
 void raft_witness_on_campaign(struct raft *r)
 {
     r->witness.ballot = RAFT_BALLOT_NONE;
+    r->witness.vote_ms = 0;
     for (struct raft_progress *p = r->members; p < r->members + r->member_count; p++) {
         p->is_absent = r->role == RAFT_PRE_CANDIDATE && p->ballot != RAFT_BALLOT_GRANTED;
         p->is_ignored = false;
@@ -176,21 +177,23 @@ bool raft_witness_is_in_use(const struct raft *r)
     return r->role == RAFT_LEADER && has_asked_in_term(r);
 }
 
-static void begin_round(struct raft *r, uint64_t index)
+static void begin_round(struct raft *r, uint64_t index, uint64_t last_round_ms)
 {
+    r->witness.last_round_ms = last_round_ms;
     r->witness.round_index = index;
     r->witness.round_began_ms = r->now_ms;
 }
 
 void raft_witness_on_elected(struct raft *r)
 {
-    begin_round(r, r->term_first_index);
+    begin_round(r, r->term_first_index, RAFT_NEVER_MS);
 }
 
 /* Until there is an entry of a later term, only the half can win the witness. That also holds if
  * the request failed or the members elected this node after all, because the put may still land. So
  * the leader starts a new term once a quorum of members has caught up. They have when they complete
- * a round of replication quickly (thesis §4.2.1): under load, they never have the last entry. */
+ * a round of replication quickly (thesis §4.2.1): under load, they never have the last entry. With
+ * a slow disk no round is quick, but they stop getting shorter. Its vote will be just as slow. */
 static void renew_term_if_due(struct raft *r)
 {
     if (!has_asked_in_term(r) || r->transferee != 0 || r->config.index > r->log.commit)
@@ -201,12 +204,16 @@ static void renew_term_if_due(struct raft *r)
     uint64_t reached = raft_quorum_value_with(r, matches, 0);
     if (reached < r->witness.round_index)
         return;
-    bool was_quick = r->now_ms <= r->witness.round_began_ms + r->options.election_timeout_ms / 2;
-    if (!was_quick && reached < r->log.last.index) {
-        begin_round(r, r->log.last.index);
+    uint64_t took_ms = r->now_ms - r->witness.round_began_ms;
+    uint64_t took_ms_max = 2 * RAFT_STALL_TIMEOUTS * (uint64_t)r->options.election_timeout_ms;
+    bool was_quick = took_ms <= r->options.election_timeout_ms / 2;
+    bool is_steady = took_ms <= took_ms_max && took_ms >= r->witness.last_round_ms / 4 * 3;
+    if (!was_quick && !is_steady && reached < r->log.last.index) {
+        begin_round(r, r->log.last.index, took_ms);
     } else if (raft_is_promotable(r)) {
         raft_become_follower(r, r->term, 0);
         raft_campaign_for_transfer(r);
+        r->witness.vote_ms = min_u64(2 * took_ms, took_ms_max);
     }
 }
 

@@ -317,6 +317,25 @@ Test(raft_witness, the_term_is_renewed_after_a_quick_round)
     rig_close(&rig);
 }
 
+Test(raft_witness, the_term_is_renewed_for_a_member_with_a_slow_disk)
+{
+    struct rig rig = leading("12 W", "1");
+    for (uint64_t match = 2; match <= 3; match++) {
+        cr_assert_eq(role_of(&rig), RAFT_LEADER);
+        cr_assert_eq(rig_propose(&rig, RAFT_ENTRY_COMMAND, 10), RAFT_OK);
+        rig_durable(&rig);
+        rig_tick(&rig, 300);
+        rig_accept(&rig, 2, match);
+    }
+    cr_assert_eq(role_of(&rig), RAFT_CANDIDATE);
+    rig_durable(&rig);
+    rig_tick(&rig, 300);
+    cr_assert_null(rig.ready.witness_ask);
+    member_votes(&rig, 2, true);
+    cr_assert(role_of(&rig) == RAFT_LEADER && !raft_witness_is_in_use(rig.raft));
+    rig_close(&rig);
+}
+
 Test(raft_witness, a_leader_without_a_quorum_asks_without_waiting)
 {
     for (int is_dead = 0; is_dead < 2; is_dead++) {
