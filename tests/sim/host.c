@@ -284,7 +284,9 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
         .snapshot_bytes_per_s = h->snapshot_bytes_per_s ? h->snapshot_bytes_per_s
                                 : is_slow               ? per_s
                                                         : 16 << 20,
-        .snapshot_chunk_bytes = is_slow ? (uint32_t)chunk : 16 << 10,
+        .snapshot_chunk_bytes = h->snapshot_chunk_bytes ? h->snapshot_chunk_bytes
+                                : is_slow               ? (uint32_t)chunk
+                                                        : 16 << 10,
         .journal_segment_count_max = 8,
         .journal_segment_bytes = 256 << 10,
         .memtable_bytes_max = h->memtable_bytes_max ? h->memtable_bytes_max : memtable,

@@ -64,11 +64,16 @@ struct timing timing_of(const struct sim *sim)
 
 void timing_raise_limits(struct sim_host *h)
 {
+    const struct daemon_sizes real = daemon_sizes_default();
     h->slices = (struct keyspace_slices)KEYSPACE_SLICES_DEFAULT;
     h->memtable_bytes_max = MEMTABLE_BYTES;
+    h->snapshot_bytes_per_s = real.snapshot_bytes_per_s;
+    h->snapshot_chunk_bytes = real.snapshot_chunk_bytes;
     if (!sim_host_inspect(h))
         return;
     sim_host_node(h)->options.memtable_bytes_max = MEMTABLE_BYTES;
+    sim_host_node(h)->options.snapshot_bytes_per_s = real.snapshot_bytes_per_s;
+    sim_host_node(h)->options.snapshot_chunk_bytes = real.snapshot_chunk_bytes;
     sim_host_node(h)->options.slices = h->slices;
     keyspace_set_slices(sim_host_node(h)->keyspace, &h->slices);
 }
