@@ -363,7 +363,8 @@ static void expect_no_promotion(struct scenario_run *s, uint32_t node)
 
 /* The first region's state at the fork point differs from the new cluster's, which only a bug could
  * cause. Its members must not continue from that state. With odd seeds the standbys have flushed
- * the entry at the fork point, so they do not apply it again after their promotion. */
+ * the entry at the fork point, so they do not apply it again after their promotion. A member that
+ * has flushed later entries starts twice more, the second time with a new copy. */
 static void test_another_state(struct scenario_run *s)
 {
     struct context t = { .scenario_run = s };
@@ -386,10 +387,10 @@ static void test_another_state(struct scenario_run *s)
     scenario_reconnect(s);
     for (uint32_t i = 0; i < NODES && !scenario_has_failed(s); i++) {
         const struct node *node = sim_host_node(scenario_host(s, i));
-        scenario_expect(s,
-                        node_machine_state(node)->applied.term < node_min_point(node).term &&
-                            !node_auth_is_known(node),
-                        "%s replicates or serves clients", scenario_host(s, i)->name);
+        if (i > 0 && scenario_host(s, i)->start_count > 2)
+            continue;
+        bool is_held = node_machine_state(node)->applied.term < node_min_point(node).term;
+        scenario_expect(s, is_held && !node_auth_is_known(node), "n%u replicates or serves", i + 1);
         scenario_expect(s, node_lineage_required(node).id.epoch > 0,
                         "%s did not record its successor's epoch", scenario_host(s, i)->name);
         scenario_expect(s, node_min_point_is_invalidated(node) && node_min_point_is_durable(node),
