@@ -69,9 +69,10 @@ static bool is_grantable(const struct raft *r, const struct raft_msg *msg)
  * still goes to at most one candidate per term, whose log is at least as up-to-date. */
 void raft_on_vote(struct raft *r, const struct raft_msg *msg)
 {
-    /* Do not even reject. When the leader is known to be dead, a single rejection can decide an
-     * election (raft_quorum_vote), and this node would reject every attempt. */
-    if (raft_repair_abstains(r))
+    /* A rejection suggests that this node could win instead: it keeps the candidate from asking the
+     * witness, and can decide the election (raft_quorum_vote). So one that has lost its log, and
+     * cannot campaign, stays silent. */
+    if (raft_repair_abstains(r) || (r->awaits_repair && !is_grantable(r, msg)))
         return;
     if (msg->vote.pre_vote && awaits_outcome(r))
         return;

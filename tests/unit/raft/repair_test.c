@@ -76,7 +76,11 @@ static bool grants(struct rig *rig, struct raft_pos last)
                          .type = RAFT_MSG_VOTE,
                          .term = 4,
                          .vote = { .pre_vote = true, .leader_is_dead = true, .last = last } });
-    return rig_message(rig, RAFT_MSG_VOTE_RESULT, 2)->vote_result.granted;
+    const struct raft_msg *result = rig_message(rig, RAFT_MSG_VOTE_RESULT, 2);
+    bool granted = result && result->vote_result.granted;
+    cr_assert_eq(result != NULL, granted || !raft_awaits_repair(rig->raft),
+                 "only a node that could win rejects");
+    return granted;
 }
 
 Test(raft_repair, a_discarded_log_still_decides_votes)
