@@ -503,8 +503,12 @@ struct peer_out *peer_encode_lease_response(const struct peer_lease_response *re
 
 /* ---- measurements ---- */
 
+/* Some pings exceed Ethernet's MTU. A link that drops full-sized packets then fails like any broken
+ * link, instead of carrying heartbeats but no entries. */
 struct peer_out *peer_encode_timed_ping(const struct peer_ping *ping)
 {
+    enum { PADDED_ONE_IN = 5 };
+    static uint8_t padding[1500];
     struct peer_ping copy = *ping; /* protobuf-c's arrays are not const */
     Holdfastpb__Ping pb = HOLDFASTPB__PING__INIT;
     pb.seq = ping->seq;
@@ -521,6 +525,8 @@ struct peer_out *peer_encode_timed_ping(const struct peer_ping *ping)
     pb.move_wait_ms = ping->move_wait_ms;
     pb.move_left_ms = ping->move_left_ms;
     pb.move_requested_to = ping->move_requested_to;
+    if (!ping->is_reply && ping->seq % PADDED_ONE_IN == 0)
+        pb.padding = (ProtobufCBinaryData){ .len = sizeof padding, .data = padding };
     return out_of_head(&PEER_MESSAGE(PING, ping, &pb));
 }
 

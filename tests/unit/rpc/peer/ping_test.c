@@ -30,3 +30,14 @@ Test(peer_ping, a_ping_has_one_figure_for_each_link)
     arena_done(&a);
     free(out);
 }
+
+Test(peer_ping, one_ping_in_five_exceeds_the_mtu)
+{
+    unsigned large = 0;
+    for (uint64_t seq = 1; seq <= 5; seq++) {
+        struct peer_out *out = peer_encode_timed_ping(&(struct peer_ping){ .seq = seq });
+        large += out->size > 1500;
+        free(out);
+    }
+    cr_assert_eq(large, 1);
+}
