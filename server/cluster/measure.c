@@ -4,6 +4,7 @@
 
 #include "base/number.h"
 #include "server/node/replica/config.h"
+#include "server/node/replica/flush.h"
 #include "server/node/replica/persist.h"
 #include "server/node/replica/state.h"
 
@@ -11,6 +12,7 @@ enum {
     OUTLIERS = MEASURE_SAMPLES / 5,
     WINDOW_US = MEASURE_SAMPLES * MEASURE_INTERVAL_MS * 1000,
     SILENCE_MIN_MS = 5 * MEASURE_INTERVAL_MS,
+    FLUSH_STALL_US = 10 * 1000 * 1000,
     FIGURE_MAX_US = 1000 * 1000 * 1000,
 };
 
@@ -100,6 +102,15 @@ static uint32_t link_us(const struct node *node, uint64_t id, uint64_t now_us,
     return percentile_us(samples_us, ret_peak_us);
 }
 
+/* A flush reports no progress while it commits, which takes seconds on a healthy disk. */
+uint64_t node_measure_waiting_us(const struct node *node)
+{
+    uint64_t now_us = node->io->ops->now_us(node->io);
+    uint64_t flush_us = node_flush_stalled_us(node, now_us);
+    return max_u64(node_persist_times(node, now_us).waiting_us,
+                   flush_us >= FLUSH_STALL_US ? flush_us : 0);
+}
+
 /* A slow disk yields few samples, so the last write counts too. Without it, disks that all become
  * slow together would differ by how far each has got with its current write. */
 static void report_fill(const struct node *node, struct peer_ping *report)
@@ -107,6 +118,7 @@ static void report_fill(const struct node *node, struct peer_ping *report)
     const struct membership *m = node_config_current(node);
     uint64_t now_us = node->io->ops->now_us(node->io);
     struct node_disk_times disk = node_persist_times(node, now_us);
+    disk.waiting_us = node_measure_waiting_us(node);
     bool has_written = disk.ended_us != 0 && now_us - disk.ended_us < WINDOW_US;
     uint64_t current_us = max_u64(disk.waiting_us, has_written ? disk.took_us : 0);
     *report = (struct peer_ping){ .is_idle = !has_written && disk.waiting_us == 0 };

@@ -29,6 +29,9 @@ uint64_t node_measure_distance_us(const struct node *node);
 /* Returns the time of the next round of pings, so that other timers can share its wakeup. */
 uint64_t node_measure_next_ms(const struct node *node);
 
+/* Returns for how long writes have been waiting for a disk that makes no progress. */
+uint64_t node_measure_waiting_us(const struct node *node);
+
 /* The last leadership transfer that affects later ones (prefer.c). Pings spread the record with the
  * highest serial number, so that the next leader inherits it. */
 struct node_last_move {

@@ -1,7 +1,7 @@
 /* The leader judges itself against the other voters (server/members/placement.h) at every round of
  * measurements, and acts on a verdict once it has lasted:
  *
- *   its disk is hung              at once, and even without a successor
+ *   its disk is hung              at once, or after a stall if there is no successor
  *   it is in maintenance          at once
  *   a healthy majority needs it   after NEEDED_MS
  *   anything else                 after STABLE_TIMEOUTS, and subject to may_optimise
@@ -19,7 +19,6 @@
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/integrity.h"
-#include "server/node/replica/persist.h"
 #include "server/node/replica/state.h"
 
 enum {
@@ -105,11 +104,16 @@ static bool is_healthy(const struct node *node, uint64_t id)
            progress.match + BEHIND_MAX >= raft_last_pos(node->raft).index;
 }
 
-bool node_prefer_is_eligible(const struct node *node, const struct membership_member *member)
+static bool could_lead(const struct node *node, const struct membership_member *member)
 {
     return member->id != node->identity.member_id && (member->roles & RAFT_VOTER) &&
-           !member->is_in_maintenance && is_healthy(node, member->id) &&
+           is_healthy(node, member->id) &&
            (!node_differs_from(node, member->id) || node_must_hand_over(node));
+}
+
+bool node_prefer_is_eligible(const struct node *node, const struct membership_member *member)
+{
+    return could_lead(node, member) && !member->is_in_maintenance;
 }
 
 void node_prefer_set_condition(struct node *node, node_prefer_condition_fn *fn, void *owner)
@@ -131,7 +135,7 @@ static bool check_begin(const struct node *node, struct check *c)
     if (c->matrix.members[c->own].is_idle)
         c->matrix.members[c->own].disk_us = 0;
     for (uint32_t i = 0; i < m->member_count; i++)
-        c->eligible |= (uint32_t)node_prefer_is_eligible(node, &m->members[i]) << i;
+        c->eligible |= (uint32_t)could_lead(node, &m->members[i]) << i;
     placement_judge(&c->matrix, c->own, c->eligible, 0, &c->verdict);
     return true;
 }
@@ -141,7 +145,8 @@ bool node_prefer_serves_as_many(const struct node *node, uint64_t member)
     struct check c;
     for (uint32_t i = 0, count = check_begin(node, &c) ? c.matrix.count : 0; i < count; i++)
         if (c.matrix.members[i].id == member)
-            return c.verdict.scores[i].served >= c.verdict.scores[c.own].served;
+            return !c.verdict.scores[i].is_hung &&
+                   c.verdict.scores[i].served >= c.verdict.scores[c.own].served;
     return true;
 }
 
@@ -365,11 +370,13 @@ static void on_transferred(struct node_transfer *transfer, enum etcd_error error
                              (RETRY_MS << min_u64(p->tenure.failures++, RETRY_DOUBLINGS_MAX));
 }
 
-/* A slow write that has completed is left to the rule for speed. */
+/* A slow write that has completed is left to the rule for speed. Without a successor, resigning may
+ * only interrupt the catch-up of the member that would become one, so the disk must be stalled. */
 static bool must_resign(const struct node *node, const struct check *c)
 {
-    uint64_t waiting_us = node_persist_times(node, node->io->ops->now_us(node->io)).waiting_us;
-    return c->verdict.scores[c->own].is_hung && waiting_us >= c->matrix.stall_us;
+    uint64_t timeouts = c->verdict.successor == c->own ? RAFT_STALL_TIMEOUTS : 1;
+    return c->verdict.scores[c->own].is_hung &&
+           node_measure_waiting_us(node) >= timeouts * c->matrix.stall_us;
 }
 
 static void resign(struct node *node, const struct check *c)

@@ -1,6 +1,7 @@
 /* The rule, in order of precedence:
- *   1. a leader whose disk is hung, or that is in maintenance, is replaced;
- *   2. the leader serves as many members of fully connected majorities as any voter could;
+ *   1. a leader whose disk is hung is replaced;
+ *   2. the leader serves as many members of fully connected majorities as any voter could, and is
+ *      in maintenance only if no other does;
  *   3. it is not demonstrably slower than the fastest of those voters;
  *   4. among the remaining ones, it reaches the most members, and then has the highest priority.
  *
@@ -187,6 +188,25 @@ enum placement_cause placement_degradation(const struct placement_matrix *m, uin
 
 /* ---- the rule ---- */
 
+/* Returns the candidates without those in maintenance, except any that serve more than the rest. */
+static uint32_t spare_maintenance(const struct placement_matrix *m, uint32_t leader,
+                                  const struct placement_score *scores, uint32_t candidates)
+{
+    uint32_t rest = 0;
+    uint32_t served = 0;
+    for (uint32_t i = 0; i < m->count; i++) {
+        if (has(candidates, i) && !m->members[i].is_in_maintenance) {
+            rest |= 1u << i;
+            served = (uint32_t)max_u64(served, scores[i].served);
+        }
+    }
+    if (rest == 0 && has(candidates, leader))
+        served = scores[leader].served;
+    for (uint32_t i = 0; i < m->count; i++)
+        rest |= (uint32_t)(has(candidates, i) && scores[i].served > served) << i;
+    return rest;
+}
+
 /* Returns the candidates that pass steps 2 and 3. */
 static uint32_t fit_of(const struct placement_matrix *m, const struct placement_score *scores,
                        uint32_t candidates)
@@ -222,7 +242,7 @@ static enum placement_cause cause_of(const struct placement_matrix *m,
     const struct placement_score *theirs = &scores[candidate];
     if (ours->is_hung)
         return PLACEMENT_DISK;
-    if (m->members[leader].is_in_maintenance)
+    if (m->members[leader].is_in_maintenance && !m->members[candidate].is_in_maintenance)
         return PLACEMENT_MAINTENANCE;
     if (theirs->served > ours->served)
         return PLACEMENT_REACH;
@@ -247,8 +267,9 @@ void placement_judge(const struct placement_matrix *m, uint32_t leader, uint32_t
     uint32_t candidates = 0;
     for (uint32_t i = 0; i < m->count; i++)
         if (has(eligible | 1u << leader, i) && m->members[i].votes && !scores[i].is_hung &&
-            !m->members[i].is_in_maintenance && m->rtt_us[leader][i] != PLACEMENT_BROKEN)
+            m->rtt_us[leader][i] != PLACEMENT_BROKEN)
             candidates |= 1u << i;
+    candidates = spare_maintenance(m, leader, scores, candidates);
     uint32_t fit = fit_of(m, scores, candidates) & ~(1u << leader);
     for (uint32_t i = 0; i < m->count; i++) {
         v->causes[i] = has(fit, i) ? cause_of(m, scores, leader, i, load_us) : PLACEMENT_NONE;

@@ -4,6 +4,7 @@
 #include "maintenance.pb-c.h"
 #include "server/cluster/measure.h"
 #include "server/cluster/transfer.h"
+#include "server/node/replica/state.h"
 #include "tests/sim/scenario.h"
 
 enum { MS = 1000, RTT_US = 2 * MS, SAMPLES = 21, STEP_MS = 100, EVERYONE = 0xff };
@@ -223,6 +224,31 @@ static void test_hung_disk(struct scenario_run *s)
     scenario_expect(s, scenario_leader(s) != old, "a leader with a hung disk stayed");
 }
 
+/* The journal works, but a flush never ends, and so holds back the proposals. */
+static void test_hung_flush(struct scenario_run *s)
+{
+    static char value[4 << 10];
+    memset(value, 'v', sizeof value - 1);
+    uint32_t old = start(s);
+    struct node *node = sim_host_node(scenario_host(s, old));
+    node->options.memtable_bytes_max = 32 << 10;
+    for (int i = 0; !scenario_has_failed(s) && !work_is_active(&node->work, WORK_FLUSH); i++) {
+        if (i % 100 == 0)
+            scenario_begin_put(s, old, "key", value);
+        scenario_advance_us(s, 10);
+    }
+    struct sim_job *jobs = scenario_host(s, old)->proc->jobs;
+    for (struct sim_job *j = jobs; j < jobs + PROC_JOBS; j++)
+        if (j->job && event_is_set(&j->due))
+            event_set(&s->sim->events, &j->due, s->sim->now_us + 30000 * MS);
+    for (int i = 0; i < 30; i++) {
+        scenario_begin_put(s, old, "key", value);
+        scenario_advance(s, 10);
+    }
+    expect_served_by(s, EVERYONE & ~(1u << old), 12000);
+    scenario_advance(s, 20000);
+}
+
 /* ---- faults that must move nothing ---- */
 
 static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
@@ -369,6 +395,7 @@ const struct scenario scenarios_of_placement[] = {
     { "link-cut-of-five", "the same with five members", test_link_cut, 5 },
     { "three-links-cut", "the leader serves the fully connected majority", test_three_links_cut,
       5 },
+    { "hung-flush", "a leader whose flush hangs hands over", test_hung_flush, 0 },
     { "hung-disk", "a leader with a hung disk hands over during the wait", test_hung_disk, 0 },
     { "all-disks-slow", "with 3 s per fsync, writes and transfers work without an election",
       test_all_disks_slow, 0 },

@@ -4,6 +4,7 @@
 
 #include "server/cluster/spare.h"
 #include "server/node/inspect.h"
+#include "server/node/replica/state.h"
 #include "server/node/witness.h"
 #include "tests/sim/check.h"
 #include "tests/sim/fake_witness.h"
@@ -181,6 +182,29 @@ static void test_slow_disks(struct scenario_run *s)
     site_power_off(s, leader);
     scenario_put(s, expect_continues(s, leader + 1, LONG_MS), "key", "alone");
     site_start(s, leader);
+    wait_tolerant(s);
+}
+
+/* The returning member's disk is faster, but it cannot lead before it has its snapshot. */
+static void test_slow_leader_alone(struct scenario_run *s)
+{
+    uint32_t lost = begin(s) ^ 1;
+    site_power_off(s, lost);
+    uint32_t leader = expect_continues(s, lost + 1, SITE_LOST_MS);
+    scenario_write_bulk(s, leader);
+    if (scenario_has_failed(s))
+        return;
+    uint64_t term = scenario_term(s);
+    scenario_advance(s, LONG_MS); /* for its flushes */
+    timing_raise_limits(scenario_host(s, leader));
+    scenario_host(s, leader)->fsync_us = 1500000;
+    sim_host_node(scenario_host(s, leader))->options.snapshot_bytes_per_s = 512 << 10;
+    site_start(s, lost);
+    for (int i = 0; i < 5; i++)
+        scenario_put(s, leader, "key", "slow");
+    scenario_expect(s, scenario_term(s) == term, "the leader resigned without a successor");
+    scenario_host(s, leader)->fsync_us = 0;
+    scenario_advance(s, LONG_MS);
     wait_tolerant(s);
 }
 
@@ -516,6 +540,8 @@ const struct scenario scenarios_of_sites[] = {
     { "site-damaged-half", "a damaged member passes on what it wrote alone", test_damaged_half, 2 },
     { "site-slow", "two members with slow disks serve, and so does one", test_slow_disks, 2 },
     { "site-slow-4", "the same with two members per site", test_slow_disks, 4 },
+    { "site-slow-alone", "a slow leader stays until it has a successor", test_slow_leader_alone,
+      2 },
     { "site-link", "the leader's site wins when the link breaks", test_link_broken, 2 },
     { "site-link-4", "the same with two members per site", test_link_broken, 4 },
     { "site-half-lost", "a site that has missed writes is refused", test_half_lost, 2 },

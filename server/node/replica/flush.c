@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "server/node/flow/flush_capacity.h"
 #include "server/node/replica/apply.h"
 #include "server/node/replica/core.h"
@@ -265,7 +266,7 @@ void node_flush_pace(struct node *node)
 
 /* Returns the progress in permille. The store reports none while a transaction commits or after the
  * last row, so extrapolate from the speed so far. */
-static uint32_t flush_progress(struct node *node)
+static uint32_t flush_progress(const struct node *node)
 {
     enum { AHEAD_MAX = 200 };
     struct node_flush *f = node->flush;
@@ -281,7 +282,7 @@ static uint32_t flush_progress(struct node *node)
     return progress + (ahead < AHEAD_MAX ? (uint32_t)ahead : AHEAD_MAX);
 }
 
-uint64_t node_flush_capacity(struct node *node)
+uint64_t node_flush_capacity(const struct node *node)
 {
     struct node_flush *f = node->flush;
     /* Memory used by a background delete does not throttle the writes that overtake it. They have
@@ -293,6 +294,14 @@ uint64_t node_flush_capacity(struct node *node)
                                   memory_fill(node, flushing),
                                   machine_flush_pos(node->machine).index - flushing,
                                   raft_last_pos(node->raft).index - flushing);
+}
+
+uint64_t node_flush_stalled_us(const struct node *node, uint64_t now_us)
+{
+    const struct node_flush *f = node->flush;
+    if (node_flush_capacity(node) > 0 || f->is_delayed)
+        return 0;
+    return now_us - min_u64(now_us, max_u64(f->progress_us, f->began_us));
 }
 
 static bool compaction_is_due(const struct node *node)

@@ -17,7 +17,10 @@ void node_flush_pace(struct node *node);
 
 /* Returns how many entries the leader may propose without exhausting memory before the running
  * flush ends, or UINT64_MAX if no flush is running. */
-uint64_t node_flush_capacity(struct node *node);
+uint64_t node_flush_capacity(const struct node *node);
+
+/* Returns for how long the flush has made no progress if that capacity is 0, and otherwise 0. */
+uint64_t node_flush_stalled_us(const struct node *node, uint64_t now_us);
 
 /* Returns false while free space is low and the next flush is already large enough, counting
  * unapplied entries. */

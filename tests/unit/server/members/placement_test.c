@@ -141,6 +141,15 @@ Test(placement, counts_the_members_of_connected_majorities_first)
     EXPECT_STAY(&m, D);
 }
 
+Test(placement, a_member_in_maintenance_leads_if_only_it_reaches_everyone)
+{
+    struct placement_matrix m = uniform(3, MS, MS);
+    m.members[B].is_in_maintenance = true;
+    set_link(&m, A, C, PLACEMENT_BROKEN);
+    EXPECT_MOVE(&m, A, B, PLACEMENT_REACH, true);
+    EXPECT_STAY(&m, B);
+}
+
 Test(placement, a_learner_is_reached_if_that_costs_no_speed)
 {
     struct placement_matrix m = uniform(4, MS, MS);
