@@ -166,6 +166,7 @@ static bool on_first(void *owner, const ProtobufCMessage *response)
 {
     struct queue_waiter *p = owner;
     const Etcdserverpb__RangeResponse *r = (const Etcdserverpb__RangeResponse *)response;
+    p->header = *r->header; /* an older key may have been deleted since ours was put */
     if (r->n_kvs > 0 && r->kvs[0]->create_revision == p->revision)
         p->acquired(p);
     else

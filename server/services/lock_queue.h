@@ -25,7 +25,7 @@ struct queue_waiter {
     struct slice value;
     int64_t lease;
     int64_t revision;                    /* create revision of the key; 0: not created yet */
-    Etcdserverpb__ResponseHeader header; /* of the response that returned this revision */
+    Etcdserverpb__ResponseHeader header; /* of the read that checked whether the key is first */
     /* The key's mod revision when a write of this call was last authorised and left it attached to
      * the call's lease; 0: never. The cleanup may delete only this version of the key. */
     int64_t owned_revision;
