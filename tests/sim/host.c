@@ -265,7 +265,7 @@ static struct daemon_sizes sizes_small(const struct sim_host *h)
     bool is_slow = h->sim->options.is_snapshot_slow;
     struct daemon_sizes sizes = {
         .window_bytes_keep = keep,
-        .store_dirty_bytes_max = dirty,
+        .store_dirty_bytes_max = h->dirty_bytes_max ? h->dirty_bytes_max : dirty,
         .compact_rows_max = h->compact_rows_max ? h->compact_rows_max : (uint32_t)rows,
         .connections_max = 1024,
         .peer_unidentified_max = PEER_UNIDENTIFIED_MIN,

@@ -77,6 +77,7 @@ struct sim_host {
     struct keyspace_slices slices;   /* likewise */
     uint64_t snapshot_bytes_per_s;   /* likewise */
     uint32_t snapshot_chunk_bytes;   /* likewise */
+    uint64_t dirty_bytes_max;        /* likewise */
     uint64_t log_archive_bytes_max;  /* likewise */
     uint32_t compact_rows_max;       /* likewise */
     uint32_t lease_checkpoint_ms;    /* likewise */

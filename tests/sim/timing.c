@@ -2,6 +2,7 @@
 
 #include "base/number.h"
 #include "server/node/replica/state.h"
+#include "storage/store/write.h"
 #include "tests/sim/host.h"
 
 enum {
@@ -69,11 +70,15 @@ void timing_raise_limits(struct sim_host *h)
     h->memtable_bytes_max = MEMTABLE_BYTES;
     h->snapshot_bytes_per_s = real.snapshot_bytes_per_s;
     h->snapshot_chunk_bytes = real.snapshot_chunk_bytes;
+    h->dirty_bytes_max = real.store_dirty_bytes_max;
     if (!sim_host_inspect(h))
         return;
     sim_host_node(h)->options.memtable_bytes_max = MEMTABLE_BYTES;
     sim_host_node(h)->options.snapshot_bytes_per_s = real.snapshot_bytes_per_s;
     sim_host_node(h)->options.snapshot_chunk_bytes = real.snapshot_chunk_bytes;
+    sim_host_node(h)->options.store_dirty_bytes_max = h->dirty_bytes_max;
+    if (sim_host_node(h)->store)
+        sim_host_node(h)->store->dirty_bytes_max = h->dirty_bytes_max;
     sim_host_node(h)->options.slices = h->slices;
     keyspace_set_slices(sim_host_node(h)->keyspace, &h->slices);
 }

@@ -24,7 +24,7 @@ struct timing timing_slowest(void); /* every link and disk at its maximum */
 /* Affects the packets and writes that begin from now on. */
 void timing_apply(struct sim *sim, const struct timing *t);
 
-/* Gives the host realistic limits for deletes, memtables and snapshots, from now on. With the tiny
+/* Gives the host realistic limits for deletes, flushes and snapshots, from now on. With the tiny
  * ones of host.c, deletes pause and every few writes wait for a flush, so a light load is already
  * overload. timing_apply does this for hosts with slow disks. */
 struct sim_host;
