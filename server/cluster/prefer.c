@@ -235,11 +235,15 @@ static struct conditions conditions_of(const struct node *node, const struct che
     return now;
 }
 
+/* The percentile may still show a fault that has just ended, and so hide the next one. Only the
+ * delay that every ping had is accepted. */
 static void conditions_accept(struct node *node)
 {
+    struct conditions *accepted = &node->prefer->tenure.accepted;
     struct check c;
     if (check_begin(node, &c))
-        node->prefer->tenure.accepted = conditions_of(node, &c);
+        *accepted = conditions_of(node, &c);
+    accepted->link_us = min_u64(accepted->link_us, accepted->distance_us);
     node->prefer->tenure.changed_ms = 0;
 }
 
