@@ -365,13 +365,20 @@ static void announce(struct node *node, const struct check *c, enum placement_ca
                   log_seconds("successor-commit", theirs->commit_us));
 }
 
-/* Each attempt blocks writes for a while, so repeated failures back off. */
+/* Each attempt blocks writes for a while, so repeated failures back off. But one that has moved
+ * nothing does not start the wait: over a lossy link, the next may well succeed. */
 static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
 {
     struct node_prefer *p = LIST_ENTRY(transfer, struct node_prefer, transfer);
-    if (error != ETCD_OK)
-        p->tenure.retry_ms = io_now_ms(p->node->io) +
-                             (RETRY_MS << min_u64(p->tenure.failures++, RETRY_DOUBLINGS_MAX));
+    if (error == ETCD_OK)
+        return;
+    p->tenure.retry_ms =
+        io_now_ms(p->node->io) + (RETRY_MS << min_u64(p->tenure.failures++, RETRY_DOUBLINGS_MAX));
+    struct node_last_move *move = node_measure_last_move(p->node);
+    if (p->node->status.role == RAFT_LEADER && move->until_ms > io_now_ms(p->node->io)) {
+        move->serial++;
+        move->until_ms = io_now_ms(p->node->io);
+    }
 }
 
 /* A slow write that has completed is left to the rule for speed. Without a successor, resigning may
