@@ -521,7 +521,7 @@ static void links_heal(struct sim_nemesis *n, uint64_t hosts)
             l->slow_us = l->loss_ppm = 0;
             l->clogged_until_us = 0;
             for (uint32_t i = 0; i < n->plan.count; i++) {
-                l->blocked -= n->planned[i].links[from] >> to & 1;
+                l->blocked -= (uint32_t)(n->planned[i].links[from] >> to & 1);
                 n->planned[i].links[from] &= ~((uint64_t)1 << to);
             }
         }
