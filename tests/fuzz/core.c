@@ -245,7 +245,8 @@ static void applied(struct core *c)
 
 static void flushed(struct core *c, uint8_t argument)
 {
-    c->flushed += argument % (c->applied - c->flushed + 1);
+    uint64_t durable = raft_durable_index(c->rig.raft); /* I3 */
+    c->flushed += argument % ((c->applied < durable ? c->applied : durable) - c->flushed + 1);
     struct raft_event event = { .type = RAFT_EV_FLUSHED, .flushed_index = c->flushed };
     ASSERT(core_step(c, event) == RAFT_OK);
 }
