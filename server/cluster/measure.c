@@ -13,6 +13,7 @@ enum {
     WINDOW_US = MEASURE_SAMPLES * MEASURE_INTERVAL_MS * 1000,
     SILENCE_MIN_MS = 5 * MEASURE_INTERVAL_MS,
     FLUSH_STALL_US = 10 * 1000 * 1000,
+    FLUSH_STALL_SYNCS = 20,
     FIGURE_MAX_US = 1000 * 1000 * 1000,
 };
 
@@ -107,8 +108,9 @@ uint64_t node_measure_waiting_us(const struct node *node)
 {
     uint64_t now_us = node->io->ops->now_us(node->io);
     uint64_t flush_us = node_flush_stalled_us(node, now_us);
-    return max_u64(node_persist_times(node, now_us).waiting_us,
-                   flush_us >= FLUSH_STALL_US ? flush_us : 0);
+    struct node_disk_times journal = node_persist_times(node, now_us);
+    bool is_stalled = flush_us >= FLUSH_STALL_US + FLUSH_STALL_SYNCS * journal.took_us;
+    return max_u64(journal.waiting_us, is_stalled ? flush_us : 0);
 }
 
 /* A slow disk yields few samples, so the last write counts too. Without it, disks that all become

@@ -32,7 +32,7 @@ static void set_gray(struct scenario_run *s, uint32_t node, enum gray kind, bool
         if (kind == GRAY_LOSS)
             l->loss_ppm = is_on ? 200 * 1000 : 0;
         if (kind == GRAY_BANDWIDTH)
-            l->bytes_per_ms = is_on ? 8 : 100 * 1000;
+            l->bytes_per_ms = is_on ? 10 : 100 * 1000; /* pings alone take 2.5 */
     }
 }
 
