@@ -24,6 +24,7 @@ struct link {
     uint32_t took_us[MEASURE_SAMPLES]; /* by seq; 0: not sent */
     uint64_t replied_ms;               /* 0: never */
     uint64_t reported_ms;              /* likewise */
+    uint64_t replied_seq;
     struct peer_ping report;
     struct histogram round_trips;
 };
@@ -231,7 +232,7 @@ static void links_follow_config(struct node *node)
     }
 }
 
-static void pings_send(struct node *node, uint64_t now_us)
+uint64_t node_measure_ping(struct node *node)
 {
     struct node_measure *s = node->measure;
     struct peer_ping ping;
@@ -242,10 +243,17 @@ static void pings_send(struct node *node, uint64_t now_us)
     ping.move_left_ms = (int64_t)(s->last_move.until_ms - io_now_ms(node->io));
     ping.move_requested_to = s->last_move.requested_to;
     uint64_t slot = s->seq % MEASURE_SAMPLES;
-    s->sent_us[slot] = now_us;
+    s->sent_us[slot] = node->io->ops->now_us(node->io);
     for (struct link *link = s->links; link < s->links + RAFT_MEMBERS_MAX; link++)
         if (link->id != 0)
             link->took_us[slot] = peer_net_send_ping(node->peers, link->id, &ping) ? UNANSWERED : 0;
+    return s->seq;
+}
+
+bool node_measure_has_answered(const struct node *node, uint64_t member, uint64_t seq)
+{
+    const struct link *link = link_to(node, member);
+    return link && link->replied_seq >= seq;
 }
 
 uint64_t node_measure_next_ms(const struct node *node)
@@ -270,7 +278,7 @@ static void on_timer(void *owner)
         s->writes_us[s->write_count++ % MEASURE_SAMPLES] = figure_of(disk.took_us);
     s->sampled_end_us = disk.ended_us;
     links_follow_config(node);
-    pings_send(node, now_us);
+    node_measure_ping(node);
     schedule(node);
 }
 
@@ -279,6 +287,7 @@ static void on_reply(struct node *node, struct link *link, uint64_t seq)
     struct node_measure *s = node->measure;
     uint64_t slot = seq % MEASURE_SAMPLES;
     link->replied_ms = io_now_ms(node->io);
+    link->replied_seq = seq;
     if (s->seq - seq >= MEASURE_SAMPLES || link->took_us[slot] != UNANSWERED)
         return;
     link->took_us[slot] = figure_of(node->io->ops->now_us(node->io) - s->sent_us[slot] + 1);

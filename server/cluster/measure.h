@@ -26,6 +26,12 @@ const struct histogram *node_measure_round_trips(const struct node *node, uint64
  * tells distance from loss. */
 uint64_t node_measure_distance_us(const struct node *node);
 
+/* Pings all members now, and returns the sequence number of that round. */
+uint64_t node_measure_ping(struct node *node);
+
+/* Whether the member has answered that round or a later one. */
+bool node_measure_has_answered(const struct node *node, uint64_t member, uint64_t seq);
+
 /* Returns the time of the next round of pings, so that other timers can share its wakeup. */
 uint64_t node_measure_next_ms(const struct node *node);
 

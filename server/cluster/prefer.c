@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/number.h"
 #include "server/cluster/measure.h"
+#include "server/cluster/rtt_probe.h"
 #include "server/cluster/transfer.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
@@ -34,10 +35,12 @@ enum {
     RETRY_MS = 1000,
     RETRY_DOUBLINGS_MAX = 4,
     BEHIND_MAX = 1024, /* in entries */
-    /* The delay that the leader's own load can explain (load_us). */
+    /* The delay that the leader's own load can explain (load_estimate). */
     LOAD_US_PER_REQUEST = 20, /* for each request per second */
     LOAD_REQUESTS_MAX_US = 100 * 1000,
     LOAD_QUEUE_BYTES = 128 << 10,
+    PROBE_COMMITS = 4, /* a probe's time limit: slow links drain in two, and answer in a third */
+    PROBE_VALID_MS = 3000,
 };
 
 struct evidence {
@@ -65,6 +68,7 @@ struct tenure {
     struct evidence evidence[RAFT_MEMBERS_MAX]; /* by position in the matrix */
     struct rate requests;
     struct rate peer_bytes;
+    struct rtt_probe probe;
     struct conditions accepted;
     bool is_held;        /* an operator chose this leader, and `accepted` still applies */
     uint64_t changed_ms; /* evidence that it does not */
@@ -89,6 +93,7 @@ struct check {
     uint32_t own; /* our position in it */
     uint32_t eligible;
     uint64_t load_us;
+    bool needs_probe; /* load_us lacks any queueing on the links */
     struct placement_verdict verdict;
 };
 
@@ -173,9 +178,9 @@ static uint64_t rate_update(struct rate *rate, uint64_t total)
 }
 
 /* A busy leader is slower than its followers, and so would its successor be. Requests lengthen its
- * turns, up to a limit (I10). Its own traffic can explain the whole round trip if enough of it is
- * in flight to fill a queue. */
-static uint64_t load_us(struct node *node, uint64_t link_us)
+ * turns, up to a limit (I10). If enough of its traffic is in flight to fill a queue, only a probe
+ * can show how much of the round trip that explains. */
+static void load_estimate(struct node *node, struct check *c)
 {
     struct tenure *tenure = &node->prefer->tenure;
     struct node_counters counters = node_counters(node);
@@ -184,9 +189,13 @@ static uint64_t load_us(struct node *node, uint64_t link_us)
     uint64_t bytes_per_ms = rate_update(&tenure->peer_bytes,
                                         counters.peers.sent_bytes + counters.peers.received_bytes) /
                             1000;
-    bool may_be_queue = bytes_per_ms * link_us / 1000 >= LOAD_QUEUE_BYTES;
-    return min_u64(requests_per_s * LOAD_US_PER_REQUEST, LOAD_REQUESTS_MAX_US) +
-           (may_be_queue ? link_us : 0);
+    uint64_t link_us = c->verdict.scores[c->own].link_us;
+    const struct rtt_probe *probe = &tenure->probe;
+    c->load_us = min_u64(requests_per_s * LOAD_US_PER_REQUEST, LOAD_REQUESTS_MAX_US);
+    if (probe->ended_ms != 0 && io_now_ms(node->io) < probe->ended_ms + PROBE_VALID_MS)
+        c->load_us += link_us - min_u64(link_us, probe->rtt_us);
+    else
+        c->needs_probe = bytes_per_ms * link_us / 1000 >= LOAD_QUEUE_BYTES;
 }
 
 /* Judges the leader, and again without each successor that fails the condition. */
@@ -415,8 +424,14 @@ static void transfer_if_due(struct node *node, const struct check *c)
         if (node_transfer_is_risky(node))
             return;
     } else if (!is_needed) {
-        if (e->better_ms < stable_ms(node, cause) || !may_optimise(node, cause))
+        if (e->better_ms < stable_ms(node, cause) || !may_optimise(node, cause) ||
+            p->tenure.probe.is_running)
             return;
+        if (cause == PLACEMENT_LINK && c->needs_probe) {
+            rtt_probe_begin(&p->tenure.probe, node,
+                            PROBE_COMMITS * c->verdict.scores[c->own].commit_us);
+            return;
+        }
         wait_begin(node, cause);
     }
     announce(node, c, cause);
@@ -457,14 +472,21 @@ static void on_timer(void *owner)
         memset(tenure->evidence, 0, sizeof tenure->evidence);
     tenure->config_index = node_config_current(node)->config_index;
     hold_update(node, &c);
-    c.load_us = load_us(node, c.verdict.scores[c.own].link_us);
+    load_estimate(node, &c);
     judge(node, &c);
     transfer_if_due(node, &c);
+}
+
+static void prefer_on_turn(struct node *node)
+{
+    if (node->prefer->tenure.probe.is_running)
+        rtt_probe_advance(&node->prefer->tenure.probe, node);
 }
 
 static void prefer_on_status(struct node *node, const struct raft_status *before)
 {
     (void)before;
+    rtt_probe_end(&node->prefer->tenure.probe, node);
     node->prefer->tenure = (struct tenure){ 0 };
     if (node->status.role == RAFT_LEADER)
         conditions_accept(node);
@@ -497,6 +519,7 @@ const struct node_module node_prefer_module = {
     .open = prefer_open,
     .on_status = prefer_on_status,
     .on_members = schedule_check,
+    .on_turn = prefer_on_turn,
     .stop = prefer_stop,
     .done = prefer_done,
 };

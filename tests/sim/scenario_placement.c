@@ -6,6 +6,7 @@
 #include "server/cluster/transfer.h"
 #include "server/node/replica/state.h"
 #include "tests/sim/scenario.h"
+#include "tests/sim/timing.h"
 
 enum { MS = 1000, RTT_US = 2 * MS, SAMPLES = 21, STEP_MS = 100, EVERYONE = 0xff };
 
@@ -169,6 +170,22 @@ static void test_slow_cpu(struct scenario_run *s)
 static void test_narrow_links(struct scenario_run *s)
 {
     degrade_leader(s, GRAY_BANDWIDTH, PLACEMENT_LINK);
+}
+
+/* So much is in flight that the delay might be a queue. */
+static void test_slow_links_under_load(struct scenario_run *s)
+{
+    static char value[32 << 10];
+    memset(value, 'v', sizeof value - 1);
+    uint32_t old = start(s);
+    for (uint32_t i = 0; i < node_count(s); i++)
+        timing_raise_limits(scenario_host(s, i));
+    set_gray(s, old, GRAY_DELAY, true);
+    for (uint32_t i = 0; i < 200; i++) {
+        scenario_begin_put(s, i % node_count(s), "key", value);
+        scenario_advance(s, 50);
+    }
+    scenario_expect(s, scenario_leader(s) != old, "the degraded leader stayed for 10 s");
 }
 
 /* ---- transfers that a healthy majority needs, even during the wait ---- */
@@ -343,7 +360,7 @@ static void test_overload(struct scenario_run *s)
     for (uint32_t i = 0; i < node_count(s) * node_count(s); i++)
         sim_net_link(&s->sim->net, i / node_count(s), i % node_count(s))->bytes_per_ms = 500;
     struct scenario_op *ops[IN_FLIGHT] = { 0 };
-    uint64_t end_us = s->sim->now_us + 8000 * MS;
+    uint64_t end_us = s->sim->now_us + 20000 * MS;
     for (uint32_t i = 0; s->sim->now_us < end_us && !scenario_has_failed(s); i++) {
         if (ops[i % IN_FLIGHT])
             scenario_await(s, ops[i % IN_FLIGHT]);
@@ -388,6 +405,7 @@ static void test_requested_move(struct scenario_run *s)
 const struct scenario scenarios_of_placement[] = {
     { "gray-disk", "a leader with a slow disk gives way within 10 s", test_slow_disk, 0 },
     { "gray-delay", "so does one with slow links", test_slow_links, 0 },
+    { "gray-delay-loaded", "also while they carry many writes", test_slow_links_under_load, 0 },
     { "gray-loss", "so does one with lossy links", test_lossy_links, 0 },
     { "gray-cpu", "so does one that is short of CPU", test_slow_cpu, 0 },
     { "gray-bandwidth", "so does one that is short of bandwidth", test_narrow_links, 0 },

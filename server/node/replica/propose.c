@@ -72,6 +72,7 @@ struct node_propose {
     struct user_usage users[WRITE_ORDER_USER_QUEUES];
     struct backlog backlog;
     bool awaits_apply; /* the backlog has no capacity for the next request */
+    bool is_held;      /* node_propose_hold */
     struct write_order order;
     struct write_throttle throttle;
     bool has_counted_reading;                     /* in this round of serve_writes */
@@ -438,7 +439,7 @@ static void propose_as_leader(struct node *node)
     refuse_other_levels(node);
     refuse_expired(node);
     node->propose->checked_us = 0;
-    if (gathers_proposals(node))
+    if (node->propose->is_held || gathers_proposals(node))
         return;
     while (node->status.role == RAFT_LEADER && admits_proposals(node)) {
         uint64_t capacity = node_flush_capacity(node);
@@ -610,6 +611,12 @@ void node_propose_queued(struct node *node, bool is_blocked)
         forwarded_refuse_all(node, PEER_REFUSED_NOT_LEADER);
     if (node->status.leader != 0)
         forward_to_leader(node);
+}
+
+void node_propose_hold(struct node *node, bool is_held)
+{
+    node->propose->is_held = is_held;
+    node_want_turn(node);
 }
 
 void node_propose_on_applied(struct node *node)

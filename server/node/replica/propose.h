@@ -11,6 +11,10 @@ struct batch;
 /* Called once per turn. `is_blocked`: a feature level or membership change must go first. */
 void node_propose_queued(struct node *node, bool is_blocked);
 
+/* While held, the leader keeps requests queued. Unlike `is_blocked`, that does not make the
+ * followers send theirs again. */
+void node_propose_hold(struct node *node, bool is_held);
+
 /* Call after apply: releases what the applied entries had reserved (server/node/flow/backlog.h). */
 void node_propose_on_applied(struct node *node);
 
