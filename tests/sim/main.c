@@ -74,7 +74,7 @@ static int usage(void)
           "holdfast-sim --minutes N [--jobs N] [--mix] [--report FILE]\n"
           "  with [--nodes 3] [--seconds 30] [--steps N] [--profile default] [--clients 8]\n"
           "       [--think-ms 100]\n"
-          "holdfast-sim --scenario NAME|all|list [SEED [--trace] [--log]]\n"
+          "holdfast-sim --scenario NAME|all|list [SEED|A-B [--trace] [--log]]\n"
           "holdfast-sim --measure failover [RUNS | LOSS SEED] | speed\n"
           "profiles:\n",
           stderr);

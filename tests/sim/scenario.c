@@ -211,7 +211,9 @@ int scenario_main(int argc, char **argv)
             r.is_logged = true;
         } else {
             r.seed_first = r.seed_last = strtoull(argv[i], &end, 10);
-            if (*end != '\0' || end == argv[i]) {
+            if (*end == '-')
+                r.seed_last = strtoull(end + 1, &end, 10);
+            if (*end != '\0' || end == argv[i] || r.seed_last < r.seed_first) {
                 fprintf(stderr, "invalid seed \"%s\"\n", argv[i]);
                 return EXIT_USAGE;
             }

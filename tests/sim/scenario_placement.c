@@ -303,19 +303,32 @@ static void test_all_disks_slow(struct scenario_run *s)
         set_gray(s, i, GRAY_DISK, false);
 }
 
+static uint64_t all_transfers(struct scenario_run *s)
+{
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < node_count(s) * PLACEMENT_CAUSES; i++)
+        count += transfers(s, i / PLACEMENT_CAUSES, (enum placement_cause)(i % PLACEMENT_CAUSES));
+    return count;
+}
+
+/* Three minutes, so that 2,000 seeds make 100 hours. */
 static void test_same_fault_everywhere(struct scenario_run *s)
 {
     start(s);
+    if (s->sim->options.seed % 2 == 0)
+        set_rtt(s, timing_log_uniform(&s->rng, 100, TIMING_RTT_US_MAX));
     uint64_t term = scenario_term(s);
     for (enum gray kind = 0; kind <= GRAY_KINDS; kind++) { /* the last is no fault */
+        uint64_t pause_ms = prng_below(&s->rng, 10000);
         for (uint32_t i = 0; i < 2 * node_count(s); i++) {
             set_gray(s, i % node_count(s), kind, i < node_count(s));
             if (i + 1 == node_count(s))
-                write_for(s, EVERYONE, 20000, 5 * STEP_MS);
+                write_for(s, EVERYONE, 30000 - pause_ms, 5 * STEP_MS);
         }
-        scenario_advance(s, prng_below(&s->rng, 10000));
+        scenario_advance(s, pause_ms);
     }
-    scenario_expect(s, scenario_term(s) == term, "a fault of all members caused an election");
+    scenario_expect(s, scenario_term(s) == term && all_transfers(s) == 0,
+                    "a fault of all members moved the leader");
 }
 
 /* At these rates, each link's figure shows the loss only some of the time. */
