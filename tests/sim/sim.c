@@ -40,11 +40,16 @@ ssize_t __wrap_getrandom(void *to, size_t size, unsigned flags)
     return (ssize_t)size;
 }
 
-/* Timestamps log lines with the clock of the process that writes them. */
+/* Timestamps log lines with the clock of the process that writes them. This runs once before each
+ * line, so it also prints the virtual time and the host, to match the trace. */
 static uint64_t log_wall_ms(void *owner)
 {
     (void)owner;
     struct sim_proc *p = sim_proc_current();
+    if (p && running && running->options.is_logged) {
+        fflush(stdout);
+        fprintf(stderr, "%12.6f %s ", (double)running->now_us / 1e6, p->host->name);
+    }
     if (p)
         return p->io.ops->wall_ms(&p->io);
     return running ? running->now_us / 1000 : 0;
