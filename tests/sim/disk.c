@@ -224,7 +224,8 @@ static bool refuses_snapshot(struct sim_host *h, MDB_txn *txn)
 {
     const char *path;
     char lost[SIM_PATH_BYTES + sizeof "/../" STORE_DIR_QUARANTINE];
-    const struct node_debug_state *node = h->disk_faults.is_half_full ? sim_host_inspect(h) : NULL;
+    const struct node_debug_state *node =
+        h->disk_faults.is_half_full || h->disk_faults.is_full ? sim_host_inspect(h) : NULL;
     if (!node || mdb_env_get_path(mdb_txn_env(txn), &path) != 0 || !strstr(path, STORE_DIR_NEW))
         return false;
     snprintf(lost, sizeof lost, "%s/../" STORE_DIR_QUARANTINE, h->store_path);
@@ -246,7 +247,8 @@ int __wrap_mdb_txn_commit(MDB_txn *txn)
     bool was_dead = p->is_dead;
     int error = 0;
     p->host->job_sync_us += p->host->fsync_us;
-    if (!was_dead && (sim_disk_is_full(p->host) || refuses_snapshot(p->host, txn)))
+    bool is_refused = !was_dead && refuses_snapshot(p->host, txn);
+    if (!was_dead && (sim_disk_is_full(p->host) || is_refused))
         error = ENOSPC;
     else if (!was_dead && sim_disk_has_error(p->host, p->host->disk_faults.write_errors_ppm))
         error = EIO;

@@ -50,7 +50,7 @@ bool majority_is_quorum(const struct sim *sim, uint32_t nodes)
 
 static bool is_intact(const struct sim_host *h)
 {
-    return h->is_used && h->could_vote && h->damage == DAMAGE_NONE &&
+    return h->is_used && !h->is_stopping && h->could_vote && h->damage == DAMAGE_NONE &&
            sim_check_is_member(h->sim, h->member_id);
 }
 
