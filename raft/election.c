@@ -22,12 +22,20 @@ bool raft_disk_is_stalled(const struct raft *r)
     return r->seq_durable < r->seq_last && r->now_ms >= r->disk_ms + limit_ms;
 }
 
+/* Such a member could win a pre-vote, and then keep the others waiting for its vote to be synced.
+ */
+static bool has_overdue_write(const struct raft *r)
+{
+    return r->seq_durable < r->seq_last &&
+           r->now_ms >= r->disk_ms + r->options.election_timeout_ms + 2 * r->write_ms;
+}
+
 bool raft_is_promotable(const struct raft *r)
 {
     if (r->is_passive || !raft_pos_is_up_to_date(r->campaign_floor, r->log.last))
         return false;
     return r->may_vote && raft_repair_may_campaign(r) && raft_is_voter(r) &&
-           !raft_disk_is_stalled(r);
+           !raft_disk_is_stalled(r) && !has_overdue_write(r);
 }
 
 static bool leader_is_dead(const struct raft *r)

@@ -16,6 +16,10 @@
  * after the leader has given up, it still starts an election, which costs time but is safe. */
 #include "raft/raft_internal.h"
 
+/* A leader that has resigned lets the others campaign first, or they would yield to its longer log.
+ * Its delayed heartbeats may hold them back for a while. */
+enum { RESIGNED_TIMEOUTS = 3 };
+
 /* ---- choosing the target ---- */
 
 static bool is_eligible(const struct raft *r, const struct raft_progress *p)
@@ -107,8 +111,10 @@ void raft_transfer_advance(struct raft *r)
         r->transferee = 0;
     if (r->transferee != 0)
         send_timeout_now(r);
-    if (resigns && (r->transferee == 0 || r->transfer_is_sent))
+    if (resigns && (r->transferee == 0 || r->transfer_is_sent)) {
         raft_become_follower(r, r->term, 0);
+        r->election_deadline_ms += RESIGNED_TIMEOUTS * (uint64_t)r->options.election_timeout_ms;
+    }
 }
 
 uint64_t raft_transfer_deadline_ms(const struct raft *r)

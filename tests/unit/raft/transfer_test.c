@@ -305,6 +305,32 @@ Test(raft_transfer, a_stalled_leader_without_a_target_steps_down)
     rig_close(&rig);
 }
 
+Test(raft_transfer, a_leader_that_has_resigned_campaigns_last)
+{
+    struct rig rig = leader_of("12");
+    rig_durable(&rig);
+    cr_assert_eq(resign(&rig), RAFT_OK);
+    rig_tick(&rig, 399);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    rig_tick(&rig, 51);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE);
+    rig_close(&rig);
+}
+
+Test(raft_transfer, a_member_with_an_overdue_write_does_not_campaign)
+{
+    struct rig rig = leader_of("12");
+    rig_durable(&rig);
+    rig_propose(&rig, RAFT_ENTRY_COMMAND, 10);
+    rig_tick(&rig, 200); /* it loses its quorum */
+    rig_tick(&rig, 200);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    rig_durable(&rig);
+    rig_tick(&rig, 0);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_PRE_CANDIDATE);
+    rig_close(&rig);
+}
+
 Test(raft_transfer, a_slow_target_gets_extra_time)
 {
     struct rig rig = leader();
