@@ -7,7 +7,11 @@
  *   anything else                 after STABLE_TIMEOUTS, and subject to may_optimise
  *
  * Evidence is kept for each candidate. It is lost twice as fast as it is gained, so that a lossy
- * link is noticed, but a flapping member or a single stall is not. */
+ * link is noticed, but a flapping member or a single stall is not.
+ *
+ * A leader with lossy links sees each candidate only some of the time, since TCP backs off for
+ * seconds. So slow links count as evidence for all candidates, that verdict stands while the leader
+ * reaches no majority, and it resigns even if it cannot complete the transfer. */
 #include "server/cluster/prefer.h"
 
 #include <stdlib.h>
@@ -62,10 +66,21 @@ struct rate {
     uint64_t per_s;
 };
 
+/* One check's view of the cluster. */
+struct check {
+    struct placement_matrix matrix;
+    uint32_t own; /* our position in it */
+    uint32_t eligible;
+    uint64_t load_us;
+    bool needs_probe; /* load_us lacks any queueing on the links */
+    struct placement_verdict verdict;
+};
+
 /* Starts afresh with each term. */
 struct tenure {
     uint64_t config_index;                      /* of the matrix to which the evidence refers */
     struct evidence evidence[RAFT_MEMBERS_MAX]; /* by position in the matrix */
+    struct check last;
     struct rate requests;
     struct rate peer_bytes;
     struct rtt_probe probe;
@@ -85,16 +100,6 @@ struct node_prefer {
     struct node_transfer transfer;
     node_prefer_condition_fn *condition; /* NULL: none */
     void *condition_owner;
-};
-
-/* One check's view of the cluster. */
-struct check {
-    struct placement_matrix matrix;
-    uint32_t own; /* our position in it */
-    uint32_t eligible;
-    uint64_t load_us;
-    bool needs_probe; /* load_us lacks any queueing on the links */
-    struct placement_verdict verdict;
 };
 
 /* ---- candidates ---- */
@@ -223,9 +228,14 @@ static void judge(struct node *node, struct check *c)
             break;
         c->eligible &= ~(1u << to);
     }
+    if (v->successor == c->own && v->scores[c->own].link_us == PLACEMENT_BROKEN &&
+        p->tenure.last.verdict.has_slow_links)
+        *c = p->tenure.last;
+    p->tenure.last = *c;
     for (uint32_t i = 0; i < c->matrix.count; i++) {
         struct evidence *e = &p->tenure.evidence[i];
-        weigh(&e->better_ms, better >> i & 1, stable_ms(node, PLACEMENT_LINK));
+        weigh(&e->better_ms, (better >> i & 1) || v->has_slow_links,
+              stable_ms(node, PLACEMENT_LINK));
         weigh(&e->needed_ms, needed >> i & 1, NEEDED_MS);
     }
 }
@@ -375,7 +385,7 @@ static void announce(struct node *node, const struct check *c, enum placement_ca
 }
 
 /* Each attempt blocks writes for a while, so repeated failures back off. But one that has moved
- * nothing does not start the wait: over a lossy link, the next may well succeed. */
+ * nothing does not start the wait. */
 static void on_transferred(struct node_transfer *transfer, enum etcd_error error)
 {
     struct node_prefer *p = LIST_ENTRY(transfer, struct node_prefer, transfer);
@@ -399,14 +409,18 @@ static bool must_resign(const struct node *node, const struct check *c)
            node_measure_waiting_us(node) >= timeouts * c->matrix.stall_us;
 }
 
-static void resign(struct node *node, const struct check *c)
+/* Allows the successor time for distance, but not for packet loss: an election is faster. */
+static void resign(struct node *node, const struct check *c, enum placement_cause cause)
 {
-    uint64_t to = c->verdict.successor == c->own ? 0 : c->matrix.members[c->verdict.successor].id;
-    struct raft_event event = {
-        .type = RAFT_EV_TRANSFER,
-        .transfer = { .to = to, .extra_ms = node_transfer_extra_ms(node, to), .resigns = true },
-    };
-    announce(node, c, PLACEMENT_DISK);
+    const struct placement_member *to = &c->matrix.members[c->verdict.successor];
+    struct raft_event event = { .type = RAFT_EV_TRANSFER, .transfer.resigns = true };
+    if (c->verdict.successor != c->own) {
+        event.transfer.to = to->id;
+        event.transfer.extra_ms =
+            (uint32_t)min_u64(node_transfer_extra_ms(node, to->id),
+                              (node_measure_distance_us(node) + 2ull * to->disk_us) / 1000);
+    }
+    announce(node, c, cause);
     node->prefer->tenure.has_resigned = true;
     node_step(node, &event);
 }
@@ -427,12 +441,16 @@ static void transfer_if_due(struct node *node, const struct check *c)
         if (e->better_ms < stable_ms(node, cause) || !may_optimise(node, cause) ||
             p->tenure.probe.is_running)
             return;
-        if (cause == PLACEMENT_LINK && c->needs_probe) {
+        if (c->verdict.has_slow_links && c->needs_probe) {
             rtt_probe_begin(&p->tenure.probe, node,
                             PROBE_COMMITS * c->verdict.scores[c->own].commit_us);
             return;
         }
         wait_begin(node, cause);
+    }
+    if (c->verdict.has_slow_links) {
+        resign(node, c, cause);
+        return;
     }
     announce(node, c, cause);
     p->transfer = (struct node_transfer){ .to = c->matrix.members[c->verdict.successor].id,
@@ -465,11 +483,13 @@ static void on_timer(void *owner)
     if (!should_check(node) || tenure->has_resigned || !check_begin(node, &c))
         return;
     if (must_resign(node, &c)) {
-        resign(node, &c);
+        resign(node, &c, PLACEMENT_DISK);
         return;
     }
-    if (tenure->config_index != node_config_current(node)->config_index)
+    if (tenure->config_index != node_config_current(node)->config_index) {
         memset(tenure->evidence, 0, sizeof tenure->evidence);
+        tenure->last = (struct check){ 0 };
+    }
     tenure->config_index = node_config_current(node)->config_index;
     hold_update(node, &c);
     load_estimate(node, &c);

@@ -125,12 +125,17 @@ static uint32_t quorum_link_us(const struct placement_matrix *m, uint32_t member
     return (uint32_t)nth_lowest(rtts_us, voters_of(m) & reached_by(m, member), majority_of(m));
 }
 
-static uint64_t commit_us(const struct placement_matrix *m, uint32_t leader, bool at_worst)
+/* With PLACEMENT_LINK or PLACEMENT_DISK, the links or the disks count by their slowest samples. */
+static uint64_t commit_us(const struct placement_matrix *m, uint32_t leader,
+                          enum placement_cause at_worst)
 {
     uint64_t acks_us[RAFT_MEMBERS_MAX] = { 0 };
-    for (uint32_t i = 0; i < m->count; i++)
-        acks_us[i] = max_u64(m->rtt_us[leader][i], at_worst ? m->peak_us[leader][i] : 0) +
-                     max_u64(m->members[i].disk_us, at_worst ? m->members[i].disk_peak_us : 0);
+    for (uint32_t i = 0; i < m->count; i++) {
+        uint64_t link_peak_us = at_worst == PLACEMENT_LINK ? m->peak_us[leader][i] : 0;
+        uint64_t disk_peak_us = at_worst == PLACEMENT_DISK ? m->members[i].disk_peak_us : 0;
+        acks_us[i] = max_u64(m->rtt_us[leader][i], link_peak_us) +
+                     max_u64(m->members[i].disk_us, disk_peak_us);
+    }
     uint32_t set = voters_of(m) & reached_by(m, leader);
     return max_u64(acks_us[leader], nth_lowest(acks_us, set, majority_of(m)));
 }
@@ -162,7 +167,7 @@ static void score_all(const struct placement_matrix *m, struct placement_score *
     for (uint32_t i = 0; i < m->count; i++) {
         scores[i].served = size_of(connected & reached_by(m, i));
         scores[i].reached = size_of(reached_by(m, i));
-        scores[i].commit_us = commit_us(m, i, false);
+        scores[i].commit_us = commit_us(m, i, PLACEMENT_NONE);
         scores[i].link_us = quorum_link_us(m, i);
     }
 }
@@ -233,6 +238,22 @@ static uint64_t rank_of(const struct placement_matrix *m, const struct placement
     return (uint64_t)scores[member].reached << 32 | m->members[member].priority;
 }
 
+/* Returns what makes the leader slower than the candidate. If all members suffer from sporadic
+ * delays, such as packet loss, chance decides whose percentile shows them. So the candidate must be
+ * faster even at its worst. */
+static enum placement_cause slowness_of(const struct placement_matrix *m,
+                                        const struct placement_score *scores, uint32_t leader,
+                                        uint32_t candidate, uint64_t load_us)
+{
+    uint64_t ours_us = scores[leader].commit_us;
+    enum placement_cause cause =
+        m->members[leader].disk_us == ours_us ? PLACEMENT_DISK : PLACEMENT_LINK;
+    ours_us -= min_u64(load_us, ours_us);
+    bool is_slower = placement_is_slower(ours_us, scores[candidate].commit_us) &&
+                     4 * ours_us > 5 * commit_us(m, candidate, cause);
+    return is_slower ? cause : PLACEMENT_NONE;
+}
+
 /* Returns why a fit candidate should replace the leader. */
 static enum placement_cause cause_of(const struct placement_matrix *m,
                                      const struct placement_score *scores, uint32_t leader,
@@ -246,12 +267,9 @@ static enum placement_cause cause_of(const struct placement_matrix *m,
         return PLACEMENT_MAINTENANCE;
     if (theirs->served > ours->served)
         return PLACEMENT_REACH;
-    /* If all members suffer from sporadic delays, such as packet loss, chance decides whose
-     * percentile shows them. So the candidate must be faster even at its worst. */
-    uint64_t ours_us = ours->commit_us - min_u64(load_us, ours->commit_us);
-    if (placement_is_slower(ours_us, theirs->commit_us) &&
-        4 * ours_us > 5 * commit_us(m, candidate, true))
-        return m->members[leader].disk_us == ours->commit_us ? PLACEMENT_DISK : PLACEMENT_LINK;
+    enum placement_cause slowness = slowness_of(m, scores, leader, candidate, load_us);
+    if (slowness != PLACEMENT_NONE)
+        return slowness;
     if (rank_of(m, scores, candidate) <= rank_of(m, scores, leader))
         return PLACEMENT_NONE;
     return theirs->reached > ours->reached ? PLACEMENT_REACH : PLACEMENT_PRIORITY;
@@ -280,5 +298,6 @@ void placement_judge(const struct placement_matrix *m, uint32_t leader, uint32_t
              (rank == best_rank && scores[i].commit_us < scores[v->successor].commit_us)))
             v->successor = i;
     }
+    v->has_slow_links = slowness_of(m, scores, leader, v->successor, load_us) == PLACEMENT_LINK;
     v->is_needed = scores[leader].is_hung || scores[v->successor].served > scores[leader].served;
 }

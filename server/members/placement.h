@@ -80,8 +80,9 @@ struct placement_score {
 struct placement_verdict {
     struct placement_score scores[RAFT_MEMBERS_MAX];
     enum placement_cause causes[RAFT_MEMBERS_MAX]; /* why each should replace the leader */
-    uint32_t successor; /* the best of those that have a cause; the leader if none has */
-    bool is_needed;     /* a healthy majority is not served until the leader changes (L1) */
+    uint32_t successor;  /* the best of those that have a cause; the leader if none has */
+    bool has_slow_links; /* the leader, compared with the successor; whatever the cause */
+    bool is_needed;      /* a healthy majority is not served until the leader changes (L1) */
 };
 
 /* Judges the leader against the members in the bitmask `eligible`. `load_us` is the delay that the

@@ -172,6 +172,20 @@ static void test_narrow_links(struct scenario_run *s)
     degrade_leader(s, GRAY_BANDWIDTH, PLACEMENT_LINK);
 }
 
+/* Under heavy loss TCP backs off for seconds, so the leader's links also fall silent in turn. */
+static void test_stalling_links(struct scenario_run *s)
+{
+    uint32_t old = start(s);
+    set_gray(s, old, GRAY_LOSS, true);
+    for (uint32_t i = 0; i < 5; i++) {
+        uint32_t peer = (old + 1 + i % 2) % 3;
+        sim_net_link(&s->sim->net, old, peer)->clogged_until_us = s->sim->now_us + 2000 * MS;
+        write_for(s, EVERYONE, 2000, STEP_MS);
+    }
+    const struct sim_host *leader = sim_leader(s->sim);
+    scenario_expect(s, leader && leader->index != old, "the degraded leader stayed for 10 s");
+}
+
 /* So much is in flight that the delay might be a queue. */
 static void test_slow_links_under_load(struct scenario_run *s)
 {
@@ -420,6 +434,7 @@ const struct scenario scenarios_of_placement[] = {
     { "gray-delay", "so does one with slow links", test_slow_links, 0 },
     { "gray-delay-loaded", "also while they carry many writes", test_slow_links_under_load, 0 },
     { "gray-loss", "so does one with lossy links", test_lossy_links, 0 },
+    { "gray-stalls", "also if they fall silent in turn", test_stalling_links, 0 },
     { "gray-cpu", "so does one that is short of CPU", test_slow_cpu, 0 },
     { "gray-bandwidth", "so does one that is short of bandwidth", test_narrow_links, 0 },
     { "link-cut", "every member serves within 5 s of losing one link", test_link_cut, 0 },

@@ -110,6 +110,12 @@ Test(placement, a_successor_is_faster_even_at_its_worst)
     EXPECT_STAY(&m, A);
     m.peak_us[B][C] = m.peak_us[C][B] = 100 * MS;
     EXPECT_MOVE(&m, A, B, PLACEMENT_LINK, false);
+    m.members[C].disk_peak_us = 200 * MS; /* one slow write says nothing about the links */
+    EXPECT_MOVE(&m, A, B, PLACEMENT_LINK, false);
+
+    m = uniform(3, MS, MS);
+    m.members[A].disk_us = 200 * MS;
+    EXPECT_MOVE(&m, A, B, PLACEMENT_DISK, false);
     m.members[C].disk_peak_us = 200 * MS;
     EXPECT_STAY(&m, A);
 }
