@@ -183,6 +183,21 @@ static void test_two(struct scenario_run *s)
     scenario_heal(s);
 }
 
+/* The leader still has the whole log, so no snapshot shows it that the first repair has ended. */
+static void test_two_from_log(struct scenario_run *s)
+{
+    scenario_start(s);
+    uint32_t leader = scenario_leader(s);
+    scenario_put(s, leader, "key", "acknowledged");
+    uint64_t end_us = s->sim->now_us + SERVES_MS * 1000ull;
+    for (uint32_t i = 1; i <= 2; i++) {
+        damage(s, (leader + i) % 3, BY_FLUSH);
+        expect_repaired(s, (leader + i) % 3);
+    }
+    scenario_expect(s, s->sim->now_us < end_us, "the second repair had to wait");
+    scenario_heal(s);
+}
+
 static void test_crashes(struct scenario_run *s)
 {
     struct cast c = begin_behind(s);
@@ -271,6 +286,7 @@ const struct scenario scenarios_of_damage[] = {
     { "damage-leader", "so does a damaged leader", test_leader, 0 },
     { "damage-longest", "a damaged member with the longest log passes it on", test_longest, 0 },
     { "damage-two", "so do two damaged members, which are then repaired in turn", test_two, 0 },
+    { "damage-two-from-log", "one repair follows another without a pause", test_two_from_log, 0 },
     { "damage-crashes", "the power fails at any step of that", test_crashes, 0 },
     { "damage-recovery-crashes", "or at any step of setting a store aside", test_recovery_crashes,
       0 },

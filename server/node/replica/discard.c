@@ -13,10 +13,20 @@ static uint64_t permit_end_ms(const struct node *node)
            PERMIT_TIMEOUTS * (uint64_t)node->options.election_timeout_ms;
 }
 
+/* A repair from the log involves no snapshot whose acknowledgement would return the permit. */
+static bool is_repaired(const struct node *node, const struct discard_permit *permit)
+{
+    struct raft_member_progress p;
+    return permit->repair_ms != 0 && raft_member_progress(node->raft, permit->member, &p) &&
+           p.heard_ms > permit->repair_ms + node->options.election_timeout_ms && p.active &&
+           !p.is_damaged && !p.repairing;
+}
+
 static bool another_has_permit(const struct node *node, uint64_t member)
 {
     const struct discard_permit *permit = &node->discard_permit;
-    return permit->member != member && io_now_ms(node->io) < permit->until_ms;
+    return permit->member != member && io_now_ms(node->io) < permit->until_ms &&
+           !is_repaired(node, permit);
 }
 
 void node_discard_on_ack(struct node *node, uint64_t member, const struct peer_snapshot_ack *ack)
@@ -55,7 +65,9 @@ bool node_discard_allow_repair(struct node *node, uint64_t member, bool is_halte
         node_is_damaged(node) || node_trust(node) != NODE_TRUSTED ||
         !(is_halted || has_witness || raft_can_spare(node->raft, member)))
         return false;
-    node->discard_permit = (struct discard_permit){ member, permit_end_ms(node) };
+    node->discard_permit = (struct discard_permit){ .member = member,
+                                                    .until_ms = permit_end_ms(node),
+                                                    .repair_ms = io_now_ms(node->io) };
     return true;
 }
 

@@ -43,6 +43,7 @@ struct suspension {
 struct discard_permit {
     uint64_t member;
     uint64_t until_ms;
+    uint64_t repair_ms; /* when it was granted, if that was for a repair; otherwise 0 */
 };
 
 struct node {
