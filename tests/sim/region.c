@@ -160,13 +160,14 @@ void region_heal(struct region *r)
 static bool is_caught_up(const struct sim_host *h)
 {
     const struct node_debug_state *node = sim_host_inspect(h);
-    return node && node->is_serving && sim_check_lag_us(h->sim, node) < LAG_US &&
+    return node && node->is_serving &&
+           sim_check_lag_us(h->sim, node) < LAG_US + 3ull * h->fsync_us &&
            (start_is_read_only(&node->options->start) ||
             sim_check_is_member(h->sim, node->member_id));
 }
 
 /* Tolerates some lag: leases change the state every second, and the archive lags by about as
- * much. */
+ * much. A standby also syncs each batch before it applies it. */
 bool region_is_caught_up(const struct sim *sim)
 {
     for (uint32_t i = 0; i < sim->host_count; i++) {

@@ -379,9 +379,12 @@ static bool is_caught_up(struct run *r)
 /* Checks L1 (majority.h). The clients slow down, since this phase may last minutes. */
 static void phase_majority(struct run *r)
 {
-    r->healed_index = sim_check_applied(r->sim);
-    if (!r->keeps_faults && settle(r) && !wait_until(r, is_caught_up, CONVERGE_US))
-        sim_fail(r->sim, "liveness: a member did not catch up after the last fault");
+    /* The second round covers what was written during the first. */
+    for (int round = 0; round < 2 && !r->keeps_faults && settle(r); round++) {
+        r->healed_index = sim_check_applied(r->sim);
+        if (!wait_until(r, is_caught_up, CONVERGE_US))
+            sim_fail(r->sim, "liveness: a member did not catch up after the last fault");
+    }
     if (r->sim->has_failed)
         return;
     timing_begin(r);
