@@ -54,6 +54,8 @@ void raft_on_leader_tick(struct raft *r)
     if (r->role == RAFT_LEADER &&
         r->now_ms >= raft_quorum_contact_ms(r) + r->options.election_timeout_ms) {
         raft_become_follower(r, r->term, 0);
+        /* It may be able to send but not to receive, and the others would yield to it in vain. */
+        r->election_deadline_ms += r->options.election_timeout_ms / 2;
         raft_witness_on_quorum_lost(r);
     }
     raft_witness_on_leader_tick(r);

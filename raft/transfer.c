@@ -107,8 +107,14 @@ void raft_transfer_advance(struct raft *r)
     bool resigns = must_resign(r);
     if (resigns && r->transferee == 0 && best_voter(r) != 0)
         begin(r, best_voter(r), 0);
-    if (r->transferee != 0 && r->now_ms >= r->transfer_deadline_ms)
+    if (r->transferee != 0 && r->now_ms >= r->transfer_deadline_ms) {
+        /* The target may lose, but its new term ends ours. The appends that are still on their way
+         * would otherwise keep the followers from campaigning. */
+        if (r->resigns)
+            raft_push_message(
+                r, &(struct raft_msg){ .type = RAFT_MSG_TIMEOUT_NOW, .to = r->transferee });
         r->transferee = 0;
+    }
     if (r->transferee != 0)
         send_timeout_now(r);
     if (resigns && (r->transferee == 0 || r->transfer_is_sent)) {
@@ -129,7 +135,7 @@ uint64_t raft_transferee(const struct raft *r)
 
 /* ---- the target ---- */
 
-/* The message is from the current term, and therefore from the leader that has verified our log. A
+/* The message is from the current term, and therefore from its leader. A
  * candidate has already abandoned that leader. */
 void raft_on_timeout_now(struct raft *r)
 {

@@ -305,6 +305,29 @@ Test(raft_transfer, a_stalled_leader_without_a_target_steps_down)
     rig_close(&rig);
 }
 
+Test(raft_transfer, a_resigning_leader_starts_the_election_even_if_its_target_lags)
+{
+    struct rig rig = leader();
+    rig_propose(&rig, RAFT_ENTRY_COMMAND, 10);
+    rig_step(&rig, (struct raft_event){ .type = RAFT_EV_TRANSFER,
+                                        .transfer = { .to = 2, .resigns = true } });
+    exchange_heartbeats(&rig, 90);
+    rig_tick(&rig, 10);
+    cr_assert_not_null(timeout_now(&rig, 2));
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    rig_close(&rig);
+}
+
+Test(raft_transfer, a_leader_that_has_lost_its_quorum_campaigns_last)
+{
+    struct rig rig = leader_of("12");
+    rig_durable(&rig);
+    rig_tick(&rig, 200);
+    rig_tick(&rig, 149);
+    cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
+    rig_close(&rig);
+}
+
 Test(raft_transfer, a_leader_that_has_resigned_campaigns_last)
 {
     struct rig rig = leader_of("12");

@@ -277,7 +277,7 @@ Test(raft_witness, a_candidate_that_is_no_voter_is_in_its_half)
     change(&rig, cluster_config("234 W"));
     rig_durable(&rig);
     rig_tick(&rig, 100);
-    rig_tick(&rig, 150);
+    rig_tick(&rig, 200);
     member_votes(&rig, 2, true);
     member_votes(&rig, 3, true);
     rig_tick(&rig, 25);
