@@ -515,6 +515,7 @@ struct peer_out *peer_encode_timed_ping(const struct peer_ping *ping)
     pb.is_reply = ping->is_reply;
     pb.disk_us = ping->disk_us;
     pb.is_idle = ping->is_idle;
+    pb.backlog_us = ping->backlog_us;
     pb.n_link_ids = pb.n_link_rtts_us = pb.n_link_disks_us = pb.n_link_peaks_us = ping->link_count;
     pb.link_ids = copy.link_ids;
     pb.link_rtts_us = copy.link_rtts_us;
@@ -540,6 +541,7 @@ bool peer_decode_timed_ping(const Holdfastpb__Ping *pb, struct peer_ping *ret_pi
                                     .disk_us = pb->disk_us,
                                     .disk_peak_us = pb->disk_peak_us,
                                     .is_idle = pb->is_idle,
+                                    .backlog_us = pb->backlog_us,
                                     .link_count = (uint32_t)pb->n_link_ids,
                                     .move_serial = pb->move_serial,
                                     .move_wait_ms = pb->move_wait_ms,

@@ -189,6 +189,7 @@ struct peer_ping {
     bool is_reply;
     uint32_t disk_us;
     bool is_idle;
+    uint32_t backlog_us;
     uint32_t link_count;
     uint64_t link_ids[RAFT_MEMBERS_MAX];
     uint32_t link_rtts_us[RAFT_MEMBERS_MAX];

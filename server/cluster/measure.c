@@ -33,6 +33,8 @@ struct node_measure {
     struct timer timer; /* runs from the first link on */
     uint64_t seq;       /* of the last round of pings */
     uint64_t sent_us[MEASURE_SAMPLES];
+    uint32_t lags_us[MEASURE_SAMPLES]; /* how late the timer was */
+    uint64_t due_ms;
     struct link links[RAFT_MEMBERS_MAX];
     uint32_t writes_us[MEASURE_SAMPLES]; /* at most one per round */
     uint64_t write_count;
@@ -125,6 +127,7 @@ static void report_fill(const struct node *node, struct peer_ping *report)
     bool has_written = disk.ended_us != 0 && now_us - disk.ended_us < WINDOW_US;
     uint64_t current_us = max_u64(disk.waiting_us, has_written ? disk.took_us : 0);
     *report = (struct peer_ping){ .is_idle = !has_written && disk.waiting_us == 0 };
+    report->backlog_us = figure_of(1000 * requests_sent_age_ms(&node->requests));
     uint32_t usual_us = percentile_us(node->measure->writes_us, &report->disk_peak_us);
     report->disk_us = figure_of(max_u64(current_us, usual_us));
     for (uint32_t i = 0; i < m->member_count; i++) {
@@ -139,18 +142,58 @@ static void report_fill(const struct node *node, struct peer_ping *report)
     }
 }
 
+/* Returns UNANSWERED if the link has no sample. */
+static uint32_t least_us(const struct link *link)
+{
+    uint32_t us = UNANSWERED;
+    for (uint32_t i = 0; i < MEASURE_SAMPLES; i++)
+        if (link->took_us[i] != 0 && link->took_us[i] < us)
+            us = link->took_us[i];
+    return us;
+}
+
 uint64_t node_measure_distance_us(const struct node *node)
 {
     uint64_t sum_us = 0;
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
-        const struct link *link = &node->measure->links[i];
-        uint64_t least_us = UNANSWERED;
-        for (uint32_t j = 0; j < MEASURE_SAMPLES; j++)
-            if (link->took_us[j] != 0)
-                least_us = min_u64(least_us, link->took_us[j]);
-        sum_us += least_us == UNANSWERED ? 0 : least_us;
+        uint32_t us = least_us(&node->measure->links[i]);
+        sum_us += us == UNANSWERED ? 0 : us;
     }
     return sum_us;
+}
+
+/* Whether this member and the voters whose links pass the test are a majority. */
+static bool is_majority(const struct node *node, bool (*test)(const struct link *, uint64_t),
+                        uint64_t argument)
+{
+    const struct membership *m = node_config_current(node);
+    uint32_t voters = 0;
+    uint32_t passed = 1;
+    for (uint32_t i = 0; i < m->member_count; i++) {
+        const struct link *link = link_to(node, m->members[i].id);
+        bool votes = m->members[i].roles & RAFT_VOTER;
+        voters += votes;
+        passed += votes && link && test(link, argument);
+    }
+    return 2 * passed > voters;
+}
+
+static bool is_near(const struct link *link, uint64_t us)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < MEASURE_SAMPLES; i++)
+        count += link->took_us[i] != 0 && !placement_is_slower(link->took_us[i], us);
+    return 2 * count > MEASURE_SAMPLES;
+}
+
+bool node_measure_majority_is_near(const struct node *node, uint64_t us)
+{
+    return is_majority(node, is_near, us);
+}
+
+uint32_t node_measure_lag_us(const struct node *node, uint32_t *ret_peak_us)
+{
+    return percentile_us(node->measure->lags_us, ret_peak_us);
 }
 
 /* ---- the matrix ---- */
@@ -160,6 +203,7 @@ static void matrix_add(struct placement_matrix *m, uint32_t from, const struct p
     m->members[from].source = PLACEMENT_REPORTED;
     m->members[from].disk_us = figure_of(report->disk_us);
     m->members[from].disk_peak_us = report->disk_peak_us;
+    m->members[from].backlog_us = report->backlog_us;
     m->members[from].is_idle = report->is_idle;
     for (uint32_t i = 0; i < report->link_count; i++) {
         uint32_t us = report->link_rtts_us[i];
@@ -250,10 +294,14 @@ uint64_t node_measure_ping(struct node *node)
     return s->seq;
 }
 
-bool node_measure_has_answered(const struct node *node, uint64_t member, uint64_t seq)
+static bool has_answered(const struct link *link, uint64_t seq)
 {
-    const struct link *link = link_to(node, member);
-    return link && link->replied_seq >= seq;
+    return link->replied_seq >= seq;
+}
+
+bool node_measure_majority_has_answered(const struct node *node, uint64_t seq)
+{
+    return is_majority(node, has_answered, seq);
 }
 
 uint64_t node_measure_next_ms(const struct node *node)
@@ -263,7 +311,7 @@ uint64_t node_measure_next_ms(const struct node *node)
 
 static void schedule(struct node *node)
 {
-    uint64_t at_ms = node_measure_next_ms(node);
+    uint64_t at_ms = node->measure->due_ms = node_measure_next_ms(node);
     if (!node->is_closing && !io_timer_set(node->io, &node->measure->timer, at_ms))
         node_fail(node, EXIT_CODE_FAILURE, "cannot set a timer", "out of memory");
 }
@@ -277,6 +325,7 @@ static void on_timer(void *owner)
     if (disk.ended_us != s->sampled_end_us)
         s->writes_us[s->write_count++ % MEASURE_SAMPLES] = figure_of(disk.took_us);
     s->sampled_end_us = disk.ended_us;
+    s->lags_us[s->seq % MEASURE_SAMPLES] = figure_of(now_us - min_u64(now_us, 1000 * s->due_ms));
     links_follow_config(node);
     node_measure_ping(node);
     schedule(node);

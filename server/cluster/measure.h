@@ -26,11 +26,17 @@ const struct histogram *node_measure_round_trips(const struct node *node, uint64
  * tells distance from loss. */
 uint64_t node_measure_distance_us(const struct node *node);
 
+/* Whether the median round trips to a majority are not demonstrably slower than `us`. */
+bool node_measure_majority_is_near(const struct node *node, uint64_t us);
+
+/* Returns how late the event loop runs its timers, because it is busy or short of CPU. */
+uint32_t node_measure_lag_us(const struct node *node, uint32_t *ret_peak_us);
+
 /* Pings all members now, and returns the sequence number of that round. */
 uint64_t node_measure_ping(struct node *node);
 
-/* Whether the member has answered that round or a later one. */
-bool node_measure_has_answered(const struct node *node, uint64_t member, uint64_t seq);
+/* Whether a majority of the voters has answered that round or a later one. */
+bool node_measure_majority_has_answered(const struct node *node, uint64_t seq);
 
 /* Returns the time of the next round of pings, so that other timers can share its wakeup. */
 uint64_t node_measure_next_ms(const struct node *node);

@@ -18,8 +18,8 @@
 
 #include "base/log.h"
 #include "base/number.h"
+#include "server/cluster/leader_load.h"
 #include "server/cluster/measure.h"
-#include "server/cluster/rtt_probe.h"
 #include "server/cluster/transfer.h"
 #include "server/node/replica/config.h"
 #include "server/node/replica/core.h"
@@ -39,17 +39,7 @@ enum {
     RETRY_MS = 1000,
     RETRY_DOUBLINGS_MAX = 4,
     BEHIND_MAX = 1024, /* in entries */
-    /* The delay that the leader's own load can explain (load_estimate). */
-    LOAD_US_PER_REQUEST = 20, /* for each request per second */
-    LOAD_REQUESTS_MAX_US = 100 * 1000,
-    LOAD_QUEUE_BYTES = 128 << 10,
-    PROBE_COMMITS = 4, /* a probe's time limit: slow links drain in two, and answer in a third */
-    PROBE_VALID_MS = 3000,
-};
-
-struct evidence {
-    uint64_t better_ms; /* that the candidate should lead, for any cause */
-    uint64_t needed_ms; /* that a healthy majority needs it to */
+    PROBE_COMMITS = 4, /* a probe's time limit */
 };
 
 /* What a requested transfer has accepted. */
@@ -60,30 +50,20 @@ struct conditions {
     uint64_t best_commit_us;
 };
 
-/* A moving average over about two seconds. */
-struct rate {
-    uint64_t total;
-    uint64_t per_s;
-};
-
 /* One check's view of the cluster. */
 struct check {
     struct placement_matrix matrix;
     uint32_t own; /* our position in it */
     uint32_t eligible;
-    uint64_t load_us;
-    bool needs_probe; /* load_us lacks any queueing on the links */
     struct placement_verdict verdict;
 };
 
 /* Starts afresh with each term. */
 struct tenure {
-    uint64_t config_index;                      /* of the matrix to which the evidence refers */
-    struct evidence evidence[RAFT_MEMBERS_MAX]; /* by position in the matrix */
+    uint64_t
+        better_ms[RAFT_MEMBERS_MAX]; /* evidence that each should lead, by position in the matrix */
     struct check last;
-    struct rate requests;
-    struct rate peer_bytes;
-    struct rtt_probe probe;
+    struct leader_load load;
     struct conditions accepted;
     bool is_held;        /* an operator chose this leader, and `accepted` still applies */
     uint64_t changed_ms; /* evidence that it does not */
@@ -94,7 +74,11 @@ struct tenure {
 
 struct node_prefer {
     struct node *node;
-    struct timer timer; /* runs while we lead other members */
+    struct timer timer;    /* runs while there are other members */
+    uint64_t config_index; /* of the matrix to which the evidence refers */
+    /* Evidence that each would serve more of a healthy majority. Followers gather it too, so that
+     * one that is elected despite a broken link hands over at once. */
+    uint64_t needed_ms[RAFT_MEMBERS_MAX];
     struct tenure tenure;
     uint64_t seen_serial; /* of the last move */
     struct node_transfer transfer;
@@ -111,7 +95,7 @@ static bool is_healthy(const struct node *node, uint64_t id)
            progress.active && !progress.repairing && !progress.needs_snapshot &&
            !progress.is_damaged &&
            !machine_alarm_is_on(node_alarms(node), id, MACHINE_ALARM_CORRUPT) &&
-           progress.match + BEHIND_MAX >= raft_last_pos(node->raft).index;
+           progress.match + BEHIND_MAX >= raft_commit_index(node->raft);
 }
 
 static bool could_lead(const struct node *node, const struct membership_member *member)
@@ -174,56 +158,23 @@ static uint64_t stable_ms(const struct node *node, enum placement_cause cause)
     return cause == PLACEMENT_PRIORITY ? ms : max_u64(ms, STABLE_MIN_MS);
 }
 
-static uint64_t rate_update(struct rate *rate, uint64_t total)
-{
-    uint64_t added = rate->total != 0 && total > rate->total ? total - rate->total : 0;
-    rate->per_s = (7 * rate->per_s + added * 1000 / MEASURE_INTERVAL_MS) / 8;
-    rate->total = total;
-    return rate->per_s;
-}
-
-/* A busy leader is slower than its followers, and so would its successor be. Requests lengthen its
- * turns, up to a limit (I10). If enough of its traffic is in flight to fill a queue, only a probe
- * can show how much of the round trip that explains. */
-static void load_estimate(struct node *node, struct check *c)
-{
-    struct tenure *tenure = &node->prefer->tenure;
-    struct node_counters counters = node_counters(node);
-    uint64_t requests_per_s =
-        rate_update(&tenure->requests, raft_last_pos(node->raft).index + counters.reads_served);
-    uint64_t bytes_per_ms = rate_update(&tenure->peer_bytes,
-                                        counters.peers.sent_bytes + counters.peers.received_bytes) /
-                            1000;
-    uint64_t link_us = c->verdict.scores[c->own].link_us;
-    const struct rtt_probe *probe = &tenure->probe;
-    c->load_us = min_u64(requests_per_s * LOAD_US_PER_REQUEST, LOAD_REQUESTS_MAX_US);
-    if (probe->ended_ms != 0 && io_now_ms(node->io) < probe->ended_ms + PROBE_VALID_MS)
-        c->load_us += link_us - min_u64(link_us, probe->rtt_us);
-    else
-        c->needs_probe = bytes_per_ms * link_us / 1000 >= LOAD_QUEUE_BYTES;
-}
-
 /* Judges the leader, and again without each successor that fails the condition. */
 static void judge(struct node *node, struct check *c)
 {
     struct node_prefer *p = node->prefer;
     struct placement_verdict *v = &c->verdict;
     uint32_t better = 0;
-    uint32_t needed = 0;
     for (;;) {
-        placement_judge(&c->matrix, c->own, c->eligible, c->load_us, v);
-        for (uint32_t i = 0; i < c->matrix.count; i++) {
-            bool has_cause = v->causes[i] != PLACEMENT_NONE;
-            better |= (uint32_t)has_cause << i;
-            needed |= (uint32_t)(has_cause && v->scores[i].served > v->scores[c->own].served) << i;
-        }
+        placement_judge(&c->matrix, c->own, c->eligible, p->tenure.load.explained_us, v);
+        for (uint32_t i = 0; i < c->matrix.count; i++)
+            better |= (uint32_t)(v->causes[i] != PLACEMENT_NONE) << i;
         uint32_t to = v->successor;
         bool is_faster = v->causes[to] == PLACEMENT_DISK || v->causes[to] == PLACEMENT_LINK;
         enum prefer_gain gain = is_faster ? PREFER_SPEED : PREFER_RANK;
-        if (needed >> to & 1)
+        if (v->scores[to].served > v->scores[c->own].served)
             gain = PREFER_SERVICE;
         if (to == c->own || v->causes[to] == PLACEMENT_MAINTENANCE || !p->condition ||
-            p->tenure.evidence[to].better_ms < CONDITION_AFTER_MS ||
+            max_u64(p->tenure.better_ms[to], p->needed_ms[to]) < CONDITION_AFTER_MS ||
             p->condition(p->condition_owner, c->matrix.members[to].id, gain))
             break;
         c->eligible &= ~(1u << to);
@@ -232,12 +183,26 @@ static void judge(struct node *node, struct check *c)
         p->tenure.last.verdict.has_slow_links)
         *c = p->tenure.last;
     p->tenure.last = *c;
-    for (uint32_t i = 0; i < c->matrix.count; i++) {
-        struct evidence *e = &p->tenure.evidence[i];
-        weigh(&e->better_ms, (better >> i & 1) || v->has_slow_links,
+    for (uint32_t i = 0; i < c->matrix.count; i++)
+        weigh(&p->tenure.better_ms[i], (better >> i & 1) || v->has_slow_links,
               stable_ms(node, PLACEMENT_LINK));
-        weigh(&e->needed_ms, needed >> i & 1, NEEDED_MS);
+}
+
+static void need_weigh(struct node *node, const struct check *c)
+{
+    struct node_prefer *p = node->prefer;
+    const struct placement_score *scores = c->verdict.scores;
+    if (p->config_index != node_config_current(node)->config_index) {
+        memset(p->needed_ms, 0, sizeof p->needed_ms);
+        memset(p->tenure.better_ms, 0, sizeof p->tenure.better_ms);
+        p->tenure.last = (struct check){ 0 };
     }
+    p->config_index = node_config_current(node)->config_index;
+    for (uint32_t i = 0; i < c->matrix.count; i++)
+        weigh(&p->needed_ms[i],
+              c->matrix.rtt_us[c->own][i] != PLACEMENT_BROKEN &&
+                  scores[i].served > scores[c->own].served,
+              NEEDED_MS);
 }
 
 /* ---- requested transfers ---- */
@@ -429,21 +394,21 @@ static void transfer_if_due(struct node *node, const struct check *c)
 {
     struct node_prefer *p = node->prefer;
     enum placement_cause cause = c->verdict.causes[c->verdict.successor];
-    const struct evidence *e = &p->tenure.evidence[c->verdict.successor];
     if (cause == PLACEMENT_NONE || p->transfer.node || raft_transferee(node->raft) != 0 ||
         io_now_ms(node->io) < p->tenure.retry_ms)
         return;
-    bool is_needed = e->needed_ms >= NEEDED_MS;
+    bool is_needed = p->needed_ms[c->verdict.successor] >= NEEDED_MS;
     if (!is_needed && cause == PLACEMENT_MAINTENANCE) {
         if (node_transfer_is_risky(node))
             return;
     } else if (!is_needed) {
-        if (e->better_ms < stable_ms(node, cause) || !may_optimise(node, cause) ||
-            p->tenure.probe.is_running)
+        if (p->tenure.better_ms[c->verdict.successor] < stable_ms(node, cause) ||
+            !may_optimise(node, cause))
             return;
-        if (c->verdict.has_slow_links && c->needs_probe) {
-            rtt_probe_begin(&p->tenure.probe, node,
-                            PROBE_COMMITS * c->verdict.scores[c->own].commit_us);
+        if (c->verdict.has_slow_links && p->tenure.load.needs_probe) {
+            if (!p->tenure.load.probe.is_running)
+                rtt_probe_begin(&p->tenure.load.probe, node,
+                                PROBE_COMMITS * c->verdict.scores[c->own].commit_us);
             return;
         }
         wait_begin(node, cause);
@@ -463,7 +428,7 @@ static void transfer_if_due(struct node *node, const struct check *c)
 
 static bool should_check(const struct node *node)
 {
-    return node->status.role == RAFT_LEADER && !node->is_draining &&
+    return !node_is_read_only(node) && !node->is_draining &&
            node_config_current(node)->member_count > 1;
 }
 
@@ -480,33 +445,35 @@ static void on_timer(void *owner)
     struct tenure *tenure = &node->prefer->tenure;
     struct check c;
     schedule_check(node);
-    if (!should_check(node) || tenure->has_resigned || !check_begin(node, &c))
+    if (!should_check(node) || !check_begin(node, &c))
+        return;
+    need_weigh(node, &c);
+    if (node->status.role != RAFT_LEADER || tenure->has_resigned)
         return;
     if (must_resign(node, &c)) {
         resign(node, &c, PLACEMENT_DISK);
         return;
     }
-    if (tenure->config_index != node_config_current(node)->config_index) {
-        memset(tenure->evidence, 0, sizeof tenure->evidence);
-        tenure->last = (struct check){ 0 };
+    leader_load_update(&tenure->load, node, &c.matrix, c.own, &c.verdict);
+    if (tenure->load.is_throttled) {
+        placement_assume_loss(&c.matrix, c.own);
+        placement_judge(&c.matrix, c.own, c.eligible, 0, &c.verdict);
     }
-    tenure->config_index = node_config_current(node)->config_index;
     hold_update(node, &c);
-    load_estimate(node, &c);
     judge(node, &c);
     transfer_if_due(node, &c);
 }
 
 static void prefer_on_turn(struct node *node)
 {
-    if (node->prefer->tenure.probe.is_running)
-        rtt_probe_advance(&node->prefer->tenure.probe, node);
+    if (node->prefer->tenure.load.probe.is_running)
+        rtt_probe_advance(&node->prefer->tenure.load.probe, node);
 }
 
 static void prefer_on_status(struct node *node, const struct raft_status *before)
 {
     (void)before;
-    rtt_probe_end(&node->prefer->tenure.probe, node);
+    rtt_probe_end(&node->prefer->tenure.load.probe, node);
     node->prefer->tenure = (struct tenure){ 0 };
     if (node->status.role == RAFT_LEADER)
         conditions_accept(node);

@@ -15,12 +15,16 @@ struct rtt_probe {
     uint64_t ended_ms; /* 0: no probe has ended */
     uint64_t rtt_us;   /* a lower bound; 0 if the links did not drain in time */
     /* Internal. */
-    uint64_t deadline_us;
-    uint64_t seq; /* of the pings; 0: not sent yet */
+    uint64_t limit_us;
+    uint64_t began_us;
+    uint64_t deadline_us; /* 0: the log is not committed yet */
+    uint64_t seq;         /* of the pings; 0: not sent yet */
     uint64_t sent_us;
 };
 
-/* Starts a probe, which holds back proposals for at most `limit_us`. */
+/* Starts a probe, which holds back proposals until the log is committed: they would have to wait
+ * for that anyway. The remaining followers get as long again plus `limit_us`, and the ping gets
+ * `limit_us`. */
 void rtt_probe_begin(struct rtt_probe *probe, struct node *node, uint64_t limit_us);
 
 /* Call in every turn while the probe is running. */

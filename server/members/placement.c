@@ -193,6 +193,21 @@ enum placement_cause placement_degradation(const struct placement_matrix *m, uin
 
 /* ---- the rule ---- */
 
+void placement_assume_loss(struct placement_matrix *m, uint32_t leader)
+{
+    uint64_t peaks_us[RAFT_MEMBERS_MAX] = { 0 };
+    for (uint32_t i = 0; i < m->count; i++)
+        peaks_us[i] = m->peak_us[leader][i];
+    uint32_t set = voters_of(m) & reached_by(m, leader);
+    uint64_t worst_us =
+        nth_lowest(peaks_us, set, (uint32_t)min_u64(majority_of(m) + 1, size_of(set)));
+    for (uint32_t a = 0; a < m->count; a++)
+        for (uint32_t b = 0; b < m->count; b++)
+            if (a != b)
+                m->rtt_us[a][b] = (uint32_t)max_u64(
+                    m->rtt_us[a][b], a == leader || b == leader ? worst_us : m->peak_us[a][b]);
+}
+
 /* Returns the candidates without those in maintenance, except any that serve more than the rest. */
 static uint32_t spare_maintenance(const struct placement_matrix *m, uint32_t leader,
                                   const struct placement_score *scores, uint32_t candidates)

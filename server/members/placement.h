@@ -31,6 +31,7 @@ struct placement_member {
     enum placement_source source;
     uint32_t disk_us;      /* time per journal write; 0: unknown */
     uint32_t disk_peak_us; /* the slowest of the writes behind disk_us */
+    uint32_t backlog_us;   /* the age of its clients' oldest write that awaits its commit */
     bool is_idle;          /* it has not written lately, so disk_us may be out of date */
 };
 
@@ -84,6 +85,10 @@ struct placement_verdict {
     bool has_slow_links; /* the leader, compared with the successor; whatever the cause */
     bool is_needed;      /* a healthy majority is not served until the leader changes (L1) */
 };
+
+/* Makes each link count by its slowest recent ping, for a leader that suspects packet loss. Such
+ * pings are rare, so the leader's links all count like its slowest minority. */
+void placement_assume_loss(struct placement_matrix *m, uint32_t leader);
 
 /* Judges the leader against the members in the bitmask `eligible`. `load_us` is the delay that the
  * leader's own workload can explain, which would follow the role to its successor. If the leader's

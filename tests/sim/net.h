@@ -28,8 +28,9 @@ struct sim_link {
     uint32_t slow_us;  /* latency added by a fault */
     uint32_t loss_ppm; /* segment loss rate, set by a fault */
     uint32_t bytes_per_ms;
-    uint64_t clogged_until_us; /* all traffic is held until then */
-    uint64_t free_us;          /* when the wire is free again */
+    uint32_t flow_bytes_per_ms; /* what congestion control leaves each connection; 0: all */
+    uint64_t clogged_until_us;  /* all traffic is held until then */
+    uint64_t free_us;           /* when the wire is free again */
 };
 
 struct sim_net {

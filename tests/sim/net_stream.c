@@ -62,6 +62,8 @@ static void flow_push(struct sim_flow *w, enum sim_chunk_kind kind, struct slice
     struct sim_link *l = sim_net_link(net, from->host, far_end(from)->host);
     uint64_t at_us = sim_link_arrival(net, l, now_us, bytes.size);
     chunk->arrives_us = at_us > w->last_us ? at_us : w->last_us;
+    if (l->flow_bytes_per_ms != 0)
+        chunk->arrives_us += bytes.size * 1000 / l->flow_bytes_per_ms;
     w->last_us = chunk->arrives_us;
     bool was_empty = w->chunks.head == NULL;
     chunk_push(&w->chunks, chunk);

@@ -186,20 +186,87 @@ static void test_stalling_links(struct scenario_run *s)
     scenario_expect(s, leader && leader->index != old, "the degraded leader stayed for 10 s");
 }
 
-/* So much is in flight that the delay might be a queue. */
-static void test_slow_links_under_load(struct scenario_run *s)
+/* ---- the same under load, which might explain the delay ---- */
+
+struct loaded_fault {
+    struct sim_link link; /* the faults of the leader's links */
+    uint32_t busy_us;
+    uint32_t puts_per_step;
+    uint32_t value_bytes;
+};
+
+static void put_for(struct scenario_run *s, const struct loaded_fault *f, uint64_t for_ms)
 {
     static char value[32 << 10];
-    memset(value, 'v', sizeof value - 1);
+    memset(value, 'v', f->value_bytes);
+    uint64_t term = scenario_term(s);
+    for (uint32_t step = 0; step < for_ms / 25 && scenario_term(s) == term; step++) {
+        for (uint32_t i = 0; i < f->puts_per_step; i++)
+            scenario_begin_put(s, (step + i) % node_count(s), "key", value);
+        scenario_advance(s, 25);
+    }
+}
+
+/* Of five members, a follower also has a slow disk. */
+static void degrade_loaded_leader(struct scenario_run *s, struct loaded_fault f)
+{
     uint32_t old = start(s);
+    uint64_t term = scenario_term(s);
+    s->patience_ms = 20000;
     for (uint32_t i = 0; i < node_count(s); i++)
         timing_raise_limits(scenario_host(s, i));
-    set_gray(s, old, GRAY_DELAY, true);
-    for (uint32_t i = 0; i < 200; i++) {
-        scenario_begin_put(s, i % node_count(s), "key", value);
-        scenario_advance(s, 50);
+    put_for(s, &f, 2000);
+    scenario_expect(s, scenario_term(s) == term, "the load alone moved the leader");
+    for (uint32_t i = 0; i < node_count(s); i++) {
+        struct sim_link *l = sim_net_link(&s->sim->net, old, i);
+        l->slow_us = f.link.slow_us;
+        l->loss_ppm = sim_net_link(&s->sim->net, i, old)->loss_ppm = f.link.loss_ppm;
+        l->flow_bytes_per_ms = sim_net_link(&s->sim->net, i, old)->flow_bytes_per_ms =
+            f.link.flow_bytes_per_ms;
     }
-    scenario_expect(s, scenario_leader(s) != old, "the degraded leader stayed for 10 s");
+    scenario_host(s, old)->busy_us = f.busy_us;
+    if (node_count(s) == 5)
+        scenario_host(s, scenario_other(s, old, old))->disk_faults.slow_us = 900 * MS;
+    put_for(s, &f, 10000);
+    scenario_expect(s, scenario_term(s) > term, "the degraded leader stayed for 10 s");
+    scenario_leader_except(s, old);
+}
+
+static void test_loaded_delay(struct scenario_run *s)
+{
+    degrade_loaded_leader(s, (struct loaded_fault){ .link.slow_us = 200 * MS,
+                                                    .puts_per_step = 1,
+                                                    .value_bytes = 16 << 10 });
+}
+
+static void test_loaded_window(struct scenario_run *s)
+{
+    degrade_loaded_leader(
+        s, (struct loaded_fault){ .link = { .slow_us = 200 * MS, .flow_bytes_per_ms = 100 },
+                                  .puts_per_step = 1,
+                                  .value_bytes = 30 << 10 });
+}
+
+static void test_loaded_loss(struct scenario_run *s)
+{
+    degrade_loaded_leader(
+        s, (struct loaded_fault){ .link = { .loss_ppm = 30000, .flow_bytes_per_ms = 100 },
+                                  .puts_per_step = 1,
+                                  .value_bytes = 16 << 10 });
+}
+
+static void test_loaded_cpu(struct scenario_run *s)
+{
+    degrade_loaded_leader(s, (struct loaded_fault){
+                                 .busy_us = 50 * MS, .puts_per_step = 1, .value_bytes = 16 << 10 });
+}
+
+/* The longer delay keeps over a thousand entries in flight. */
+static void test_loaded_small_writes(struct scenario_run *s)
+{
+    uint32_t slow_us = s->sim->options.seed % 2 ? 50 * MS : 600 * MS;
+    degrade_loaded_leader(
+        s, (struct loaded_fault){ .link.slow_us = slow_us, .puts_per_step = 50, .value_bytes = 1 });
 }
 
 /* ---- transfers that a healthy majority needs, even during the wait ---- */
@@ -236,6 +303,17 @@ static void test_three_links_cut(struct scenario_run *s)
     cut(s, c, (a + 3) % 5);
     cut(s, c, (a + 4) % 5);
     expect_served_by(s, EVERYONE & ~(1u << c), 5000);
+}
+
+/* The election may be won by one end of the broken link. */
+static void test_link_cut_and_failover(struct scenario_run *s)
+{
+    uint32_t old = start(s);
+    uint32_t a = scenario_other(s, old, old);
+    cut(s, a, scenario_other(s, old, a));
+    scenario_advance(s, 5000);
+    sim_host_kill(scenario_host(s, old));
+    expect_served_by(s, EVERYONE & ~(1u << old), 2000); /* its ends may split the vote */
 }
 
 /* The disk hangs while the cluster is idle. With odd seeds, the leader's next entry reaches nobody
@@ -380,8 +458,8 @@ static void test_brief_faults(struct scenario_run *s)
 static void test_overload(struct scenario_run *s)
 {
     enum { IN_FLIGHT = 8 };
-    static char value[32 << 10];
-    memset(value, 'v', sizeof value - 1);
+    static char value[(128 << 10) + 1];
+    memset(value, 'v', (size_t)4096 << s->sim->options.seed % 6);
     uint32_t leader = start(s);
     uint64_t term = scenario_term(s);
     for (uint32_t i = 0; i < node_count(s) * node_count(s); i++)
@@ -432,13 +510,20 @@ static void test_requested_move(struct scenario_run *s)
 const struct scenario scenarios_of_placement[] = {
     { "gray-disk", "a leader with a slow disk gives way within 10 s", test_slow_disk, 0 },
     { "gray-delay", "so does one with slow links", test_slow_links, 0 },
-    { "gray-delay-loaded", "also while they carry many writes", test_slow_links_under_load, 0 },
     { "gray-loss", "so does one with lossy links", test_lossy_links, 0 },
     { "gray-stalls", "also if they fall silent in turn", test_stalling_links, 0 },
     { "gray-cpu", "so does one that is short of CPU", test_slow_cpu, 0 },
     { "gray-bandwidth", "so does one that is short of bandwidth", test_narrow_links, 0 },
+    { "loaded-delay", "a busy leader with slow links gives way within 10 s", test_loaded_delay, 0 },
+    { "loaded-delay-of-five", "also if a follower has a slow disk", test_loaded_delay, 5 },
+    { "loaded-window", "also if TCP's window is too small for the delay", test_loaded_window, 0 },
+    { "loaded-small-writes", "also under many small writes", test_loaded_small_writes, 0 },
+    { "loaded-loss", "so does one that a little packet loss throttles", test_loaded_loss, 0 },
+    { "loaded-cpu", "so does one that is short of CPU", test_loaded_cpu, 0 },
     { "link-cut", "every member serves within 5 s of losing one link", test_link_cut, 0 },
     { "link-cut-of-five", "the same with five members", test_link_cut, 5 },
+    { "link-cut-and-failover", "a new leader with a broken link hands over at once",
+      test_link_cut_and_failover, 5 },
     { "three-links-cut", "the leader serves the fully connected majority", test_three_links_cut,
       5 },
     { "hung-flush", "a leader whose flush hangs hands over", test_hung_flush, 0 },

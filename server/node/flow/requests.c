@@ -99,6 +99,14 @@ void requests_sent(struct requests *set, struct request *request, uint64_t term)
     request->loss = set->losses;
 }
 
+uint64_t requests_sent_age_ms(const struct requests *set)
+{
+    if (list_is_empty(&set->sent))
+        return 0;
+    const struct request *first = LIST_ENTRY(set->sent.next, struct request, link);
+    return io_now_ms(set->io) + set->timeout_ms - first->timer.deadline_ms;
+}
+
 static void request_requeue(struct requests *set, struct request *request)
 {
     list_remove(&request->link);

@@ -85,6 +85,9 @@ struct request *requests_queued(const struct requests *set);
 
 void requests_sent(struct requests *set, struct request *request, uint64_t term);
 
+/* Returns the age of the first pending request that was sent, or 0 if there is none. */
+uint64_t requests_sent_age_ms(const struct requests *set);
+
 /* Requeues, at the head, a request that the leader rejected in `term`. Ignores a stale rejection of
  * an earlier attempt, since the current attempt may already be in the log. */
 void requests_on_refused(struct requests *set, uint64_t id, uint64_t term);
