@@ -41,7 +41,10 @@ void leader_load_update(struct leader_load *load, const struct node *node,
     struct node_counters counters = node_counters(node);
     rate_update(&load->requests, raft_last_pos(node->raft).index + counters.reads_served);
     rate_update(&load->bytes, counters.peers.sent_bytes + counters.peers.received_bytes);
-    bool is_behind = has_backlog(m, best->commit_us);
+    bool has_probed =
+        load->probe.ended_ms != 0 && io_now_ms(node->io) < load->probe.ended_ms + PROBE_VALID_MS;
+    /* A probe holds back writes itself. */
+    bool is_behind = !load->probe.is_running && !has_probed && has_backlog(m, best->commit_us);
     if (!is_behind && !verdict->has_slow_links) {
         load->carried_per_s = load->bytes.per_s;
         load->has_collapsed = false;
@@ -53,10 +56,7 @@ void leader_load_update(struct leader_load *load, const struct node *node,
     uint64_t lag_us = node_measure_lag_us(node, &lag_peak_us);
     uint64_t link_us = verdict->scores[leader].link_us;
     uint64_t requests_per_s = load->requests.per_s + load->bytes.per_s / BYTES_PER_REQUEST;
-    bool has_probed =
-        load->probe.ended_ms != 0 && io_now_ms(node->io) < load->probe.ended_ms + PROBE_VALID_MS;
-    load->is_throttled =
-        !has_probed && is_behind && node_measure_majority_is_near(node, best->link_us);
+    load->is_throttled = is_behind && node_measure_majority_is_near(node, best->link_us);
     load->needs_probe = !has_probed && !load->is_throttled && !load->has_collapsed &&
                         load->bytes.per_s >= QUEUE_BYTES_PER_S_MIN;
     load->explained_us =

@@ -23,9 +23,9 @@ struct leader_load {
      * loss that only the slowest pings show. */
     bool is_throttled;
     struct rtt_probe probe;
+    struct leader_rate bytes; /* to and from peers */
     /* Internal. */
     struct leader_rate requests;
-    struct leader_rate bytes;
     uint64_t carried_per_s; /* bytes, when the links last kept up */
     bool has_collapsed;     /* they have carried less than half of that since */
 };

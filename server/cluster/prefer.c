@@ -403,12 +403,12 @@ static void transfer_if_due(struct node *node, const struct check *c)
             return;
     } else if (!is_needed) {
         if (p->tenure.better_ms[c->verdict.successor] < stable_ms(node, cause) ||
-            !may_optimise(node, cause))
+            !may_optimise(node, cause) || p->tenure.load.probe.is_running)
             return;
         if (c->verdict.has_slow_links && p->tenure.load.needs_probe) {
-            if (!p->tenure.load.probe.is_running)
-                rtt_probe_begin(&p->tenure.load.probe, node,
-                                PROBE_COMMITS * c->verdict.scores[c->own].commit_us);
+            rtt_probe_begin(&p->tenure.load.probe, node,
+                            PROBE_COMMITS * c->verdict.scores[c->own].commit_us,
+                            p->tenure.load.bytes.per_s);
             return;
         }
         wait_begin(node, cause);

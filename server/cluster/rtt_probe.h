@@ -16,16 +16,17 @@ struct rtt_probe {
     uint64_t rtt_us;   /* a lower bound; 0 if the links did not drain in time */
     /* Internal. */
     uint64_t limit_us;
-    uint64_t began_us;
-    uint64_t deadline_us; /* 0: the log is not committed yet */
-    uint64_t seq;         /* of the pings; 0: not sent yet */
-    uint64_t sent_us;
+    uint64_t bytes_per_s;
+    uint64_t step_us;    /* when the log was committed, or the pings were sent; 0: neither yet */
+    uint64_t sent_bytes; /* to all peers, when the log was committed */
+    uint64_t seq;        /* of the pings; 0: not sent yet */
 };
 
 /* Starts a probe, which holds back proposals until the log is committed: they would have to wait
- * for that anyway. The remaining followers get as long again plus `limit_us`, and the ping gets
- * `limit_us`. */
-void rtt_probe_begin(struct rtt_probe *probe, struct node *node, uint64_t limit_us);
+ * for that anyway. The remaining followers and the ping then get `limit_us` each. `bytes_per_s` is
+ * the traffic of the links so far. */
+void rtt_probe_begin(struct rtt_probe *probe, struct node *node, uint64_t limit_us,
+                     uint64_t bytes_per_s);
 
 /* Call in every turn while the probe is running. */
 void rtt_probe_advance(struct rtt_probe *probe, struct node *node);
