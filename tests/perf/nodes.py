@@ -103,6 +103,10 @@ class Node:
             process.kill()
             process.wait()
 
+    def automatic_transfers(self):
+        with open(self.log_path, encoding="utf-8", errors="replace") as log:
+            return [line for line in log if "ing leadership" in line and '"cause"' in line]
+
     def log_tail(self):
         with open(self.log_path, encoding="utf-8", errors="replace") as log:
             return "".join(log.readlines()[-5:])
@@ -134,6 +138,9 @@ class Cluster:
         return self
 
     def __exit__(self, *_):
+        for node in self.nodes:
+            for line in node.automatic_transfers():
+                print(f"warning: the load moved the leader: {line}", end="", flush=True)
         self.close()
 
     def close(self):

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "tests/sim/check.h"
+#include "tests/sim/fake_repository.h"
 #include "tests/sim/majority_internal.h"
 
 enum {
@@ -251,6 +252,26 @@ static void repositories_set(struct sim *sim, bool are_down, bool are_hung)
     }
 }
 
+static void repository_fault_draw(struct majority *m)
+{
+    struct sim *sim = m->o.sim;
+    uint64_t repository = prng_below(&m->rng, 4);
+    repositories_set(sim, repository == 0, repository == 1);
+    if (repository <= 1 && (sim->fake_repository || sim->fake_witness))
+        note(m, "the repository", repository == 0 ? "is down" : "hangs");
+}
+
+/* A new cluster serves only once it has reached its repository, which is an exception to L1. */
+static bool awaits_first_timeline(const struct sim *sim)
+{
+    for (uint32_t i = 0; i < sim->options.node_count; i++) {
+        const struct node *node = sim_host_node(&sim->hosts[i]);
+        if (node && node_lineage(node)->timeline != 0)
+            return false;
+    }
+    return sim->fake_repository != NULL;
+}
+
 bool majority_faults_begin(struct majority *m)
 {
     struct sim *sim = m->o.sim;
@@ -263,10 +284,10 @@ bool majority_faults_begin(struct majority *m)
         faults_keep(m, faulty & ~m->nodes);
     else
         faults_draw(m, leader);
-    uint64_t repository = prng_below(&m->rng, 4);
-    repositories_set(sim, repository == 0, repository == 1);
-    if (repository <= 1 && (sim->fake_repository || sim->fake_witness))
-        note(m, "the repository", repository == 0 ? "is down" : "hangs");
+    if (awaits_first_timeline(sim))
+        fake_repository_heal(sim->fake_repository);
+    else
+        repository_fault_draw(m);
     sim_trace_line(sim, "the majority is nodes %x: %s", m->nodes, m->faults);
     return true;
 }
