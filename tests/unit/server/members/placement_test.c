@@ -120,6 +120,23 @@ Test(placement, a_successor_is_faster_even_at_its_worst)
     EXPECT_STAY(&m, A);
 }
 
+Test(placement, suspected_loss_counts_against_the_leader_only_if_it_is_on_its_side)
+{
+    struct placement_matrix m = uniform(3, MS, MS);
+    m.peak_us[A][B] = m.peak_us[B][A] = 200 * MS;
+    EXPECT_STAY(&m, A);
+    placement_assume_loss(&m, A);
+    EXPECT_MOVE(&m, A, B, PLACEMENT_LINK, false);
+
+    for (uint32_t count = 3; count <= 5; count += 2) {
+        m = uniform(count, MS, MS);
+        for (uint32_t i = 0; i < count; i++)
+            m.peak_us[i][B] = m.peak_us[B][i] = i == B ? 0 : 200 * MS;
+        placement_assume_loss(&m, A);
+        EXPECT_STAY(&m, A);
+    }
+}
+
 Test(placement, priority_decides_among_those_that_are_not_demonstrably_worse)
 {
     struct placement_matrix m = uniform(3, MS, MS);
