@@ -1,6 +1,7 @@
 /* Promotion of a group whose standbys have different data. */
 #include "operations.pb-c.h"
 #include "server/node/inspect.h"
+#include "server/node/replica/state.h"
 #include "tests/sim/check.h"
 #include "tests/sim/failover.h"
 #include "tests/sim/fake_repository.h"
@@ -104,6 +105,27 @@ static void test_two_are_behind(struct scenario_run *s)
 static void test_two_are_far_behind(struct scenario_run *s)
 {
     lagging_standbys_join(s, PROMOTION_HASHES_MAX + 1, true);
+}
+
+static bool others_are_members(struct scenario_run *s)
+{
+    return is_member(s, SECOND) && is_member(s, THIRD);
+}
+
+/* A heartbeat of the new cluster reaches the first standby before any entry does. Their states
+ * differ at the same index, but neither is corrupt. The seed selects its last index. */
+static void test_one_is_ahead(struct scenario_run *s)
+{
+    struct region *region = two_fall_behind(s, 1 + (uint32_t)s->sim->options.seed % 10);
+    if (!scenario_has_failed(s)) /* a restart would drop what it has not flushed */
+        sim_host_node(scenario_host(s, FIRST))->options.memtable_bytes_max = 1;
+    sim_check_may_lose(s->sim, 0);
+    first_isolate(s);
+    promote(s, SECOND, true);
+    scenario_wait_region(s, region, others_are_members, "no cluster was formed");
+    scenario_unblock_all(s);
+    scenario_wait_region(s, region, all_are_members, "not all standbys became members");
+    region_free(region);
 }
 
 /* The second standby is promoted while the first is down, so neither has accepted the other's join
@@ -225,6 +247,8 @@ const struct scenario scenarios_of_groups[] = {
     { "two-of-the-group-far-behind",
       "standbys that lag far behind set their data aside, but still form a quorum",
       test_two_are_far_behind, 0 },
+    { "one-of-the-group-ahead", "a standby that is ahead of the new cluster reports no corruption",
+      test_one_is_ahead, 0 },
     { "competing-promotions",
       "two standbys that are promoted without the archive still form one cluster",
       test_competing_promotions, 0 },

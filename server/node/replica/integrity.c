@@ -58,7 +58,8 @@ void node_integrity_compare(struct node *node, uint64_t member, struct raft_stat
 {
     struct node_integrity *t = node->integrity;
     struct node_digest ours;
-    if (theirs.index == 0)
+    /* A promoted standby may have applied entries that its new cluster lacks (force.c). */
+    if (theirs.index == 0 || node->new_cluster_due)
         return;
     if (node_digest_at(node, theirs.index, &ours)) {
         record(node, member, theirs.index, ours.state_hash != theirs.hash);
