@@ -53,11 +53,44 @@ static uint64_t commit_us(const struct majority *m, uint32_t leader)
     return us;
 }
 
+static uint32_t reached_by(struct sim *sim, uint32_t node)
+{
+    uint32_t nodes = 0;
+    for (uint32_t i = 0; i < sim->options.node_count; i++)
+        if (sim_host_is_up(&sim->hosts[i]) && !sim_net_link(&sim->net, node, i)->blocked &&
+            !sim_net_link(&sim->net, i, node)->blocked)
+            nodes |= 1u << i;
+    return nodes;
+}
+
+/* Returns the nodes that belong to any fully connected majority. */
+static uint32_t connected_nodes(struct sim *sim)
+{
+    uint32_t all = 0;
+    for (uint32_t nodes = 1; nodes < 1u << sim->options.node_count; nodes++) {
+        bool is_connected = majority_is_quorum(sim, nodes);
+        for (uint32_t i = 0; i < sim->options.node_count && is_connected; i++)
+            is_connected = !(nodes >> i & 1) || (nodes & ~reached_by(sim, i)) == 0;
+        all |= is_connected ? nodes : 0;
+    }
+    return all;
+}
+
+static int served_by(const struct majority *m, uint32_t node)
+{
+    return __builtin_popcount(m->connected & reached_by(m->o.sim, node));
+}
+
+/* L1 applies to every connected majority at once. So if this one has the leader, a member that is
+ * faster but would serve fewer of the others is no better. */
 static uint32_t best_leader(const struct majority *m)
 {
+    const struct sim_host *leader = sim_leader(m->o.sim);
+    int served = leader && majority_has(m, leader->index) ? served_by(m, leader->index) : 0;
     uint32_t best = UINT32_MAX;
     for (uint32_t i = 0; i < m->o.sim->options.node_count; i++) {
-        if (majority_has(m, i) && (best == UINT32_MAX || commit_us(m, i) < commit_us(m, best)))
+        if (majority_has(m, i) && served_by(m, i) >= served &&
+            (best == UINT32_MAX || commit_us(m, i) < commit_us(m, best)))
             best = i;
     }
     return best;
@@ -173,6 +206,7 @@ void majority_check(const struct majority_options *options)
     }
     for (uint32_t i = 0; i < sim->options.node_count; i++)
         timing_raise_limits(&sim->hosts[i]);
+    c.m.connected = connected_nodes(sim);
     c.gap_us_max = gap_us_max(&c.m);
     /* The pause keeps the requests from falling into step with the fsyncs. */
     c.canaries =

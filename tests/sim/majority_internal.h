@@ -7,6 +7,7 @@
 struct majority {
     struct majority_options o;
     struct prng rng;
+    uint32_t connected;          /* the nodes of all fully connected majorities */
     uint32_t nodes;              /* its members: one bit per host */
     uint32_t cut[SIM_NODES_MAX]; /* the links that this phase has blocked: one bit per receiver */
     struct sim_host *damaged;    /* the member whose store this phase has damaged, or NULL */
