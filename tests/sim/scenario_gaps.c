@@ -1,4 +1,4 @@
-/* Standbys whose archive has a gap, or has lost a timeline record. */
+/* Standbys whose archive has a gap or has lost a timeline record, or outpaces their disk. */
 #include <stdlib.h>
 
 #include "operations.pb-c.h"
@@ -7,6 +7,7 @@
 #include "tests/sim/fake_repository.h"
 #include "tests/sim/region.h"
 #include "tests/sim/scenario.h"
+#include "tests/sim/timing.h"
 
 enum { STANDBY = 3, LAST_STANDBY = 5, IDLE_MS = 40000 };
 
@@ -50,6 +51,29 @@ static struct region *follow_without_flush(struct scenario_run *s, int writes)
     for (int i = 0; i < writes; i++)
         put_and_follow(s, region);
     return region;
+}
+
+static void test_slow_standby(struct scenario_run *s)
+{
+    struct region *region = region_without_faults(s);
+    struct sim_host *standby = scenario_host(s, STANDBY);
+    standby->fsync_us = TIMING_FSYNC_US_MAX;
+    timing_raise_limits(standby);
+    scenario_start(s);
+    int64_t revision = 0;
+    for (int i = 0; i < 60; i++) {
+        revision = scenario_put(s, scenario_leader(s), "key", "value");
+        scenario_advance(s, 1000);
+        if (i >= 5) /* its first copy lacks some segments */
+            region_turn(region);
+    }
+    scenario_expect(s, standby->is_serving, "the standby does not serve");
+    scenario_expect(
+        s, scenario_has_failed(s) || sim_host_inspect(standby)->state->revision + 10 >= revision,
+        "the standby has fallen behind");
+    standby->fsync_us = 0;
+    put_and_follow(s, region);
+    region_free(region);
 }
 
 /* The standby restarts from a flush before the gap. Its log reaches beyond the base backup that
@@ -422,5 +446,7 @@ const struct scenario scenarios_of_gaps[] = {
       test_loss_with_a_gap_after_a_fork, 0 },
     { "lost-with-an-earlier-record", "so does a rollback to before the standbys' timeline",
       test_loss_with_an_earlier_record, 0 },
+    { "slow-standby", "a standby keeps up although an fsync takes longer than a segment",
+      test_slow_standby, 0 },
     { NULL, NULL, NULL, 0 },
 };

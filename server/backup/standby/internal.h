@@ -89,6 +89,8 @@ struct standby {
     uint32_t empty_polls;           /* consecutive polls that found no new segment */
     uint32_t gap_polls;             /* the same, while a base backup is beyond the end of the log */
     uint32_t promotion_empty_polls; /* empty polls since the promotion was requested */
+    uint64_t feed_ms;               /* how long the last read took to sync and apply */
+    bool batch_ends_log;            /* that read found no further segment */
     uint64_t progress_ms;  /* like responded_ms, but ignores responses that leave the end unknown */
     uint64_t responded_ms; /* time of the last archive response or PROMOTE request */
     uint64_t epoch_min;    /* members of an older epoch have been superseded */

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "base/number.h"
 #include "server/backup/format/catalog.h"
 #include "server/backup/format/timelines.h"
 #include "server/backup/restore/initial_copy.h"
@@ -21,6 +22,9 @@ enum {
     RESCAN_MS = 10000,    /* the longest interval, since a promotion may happen at any time */
     TRAILING_MS = 10000,  /* how far the archive may normally lag a member */
     FIRST_SCAN_MS = 5000, /* after this, follow members even if the archive has not responded */
+    BATCH_STEP_MS = 500,  /* half the usual interval between segments */
+    BATCH_SEGMENTS_MAX = 8,
+    BATCH_BYTES = 4 << 20,
 };
 
 /* ---- in the job ---- */
@@ -37,6 +41,36 @@ static struct lineage_pos newest_base_find(const struct standby *s)
         pos = initial_copy_newest_base(&c);
     catalog_done(&c);
     return pos;
+}
+
+/* Each read is synced before the next, so a standby with a slow disk would fall ever further behind
+ * unless it took several segments at once. Any failure is left for the next read to report. */
+static void batch_extend(struct standby *s, uint8_t **bytes, size_t *size)
+{
+    struct segment *last = &s->pending_segment.segment;
+    uint64_t count = min_u64(1 + s->feed_ms / BATCH_STEP_MS, BATCH_SEGMENTS_MAX);
+    s->batch_ends_log = false;
+    while (--count > 0 && *size < BATCH_BYTES && last->last.index < s->cursor.last_index) {
+        struct path_log file = { .first_index = last->last.index + 1 };
+        struct segment next;
+        struct error ignored;
+        uint8_t *more;
+        size_t more_size;
+        enum fetch_err err = fetch_log(s->job.repository, &s->cursor.timeline, file, &next, &more,
+                                       &more_size, &ignored);
+        s->batch_ends_log = err == FETCH_ABSENT;
+        if (err != FETCH_OK)
+            return;
+        uint8_t *all = realloc(*bytes, *size + more_size);
+        if (all) {
+            memcpy(all + *size, more, more_size);
+            *bytes = all;
+            *size += more_size;
+            next.first_index = last->first_index; /* as in a bundle */
+            *last = next;
+        }
+        free(more);
+    }
 }
 
 static bool segment_run(struct repository_job *job)
@@ -60,6 +94,7 @@ static bool segment_run(struct repository_job *job)
         archive_cursor_on_damage(s->job.repository, &s->cursor);
     if (s->err != FETCH_OK)
         return false;
+    batch_extend(s, &bytes, &size);
     if (!pending_segment_fill(&s->pending_segment, slice_of(bytes, size), s->cursor.last_index)) {
         s->err = FETCH_FAILED;
         error_set(&s->job.error, "out of memory");
@@ -212,13 +247,17 @@ static void read_error_clear(struct standby *s)
         error_clear(&s->job.last_error);
 }
 
+static bool has_whole_history(const struct standby *s)
+{
+    return s->cursor.last_index == UINT64_MAX && node_min_point_is_reached(s->config->node);
+}
+
 /* The standby has everything that a complete listing showed. If a later timeline forks off beyond
  * that, the standby has not caught up, but it may be promoted, since the archive has nothing more
  * that it could use. */
 static void on_end(struct standby *s, uint64_t now_ms)
 {
-    bool is_complete =
-        s->cursor.last_index == UINT64_MAX && node_min_point_is_reached(s->config->node);
+    bool is_complete = has_whole_history(s);
     if (awaits_member(s) && is_complete && s->at_end_ms == 0)
         LOG_INFOF("this standby has read the archive, and will serve clients once a member "
                   "confirms that it has caught up");
@@ -376,6 +415,15 @@ static void on_outdated_segment(struct standby *s)
     standby_fail(s, "the archive continues a timeline that is older than this standby's data");
 }
 
+/* With a slow disk, the next segment may always arrive before a poll has come back empty. */
+static bool batch_has_caught_up(const struct standby *s)
+{
+    struct error ignored;
+    return s->batch_ends_log && has_whole_history(s) && !awaits_member(s) && !ends_before_base(s) &&
+           archive_cursor_check_end(&s->cursor, s->cursor.end.last.index, &ignored) ==
+               ARCHIVE_CURSOR_END_REACHED;
+}
+
 void standby_read_feed(struct standby *s)
 {
     struct raft_pos applied = node_machine_state(s->config->node)->applied;
@@ -394,8 +442,11 @@ void standby_read_feed(struct standby *s)
         return;
     }
     s->has_followed = true;
+    s->feed_ms = io_now_ms(s->config->io) - s->progress_ms;
     if (outcome != PENDING_SEGMENT_AGAIN)
         s->wall_ms = s->pending_segment.segment.wall_max_ms;
+    if (outcome == PENDING_SEGMENT_APPLIED && batch_has_caught_up(s))
+        node_follow_on_caught_up(s->config->node);
     if (outcome == PENDING_SEGMENT_BAD_HASH)
         standby_on_hash_mismatch(s);
 }
