@@ -379,6 +379,8 @@ static bool is_caught_up(struct run *r)
 /* Checks L1 (majority.h). The clients slow down, since this phase may last minutes. */
 static void phase_majority(struct run *r)
 {
+    for (uint32_t i = 0; r->timing.rtt_us_max > 0 && i < r->sim->options.node_count; i++)
+        timing_raise_chunks(&r->sim->hosts[i]);
     /* The second round covers what was written during the first. */
     for (int round = 0; round < 2 && !r->keeps_faults && settle(r); round++) {
         r->healed_index = sim_check_applied(r->sim);
