@@ -79,6 +79,7 @@ void raft_election_reset(struct raft *r)
         r->election_deadline_ms = r->now_ms; /* no other member to wait for */
     else
         r->election_deadline_ms = r->now_ms + base_ms + slot_ms(r, base_ms / 2);
+    r->election_deadline_ms = max_u64(r->election_deadline_ms, r->resigned_until_ms);
 }
 
 /* Returns whether this node is writing its term or vote for an election that is still open. Its
@@ -97,6 +98,7 @@ static void set_leader(struct raft *r, uint64_t leader)
         return;
     r->dead_leader = 0;
     r->yielded_term = 0;
+    r->resigned_until_ms = 0;
     r->has_refused_shorter_log = false;
     if (leader != r->options.id)
         raft_reads_on_leader(r);

@@ -134,6 +134,7 @@ struct raft {
     uint64_t leader;      /* the leader that this node currently follows; 0: unknown */
     uint64_t term_leader; /* the only leader of this term, once known (Raft §5.2) */
     uint64_t leader_heard_ms;
+    uint64_t resigned_until_ms; /* the earliest deadline, until there is a new leader */
     uint64_t election_deadline_ms;
     bool election_restart;     /* may_vote was just set: reset the timer in the next step */
     uint64_t dead_leader;      /* a leader whose process died, until it has a successor; 0: none */

@@ -120,6 +120,7 @@ void raft_transfer_advance(struct raft *r)
     if (resigns && (r->transferee == 0 || r->transfer_is_sent)) {
         raft_become_follower(r, r->term, 0);
         r->election_deadline_ms += RESIGNED_TIMEOUTS * (uint64_t)r->options.election_timeout_ms;
+        r->resigned_until_ms = r->election_deadline_ms;
     }
 }
 

@@ -333,6 +333,9 @@ Test(raft_transfer, a_leader_that_has_resigned_campaigns_last)
     struct rig rig = leader_of("12");
     rig_durable(&rig);
     cr_assert_eq(resign(&rig), RAFT_OK);
+    /* also after it has rejected a successor that lags */
+    rig_receive(&rig, (struct raft_msg){ .type = RAFT_MSG_VOTE, .from = 2, .term = 9 });
+    rig_durable(&rig);
     rig_tick(&rig, 399);
     cr_assert_eq(raft_status(rig.raft).role, RAFT_FOLLOWER);
     rig_tick(&rig, 51);
