@@ -38,8 +38,9 @@ enum {
     WAIT_FORGOTTEN_MS = 30 * 60 * 1000, /* after its end */
     RETRY_MS = 1000,
     RETRY_DOUBLINGS_MAX = 4,
-    BEHIND_MAX = 1024, /* in entries */
-    PROBE_COMMITS = 4, /* a probe's time limit */
+    BEHIND_MAX = 1024,              /* in entries */
+    PROBE_COMMITS = 4,              /* a probe's time limit */
+    PROBE_MAX_US = 5 * 1000 * 1000, /* over a broken link, a commit takes forever */
 };
 
 /* What a requested transfer has accepted. */
@@ -406,9 +407,10 @@ static void transfer_if_due(struct node *node, const struct check *c)
             !may_optimise(node, cause) || p->tenure.load.probe.is_running)
             return;
         if (c->verdict.has_slow_links && p->tenure.load.needs_probe) {
-            rtt_probe_begin(&p->tenure.load.probe, node,
-                            PROBE_COMMITS * c->verdict.scores[c->own].commit_us,
-                            p->tenure.load.bytes.per_s);
+            rtt_probe_begin(
+                &p->tenure.load.probe, node,
+                min_u64(PROBE_COMMITS * c->verdict.scores[c->own].commit_us, PROBE_MAX_US),
+                p->tenure.load.bytes.per_s);
             return;
         }
         wait_begin(node, cause);
