@@ -68,13 +68,8 @@ enum budget_tier {
 
 enum budget_pool_id { BUDGET_POOL_ANONYMOUS, BUDGET_POOL_AUTHENTICATED, BUDGET_POOL_COUNT };
 
-/* Work that is waiting for event loop time or for a thread. */
-enum budget_queue {
-    BUDGET_QUEUE_INPUT,
-    BUDGET_QUEUE_READS,
-    BUDGET_QUEUE_LEASE_CHECKS,
-    BUDGET_QUEUE_COUNT
-};
+/* Work that is waiting for event loop time. */
+enum budget_queue { BUDGET_QUEUE_INPUT, BUDGET_QUEUE_READS, BUDGET_QUEUE_COUNT };
 
 struct budget_identity {
     enum budget_tier tier;

@@ -19,9 +19,6 @@ struct conn_reads {
 
 struct api_connection {
     struct conn_reads reads;
-    /* Lease renewals that wait for a permission check. */
-    uint32_t renewal_count;
-    struct list renewals;
 };
 
 static inline struct api_connection *api_connection_of(const struct conn_usage *usage)

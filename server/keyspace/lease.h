@@ -19,7 +19,7 @@ struct keyspace_lease {
     int64_t ttl_s;
     int64_t remaining_s;    /* as of the last checkpoint; 0: the full TTL */
     uint64_t granted_index; /* log index of the grant; 0: imported */
-    uint64_t owner;         /* hash of the granting user, for fair queuing only; 0: unknown */
+    uint64_t owner;         /* hash of the granting user (server/lease/rpc.c); 0: unknown */
 };
 
 /* Called as changes are applied, including those replayed after a restart. */

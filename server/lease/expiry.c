@@ -12,8 +12,7 @@
  * The clock proposes two kinds of batches, one of each at a time: revocations of expired leases,
  * and checkpoints of long-lived ones. Both carry the leader's term and have no effect in any other
  * term, because the next leader may have renewed the lease (etcd issue 15247). Both also carry the
- * applied index, so that they do not affect a later lease with the same ID. Each batch is shared
- * equally among the owners of the queued leases.
+ * applied index, so that they do not affect a later lease with the same ID.
  *
  * A suspension or a fence stops the clock, and afterwards it starts as it does in a new term.
  *
@@ -33,14 +32,12 @@
 #include "server/keyspace/background_delete.h"
 #include "server/keyspace/lease.h"
 #include "server/keyspace/migration.h"
-#include "server/node/replica/apply.h"
 #include "server/node/replica/repair.h"
 #include "server/node/replica/state.h"
 #include "server/node/replica/suspension.h"
 
 enum {
     BATCH_MAX = 250,
-    EXPIRY_RETRY_MS = 10,
     STEPS_PER_TURN = 2000, /* leases checked per turn: well under a millisecond */
     MIGRATION_GRACE_MS = 60 * 60 * 1000,
     MS_PER_S = 1000,
@@ -450,13 +447,6 @@ static void checkpoints_propose(struct node *node)
 
 /* ---- expiry and checkpoints ---- */
 
-static void queue_push(struct node *node, struct lease_queue *q, struct lease_entry *e,
-                       bool is_urgent)
-{
-    if (!lease_queue_push(q, e, is_urgent))
-        node_fail(node, EXIT_CODE_FAILURE, "cannot track a lease", "out of memory");
-}
-
 /* A checkpoint is recorded in the table when it is proposed, not when it is applied. Otherwise:
  *   1. the checkpoint is proposed;
  *   2. the lease is renewed;
@@ -521,17 +511,15 @@ static void due_process(struct node *node, struct lease_entry *e, uint64_t now_m
 {
     struct lease_table *t = node->lease_clock->table;
     if (e->expires_ms > now_ms) {
-        queue_push(node, &t->checkpoints, e, e->renewal != 0);
+        lease_queue_push(&t->checkpoints, e, e->renewal != 0);
     } else if (e->renewal == 0) {
-        queue_push(node, &t->expired, e, false);
+        lease_queue_push(&t->expired, e, false);
     } else {
         node_lease_renew(node, e);
         lease_table_schedule(t, e);
     }
 }
 
-/* The timer wheel keeps advancing while batches are in flight, so that a lease reaches its queue
- * without waiting for another owner's backlog. */
 static void clock_turn(struct node *node)
 {
     struct node_lease_clock *l = node->lease_clock;
@@ -543,10 +531,7 @@ static void clock_turn(struct node *node)
     deferral_update(node);
     while ((e = lease_table_due(t, now_ms, &steps)) != NULL)
         due_process(node, e, now_ms);
-    bool may_expire = node_apply_admits_expiries(node);
-    if (!may_expire)
-        node_want_turn_in(node, EXPIRY_RETRY_MS);
-    for (; may_expire && taken < STEPS_PER_TURN / 2 && batch_is_open(&l->expired) &&
+    for (; taken < STEPS_PER_TURN / 2 && batch_is_open(&l->expired) &&
            (e = lease_queue_pop(&t->expired)) != NULL;
          taken++)
         expired_process(node, e);
@@ -640,7 +625,7 @@ void node_lease_clear_checkpoint(struct node *node, int64_t id)
     struct node_lease_clock *l = node->lease_clock;
     struct lease_entry *e = node_lease_find(node, id);
     if (e)
-        queue_push(node, &l->table->checkpoints, e, true);
+        lease_queue_push(&l->table->checkpoints, e, true);
     else if (batch_is_open(&l->checkpoints))
         batch_add(&l->checkpoints, id, 0);
     node_want_turn(node);

@@ -2,67 +2,6 @@
 
 #include <stdlib.h>
 
-/* ---- fair queues ---- */
-
-/* One owner's share of a queue. lease_queue_pop frees it on finding it empty. */
-struct owner_queue {
-    struct list link;
-    uint64_t owner;
-    struct list leases;
-};
-
-static void queue_init(struct lease_queue *q, struct hash_seed seed)
-{
-    map_init(&q->by_owner, seed, SIZE_MAX / 4);
-    list_init(&q->owners);
-}
-
-static void queue_done(struct lease_queue *q)
-{
-    while (!list_is_empty(&q->owners))
-        free(LIST_ENTRY(list_pop_front(&q->owners), struct owner_queue, link));
-    map_done(&q->by_owner);
-}
-
-bool lease_queue_push(struct lease_queue *q, struct lease_entry *e, bool is_urgent)
-{
-    struct owner_queue *o = map_get(&q->by_owner, e->owner);
-    if (!o) {
-        o = calloc(1, sizeof *o);
-        if (!o || !map_put(&q->by_owner, e->owner, o)) {
-            free(o);
-            return false;
-        }
-        o->owner = e->owner;
-        list_init(&o->link);
-        list_init(&o->leases);
-        list_push_back(&q->owners, &o->link);
-    }
-    list_remove(&e->link);
-    if (is_urgent)
-        list_push_front(&o->leases, &e->link);
-    else
-        list_push_back(&o->leases, &e->link);
-    return true;
-}
-
-struct lease_entry *lease_queue_pop(struct lease_queue *q)
-{
-    while (!list_is_empty(&q->owners)) {
-        struct owner_queue *o = LIST_ENTRY(list_pop_front(&q->owners), struct owner_queue, link);
-        struct list *first = list_pop_front(&o->leases);
-        if (first) {
-            list_push_back(&q->owners, &o->link);
-            return LIST_ENTRY(first, struct lease_entry, link);
-        }
-        map_remove(&q->by_owner, o->owner);
-        free(o);
-    }
-    return NULL;
-}
-
-/* ---- the table ---- */
-
 struct lease_table *lease_table_new(struct hash_seed seed, uint64_t now_ms)
 {
     struct lease_table *t = calloc(1, sizeof *t);
@@ -73,8 +12,8 @@ struct lease_table *lease_table_new(struct hash_seed seed, uint64_t now_ms)
     for (size_t i = 0; i < LEASE_SLOTS; i++)
         list_init(&t->slots[i]);
     list_init(&t->due);
-    queue_init(&t->expired, seed);
-    queue_init(&t->checkpoints, seed);
+    list_init(&t->expired);
+    list_init(&t->checkpoints);
     t->next_slot = now_ms / LEASE_SLOT_MS;
     return t;
 }
@@ -90,8 +29,6 @@ void lease_table_free(struct lease_table *t)
             free(e);
         map_done(&t->maps[i]);
     }
-    queue_done(&t->expired);
-    queue_done(&t->checkpoints);
     free(t);
 }
 
@@ -193,4 +130,19 @@ uint64_t lease_table_next_ms(struct lease_table *t)
             return (t->first_slot + 1) * LEASE_SLOT_MS;
     }
     return UINT64_MAX;
+}
+
+void lease_queue_push(struct list *queue, struct lease_entry *e, bool is_urgent)
+{
+    list_remove(&e->link);
+    if (is_urgent)
+        list_push_front(queue, &e->link);
+    else
+        list_push_back(queue, &e->link);
+}
+
+struct lease_entry *lease_queue_pop(struct list *queue)
+{
+    struct list *first = list_pop_front(queue);
+    return first ? LIST_ENTRY(first, struct lease_entry, link) : NULL;
 }

@@ -4,8 +4,7 @@
  * deadline, and the lease is moved when its old slot comes up, so a keep-alive costs no more than a
  * lookup. A lease whose deadline is beyond the span of the wheel is visited once per rotation.
  *
- * A lease that needs a log entry moves from the wheel to a queue. Queues serve lease owners
- * round-robin, so one user's backlog does not delay another's leases.
+ * A lease that needs a log entry moves from the wheel to a queue.
  *
  * Pure: the caller supplies the time. Owner: the caller. Thread: one at a time.
  * Bounds:   about 120 bytes per lease. No call moves more than a small part of the index (I10). */
@@ -29,11 +28,6 @@ struct lease_entry {
     uint64_t renewal; /* context of a pending renewal; 0: none */
 };
 
-struct lease_queue {
-    struct map by_owner;
-    struct list owners; /* in round-robin order */
-};
-
 struct lease_table {
     struct map maps[LEASE_MAPS]; /* by ID; sharded, since growing one large map is slow */
     size_t count;
@@ -41,8 +35,8 @@ struct lease_table {
     struct list due;     /* leases from elapsed slots, still to be checked */
     uint64_t next_slot;  /* counted from time 0; all earlier slots have elapsed */
     uint64_t first_slot; /* all earlier slots are empty, which saves scanning them */
-    struct lease_queue expired;
-    struct lease_queue checkpoints;
+    struct list expired;
+    struct list checkpoints;
 };
 
 /* Returns NULL if out of memory. */
@@ -66,11 +60,10 @@ struct lease_entry *lease_table_due(struct lease_table *t, uint64_t now_ms, uint
  * UINT64_MAX if nothing is scheduled. */
 uint64_t lease_table_next_ms(struct lease_table *t);
 
-/* Moves the lease to the back of its owner's queue, or to the front if it is urgent. Scheduling or
- * removing the lease dequeues it. Returns false if out of memory. */
-bool lease_queue_push(struct lease_queue *q, struct lease_entry *e, bool is_urgent) MUST_USE;
-/* Dequeues the next owner's first lease without scheduling it. Returns NULL if the queue is
- * empty. */
-struct lease_entry *lease_queue_pop(struct lease_queue *q);
+/* Moves the lease to the back of the queue, or to the front if it is urgent. Scheduling or removing
+ * the lease dequeues it. */
+void lease_queue_push(struct list *queue, struct lease_entry *e, bool is_urgent);
+/* Dequeues the first lease without scheduling it. Returns NULL if the queue is empty. */
+struct lease_entry *lease_queue_pop(struct list *queue);
 
 #endif

@@ -7,7 +7,6 @@
 
 #include "lease.pb-c.h"
 #include "server/api/caller.h"
-#include "server/api/connection.h"
 #include "server/api/job.h"
 #include "server/keyspace/lease_access.h"
 #include "server/keyspace/lease_writers.h"
@@ -25,7 +24,7 @@ struct renewal {
     struct keep_alive *stream;     /* NULL: closed, but the node still holds the request */
     struct budget_detached charge; /* holds the charge after the stream closes */
     struct list link;
-    struct list wait_link; /* in its connection's renewals, while waiting for a job */
+    struct list wait_link; /* in services->lease_check_waits */
     uint64_t scan_id;      /* of the scan of the lease's keys (lease_writers.h) */
     int64_t revision; /* at the request; the lease cannot expire before it (etcd: leaseKeepAlive) */
     bool is_submitted;
@@ -43,27 +42,16 @@ struct keep_alive {
 /* Checks a lease that has many or long keys, or whose keys may have to be read from disk. */
 struct check_job {
     struct api_job base;
-    uint64_t principal_id;
     int64_t lease;
     bool is_allowed;
     enum keyspace_err err;
 };
 
-static void check_wait_end(struct services *s, struct renewal *renewal)
-{
-    struct conn_usage *usage = api_call_usage(renewal->stream->call);
-    list_remove(&renewal->wait_link);
-    if (--api_connection_of(usage)->renewal_count == 0)
-        budget_dequeue(&usage->account, BUDGET_QUEUE_LEASE_CHECKS);
-    s->lease_check_wait_count--;
-}
-
 /* A renewal that the node still holds stays charged to its principal, and is freed by
  * on_renewed. */
 static void renewal_release(struct renewal *renewal)
 {
-    if (!list_is_empty(&renewal->wait_link))
-        check_wait_end(services_of(renewal->stream->call), renewal);
+    list_remove(&renewal->wait_link);
     list_remove(&renewal->link);
     renewal->stream->count--;
     struct budget_account *account = api_call_account(renewal->stream->call);
@@ -175,13 +163,7 @@ static void checks_advance(struct services *s);
 static void check_wait(struct renewal *renewal)
 {
     struct services *s = services_of(renewal->stream->call);
-    struct conn_usage *usage = api_call_usage(renewal->stream->call);
-    if (api_connection_of(usage)->renewal_count++ == 0)
-        list_init(&api_connection_of(usage)->renewals);
-    list_push_back(&api_connection_of(usage)->renewals, &renewal->wait_link);
-    budget_enqueue(&usage->account, BUDGET_QUEUE_LEASE_CHECKS, BUDGET_BACK);
-    s->lease_check_budget = usage->account.budget;
-    s->lease_check_wait_count++;
+    list_push_back(&s->lease_check_waits, &renewal->wait_link);
     checks_advance(s);
 }
 
@@ -233,7 +215,6 @@ static void check_as_job(struct renewal *renewal, struct caller_perms *keys)
     scan_begin(renewal);
     job->base.keys = *keys;
     *keys = (struct caller_perms){ 0 };
-    job->principal_id = api_call_account(call)->principal->identity.id;
     job->lease = renewal->rpc.id;
     services_of(call)->lease_checks_running++;
     api_job_start(&job->base);
@@ -285,48 +266,12 @@ static void renewal_begin(struct renewal *renewal, bool as_job)
     caller_perms_unref(&keys);
 }
 
-/* Checking a huge lease takes seconds, so one user may hold only half of the jobs. */
-static bool is_at_job_limit(const struct services *s, const struct budget_account *account)
-{
-    uint32_t count = 0;
-    for (const struct list *at = s->api.jobs.next; at != &s->api.jobs; at = at->next) {
-        const struct api_job *job = LIST_ENTRY(at, struct api_job, link);
-        if (job->type == &check_type)
-            count +=
-                ((const struct check_job *)job)->principal_id == account->principal->identity.id;
-    }
-    return count >= SERVICE_LEASE_CHECKS_MAX / 2;
-}
-
-/* Picks the next renewal round-robin, by user and then by connection. Returns NULL if none may
- * start. */
-static struct renewal *check_next(struct services *s)
-{
-    const enum budget_queue q = BUDGET_QUEUE_LEASE_CHECKS;
-    struct budget_account *account = NULL;
-    struct list skipped;
-    list_init(&skipped);
-    for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT && !account; pool++) {
-        while ((account = budget_next(s->lease_check_budget, pool, q)) &&
-               is_at_job_limit(s, account))
-            budget_skip(account, q, &skipped);
-    }
-    budget_unskip(s->lease_check_budget, q, &skipped);
-    if (!account)
-        return NULL;
-    budget_enqueue(account, q, BUDGET_BACK);
-    struct conn_usage *usage = LIST_ENTRY(account, struct conn_usage, account);
-    return LIST_ENTRY(api_connection_of(usage)->renewals.next, struct renewal, wait_link);
-}
-
 static void checks_advance(struct services *s)
 {
-    struct renewal *renewal;
-    while (s->lease_checks_running < SERVICE_LEASE_CHECKS_MAX && s->lease_check_wait_count > 0 &&
-           (renewal = check_next(s))) {
-        check_wait_end(s, renewal);
-        renewal_begin(renewal, true);
-    }
+    struct list *link;
+    while (s->lease_checks_running < SERVICE_LEASE_CHECKS_MAX &&
+           (link = list_pop_front(&s->lease_check_waits)))
+        renewal_begin(LIST_ENTRY(link, struct renewal, wait_link), true);
 }
 
 /* ---- the stream ---- */

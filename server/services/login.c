@@ -2,10 +2,7 @@
  *
  * server/auth/verifier.h schedules and performs the password check. Simple tokens are signed with a
  * replicated key (server/auth/token.h); if the newest key is too old, the login first proposes a
- * new one. JWTs are signed in jobs, which are shared round-robin among users, because the verifier
- * admits any number of logins with a cached password. */
-#include <stdlib.h>
-
+ * new one. JWTs are signed in jobs. */
 #include "auth.pb-c.h"
 #include "base/log.h"
 #include "command.pb-c.h"
@@ -26,16 +23,8 @@ struct login {
     bool is_verifying;          /* the attempt is in progress */
     uint64_t password_revision; /* this and auth_revision: as of reading the stored hash */
     uint64_t auth_revision;
-    struct request key_request;        /* proposes a new token key */
-    struct signing_user *signing_user; /* NULL: not waiting for a signature */
-    struct list link;                  /* in signing_user->logins */
-};
-
-/* A user whose logins are waiting for a signature. */
-struct signing_user {
-    struct list link; /* in services->signature_waits */
-    uint64_t key;     /* in services->signing_users */
-    struct list logins;
+    struct request key_request; /* proposes a new token key */
+    struct list link;           /* in services->signature_waits */
 };
 
 struct sign_job {
@@ -169,57 +158,16 @@ static void sign_start(struct login *l)
     api_job_start(&job->base);
 }
 
-static void sign_wait_end(struct login *l)
-{
-    struct signing_user *signing_user = l->signing_user;
-    list_remove(&l->link);
-    l->signing_user = NULL;
-    if (!list_is_empty(&signing_user->logins))
-        return;
-    map_remove(&services_of(l->call)->signing_users, signing_user->key);
-    list_remove(&signing_user->link);
-    free(signing_user);
-}
-
 static void signatures_start(struct services *s)
 {
-    while (s->signatures_running < SERVICE_SIGNATURES_MAX && !list_is_empty(&s->signature_waits)) {
-        struct signing_user *signing_user =
-            LIST_ENTRY(list_pop_front(&s->signature_waits), struct signing_user, link);
-        struct login *l = LIST_ENTRY(signing_user->logins.next, struct login, link);
-        list_push_back(&s->signature_waits, &signing_user->link);
-        sign_wait_end(l);
-        sign_start(l);
-    }
-}
-
-/* Finds or creates the user's queue. Returns NULL if out of memory. */
-static struct signing_user *signing_user_of(struct services *s, const char *name)
-{
-    uint64_t key = map_key_of(&s->signing_users, slice_of_text(name));
-    struct signing_user *signing_user = map_get(&s->signing_users, key);
-    if (signing_user)
-        return signing_user;
-    signing_user = malloc(sizeof *signing_user);
-    if (!signing_user || !map_put(&s->signing_users, key, signing_user)) {
-        free(signing_user);
-        return NULL;
-    }
-    signing_user->key = key;
-    list_init(&signing_user->logins);
-    list_push_back(&s->signature_waits, &signing_user->link);
-    return signing_user;
+    while (s->signatures_running < SERVICE_SIGNATURES_MAX && !list_is_empty(&s->signature_waits))
+        sign_start(LIST_ENTRY(list_pop_front(&s->signature_waits), struct login, link));
 }
 
 static void jwt_issue(struct login *l)
 {
     struct services *s = services_of(l->call);
-    l->signing_user = signing_user_of(s, l->credentials->name);
-    if (!l->signing_user) {
-        api_call_finish(l->call, ETCD_E_TOO_MANY_REQUESTS);
-        return;
-    }
-    list_push_back(&l->signing_user->logins, &l->link);
+    list_push_back(&s->signature_waits, &l->link);
     signatures_start(s);
 }
 
@@ -342,8 +290,7 @@ static void on_cancel(void *owner, struct api_call *call)
     if (l->is_verifying)
         failure_log(l); /* otherwise a client could guess passwords without being logged */
     verifier_cancel(&call->api->verifier, &l->attempt);
-    if (l->signing_user)
-        sign_wait_end(l);
+    list_remove(&l->link);
 }
 
 void service_auth_authenticate(struct api_call *call, const ProtobufCMessage *request)

@@ -10,7 +10,7 @@ bool services_open(struct services *s, const struct api_options *options)
     list_init(&s->health_watches);
     list_init(&s->health_watches_due);
     list_init(&s->signature_waits);
-    map_init(&s->signing_users, hash_seed_random(options->io), SIZE_MAX); /* bounded by calls */
+    list_init(&s->lease_check_waits);
     bool has_api = api_open(&s->api, options);
     bool has_watches =
         watches_open(&s->watches, &(struct watches_options){
@@ -36,10 +36,10 @@ static bool services_are_idle(const void *self)
 static void services_free(void *self)
 {
     struct services *s = self;
-    ASSERT(s->lease_checks_running + s->lease_check_wait_count + s->snapshot_count == 0);
+    ASSERT(s->lease_checks_running + s->snapshot_count == 0);
+    ASSERT(list_is_empty(&s->lease_check_waits));
     watches_close(&s->watches);
     service_reflection_free(s->reflection);
-    map_done(&s->signing_users);
     api_close(&s->api);
 }
 

@@ -34,15 +34,13 @@ struct services {
     uint32_t hashes_running;     /* of new passwords; see SERVICE_HASHES_MAX */
     uint32_t signatures_running; /* of JWTs; at most SERVICE_SIGNATURES_MAX */
     struct watches watches;
-    struct list signature_waits; /* struct signing_user, in round-robin order */
-    struct map signing_users;    /* the same, by name */
+    struct list signature_waits; /* struct login, oldest first */
     uint64_t passwords_refused;
     uint64_t logins_failed;
     uint64_t logins_refused; /* by a rate limit */
     struct log_limit login_log_limit;
     uint32_t lease_checks_running; /* jobs of keep_alive.c */
-    uint32_t lease_check_wait_count;
-    struct budget *lease_check_budget; /* holds the queue of waiting checks */
+    struct list lease_check_waits; /* struct renewal, oldest first */
     struct list health_watches;
     struct list health_watches_due; /* watches that may not reflect health_serving */
     unsigned health_serving;        /* the services that served in the last turn with a watch */

@@ -42,13 +42,15 @@ def login_json(node, source, name, password):
 
 
 @pytest.mark.parametrize("node", [JWT], indirect=True)
-def test_a_login_does_not_wait_for_all_signatures_of_another_user(node):
-    for name in "root", "ann":
-        assert login_json(node, "127.0.0.1", name, f"{name}'s") == 200
+def test_logins_wait_for_a_signature(node):
     with AttackScenario(node) as scenario:
-        flood(scenario.attacker(), [("ann", "ann's")] * 4000)
+        cancelled = scenario.attacker()
+        flood(cancelled, [("ann", "ann's")] * 500)
+        flood(scenario.attacker(), [("ann", "ann's")] * 500)
+        cancelled.reset_all()
         assert login_json(node, "127.0.0.1", "root", "root's") == 200
-        assert metric(node, "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Authenticate\"[^}]*}") < 3000
+        wait_until(lambda: metric(node, "holdfast_calls_open") == 0)
+        assert metric(node, "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Authenticate\"[^}]*}") > 500
 
 
 def test_cancelled_guesses_are_charged_and_a_cached_password_is_no_oracle(node):

@@ -1,4 +1,4 @@
-/* One user's leases must not make another's expire early or late, or stall their renewals. */
+/* Slow loads, deletes and revocations must not make a lease expire early, or stall its renewals. */
 #include <stdio.h>
 
 #include "lease.pb-c.h"
@@ -176,38 +176,6 @@ static void test_slow_apply(struct scenario_run *s)
     scenario_heal(s);
 }
 
-/* After an election all leases have the same deadline, and root's is the last in the table. */
-static void test_mass_expiry(struct scenario_run *s)
-{
-    enum { TTL_S = 50, ROUNDS = 20, ROUND = 200 };
-    for (uint32_t i = 0; i < s->sim->options.node_count; i++)
-        scenario_host(s, i)->lease_checkpoint_ms = 2 * TTL_S * 1000;
-    scenario_start(s);
-    scenario_enable_auth(s);
-    uint32_t leader = scenario_leader(s);
-    scenario_login(s, leader, false);
-    for (int round = 0; round < ROUNDS && !scenario_has_failed(s); round++) {
-        struct scenario_op *ops[ROUND];
-        for (int i = 0; i < ROUND; i++)
-            ops[i] = grant_begin(s, leader, 1 + round * ROUND + i, TTL_S);
-        for (int i = 0; i < ROUND; i++)
-            scenario_expect(s, scenario_await(s, ops[i])->is_ok, "grant: %s",
-                            ops[i]->response.text);
-    }
-    scenario_login(s, leader, true);
-    lock_take(s, leader, LEASE, TTL_S, "lock");
-    sim_host_kill(scenario_host(s, leader));
-    const struct node *node = sim_host_node(scenario_host(s, scenario_leader_except(s, leader)));
-    for (int i = 0; i < 1000000 && !scenario_has_failed(s); i++) {
-        if (node_lease_clock_state(node) == LEASE_CLOCK_RUNNING && !node_lease_find(node, LEASE))
-            break;
-        scenario_advance_us(s, 100);
-    }
-    scenario_expect(s, node_counters(node).leases_expired < ROUNDS * ROUND / 2,
-                    "root's lease expired only after the guest's");
-    scenario_heal(s);
-}
-
 static struct scenario_op *attach_begin(struct scenario_run *s, uint32_t node, int number)
 {
     char key[16];
@@ -340,8 +308,6 @@ const struct scenario scenarios_of_leases[] = {
       0 },
     { "lease-slow-apply", "leases are renewed while apply lags, unless they are revoked",
       test_slow_apply, 0 },
-    { "lease-mass-expiry", "one user's expired leases do not delay another's", test_mass_expiry,
-      0 },
     { "lease-background-expiry", "a large lease stays expired while its keys are deleted",
       test_background_expiry, 0 },
     { "lease-cold-revoke", "reads of a cold store stay off the event loop during a revocation",

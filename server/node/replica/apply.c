@@ -6,7 +6,6 @@
 
 #include "base/assert.h"
 #include "base/number.h"
-#include "server/node/flow/write_order.h"
 #include "server/node/replica/core.h"
 #include "server/node/replica/integrity.h"
 #include "server/node/replica/persist.h"
@@ -42,8 +41,6 @@ struct node_apply {
     int64_t revisions[NODE_HASHES]; /* parallel to `hashes` */
     struct node_log_progress progress;
     struct node_log_progress newest; /* includes entries that overtook a background delete */
-    struct time_share user_times[WRITE_ORDER_USER_QUEUES];
-    struct time_share expiry_time;
 };
 
 static struct raft_state_hash remember_hash(struct node_apply *a, const struct machine_state *state,
@@ -174,30 +171,16 @@ static void notify_applied(struct node *node, const struct entry_header *header,
     }
 }
 
-static bool is_expiry(const struct entry_header *header, struct slice payload)
-{
-    return header->auth_revision == 0 &&
-           machine_command_case(payload) == HOLDFASTPB__COMMAND__COMMAND_LEASE_REVOKE;
-}
-
-/* Returns MACHINE_OK if the next entry may follow. Advances *now_us past this work. */
-static enum machine_err apply_one(struct node *node, uint64_t index, uint64_t *now_us)
+/* Returns MACHINE_OK if the next entry may follow. */
+static enum machine_err apply_one(struct node *node, uint64_t index)
 {
     struct entry_header header;
     struct slice payload = decode_entry(node, index, &header);
     struct request *request = requests_find(&node->requests, header.request_id);
-    bool is_local = request != NULL;
     enum machine_err err =
         machine_apply(node->machine, &header, payload, request ? &request->reply : NULL);
     if (err == MACHINE_OK)
         notify_applied(node, &header, payload);
-    uint64_t began_us = *now_us;
-    *now_us = node->io->ops->now_us(node->io);
-    uint64_t spent_us = *now_us - began_us;
-    if (header.user.size > 0 && (is_local || node->status.role == RAFT_LEADER))
-        time_share_spend(node_user_time(node, header.user), *now_us, spent_us);
-    else if (is_local && is_expiry(&header, payload)) /* charged double: caps expiry at 25% */
-        time_share_spend(&node->apply->expiry_time, *now_us, 2 * spent_us);
     return err;
 }
 
@@ -217,15 +200,14 @@ static void prefetch(const struct node *node, uint64_t index, uint64_t last)
  * state machine underestimates therefore delays the event loop by at most one slice (I10). */
 static void apply_slice(struct node *node, uint64_t last)
 {
-    uint64_t now_us = node->io->ops->now_us(node->io);
-    uint64_t end_us = now_us + NODE_APPLY_SLICE_US;
+    uint64_t end_us = node->io->ops->now_us(node->io) + NODE_APPLY_SLICE_US;
     uint64_t index = machine_newest(node->machine)->applied.index + 1;
     const struct keyspace_counts *counts = keyspace_counts(node->keyspace);
     uint64_t copied_bytes_max = counts->copied_bytes + SLICE_COPIED_BYTES_MAX;
     for (uint32_t n = 1; index <= last; index++, n++) {
         if ((n - 1) % KV_PREFETCH_MAX == 0)
             prefetch(node, index, last);
-        enum machine_err err = apply_one(node, index, &now_us);
+        enum machine_err err = apply_one(node, index);
         node->apply->is_blocked = err == MACHINE_WAITS;
         if (err == MACHINE_MORE || err == MACHINE_FLUSH || err == MACHINE_WAITS)
             break;
@@ -234,7 +216,7 @@ static void apply_slice(struct node *node, uint64_t last)
             fail_machine(node, err, is_fresh ? raft_entry_at(node->raft, index) : NULL);
             return;
         }
-        if (counts->copied_bytes > copied_bytes_max || now_us >= end_us) {
+        if (counts->copied_bytes > copied_bytes_max || node->io->ops->now_us(node->io) >= end_us) {
             index++;
             break;
         }
@@ -436,16 +418,6 @@ void node_apply_on_flushed(struct node *node)
 }
 
 /* ---- accessors ---- */
-
-struct time_share *node_user_time(struct node *node, struct slice user)
-{
-    return &node->apply->user_times[write_order_queue_of(user)];
-}
-
-bool node_apply_admits_expiries(const struct node *node)
-{
-    return time_share_admits(&node->apply->expiry_time, io_now_ms(node->io) * 1000);
-}
 
 const struct raft_state_hash *node_apply_hashes(const struct node *node)
 {

@@ -2,7 +2,6 @@
 #ifndef SERVER_NODE_REPLICA_APPLY_H
 #define SERVER_NODE_REPLICA_APPLY_H
 
-#include "server/node/flow/time_share.h"
 #include "server/node/replica/module.h"
 
 struct machine_state;
@@ -36,15 +35,6 @@ void node_apply_on_flushed(struct node *node);
  * all other entries wait for two flushes, so this is two, unless a running flush is using that
  * memory or the other entries can overtake it (server/keyspace/background_delete.h). */
 uint32_t node_apply_spill_memtables(const struct node *node);
-
-/* Returns the time that this member has spent on the user's writes: all of them on the leader, and
- * otherwise those that it responds to. Users with the same write_order_queue_of share one
- * account. */
-struct time_share *node_user_time(struct node *node, struct slice user);
-
-/* Whether lease expiry is within its quarter of the leader's time. Users determine what expiries
- * cost, but they are the member's own requests, so they count against no user's share. */
-bool node_apply_admits_expiries(const struct node *node);
 
 extern const struct node_module node_apply_module;
 

@@ -11,7 +11,6 @@
 #include "proto/pb_value.h"
 #include "server/keyspace/check.h"
 #include "server/node/flow/backlog.h"
-#include "server/node/replica/apply.h"
 #include "server/node/replica/batch.h"
 #include "server/node/replica/commit_notice.h"
 #include "server/node/replica/flush.h"
@@ -26,7 +25,7 @@ enum {
     FORWARDED_BYTES_MIN = 4096,        /* minimum charge, since every batch scans them all */
     READING_WRITES_MAX = 256,          /* per user, sent but not yet applied locally */
     CHECK_US_MAX = 5 * 1000,           /* per turn, for validating users' forwarded commands */
-    SHARE_RETRY_MS = 1,
+    READING_RETRY_MS = 1,
     FORWARD_RETRY_MS = 10, /* after a rejection by the leader */
     /* Memory for decoding a forwarded command: as much as the largest command may use on the member
      * that first received it. */
@@ -282,16 +281,6 @@ static bool batch_admit(struct node *node, const struct waiting_write *write,
     return true;
 }
 
-/* Returns false if the write has to wait, and schedules a turn to retry. */
-static bool has_time_left(struct node *node, const struct waiting_write *write, struct slice user)
-{
-    if (write->priority != WRITE_PRIORITY_USER || user.size == 0 ||
-        time_share_admits(node_user_time(node, user), io_now_ms(node->io) * 1000))
-        return true;
-    node_want_turn_in(node, SHARE_RETRY_MS);
-    return false;
-}
-
 static void reading_writes_count(struct node *node)
 {
     const struct list *sent = &node->requests.sent;
@@ -307,12 +296,10 @@ static void reading_writes_count(struct node *node)
 
 /* The reads within a write are executed during apply, and only by the member that responds to it.
  * The leader's backlog does not see that work, so each member limits how many such writes a user
- * can have in flight. Returns false like has_time_left. */
+ * can have in flight. Returns false if the write has to wait, and schedules a turn to retry. */
 static bool may_send(struct node *node, const struct waiting_write *write)
 {
     const struct request *request = write->request;
-    if (!has_time_left(node, write, request->user))
-        return false;
     if (write->priority != WRITE_PRIORITY_USER || request->user.size == 0 ||
         request->cost.values == 0)
         return true;
@@ -320,7 +307,7 @@ static bool may_send(struct node *node, const struct waiting_write *write)
         reading_writes_count(node);
     if (usage_of(node, request->user)->reading_writes++ < READING_WRITES_MAX)
         return true;
-    node_want_turn_in(node, SHARE_RETRY_MS);
+    node_want_turn_in(node, READING_RETRY_MS);
     return false;
 }
 
@@ -333,8 +320,6 @@ static bool gather_forwarded(struct node *node, const struct waiting_write *writ
                                          .auth_revision = f->auth_revision,
                                          .password_epoch = f->password_epoch,
                                          .user = slice_of(f->bytes, f->user_bytes) };
-    if (!has_time_left(node, write, header.user))
-        return false;
     if (!f->is_checked) {
         if (write->priority == WRITE_PRIORITY_USER && node->propose->checked_us >= CHECK_US_MAX) {
             node_want_turn(node);
@@ -342,9 +327,7 @@ static bool gather_forwarded(struct node *node, const struct waiting_write *writ
         }
         uint64_t began_us = node->io->ops->now_us(node->io);
         f->is_checked = command_is_valid(node, command, &f->cost);
-        uint64_t now_us = node->io->ops->now_us(node->io);
-        node->propose->checked_us += now_us - began_us;
-        time_share_spend(node_user_time(node, header.user), now_us, now_us - began_us);
+        node->propose->checked_us += node->io->ops->now_us(node->io) - began_us;
     }
     if (f->is_checked)
         return batch_admit(node, write, header, command, f->cost);

@@ -122,24 +122,14 @@ Test(lease_table, agrees_with_a_plain_list)
     }
 }
 
-static void queue_add(int64_t id, uint64_t owner, bool is_urgent)
+Test(lease_table, a_queue_serves_urgent_leases_first_and_the_rest_in_order)
 {
-    struct lease_entry *e = add(id, 1002000);
-    e->owner = owner;
-    cr_assert(lease_queue_push(&table->expired, e, is_urgent));
-}
-
-Test(lease_table, a_queue_serves_owners_in_turn)
-{
-    for (int64_t id = 1; id <= 1000; id++)
-        queue_add(id, 77, false);
-    queue_add(2001, 0, false);
-    queue_add(2002, 0, true);
-    queue_add(3001, 5, false);
-    lease_table_remove(table, lease_table_find(table, 3001));
+    for (int64_t id = 1; id <= 4; id++)
+        lease_queue_push(&table->expired, add(id, 1002000), id == 4);
+    lease_table_remove(table, lease_table_find(table, 2));
     cr_assert_eq(due(1009000), 0, "queued leases have left the ring");
-    const int64_t order[] = { 1, 2002, 2, 2001, 3, 4 };
+    const int64_t order[] = { 4, 1, 3 };
     for (size_t i = 0; i < sizeof order / sizeof order[0]; i++)
         cr_assert_eq(lease_queue_pop(&table->expired)->id, order[i]);
-    cr_assert_null(lease_queue_pop(&table->checkpoints));
+    cr_assert_null(lease_queue_pop(&table->expired));
 }
