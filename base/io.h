@@ -101,16 +101,6 @@ enum io_write_flags {
 
 enum { IO_ALIGN_BYTES = 4096 };
 
-enum io_direction { IO_SEND, IO_RECEIVE, IO_DIRECTION_COUNT };
-
-/* The size of an accepted TCP socket's buffer in each direction, unless it is autotuned. */
-enum { IO_SOCKET_BUFFER_BYTES = 64 * 1024 };
-
-/* Kernel memory that a socket holds: unacknowledged output, and unread or out-of-order input. */
-struct io_queued {
-    uint32_t bytes[IO_DIRECTION_COUNT];
-};
-
 struct io_ops {
     /* Time. now_ms is monotonic, and constant within a callback. wall_ms is Unix time and may jump,
      * so use it only for display and logging. */
@@ -149,11 +139,11 @@ struct io_ops {
     void (*remote)(struct io *io, int fd, struct io_remote *ret_remote);
 
     /* Kernel buffers of a TCP stream. All three are NULL in implementations without a kernel.
-     * - autotune lets the buffers grow in the given directions (a mask of 1 << enum io_direction)
-     *   and fixes the others at IO_SOCKET_BUFFER_BYTES. An accepted stream starts with both fixed.
+     * - autotune lets the buffers grow. An accepted stream starts with small, fixed ones.
+     * - unacknowledged_bytes returns the kernel memory that the stream's output still holds.
      * - discard checks for queued data; if there is any, close resets the stream and frees it. */
-    void (*autotune)(struct io *io, int fd, unsigned directions);
-    struct io_queued (*queued)(struct io *io, int fd);
+    void (*autotune)(struct io *io, int fd);
+    uint32_t (*unacknowledged_bytes)(struct io *io, int fd);
     void (*discard)(struct io *io, int fd);
 
     /* Asynchronous file writes. A write completes with its full size or an error. */

@@ -102,8 +102,7 @@ enum grpc_caller grpc_identify(struct grpc_server *server, struct conn *c,
     struct budget_identity identity = identity_of(server, c, metadata);
     if (identity.tier == BUDGET_ANONYMOUS)
         return GRPC_CALLER_ANONYMOUS;
-    return budget_move(conn_account(c), identity) ? GRPC_CALLER_IDENTIFIED
-                                                  : GRPC_CALLER_OVER_BUDGET;
+    return conn_identify(c, identity) ? GRPC_CALLER_IDENTIFIED : GRPC_CALLER_OVER_BUDGET;
 }
 
 struct reassignment {

@@ -282,8 +282,8 @@ int loop_connect(struct io *io, const struct io_addr *addr, io_done_fn *fn, void
 int loop_recv(struct io *io, int fd, io_recv_fn *fn, void *owner, struct io_ref *ret_ref);
 int loop_send(struct io *io, int fd, struct slice bytes, io_done_fn *fn, void *owner,
               struct io_ref *ret_ref);
-void loop_autotune(struct io *io, int fd, unsigned directions);
-struct io_queued loop_queued(struct io *io, int fd);
+void loop_autotune(struct io *io, int fd);
+uint32_t loop_unacknowledged_bytes(struct io *io, int fd);
 void loop_discard(struct io *io, int fd);
 void loop_shutdown(struct io *io, int fd);
 void loop_close_stream(struct io *io, int fd);

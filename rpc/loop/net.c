@@ -36,13 +36,8 @@ static bool options_set(int fd)
 
 /* ---- socket buffers ---- */
 
-#ifndef SO_BUF_LOCK
-#define SO_BUF_LOCK 72
-#endif
-
-/* The bits of SO_BUF_LOCK are SOCK_SNDBUF_LOCK and SOCK_RCVBUF_LOCK. */
-_Static_assert(1 << IO_SEND == 1 && 1 << IO_RECEIVE == 2,
-               "directions must match the kernel's bits");
+enum { FIXED_BUFFER_BYTES = 64 * 1024 };
+enum { SEND_BUFFER = 1, RECEIVE_BUFFER = 2 }; /* the bits of SO_BUF_LOCK */
 
 static bool buffers_lock(int fd, unsigned directions)
 {
@@ -50,38 +45,41 @@ static bool buffers_lock(int fd, unsigned directions)
 }
 
 /* Before Linux 5.14, setting a size disables autotuning permanently, so no size is set there. */
-void loop_autotune(struct io *io, int fd, unsigned directions)
+static void buffers_fix(int fd)
+{
+    int size = FIXED_BUFFER_BYTES / 2; /* the kernel doubles it */
+    if (!buffers_lock(fd, SEND_BUFFER | RECEIVE_BUFFER))
+        return;
+    IGNORE(setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size) < 0, "it is locked");
+    IGNORE(setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof size) < 0, "it is locked");
+}
+
+void loop_autotune(struct io *io, int fd)
 {
     (void)io;
-    static const int names[] = { [IO_SEND] = SO_SNDBUF, [IO_RECEIVE] = SO_RCVBUF };
-    int size = IO_SOCKET_BUFFER_BYTES / 2; /* the kernel doubles it */
-    unsigned fixed = ~directions & (1 << IO_SEND | 1 << IO_RECEIVE);
-    if (!buffers_lock(fd, fixed))
-        return;
-    for (enum io_direction d = 0; d < IO_DIRECTION_COUNT; d++) {
-        if (fixed >> d & 1)
-            IGNORE(setsockopt(fd, SOL_SOCKET, names[d], &size, sizeof size) < 0, "it is locked");
-    }
+    IGNORE(buffers_lock(fd, 0), "the buffers were then never fixed");
 }
 
 /* Unlike SIOCOUTQ and SIOCINQ, this includes out-of-order data, and is zero after a reset. */
-struct io_queued loop_queued(struct io *io, int fd)
+static uint32_t memory_bytes(int fd, size_t field)
 {
-    (void)io;
     uint32_t info[SK_MEMINFO_VARS] = { 0 };
     socklen_t size = sizeof info;
     IGNORE(getsockopt(fd, SOL_SOCKET, SO_MEMINFO, info, &size) < 0,
-           "the sizes are then reported as zero");
-    return (struct io_queued){
-        { [IO_SEND] = info[SK_MEMINFO_WMEM_QUEUED], [IO_RECEIVE] = info[SK_MEMINFO_RMEM_ALLOC] }
-    };
+           "the size is then reported as zero");
+    return info[field];
+}
+
+uint32_t loop_unacknowledged_bytes(struct io *io, int fd)
+{
+    (void)io;
+    return memory_bytes(fd, SK_MEMINFO_WMEM_QUEUED);
 }
 
 void loop_discard(struct io *io, int fd)
 {
-    struct io_queued queued = loop_queued(io, fd);
     struct linger reset = { .l_onoff = 1 };
-    if (queued.bytes[IO_SEND] > 0 || queued.bytes[IO_RECEIVE] > 0)
+    if (loop_unacknowledged_bytes(io, fd) > 0 || memory_bytes(fd, SK_MEMINFO_RMEM_ALLOC) > 0)
         IGNORE(setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset) < 0, "cannot fail");
 }
 
@@ -89,11 +87,11 @@ void loop_discard(struct io *io, int fd)
  * accept, because locking it during the handshake would cap the window scale permanently. A fixed
  * buffer must hold several segments: with loopback's 64 KiB, the sender would stall on its persist
  * timer. */
-static void listener_buffers_set(struct io *io, int fd)
+static void listener_buffers_set(int fd)
 {
-    int segment_bytes = IO_SOCKET_BUFFER_BYTES / 6; /* more than a jumbo frame */
-    loop_autotune(io, fd, 0);
-    if (buffers_lock(fd, 1 << IO_SEND))
+    int segment_bytes = FIXED_BUFFER_BYTES / 6; /* more than a jumbo frame */
+    buffers_fix(fd);
+    if (buffers_lock(fd, SEND_BUFFER))
         IGNORE(setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &segment_bytes, sizeof segment_bytes) < 0,
                "only costs throughput");
 }
@@ -159,13 +157,13 @@ static int socket_listen(int fd, const struct io_addr *addr, struct io_addr *ret
 }
 
 /* Accepted sockets inherit the listener's options, but not O_NONBLOCK. */
-static int listener_open(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
+static int listener_open(const struct io_addr *addr, struct io_addr *ret_bound)
 {
     int fd = socket_open(addr, SOCK_NONBLOCK);
     if (fd < 0)
         return fd;
     if (addr->sa.ss_family != AF_UNIX)
-        listener_buffers_set(io, fd);
+        listener_buffers_set(fd);
     int err = socket_listen(fd, addr, ret_bound);
     if (err < 0) {
         close(fd);
@@ -177,6 +175,7 @@ static int listener_open(struct io *io, const struct io_addr *addr, struct io_ad
 /* As in Go, 0.0.0.0 and :: both mean every address of every family that the kernel supports. */
 int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_bound)
 {
+    (void)io;
     struct sockaddr_in v4;
     struct sockaddr_in6 v6;
     memcpy(&v4, &addr->sa, sizeof v4);
@@ -186,11 +185,11 @@ int loop_listen(struct io *io, const struct io_addr *addr, struct io_addr *ret_b
     else if (addr->sa.ss_family == AF_INET6 && IN6_IS_ADDR_UNSPECIFIED(&v6.sin6_addr))
         v4 = (struct sockaddr_in){ .sin_family = AF_INET, .sin_port = v6.sin6_port };
     else
-        return listener_open(io, addr, ret_bound);
+        return listener_open(addr, ret_bound);
     struct io_addr any = addr_from(&v6, sizeof v6);
-    int fd = listener_open(io, &any, ret_bound);
+    int fd = listener_open(&any, ret_bound);
     any = addr_from(&v4, sizeof v4);
-    return fd == -EAFNOSUPPORT ? listener_open(io, &any, ret_bound) : fd;
+    return fd == -EAFNOSUPPORT ? listener_open(&any, ret_bound) : fd;
 }
 
 /* ---- accept ---- */
@@ -244,7 +243,7 @@ static int32_t accept_batch(struct loop *l, struct loop_op *op)
         if (a.fd < 0)
             return -errno;
         if (a.from.sa.ss_family != AF_UNIX)
-            loop_autotune(&l->io, a.fd, 0);
+            buffers_fix(a.fd);
         l->accepted = &a;
         op->fn.accept(op->owner, a.fd);
         l->accepted = NULL;

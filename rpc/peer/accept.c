@@ -196,7 +196,7 @@ void peer_accept_on_up(struct peer_conn *c)
 {
     struct io *io = c->net->options.io;
     if (io->ops->autotune)
-        io->ops->autotune(io, c->stream.fd, 1 << IO_SEND | 1 << IO_RECEIVE);
+        io->ops->autotune(io, c->stream.fd);
     pool_leave(c);
     if (c->member) {
         c->member->host = c->host;

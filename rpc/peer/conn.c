@@ -367,7 +367,8 @@ static void final_frame_sent(struct peer_conn *c)
 {
     enum { LINGER_MS = 500 };
     struct io *io = c->net->options.io;
-    bool is_queued = io->ops->queued && io->ops->queued(io, c->stream.fd).bytes[IO_SEND] > 0;
+    bool is_queued =
+        io->ops->unacknowledged_bytes && io->ops->unacknowledged_bytes(io, c->stream.fd) > 0;
     if (!is_queued || !conn_timer_set(c, LINGER_MS))
         peer_conn_fail(c, rejected_by_us);
 }

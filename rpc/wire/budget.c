@@ -44,8 +44,6 @@ static uint64_t connection_share(enum budget_resource r, uint64_t available, uin
     case BUDGET_SESSION_BYTES:
     case BUDGET_BACKLOG_BYTES:
     case BUDGET_RESPONSE_BYTES:
-    case BUDGET_SEND_BUFFERS:
-    case BUDGET_RECEIVE_BUFFERS:
     case BUDGET_RESOURCE_COUNT:
         break;
     }

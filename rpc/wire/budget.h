@@ -43,8 +43,6 @@ enum budget_resource {
     BUDGET_BACKLOG_BYTES,  /* received, but not processed yet */
     BUDGET_REQUEST_BYTES,  /* being received, or awaiting a response */
     BUDGET_RESPONSE_BYTES, /* buffers that the client has yet to read */
-    BUDGET_SEND_BUFFERS,   /* permits to autotune a socket buffer (conn_socket.c) */
-    BUDGET_RECEIVE_BUFFERS,
     /* The services set the limits for the remaining resources and charge for them. */
     BUDGET_WRITES,      /* waiting to be applied */
     BUDGET_READS,       /* waiting for a ReadIndex */

@@ -136,10 +136,22 @@ void conn_free_if_idle(struct conn *c)
         conn_free(c);
 }
 
+/* After the final send, returns whether output is unacknowledged and the client has not stalled. */
+static bool conn_is_delivering(struct conn *c)
+{
+    struct io *io = c->set->options.io;
+    uint32_t bytes =
+        io->ops->unacknowledged_bytes ? io->ops->unacknowledged_bytes(io, c->stream.fd) : 0;
+    if (bytes != c->unacknowledged_bytes)
+        c->acknowledged_ms = conn_now_ms(c);
+    c->unacknowledged_bytes = bytes;
+    return bytes > 0 && conn_now_ms(c) < c->acknowledged_ms + c->set->options.write_stall_ms;
+}
+
 /* Returns whether output is still being delivered. If so, on_timer checks again later. */
 static bool conn_drain_continues(struct conn *c)
 {
-    return !c->set->is_closing && conn_socket_is_delivering(c) &&
+    return !c->set->is_closing && conn_is_delivering(c) &&
            io_timer_set(c->set->options.io, &c->timer, conn_now_ms(c) + CONN_SOCKET_CHECK_MS);
 }
 
@@ -163,7 +175,8 @@ static void conn_teardown(struct conn *c)
     if (c->is_draining) {
         list_push_back(&c->set->all, &c->link);
     } else {
-        conn_socket_done(c);
+        if (io->ops->discard && !c->set->is_closing)
+            io->ops->discard(io, c->stream.fd);
         budget_close(conn_account(c));
     }
     wire_shutdown(&c->stream); /* frees the handshake and the ciphertext */
@@ -206,7 +219,6 @@ static void conn_send(struct conn *c)
         return;
     }
     c->sending = true;
-    conn_socket_on_bytes(c, IO_SEND, bytes.size);
     uint64_t copies = c->stream.filtered ? 2 : 1; /* TLS also keeps the ciphertext */
     budget_adjust(conn_account(c), BUDGET_RESPONSE_BYTES, &c->out_charged_bytes,
                   copies * conn_chargeable_bytes(c, c->out.capacity));
@@ -401,7 +413,7 @@ static void on_timer(void *owner)
         conn_fail(c, c->unacknowledged_bytes > 0 ? CONN_END_STALLED : CONN_END_CLOSED);
     if (c->ending)
         return;
-    uint64_t next_ms = conn_socket_check(c, now_ms);
+    uint64_t next_ms = UINT64_MAX;
     uint64_t handshake_ms = c->accepted_ms + CONN_HANDSHAKE_MS;
     if (!c->established && conn_check_deadline(c, now_ms, handshake_ms, CONN_END_TIMEOUT, &next_ms))
         return;
@@ -410,7 +422,7 @@ static void on_timer(void *owner)
         return;
     /* Input after the shutdown, such as a WINDOW_UPDATE, would reset the connection. */
     if (c->linger_ms && now_ms >= c->linger_ms && c->close_when_sent && !c->sending &&
-        conn_socket_is_delivering(c))
+        conn_is_delivering(c))
         c->linger_ms = now_ms + CONN_SOCKET_CHECK_MS;
     if (c->linger_ms && conn_check_deadline(c, now_ms, c->linger_ms, CONN_END_CLOSED, &next_ms))
         return;
@@ -447,10 +459,6 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options)
     budget_set_limit(
         &set->budget, BUDGET_BACKLOG_BYTES,
         (struct budget_limit){ .max = BACKLOG_BYTES_MAX, .anonymous_max = BACKLOG_BYTES_MAX / 2 });
-    budget_set_limit(&set->budget, BUDGET_SEND_BUFFERS,
-                     (struct budget_limit){ .max = CONN_SEND_BUFFERS_MAX });
-    budget_set_limit(&set->budget, BUDGET_RECEIVE_BUFFERS,
-                     (struct budget_limit){ .max = CONN_RECEIVE_BUFFERS_MAX });
     /* Every connection starts out anonymous, so authenticated ones must leave some slots free. */
     budget_set_limit(&set->budget, BUDGET_CONNECTIONS,
                      (struct budget_limit){ .max = options->count_max - options->count_max / 8,
@@ -494,6 +502,17 @@ static struct budget_identity first_identity(const struct conn *c, unsigned kind
         return (struct budget_identity){ .tier = BUDGET_CONTROL };
     return (struct budget_identity){ .tier = BUDGET_ANONYMOUS,
                                      .id = kind & CONN_MONITORING_ONLY ? ~c->address : c->address };
+}
+
+bool conn_identify(struct conn *c, struct budget_identity identity)
+{
+    struct io *io = c->set->options.io;
+    bool was_anonymous = budget_is_anonymous(conn_account(c));
+    if (!budget_move(conn_account(c), identity))
+        return false;
+    if (was_anonymous && io->ops->autotune)
+        io->ops->autotune(io, c->stream.fd);
+    return true;
 }
 
 /* Discards further input but gives responses a short time to go out: one of them may confirm the

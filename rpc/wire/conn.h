@@ -20,9 +20,8 @@
  * turn, conn_set_flush lets the session fill the buffer and starts one send. Nothing more is
  * written while that send is in flight; the session queues the rest, up to its own cap.
  *
- * Kernel memory is bounded too. Socket buffers stay small unless the connection has a permit, and a
- * socket is never closed with data in it: the connection either drains, still charged to its
- * principal, or is reset.
+ * Socket buffers stay small until the client is identified. A socket is never closed with data in
+ * it: the connection either drains, still charged to its principal, or is reset.
  *
  * Owner:    the set owns its connections. conn_fail only marks a connection. Teardown happens in
  *           conn_set_flush, so a session is never freed while its own code is running. The memory
@@ -56,9 +55,6 @@ enum {
     /* Each handshake may use 256 KiB. Those waiting for a thread do not count, so legitimate
      * clients reach this limit only if a round trip takes as long as this many signatures. */
     CONN_HANDSHAKES_MAX = 1024,
-    /* Permits for autotuned socket buffers, which grow to net.ipv4.tcp_wmem and tcp_rmem. */
-    CONN_SEND_BUFFERS_MAX = 256,
-    CONN_RECEIVE_BUFFERS_MAX = 64,
     CONN_SOCKET_CHECK_MS = 1000,
     CONN_CHUNK_BYTES = 2048, /* the most input that a connection processes at a time */
     /* Time per turn for newly arrived input. Backlogs get the same amount again. */
@@ -161,14 +157,6 @@ struct conn_out {
     size_t capacity;
 };
 
-/* One direction of the socket. */
-struct conn_buffer {
-    struct budget_detached permit; /* stays charged to the principal that took it */
-    uint64_t period_ms;            /* start of the current period */
-    uint64_t period_bytes;
-    uint64_t busy_ms; /* when a period last had enough traffic for a permit */
-};
-
 struct conn {
     struct conn_set *set;
     struct list link; /* set->all, or set->dead */
@@ -204,11 +192,10 @@ struct conn {
     uint64_t out_charged_bytes;
     struct timer timer; /* for all timeouts; only ever moved earlier */
     uint64_t accepted_ms;
-    uint64_t received_ms; /* when input last arrived */
-    uint64_t sending_ms;  /* when the in-flight send started */
-    uint64_t throttle_ms; /* when conn_throttle was called */
-    uint64_t linger_ms;   /* when the lingering close ends, or 0 */
-    struct conn_buffer buffers[IO_DIRECTION_COUNT];
+    uint64_t received_ms;          /* when input last arrived */
+    uint64_t sending_ms;           /* when the in-flight send started */
+    uint64_t throttle_ms;          /* when conn_throttle was called */
+    uint64_t linger_ms;            /* when the lingering close ends, or 0 */
     uint32_t unacknowledged_bytes; /* at the latest check after the final send */
     uint64_t acknowledged_ms;      /* when unacknowledged_bytes last changed */
     void *session;
@@ -237,6 +224,9 @@ void conn_set_close(struct conn_set *set);
 void conn_set_reassign(struct conn_set *set,
                        struct budget_identity (*identity_of)(void *owner, struct conn *c),
                        void *owner);
+
+/* Charges the connection to an authenticated principal. Returns false like budget_move. */
+bool conn_identify(struct conn *c, struct budget_identity identity) MUST_USE;
 
 /* Closes the connection; its session is notified at the next flush. A second call has no effect
  * other than to abort draining. */

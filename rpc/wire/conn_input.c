@@ -422,7 +422,6 @@ static void conn_on_bytes(struct conn *c, struct slice bytes)
     c->received_ms = conn_now_ms(c);
     c->unserved_receives += !c->stream.filtered;
     c->set->options.counters->received_bytes += bytes.size;
-    conn_socket_on_bytes(c, IO_RECEIVE, bytes.size);
     while (bytes.size > 0 && takes_input(c) && may_process_now(c)) {
         size_t taken = process_chunk(c, bytes, quantum_us(pool_of(c)));
         bytes = slice_of(bytes.data + taken, bytes.size - taken);

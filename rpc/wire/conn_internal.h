@@ -1,4 +1,4 @@
-/* conn_internal.h: shared by conn.c, conn_input.c and conn_socket.c. */
+/* conn_internal.h: shared by conn.c and conn_input.c. */
 #ifndef RPC_WIRE_CONN_INTERNAL_H
 #define RPC_WIRE_CONN_INTERNAL_H
 
@@ -29,17 +29,5 @@ void conn_on_read_time(struct wire_stream *s, uint64_t spent_us);
 void conn_backlog_free(struct conn *c);
 void conn_set_on_backlog_timer(void *owner);
 void conn_set_input_turn_end(struct conn_set *set);
-
-/* Counts traffic, and takes a socket buffer permit if the connection is busy enough. */
-void conn_socket_on_bytes(struct conn *c, enum io_direction d, size_t size);
-
-/* Releases permits that are no longer needed. Returns when to call again, or UINT64_MAX. */
-uint64_t conn_socket_check(struct conn *c, uint64_t now_ms);
-
-/* After the final send, returns whether output is unacknowledged and the client has not stalled. */
-bool conn_socket_is_delivering(struct conn *c);
-
-/* Releases the permits. Discards any data left in the socket, unless the set is closing. */
-void conn_socket_done(struct conn *c);
 
 #endif

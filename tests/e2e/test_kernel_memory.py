@@ -1,4 +1,4 @@
-"""The kernel memory that clients can make a member hold is bounded, and is released with the connection
+"""The kernel memory that anonymous clients can make a member hold is bounded, and is released with the connection
 (docs/limits.md, "Kernel memory")."""
 
 import base64
@@ -19,7 +19,6 @@ from harness.http2 import SETTINGS, WINDOW_UPDATE, Attacker, fields, frame, mess
 from harness.metrics import anon_bytes, metric
 
 FIXED_BYTES = 64 << 10
-RECEIVE_PERMITS = 64
 PAGE = b"GET /console/runbook.md HTTP/1.1\r\nHost: x\r\n\r\n"
 
 
@@ -94,17 +93,6 @@ def test_a_busy_user_is_autotuned(node):
             end = member_end(s)
             return min(end["rb"], end["tb"]) > 2 * FIXED_BYTES
         wait_until(has_grown, "the buffers are still fixed")
-
-
-@pytest.mark.native("lacks SO_BUF_LOCK")
-def test_idle_connections_return_scarce_permits(node):
-    with contextlib.ExitStack() as stack:
-        sockets = []
-        for _ in range(RECEIVE_PERMITS + 8):
-            sockets.append(stack.enter_context(connect(node.client_port)))
-            exchange(sockets[-1], put(1 << 20))
-        wait_until(lambda: sum(member_end(s)["rb"] > FIXED_BYTES for s in sockets)
-                   <= RECEIVE_PERMITS // 2, "idle connections keep their large buffers")
 
 
 @pytest.mark.parametrize("half_closes", [False, True])
