@@ -307,14 +307,13 @@ void peer_accept_on_ciphertext(struct wire_stream *s)
 
 void peer_accept_init(struct peer_net *net)
 {
-    struct io *io = net->options.io;
     list_init(&net->readers);
     list_init(&net->unidentified.open);
     map_init(&net->unidentified_by_source, net->by_id.seed,
              peer_unidentified_fds(net->options.unidentified_max));
     for (struct peer_pool_time *t = net->pool_time; t < net->pool_time + PEER_POOL_COUNT; t++) {
         t->net = net;
-        handshake_queue_init(&t->handshakes, io, net->by_id.seed);
+        handshake_queue_init(&t->handshakes, net->by_id.seed);
         list_init(&t->deferred);
         timer_init(&t->timer, on_decrypt_timer, t);
     }

@@ -58,26 +58,11 @@ void budget_init(struct budget *b, struct hash_seed seed)
     list_init(&b->detached);
     for (size_t i = 0; i < BUDGET_POOL_COUNT; i++) {
         list_init(&b->pools[i].accounts);
-        list_init(&b->pools[i].idle[false].principals);
-        list_init(&b->pools[i].idle[true].principals);
-        for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
-            list_init(&b->pools[i].queues[q].round_robin);
-            for (size_t level = 0; level <= RECENT_TIME_LEVEL_COUNT; level++)
-                list_init(&b->pools[i].queues[q].levels[level]);
-        }
+        for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++)
+            fair_flow_init(&b->pools[i].queues[q], NULL);
     }
     for (size_t tier = 0; tier < BUDGET_TIER_COUNT; tier++)
         map_init(&b->principals[tier], seed, SIZE_MAX);
-}
-
-static void forget_idle(struct budget *b, struct budget_idle *idle, size_t keep_count)
-{
-    for (; idle->count > keep_count; idle->count--) {
-        struct budget_principal *p =
-            LIST_ENTRY(list_pop_front(&idle->principals), struct budget_principal, idle_link);
-        map_remove(&b->principals[p->identity.tier], p->identity.id);
-        free(p);
-    }
 }
 
 void budget_done(struct budget *b)
@@ -85,10 +70,6 @@ void budget_done(struct budget *b)
     while (!list_is_empty(&b->detached)) {
         struct budget_detached *d = LIST_ENTRY(b->detached.next, struct budget_detached, link);
         budget_detached_release(d, d->amount);
-    }
-    for (size_t i = 0; i < BUDGET_POOL_COUNT; i++) {
-        forget_idle(b, &b->pools[i].idle[false], 0);
-        forget_idle(b, &b->pools[i].idle[true], 0);
     }
     for (size_t tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
         ASSERT(b->principals[tier].count == 0);
@@ -116,8 +97,6 @@ static struct budget_principal *principal_ref(struct budget *b, struct budget_id
 {
     struct budget_principal *p = map_get(&b->principals[identity.tier], identity.id);
     if (p) {
-        p->pool->idle[p->is_known_address].count -= !list_is_empty(&p->idle_link);
-        list_remove(&p->idle_link);
         p->account_count++;
         return p;
     }
@@ -133,40 +112,26 @@ static struct budget_principal *principal_ref(struct budget *b, struct budget_id
     p->pool = &b->pools[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
     p->budget = b;
     p->account_count = 1;
-    list_init(&p->idle_link);
-    for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
-        list_init(&p->queues[q]);
-        list_init(&p->queue_links[q]);
-        list_init(&p->level_links[q]);
-    }
+    for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++)
+        fair_flow_init(&p->queues[q], &p->pool->queues[q]);
     return p;
 }
 
-static void principal_retire_if_unused(struct budget *b, struct budget_principal *p)
+static void principal_free_if_unused(struct budget *b, struct budget_principal *p)
 {
-    if (p->account_count > 0 || p->detached_count > 0)
-        return;
-    struct budget_idle *idle = &p->pool->idle[p->is_known_address];
-    list_push_back(&idle->principals, &p->idle_link);
-    idle->count++;
-    forget_idle(b, idle, BUDGET_IDLE_MAX);
+    if (p->account_count == 0 && p->detached_count == 0)
+        free(map_remove(&b->principals[p->identity.tier], p->identity.id));
 }
 
 static void principal_unref(struct budget *b, struct budget_principal *p)
 {
     p->account_count--;
-    principal_retire_if_unused(b, p);
+    principal_free_if_unused(b, p);
 }
 
-/* Returns the pool's usage, counting each lower tier only up to its ceiling. Similarly, a quarter
- * of the anonymous pool is reserved for known addresses. */
+/* Returns the pool's usage, counting each lower tier only up to its ceiling. */
 static uint64_t used_seen_by(const struct budget_principal *p, enum budget_resource r)
 {
-    if (p->is_known_address) {
-        uint64_t others = p->pool->used[r] - p->pool->known_used[r];
-        uint64_t others_max = p->budget->ceilings[BUDGET_ANONYMOUS][r] / 4 * 3;
-        return p->pool->known_used[r] + (others < others_max ? others : others_max);
-    }
     uint64_t used = 0;
     for (enum budget_tier tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
         used += p->pool->tier_used[tier][r];
@@ -194,7 +159,6 @@ static void principal_charge(struct budget_principal *p, enum budget_resource r,
     p->pool->holders[r] += p->held[r] == 0 && amount > 0;
     p->pool->used[r] += amount;
     p->pool->tier_used[p->identity.tier][r] += amount;
-    p->pool->known_used[r] += p->is_known_address ? amount : 0;
     p->held[r] += amount;
 }
 
@@ -203,20 +167,7 @@ static void principal_release(struct budget_principal *p, enum budget_resource r
     p->held[r] -= amount;
     p->pool->used[r] -= amount;
     p->pool->tier_used[p->identity.tier][r] -= amount;
-    p->pool->known_used[r] -= p->is_known_address ? amount : 0;
     p->pool->holders[r] -= p->held[r] == 0 && amount > 0;
-}
-
-static void address_mark_known(struct budget *b, uint64_t address)
-{
-    struct budget_principal *p =
-        principal_ref(b, (struct budget_identity){ .tier = BUDGET_ANONYMOUS, .id = address });
-    if (!p)
-        return;
-    for (size_t r = 0; r < BUDGET_RESOURCE_COUNT && !p->is_known_address; r++)
-        p->pool->known_used[r] += p->held[r];
-    p->is_known_address = true;
-    principal_unref(b, p);
 }
 
 static void principal_charge_all(struct budget_principal *p, const struct budget_account *a)
@@ -242,8 +193,6 @@ bool budget_open(struct budget_account *a, struct budget *b, struct budget_ident
     if (!p)
         return false;
     *a = (struct budget_account){ .budget = b, .principal = p, .serial = b->accounts_opened++ };
-    for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++)
-        list_init(&a->queue_links[q]);
     list_push_back(&p->pool->accounts, &a->link);
     a->held[BUDGET_CONNECTIONS] = 1;
     principal_charge(p, BUDGET_CONNECTIONS, 1);
@@ -266,7 +215,7 @@ static void account_attach(struct budget_account *a, struct budget_principal *to
 {
     bool was_queued[BUDGET_QUEUE_COUNT];
     for (enum budget_queue q = 0; q < BUDGET_QUEUE_COUNT; q++) {
-        was_queued[q] = !list_is_empty(&a->queue_links[q]);
+        was_queued[q] = fair_is_queued(&a->queue_items[q]);
         budget_dequeue(a, q);
     }
     a->principal = to;
@@ -282,10 +231,6 @@ bool budget_move(struct budget_account *a, struct budget_identity identity)
     struct budget_principal *from = a->principal;
     if (from->identity.tier == identity.tier && from->identity.id == identity.id)
         return true;
-    /* Only a name proves that credentials were verified. A nameless principal is an address, even
-     * in a higher tier (authentication is disabled, or its state is not known yet). */
-    if (from->identity.name.size == 0 && identity.name.size > 0)
-        address_mark_known(a->budget, from->identity.id);
     struct budget_principal *to = principal_ref(a->budget, identity);
     if (!to)
         return false;
@@ -386,7 +331,7 @@ void budget_detached_release(struct budget_detached *d, uint64_t amount)
     list_remove(&d->link);
     d->principal = NULL;
     p->detached_count--;
-    principal_retire_if_unused(d->budget, p);
+    principal_free_if_unused(d->budget, p);
 }
 
 /* ---- eviction ---- */
@@ -396,8 +341,6 @@ void budget_detached_release(struct budget_detached *d, uint64_t amount)
 static bool is_candidate(const struct budget_account *a, enum budget_resource r)
 {
     const struct budget_principal *p = a->principal;
-    if (p->is_known_address && 2 * p->pool->known_used[r] < p->pool->used[r])
-        return false;
     return a->held[r] > 0 && 2 * p->held[r] * p->pool->holders[r] >= p->pool->used[r] &&
            2 * a->held[r] * p->account_count >= p->held[r];
 }
@@ -434,114 +377,22 @@ struct budget_account *budget_victim(struct budget *b, enum budget_resource r)
 
 /* ---- queues ---- */
 
-/* Level 0 is reserved for known addresses. */
-static struct list *level_of(const struct budget *b, struct budget_principal *p,
-                             enum budget_queue q)
-{
-    uint64_t light_us = (uint64_t)BUDGET_LIGHT_US
-                        << (p->is_known_address ? BUDGET_KNOWN_ADDRESS_LEVELS : 0);
-    unsigned level = recent_time_level(p->used, b->epoch, light_us);
-    return &p->pool->queues[q].levels[p->is_known_address && level == 0 ? 0 : 1 + level];
-}
-
-static void principal_dequeue(struct budget_principal *p, enum budget_queue q)
-{
-    list_remove(&p->queue_links[q]);
-    list_remove(&p->level_links[q]);
-}
-
-static void principal_enqueue(struct budget *b, struct budget_principal *p, enum budget_queue q)
-{
-    struct budget_waiting *w = &p->pool->queues[q];
-    if (list_is_empty(&w->round_robin))
-        w->lead_us = 0;
-    list_push_back(&w->round_robin, &p->queue_links[q]);
-    list_push_back(level_of(b, p, q), &p->level_links[q]);
-}
-
-static void age(struct budget *b, uint64_t epoch)
-{
-    for (uint64_t i = 0; i < epoch - b->epoch && i < RECENT_TIME_LEVEL_COUNT; i++) {
-        for (size_t pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
-            for (size_t q = 0; q < BUDGET_QUEUE_COUNT; q++) {
-                struct list *levels = b->pools[pool].queues[q].levels;
-                for (size_t level = 2; level <= RECENT_TIME_LEVEL_COUNT; level++)
-                    list_splice_back(&levels[level - 1], &levels[level]);
-            }
-        }
-    }
-    b->epoch = epoch;
-}
-
-void budget_spend(struct budget *b, struct budget_identity identity, enum budget_queue q,
-                  uint64_t spent_us, uint64_t now_ms)
-{
-    struct budget_principal *p = map_get(&b->principals[identity.tier], identity.id);
-    if (!p)
-        return;
-    age(b, now_ms / BUDGET_HALF_LIFE_MS);
-    recent_time_add(&p->used, b->epoch, spent_us);
-    struct budget_waiting *w = &p->pool->queues[q];
-    w->lead_us += w->is_by_level ? -(int64_t)spent_us : (int64_t)spent_us;
-    if (list_is_empty(&p->level_links[q]))
-        return;
-    list_move_back(level_of(b, p, q), &p->level_links[q]);
-}
-
 void budget_enqueue(struct budget_account *a, enum budget_queue q, enum budget_position position)
 {
-    struct budget_principal *p = a->principal;
-    if (!list_is_empty(&a->queue_links[q]))
+    if (fair_is_queued(&a->queue_items[q]))
         return;
-    if (list_is_empty(&p->queues[q]))
-        principal_enqueue(a->budget, p, q);
+    fair_push(&a->principal->queues[q], &a->queue_items[q]);
     if (position == BUDGET_FRONT)
-        list_push_front(&p->queues[q], &a->queue_links[q]);
-    else
-        list_push_back(&p->queues[q], &a->queue_links[q]);
+        fair_promote(&a->queue_items[q]);
 }
 
 void budget_dequeue(struct budget_account *a, enum budget_queue q)
 {
-    struct budget_principal *p = a->principal;
-    list_remove(&a->queue_links[q]);
-    if (list_is_empty(&p->queues[q]))
-        principal_dequeue(p, q);
-}
-
-static struct budget_principal *principal_next(struct budget_waiting *w, enum budget_queue q)
-{
-    w->is_by_level = w->lead_us > 0;
-    if (!w->is_by_level)
-        return LIST_ENTRY(w->round_robin.next - q, struct budget_principal, queue_links);
-    struct list *level = w->levels;
-    while (list_is_empty(level))
-        level++;
-    return LIST_ENTRY(level->next - q, struct budget_principal, level_links);
+    fair_remove(&a->queue_items[q]);
 }
 
 struct budget_account *budget_next(struct budget *b, enum budget_pool_id pool, enum budget_queue q)
 {
-    if (!budget_has_queued(b, pool, q))
-        return NULL;
-    struct budget_principal *p = principal_next(&b->pools[pool].queues[q], q);
-    principal_dequeue(p, q);
-    principal_enqueue(b, p, q);
-    struct budget_account *a =
-        LIST_ENTRY(p->queues[q].next - q, struct budget_account, queue_links);
-    budget_dequeue(a, q);
-    return a;
-}
-
-void budget_skip(struct budget_account *a, enum budget_queue q, struct list *skipped)
-{
-    budget_enqueue(a, q, BUDGET_FRONT);
-    principal_dequeue(a->principal, q);
-    list_push_back(skipped, &a->principal->queue_links[q]);
-}
-
-void budget_unskip(struct budget *b, enum budget_queue q, struct list *skipped)
-{
-    for (struct list *link; (link = list_pop_front(skipped));)
-        principal_enqueue(b, LIST_ENTRY(link - q, struct budget_principal, queue_links), q);
+    struct fair_node *item = fair_pop(&b->pools[pool].queues[q]);
+    return item ? LIST_ENTRY(item - q, struct budget_account, queue_items) : NULL;
 }

@@ -11,28 +11,16 @@
  * Anonymous principals draw on a small pool of their own. Rejecting them when it is full would let
  * an attacker block all logins, so the owner evicts connections instead (budget_victim).
  *
- * Owner:    the caller, which embeds the budget and the accounts. A principal with no accounts or
- *           detached charges is idle, but is kept so that reconnecting does not clear its history.
+ * Owner:    the caller, which embeds the budget and the accounts.
  * Thread:   the event loop.
- * Bounds:   struct budget_limit. There is at most one principal per account or detached charge,
- *           plus the BUDGET_IDLE_MAX most recently idle ones in each pool and as many idle known
- *           addresses. */
+ * Bounds:   struct budget_limit. There is at most one principal per account or detached charge. */
 #ifndef RPC_WIRE_BUDGET_H
 #define RPC_WIRE_BUDGET_H
 
 #include "base/assert.h"
+#include "base/fair_queue.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "rpc/wire/recent_time.h"
-
-enum {
-    BUDGET_IDLE_MAX = 8192,
-    /* Longer than it takes to serve a few hundred expensive requests. */
-    BUDGET_HALF_LIFE_MS = 60 * 1000,
-    BUDGET_LIGHT_US = 1000,
-    /* A known address has top priority until it has used BUDGET_LIGHT_US << this much time. */
-    BUDGET_KNOWN_ADDRESS_LEVELS = 12,
-};
 
 enum budget_resource {
     BUDGET_CONNECTIONS,
@@ -80,28 +68,12 @@ struct budget_limit {
     uint64_t anonymous_max; /* in addition to `max` */
 };
 
-/* Every waiting principal is on `round_robin` and on one of the levels. */
-struct budget_waiting {
-    struct list round_robin;
-    struct list levels[1 + RECENT_TIME_LEVEL_COUNT];
-    int64_t lead_us;  /* time served round-robin minus time served by level */
-    bool is_by_level; /* how the last principal was chosen */
-};
-
-struct budget_idle {
-    struct list principals; /* oldest first */
-    size_t count;
-};
-
 struct budget_pool {
     uint64_t used[BUDGET_RESOURCE_COUNT];
     uint64_t tier_used[BUDGET_TIER_COUNT][BUDGET_RESOURCE_COUNT];
-    uint64_t known_used[BUDGET_RESOURCE_COUNT]; /* the portion held by known addresses */
-    uint32_t holders[BUDGET_RESOURCE_COUNT];    /* number of principals holding any */
+    uint32_t holders[BUDGET_RESOURCE_COUNT]; /* number of principals holding any */
     struct list accounts;
-    struct budget_waiting queues[BUDGET_QUEUE_COUNT];
-    /* indexed by is_known_address, so a flood cannot displace known addresses */
-    struct budget_idle idle[2];
+    struct fair_node queues[BUDGET_QUEUE_COUNT]; /* of principals */
 };
 
 struct budget {
@@ -110,7 +82,6 @@ struct budget {
     struct map principals[BUDGET_TIER_COUNT];
     struct list detached; /* struct budget_detached */
     uint64_t accounts_opened;
-    uint64_t epoch; /* in half-lives */
 };
 
 struct budget_principal {
@@ -119,14 +90,8 @@ struct budget_principal {
     const struct budget *budget;
     uint32_t account_count;
     uint32_t detached_count;
-    bool is_known_address; /* an anonymous address from which a client has authenticated */
-    uint64_t resume_ms;    /* input is throttled until this time (conn_input.c) */
     uint64_t held[BUDGET_RESOURCE_COUNT];
-    struct list queues[BUDGET_QUEUE_COUNT]; /* of accounts */
-    struct list queue_links[BUDGET_QUEUE_COUNT];
-    struct list level_links[BUDGET_QUEUE_COUNT];
-    struct list idle_link;
-    struct recent_time used; /* event loop time */
+    struct fair_node queues[BUDGET_QUEUE_COUNT]; /* of accounts */
 };
 
 struct budget_account {
@@ -135,7 +100,7 @@ struct budget_account {
     uint64_t serial;                    /* lower is older */
     uint64_t held[BUDGET_RESOURCE_COUNT];
     struct list link; /* in the pool's accounts */
-    struct list queue_links[BUDGET_QUEUE_COUNT];
+    struct fair_node queue_items[BUDGET_QUEUE_COUNT];
 };
 
 /* A charge for work that outlives its call, and possibly its connection. Empty when zeroed. */
@@ -205,8 +170,8 @@ bool budget_is_heavy(const struct budget_account *a, enum budget_resource r);
 
 /* Picks an anonymous account to evict in order to reclaim the resource, or returns NULL if none
  * holds any. It samples the accounts of the heavier addresses and picks the largest holder, or the
- * oldest in a tie. Known addresses are exempt while they hold less than half in total. As in Redis,
- * sampling keeps the cost independent of the number of connections. */
+ * oldest in a tie. As in Redis, sampling keeps the cost independent of the number of connections.
+ */
 struct budget_account *budget_victim(struct budget *b, enum budget_resource r);
 
 /* ---- detached charges ---- */
@@ -220,19 +185,7 @@ void budget_detach(struct budget_detached *d, struct budget_account *a, enum bud
  * budget_done. */
 void budget_detached_release(struct budget_detached *d, uint64_t amount);
 
-/* ---- fair queues ----
- *
- * Half of a queue's time goes to the principal with the least recent usage, so light principals do
- * not wait for heavy ones. The other half is served round-robin, so heavy principals never starve.
- * A queue whose time is not reported to budget_spend is purely round-robin. Within a principal,
- * accounts are served round-robin.
- *
- * An attacker's fresh address has no recent usage either. Known addresses therefore come first,
- * since an address becomes known only by presenting valid credentials. */
-
-/* Records time spent on this queue's kind of work, whether or not the work was queued. */
-void budget_spend(struct budget *b, struct budget_identity identity, enum budget_queue q,
-                  uint64_t spent_us, uint64_t now_ms);
+/* ---- queues: round-robin by principal, and then by account ---- */
 
 enum budget_position { BUDGET_BACK, BUDGET_FRONT };
 
@@ -245,21 +198,16 @@ void budget_dequeue(struct budget_account *a, enum budget_queue q);
 /* Dequeues the next account. Returns NULL if the queue is empty. */
 struct budget_account *budget_next(struct budget *b, enum budget_pool_id pool, enum budget_queue q);
 
-/* Requeues an account returned by budget_next, and moves its principal from the queue to the
- * caller's `skipped` list. budget_unskip returns those principals to the queue. */
-void budget_skip(struct budget_account *a, enum budget_queue q, struct list *skipped);
-void budget_unskip(struct budget *b, enum budget_queue q, struct list *skipped);
-
 static inline bool budget_has_queued(const struct budget *b, enum budget_pool_id pool,
                                      enum budget_queue q)
 {
-    return !list_is_empty(&b->pools[pool].queues[q].round_robin);
+    return b->pools[pool].queues[q].item_count > 0;
 }
 
 /* Returns whether any account of the same principal is queued. */
 static inline bool budget_principal_is_queued(const struct budget_account *a, enum budget_queue q)
 {
-    return !list_is_empty(&a->principal->queues[q]);
+    return a->principal->queues[q].item_count > 0;
 }
 
 #endif

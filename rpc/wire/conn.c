@@ -448,11 +448,9 @@ void conn_set_init(struct conn_set *set, const struct conn_options *options)
     list_init(&set->dirty);
     list_init(&set->dead);
     list_init(&set->throttled);
-    list_init(&set->cpu_throttled);
     timer_init(&set->backlog_timer, conn_set_on_backlog_timer, set);
     struct hash_seed seed = hash_seed_random(options->io);
-    handshake_queue_init(&set->handshakes[false], options->io, seed);
-    handshake_queue_init(&set->handshakes[true], options->io, seed);
+    handshake_queue_init(&set->handshakes, seed);
     budget_init(&set->budget, seed);
     budget_set_limit(&set->budget, BUDGET_HANDSHAKES,
                      (struct budget_limit){ .anonymous_max = 2 * CONN_HANDSHAKES_MAX });
@@ -469,8 +467,7 @@ void conn_set_done(struct conn_set *set)
 {
     ASSERT(set->count == 0);
     io_timer_cancel(set->options.io, &set->backlog_timer);
-    handshake_queue_done(&set->handshakes[false]);
-    handshake_queue_done(&set->handshakes[true]);
+    handshake_queue_done(&set->handshakes);
     budget_done(&set->budget);
     while (set->spare) {
         struct conn_spare *next = set->spare->next;
@@ -545,16 +542,14 @@ void conn_set_reassign(struct conn_set *set,
 }
 
 /* Eviction starts when 1/16 of the set is free, but releases descriptors only in a later turn. A
- * flood that outruns it may use a third of that margin. The second third is reserved for light
- * addresses, and the last for known ones. */
+ * flood that outruns it may use a third of that margin. The rest is reserved for addresses that
+ * hold fewer connections than the average. */
 static size_t count_max_for(const struct conn_set *set, const struct budget_account *a)
 {
     size_t max = set->options.count_max;
     if (a->principal->identity.tier == BUDGET_CONTROL)
         return max + CONN_CONTROL_MAX;
-    if (a->principal->is_known_address)
-        return max;
-    return max - (budget_is_heavy(a, BUDGET_CONNECTIONS) ? max / 24 : max / 48);
+    return budget_is_heavy(a, BUDGET_CONNECTIONS) ? max - max / 24 : max;
 }
 
 static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *filter,
@@ -579,8 +574,7 @@ static struct conn *conn_new(struct conn_set *set, int fd, struct wire_filter *f
         free(c);
         return NULL;
     }
-    wire_schedule(&c->stream, &set->handshakes[conn_account(c)->principal->is_known_address],
-                  source);
+    wire_schedule(&c->stream, &set->handshakes, source);
     c->stream.remote = &c->remote.addr;
     c->stream.on_memory = on_memory;
     c->stream.on_ciphertext = conn_on_ciphertext;

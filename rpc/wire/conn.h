@@ -132,15 +132,13 @@ struct conn_pool_time {
 struct conn_set {
     struct conn_options options;
     struct budget budget; /* the owner sets the limits for what its sessions charge */
-    struct handshake_queue handshakes[2]; /* indexed by budget_principal.is_known_address */
+    struct handshake_queue handshakes;
     struct conn_pool_time times[BUDGET_POOL_COUNT];
     uint64_t yield_us; /* deadline for the current chunk of input */
     bool is_chunk_anonymous;
     uint64_t cpu_us;      /* a recent reading of the loop's CPU time */
     uint64_t cpu_read_us; /* when it was taken */
     struct timer backlog_timer;
-    struct list cpu_throttled; /* authenticated principals with a backlog and a resume_ms */
-    uint64_t cpu_resume_ms;    /* their earliest resume_ms */
     struct list all;
     struct list dirty;
     struct list dead;

@@ -172,8 +172,8 @@ static bool takes_input(const struct conn *c)
     return !c->ending && !c->paused && !c->suspended;
 }
 
-/* One handler can run far longer than the quantum. The responsible client is then throttled for an
- * equal time, so it gets at most half of the loop. io_now_ms is still the start of the turn. */
+/* One handler can run far longer than the quantum. Anonymous clients are then throttled for an
+ * equal time, so they get at most half of the loop. io_now_ms is still the start of the turn. */
 static uint64_t cpu_throttle_end(const struct conn_set *set, const struct conn_pool_time *used)
 {
     return io_now_ms(set->options.io) + (2 * used->spent_us - used->descheduled_us) / 1000;
@@ -200,34 +200,23 @@ static uint64_t descheduled_us(const struct conn_set *set, uint64_t spent_us)
     return spent_us > ran_us ? spent_us - ran_us : 0;
 }
 
-/* Charges the time to `payer`. If this chunk identified the connection, its new principal is
- * charged too; otherwise a user could evade every limit by opening new connections. */
-static void time_charge(struct conn *c, struct budget_identity payer, uint64_t spent_us)
+static void time_charge(struct conn *c, enum budget_pool_id pool, uint64_t spent_us)
 {
-    struct budget *b = &c->set->budget;
-    struct budget_principal *p = conn_account(c)->principal;
-    bool is_anonymous = payer.tier == BUDGET_ANONYMOUS;
-    struct conn_pool_time *used =
-        &c->set->times[is_anonymous ? BUDGET_POOL_ANONYMOUS : BUDGET_POOL_AUTHENTICATED];
-    /* Otherwise thousands of connections could flood the loop with tiny receives for free. */
-    used->spent_us += is_anonymous ? (uint64_t)c->unserved_receives * CONN_RECEIVE_US : 0;
-    c->unserved_receives = 0;
-    uint64_t ran_us = spent_us - descheduled_us(c->set, spent_us);
+    struct conn_pool_time *used = &c->set->times[pool];
     used->spent_us += spent_us;
-    used->descheduled_us += spent_us - ran_us;
-    budget_spend(b, payer, BUDGET_QUEUE_INPUT, ran_us, conn_now_ms(c));
-    if (p->identity.tier != payer.tier || p->identity.id != payer.id)
-        budget_spend(b, p->identity, BUDGET_QUEUE_INPUT, ran_us, conn_now_ms(c));
-    if (spent_us > 2 * CONN_AUTHENTICATED_US && pool_of(c) == BUDGET_POOL_AUTHENTICATED &&
-        p->pool->holders[BUDGET_CONNECTIONS] > 1)
-        p->resume_ms = cpu_throttle_end(c->set, used);
+    if (pool == BUDGET_POOL_ANONYMOUS) {
+        /* Otherwise thousands of connections could flood the loop with tiny receives for free. */
+        used->spent_us += (uint64_t)c->unserved_receives * CONN_RECEIVE_US;
+        used->descheduled_us += descheduled_us(c->set, spent_us);
+    }
+    c->unserved_receives = 0;
 }
 
 void conn_usage_charge_time(struct conn_usage *usage, uint64_t spent_us)
 {
     struct conn *c = LIST_ENTRY(usage, struct conn, usage);
     if (!c->ending)
-        time_charge(c, usage->account.principal->identity, spent_us);
+        time_charge(c, pool_of(c), spent_us);
 }
 
 void conn_on_read_time(struct wire_stream *s, uint64_t spent_us)
@@ -235,12 +224,6 @@ void conn_on_read_time(struct wire_stream *s, uint64_t spent_us)
     struct conn *c = LIST_ENTRY(s, struct conn, stream);
     c->decrypt_us += spent_us;
     conn_usage_charge_time(&c->usage, spent_us);
-}
-
-static bool is_cpu_throttled(const struct conn *c)
-{
-    uint64_t resume_ms = c->usage.account.principal->resume_ms;
-    return resume_ms != 0 && resume_ms > conn_now_ms(c);
 }
 
 /* A new client may have to wait one slice for each of thousands of anonymous addresses, so their
@@ -257,11 +240,11 @@ static uint64_t slice_us(const struct conn *c, uint64_t until_us)
 static size_t process_chunk(struct conn *c, struct slice bytes, uint64_t until_us)
 {
     struct io *io = c->set->options.io;
-    struct budget_identity payer = conn_account(c)->principal->identity;
+    enum budget_pool_id pool = pool_of(c); /* the chunk may identify the client */
     uint64_t start_us = io->ops->now_us(io);
     cpu_sample(c->set, start_us);
     c->set->yield_us = start_us + slice_us(c, until_us);
-    c->set->is_chunk_anonymous = payer.tier == BUDGET_ANONYMOUS;
+    c->set->is_chunk_anonymous = pool == BUDGET_POOL_ANONYMOUS;
     if (bytes.size > CONN_CHUNK_BYTES)
         bytes.size = CONN_CHUNK_BYTES;
     size_t taken = bytes.size;
@@ -270,7 +253,7 @@ static size_t process_chunk(struct conn *c, struct slice bytes, uint64_t until_u
     if (c->session && !c->ending && c->linger_ms == 0)
         taken = c->set->options.events->bytes(c, bytes);
     c->processed_bytes += taken;
-    time_charge(c, payer, io->ops->now_us(io) - start_us);
+    time_charge(c, pool, io->ops->now_us(io) - start_us);
     conn_mark_dirty(c);
     return taken;
 }
@@ -289,7 +272,7 @@ static void backlog_enqueue(struct conn *c)
 static void backlog_wake(struct conn_set *set)
 {
     struct io *io = set->options.io;
-    uint64_t at_ms = list_is_empty(&set->cpu_throttled) ? UINT64_MAX : set->cpu_resume_ms;
+    uint64_t at_ms = UINT64_MAX;
     for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
         if (budget_has_queued(&set->budget, pool, BUDGET_QUEUE_INPUT) &&
             set->times[pool].resume_ms < at_ms)
@@ -333,8 +316,7 @@ static bool backlog_decrypt(struct conn *c, uint64_t until_us)
     enum budget_pool_id pool = pool_of(c);
     for (int i = 0; i < RECORD_CHUNKS && c->backlog.size == 0 && has_backlog(c); i++) {
         wire_decrypt(&c->stream);
-        if (!takes_input(c) || pool_of(c) != pool || !has_time(c->set, pool, until_us) ||
-            is_cpu_throttled(c))
+        if (!takes_input(c) || pool_of(c) != pool || !has_time(c->set, pool, until_us))
             return false;
     }
     return c->backlog.size > 0;
@@ -342,15 +324,8 @@ static bool backlog_decrypt(struct conn *c, uint64_t until_us)
 
 static void backlog_process_chunk(struct conn *c, uint64_t until_us)
 {
-    struct budget_account *account = conn_account(c);
     if (!takes_input(c))
         return;
-    if (is_cpu_throttled(c)) {
-        budget_skip(account, BUDGET_QUEUE_INPUT, &c->set->cpu_throttled);
-        if (account->principal->resume_ms < c->set->cpu_resume_ms)
-            c->set->cpu_resume_ms = account->principal->resume_ms;
-        return;
-    }
     if (backlog_decrypt(c, until_us))
         c->backlog_done_bytes += process_chunk(c, backlog_of(c), until_us);
     if (c->ending)
@@ -369,8 +344,6 @@ static void backlog_process_chunk(struct conn *c, uint64_t until_us)
 void conn_set_on_backlog_timer(void *owner)
 {
     struct conn_set *set = owner;
-    budget_unskip(&set->budget, BUDGET_QUEUE_INPUT, &set->cpu_throttled);
-    set->cpu_resume_ms = UINT64_MAX;
     for (enum budget_pool_id pool = 0; pool < BUDGET_POOL_COUNT; pool++) {
         uint64_t until_us = set->times[pool].spent_us + quantum_us(pool);
         struct budget_account *account;
@@ -396,7 +369,7 @@ static bool may_process_now(const struct conn *c)
 {
     enum budget_pool_id pool = pool_of(c);
     return !conn_is_contended(c) && c->backlog.size == 0 &&
-           has_time(c->set, pool, quantum_us(pool)) && !is_cpu_throttled(c) &&
+           has_time(c->set, pool, quantum_us(pool)) &&
            !budget_principal_is_queued(&c->usage.account, BUDGET_QUEUE_INPUT);
 }
 
@@ -411,7 +384,7 @@ void conn_on_ciphertext(struct wire_stream *s)
     if (!wire_has_ciphertext(s) || !takes_input(c))
         return;
     c->set->options.counters->deferred +=
-        list_is_empty(&conn_account(c)->queue_links[BUDGET_QUEUE_INPUT]);
+        !fair_is_queued(&conn_account(c)->queue_items[BUDGET_QUEUE_INPUT]);
     backlog_schedule(c);
 }
 

@@ -24,10 +24,9 @@ struct wire_filtered {
     struct handshake_step step;
     struct io_job job;
     bool is_queued;          /* the step is waiting in the queue */
-    bool has_job;            /* the job owns `state` and the next four fields */
+    bool has_job;            /* the job owns `state` and the next three fields */
     struct buffer job_input; /* consumed up to job_done_bytes */
     size_t job_done_bytes;
-    uint64_t job_cpu_us;
     enum wire_handshake handshake_result;
     atomic_bool is_abandoned; /* shut down: the input is no longer needed */
 
@@ -355,8 +354,6 @@ static void handshake_run(struct io_job *job)
 {
     struct wire_filtered *f = LIST_ENTRY(job, struct wire_filtered, job);
     const struct wire_filter_ops *ops = f->filter->ops;
-    struct io *io = f->stream->io;
-    uint64_t start_us = f->queue ? io->ops->cpu_us(io) : 0;
     f->handshake_result = WIRE_HANDSHAKE_PENDING;
     while (f->handshake_result == WIRE_HANDSHAKE_PENDING && !atomic_load(&f->is_abandoned)) {
         struct slice chunk = chunk_of(&f->job_input, f->job_done_bytes);
@@ -366,7 +363,6 @@ static void handshake_run(struct io_job *job)
         if (f->job_done_bytes == f->job_input.size)
             break;
     }
-    f->job_cpu_us = f->queue ? io->ops->cpu_us(io) - start_us : 0;
 }
 
 static void on_revoked(void *owner)
@@ -396,7 +392,7 @@ static void handshake_finish(struct io_job *job)
     f->has_begun = true;
     f->is_established = f->handshake_result == WIRE_HANDSHAKE_DONE;
     if (f->queue)
-        handshake_queue_finish(f->queue, &f->step, f->job_cpu_us, f->is_established);
+        handshake_queue_finish(f->queue);
     job_input_return(f);
     report_memory(f);
     if (f->handshake_result != WIRE_HANDSHAKE_PENDING)
@@ -578,7 +574,7 @@ void wire_shutdown(struct wire_stream *s)
     if (f->has_job)
         return;
     if (f->is_queued)
-        handshake_queue_withdraw(f->queue, &f->step);
+        handshake_queue_withdraw(&f->step);
     f->is_queued = false;
     if (!f->is_established) {
         f->filter->ops->close(f->state);

@@ -504,24 +504,6 @@ Test(grpc_hostile, a_connection_without_a_user_follows_the_auth_state)
     cr_assert_eq(counters->connections.evicted, 0);
 }
 
-Test(grpc_hostile, the_first_request_of_a_user_is_not_charged_to_its_address)
-{
-    static struct io_ops ops;
-    ops = *net.io.ops;
-    ops.now_us = slow_now_us;
-    net.io.ops = &ops;
-    server->options.identify = identify_anonymous;
-    client_open(); /* keeps the address's principal alive */
-    struct conn *idle = LIST_ENTRY(server->conns.all.next, struct conn, link);
-    struct client c = client_open();
-    server->options.identify = ann;
-    ann_tier = BUDGET_USER;
-    cr_assert(fake_net_deliver(&net, c.fd, BYTES(REQUEST("\1"))));
-    cr_assert_eq(served, 1);
-    cr_assert(conn_account(idle)->principal->is_known_address);
-    cr_assert_eq(conn_account(idle)->principal->used.us, 0);
-}
-
 Test(grpc_hostile, a_connection_loses_its_tier_with_its_user)
 {
     server->options.identify = ann;

@@ -66,15 +66,6 @@ Test(budget, overcommit_takes_nothing_from_higher_tiers)
     cr_assert_gt(exhaust(account(BUDGET_CONTROL, 1)), CALLS / 256);
 }
 
-Test(budget, overcommit_leaves_a_reserve_for_known_addresses)
-{
-    struct budget_identity ann = { .tier = BUDGET_USER, .id = 7, .name = slice_of_text("ann") };
-    cr_assert(budget_move(account(BUDGET_ANONYMOUS, 1), ann));
-    budget_adjust(account(BUDGET_ANONYMOUS, 2), BUDGET_CALLS, &(uint64_t){ 0 }, 2 * CALLS);
-    cr_assert_eq(exhaust(account(BUDGET_ANONYMOUS, 3)), 0);
-    cr_assert_gt(exhaust(account(BUDGET_ANONYMOUS, 1)), CALLS / 16);
-}
-
 Test(budget, each_tier_has_a_reserve_that_lower_tiers_cannot_use)
 {
     for (enum budget_tier tier = 0; tier < BUDGET_TIER_COUNT; tier++) {
@@ -182,91 +173,12 @@ Test(budget, threads_are_left_for_other_users_root_and_the_control_socket)
         budget_release(&accounts[i], BUDGET_LONG_READS, accounts[i].held[BUDGET_LONG_READS]);
 }
 
-static void spend(uint64_t address, uint64_t us)
+Test(budget, a_principal_is_freed_with_its_last_account)
 {
-    budget_spend(&budget, (struct budget_identity){ .id = address }, BUDGET_QUEUE_INPUT, us, 0);
-}
-
-/* Serves the next account and returns its address. */
-static uint64_t serve(uint64_t us)
-{
-    struct budget_account *a = budget_next(&budget, BUDGET_POOL_ANONYMOUS, BUDGET_QUEUE_INPUT);
-    spend(a->principal->identity.id, us);
-    return a->principal->identity.id;
-}
-
-Test(budget, a_light_address_overtakes_heavy_ones_that_have_reconnected)
-{
-    enum { ATTACKERS = 200, COSTLY_US = 40 * 1000 };
-    for (uint64_t id = 1; id <= ATTACKERS; id++) {
-        struct budget_account closed;
-        cr_assert(budget_open(&closed, &budget, (struct budget_identity){ .id = id }));
-        spend(id, COSTLY_US);
-        budget_close(&closed);
-    }
-    for (uint64_t id = 1; id <= ATTACKERS; id++) {
-        budget_enqueue(account(BUDGET_ANONYMOUS, id), BUDGET_QUEUE_INPUT, BUDGET_FRONT);
-        for (int i = 0; id == ATTACKERS / 2 && i < 10; i++)
-            budget_enqueue(account(BUDGET_ANONYMOUS, 0), BUDGET_QUEUE_INPUT, BUDGET_BACK);
-    }
-    cr_assert_eq(serve(COSTLY_US), 1);
-    for (int i = 0; i < 10; i++)
-        cr_assert_eq(serve(100), 0);
-}
-
-Test(budget, a_known_address_overtakes_any_number_of_new_ones)
-{
-    struct budget_identity user = { .tier = BUDGET_USER, .id = 1, .name = slice_of_text("ann") };
-    cr_assert(budget_move(account(BUDGET_ANONYMOUS, 0), user));
-    spend(0, 100 * 1000);
-    for (uint64_t id = 1000; id < 1000 + 2 * BUDGET_IDLE_MAX; id++) {
-        struct budget_account closed;
-        cr_assert(budget_open(&closed, &budget, (struct budget_identity){ .id = id }));
-        budget_close(&closed);
-    }
-    for (uint64_t id = 1; id <= 200; id++)
-        budget_enqueue(account(BUDGET_ANONYMOUS, id), BUDGET_QUEUE_INPUT, BUDGET_FRONT);
-    budget_enqueue(account(BUDGET_ANONYMOUS, 0), BUDGET_QUEUE_INPUT, BUDGET_FRONT);
-    cr_assert_eq(serve(100), 1);
-    cr_assert_eq(serve(100), 0);
-}
-
-Test(budget, a_busy_address_is_not_starved_by_new_ones)
-{
-    struct budget_account *busy = account(BUDGET_ANONYMOUS, 0);
-    spend(0, 1000 * 1000);
-    budget_enqueue(account(BUDGET_ANONYMOUS, 1), BUDGET_QUEUE_INPUT, BUDGET_BACK);
-    budget_enqueue(busy, BUDGET_QUEUE_INPUT, BUDGET_BACK);
-    for (uint64_t id = 2; id < 100; id++)
-        budget_enqueue(account(BUDGET_ANONYMOUS, id), BUDGET_QUEUE_INPUT, BUDGET_FRONT);
-    cr_assert_eq(serve(1000), 1);
-    cr_assert_eq(serve(1000), 2);
-    cr_assert_eq(serve(1000), 0);
-}
-
-Test(budget, idle_principals_are_bounded)
-{
-    for (uint64_t id = 0; id < 2 * BUDGET_IDLE_MAX; id++) {
-        struct budget_account closed;
-        cr_assert(budget_open(&closed, &budget, (struct budget_identity){ .id = id }));
-        budget_close(&closed);
-    }
-    cr_assert_eq(budget.principals[BUDGET_ANONYMOUS].count, BUDGET_IDLE_MAX);
-}
-
-Test(budget, a_known_address_is_evicted_last_unless_it_holds_half)
-{
-    enum { OWN = 20 };
-    struct budget_principal *known = account(BUDGET_ANONYMOUS, 0)->principal;
-    for (int i = 1; i < OWN; i++)
-        account(BUDGET_ANONYMOUS, 0);
-    struct budget_identity user = { .tier = BUDGET_USER, .id = 1, .name = slice_of_text("ann") };
-    cr_assert(budget_move(account(BUDGET_ANONYMOUS, 0), user));
-    for (uint64_t id = 1; id <= OWN + 1; id++)
-        account(BUDGET_ANONYMOUS, id);
-    for (int i = 0; i < 100; i++)
-        cr_assert_neq(budget_victim(&budget, BUDGET_CONNECTIONS)->principal, known);
-    for (int i = 0; i < 4 * OWN; i++)
-        account(BUDGET_ANONYMOUS, 0);
-    cr_assert_eq(budget_victim(&budget, BUDGET_CONNECTIONS)->principal, known);
+    struct budget_account closed;
+    cr_assert(budget_open(&closed, &budget, (struct budget_identity){ .id = 1 }));
+    budget_enqueue(&closed, BUDGET_QUEUE_INPUT, BUDGET_BACK);
+    budget_close(&closed);
+    cr_assert_eq(budget.principals[BUDGET_ANONYMOUS].count, 0);
+    cr_assert_null(budget_next(&budget, BUDGET_POOL_ANONYMOUS, BUDGET_QUEUE_INPUT));
 }

@@ -191,15 +191,6 @@ Test(conn_input, anonymous_callers_back_off_for_as_long_as_they_ran)
     cr_assert_eq(backoff_ms_after("GET !"), LONG_MS);
 }
 
-Test(conn_input, a_user_backs_off_for_as_long_as_it_ran_if_there_are_others)
-{
-    send_on(fake_net_connect(&net), slice_of_text("GET "));
-    struct conn *other = LIST_ENTRY(conns.all.next, struct conn, link);
-    cr_assert(
-        budget_move(conn_account(other), (struct budget_identity){ .tier = BUDGET_USER, .id = 2 }));
-    cr_assert_eq(backoff_ms_after("PUT !"), LONG_MS);
-}
-
 Test(conn_input, a_process_pause_causes_no_long_backoff)
 {
     cr_assert_eq(backoff_ms_after("GET ?"), 100);
@@ -273,27 +264,6 @@ Test(conn_input, tiny_receives_use_up_the_anonymous_time_and_then_pause)
     turn(0);
     turn(10);
     cr_assert(net.streams[fd].recv && !net.streams[fd].recv_cancelled);
-}
-
-static size_t jobs_count(void)
-{
-    size_t count = 0;
-    for (const struct list *at = jobs.next; at != &jobs; at = at->next)
-        count++;
-    return count;
-}
-
-Test(conn_input, a_handshake_from_a_known_address_skips_the_queue)
-{
-    int user = fake_net_connect(&net);
-    use_slow_filter();
-    for (int i = 0; i < 2 * HANDSHAKE_RUNNING_MAX; i++)
-        connect_and_greet();
-    cr_assert_eq(jobs_count(), HANDSHAKE_RUNNING_MAX);
-    send_on(user, slice_of_text("PUT "));
-    connect_and_greet();
-    cr_assert_eq(jobs_count(), HANDSHAKE_RUNNING_MAX + 1);
-    jobs_run();
 }
 
 Test(conn_input, ciphertext_is_charged_and_throttled)
@@ -389,23 +359,21 @@ static struct conn *connect_as(uint32_t uid)
     return fake_net_connect(&net) < 0 ? NULL : LIST_ENTRY(conns.all.prev, struct conn, link);
 }
 
-Test(conn_input, the_last_slots_are_reserved_for_light_and_then_known_addresses)
+Test(conn_input, the_last_slots_are_reserved_for_light_addresses)
 {
-    enum { KNOWN, HEAVY, LIGHT, OTHER, EVICTED = 42 };
+    enum { HEAVY, LIGHT, OTHER, LATE, EVICTED = 42 };
     conns.options.count_max = 48;
-    cr_assert(budget_move(conn_account(connect_as(KNOWN)), ann));
     conns.count += EVICTED; /* their descriptors are not closed yet */
     while (connect_as(HEAVY))
         ;
     cr_expect_eq(conns.count, 46);
     cr_expect(connect_as(LIGHT));
-    cr_expect_not(connect_as(OTHER));
-    cr_expect(connect_as(KNOWN));
-    cr_expect_not(connect_as(KNOWN), "the limit applies to everyone");
+    cr_expect(connect_as(OTHER));
+    cr_expect_not(connect_as(LATE), "the limit applies to everyone");
     conns.count -= EVICTED;
 }
 
-Test(conn_input, a_flood_from_a_known_address_blocks_it_only_until_the_evicted_are_closed)
+Test(conn_input, a_flood_from_a_shared_address_blocks_it_only_until_the_evicted_are_closed)
 {
     enum { SHARED };
     conns.options.count_max = 16;
@@ -419,15 +387,4 @@ Test(conn_input, a_flood_from_a_known_address_blocks_it_only_until_the_evicted_a
     turn(0);
     cr_assert_eq(counters.evicted, 2);
     cr_assert_eq(conns.all.prev, &login->link, "the newest connection is not the victim");
-}
-
-Test(conn_input, only_a_verified_name_makes_an_address_known)
-{
-    struct conn *idle = connect_as(7);
-    struct conn *c = connect_as(7);
-    struct budget_identity provisional = { .tier = BUDGET_USER, .id = c->address };
-    cr_assert(budget_move(conn_account(c), provisional));
-    cr_expect_not(conn_account(idle)->principal->is_known_address);
-    cr_assert(budget_move(conn_account(c), ann));
-    cr_expect(conn_account(idle)->principal->is_known_address);
 }
