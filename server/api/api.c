@@ -101,7 +101,7 @@ bool api_open(struct api *api, const struct api_options *options)
     arena_init(&api->scratch, SCRATCH_BYTES_MAX);
     arena_init(&api->stream_request, (size_t)options->request_bytes_max * STREAM_REQUEST_MESSAGES +
                                          STREAM_REQUEST_BYTES_MIN);
-    list_init(&api->read_waits);
+    fair_queue_init(&api->read_waits, hash_seed_random(options->io));
     list_init(&api->jobs);
     short_reads_init(&api->short_reads, options->io, &api->cold);
     list_init(&api->streams);
@@ -127,7 +127,7 @@ void api_close(struct api *api)
     ASSERT(list_is_empty(&api->streams) && list_is_empty(&api->streams_to_check));
     ASSERT(api_is_idle(api) && api->jobs_running + api->short_reads.cold_running == 0);
     ASSERT(api->packing_bytes == 0);
-    ASSERT(api->read_wait_count == 0);
+    fair_queue_done(&api->read_waits);
     arena_done(&api->scratch);
     arena_done(&api->stream_request);
 }

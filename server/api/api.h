@@ -14,6 +14,7 @@
 
 #include <stdatomic.h>
 
+#include "base/fair_queue.h"
 #include "base/log_limit.h"
 #include "rpc.pb-c.h"
 #include "server/api/audit.h"
@@ -75,11 +76,10 @@ struct api {
     uint64_t tier_epoch;           /* at which connections were last assigned to budgets */
     struct sessions sessions;
     struct verifier verifier;
-    struct list jobs;       /* struct api_job: all started jobs */
-    uint32_t jobs_running;  /* jobs that hold a permit */
-    bool has_job_ended;     /* since the last turn */
-    struct list read_waits; /* struct long_read, in scheduling order */
-    uint32_t read_wait_count;
+    struct list jobs;              /* struct api_job: all started jobs */
+    uint32_t jobs_running;         /* jobs that hold a permit */
+    bool has_job_ended;            /* since the last turn */
+    struct fair_queue read_waits;  /* struct long_read, by principal and connection */
     atomic_bool oversize_is_taken; /* see job.h */
     struct short_reads short_reads;
     struct cold cold;

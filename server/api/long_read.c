@@ -4,9 +4,9 @@
 #include "server/api/caller.h"
 #include "server/api/job.h"
 
-static struct long_read *read_of(struct list *link)
+static struct long_read *read_of(struct fair_node *item)
 {
-    return LIST_ENTRY(link, struct long_read, link);
+    return LIST_ENTRY(item, struct long_read, item);
 }
 
 static bool permit_take(struct long_read *read)
@@ -40,18 +40,19 @@ void long_read_begin(struct long_read *read)
 {
     struct api *api = read->call->api;
     /* A permit that was freed in this turn goes to the waiting reads first. */
-    if (!(api->has_job_ended && api->read_wait_count > 0) && permit_take(read)) {
+    if (!(api->has_job_ended && api->read_waits.root.item_count > 0) && permit_take(read)) {
         start(read, !read->is_applied);
         return;
     }
-    if (!budget_take(api_call_account(read->call), BUDGET_LONG_READ_WAITS, 1)) {
+    struct budget_account *account = api_call_account(read->call);
+    const uint64_t keys[] = { account->principal->identity.id, account->serial };
+    if (!fair_queue_push(&api->read_waits, &read->item, keys, 2) ||
+        !budget_take(account, BUDGET_LONG_READ_WAITS, 1)) {
+        fair_remove(&read->item);
         long_read_refuse(read);
         return;
     }
-    read->is_waiting = true;
-    api->read_wait_count++;
-    list_init(&read->link);
-    list_push_back(&api->read_waits, &read->link);
+    list_init(&read->revoked_link);
     slow_thread_wait_begin(read->call);
 }
 
@@ -64,13 +65,12 @@ void long_read_refuse(struct long_read *read)
 void long_read_cancel(struct long_read *read)
 {
     struct api_call *call = read->call;
-    if (!read->is_waiting)
+    if (!fair_is_queued(&read->item))
         return;
-    read->is_waiting = false;
-    list_remove(&read->link);
+    fair_remove(&read->item);
+    list_remove(&read->revoked_link);
     slow_thread_wait_end(call);
     budget_release(api_call_account(call), BUDGET_LONG_READ_WAITS, 1);
-    call->api->read_wait_count--;
 }
 
 /* ---- revocation ---- */
@@ -97,53 +97,34 @@ void long_reads_end_revoked(struct api *api)
     }
     /* Checking the keys of thousands of waiting reads in one turn would stall the loop, and each is
      * checked when it starts anyway. Aborting one call may end others in the list. */
-    struct list left;
-    struct list *link;
-    list_init(&left);
-    list_move_all(&left, &api->read_waits);
-    while ((link = list_pop_front(&left))) {
-        list_push_back(&api->read_waits, link);
-        if (caller_login_revoked(read_of(link)->call))
-            abort_if_revoked(read_of(link));
+    struct list revoked;
+    list_init(&revoked);
+    for (struct fair_node *at = fair_first(&api->read_waits.root); at; at = fair_next(at)) {
+        if (caller_login_revoked(read_of(at)->call))
+            list_push_back(&revoked, &read_of(at)->revoked_link);
     }
+    while (!list_is_empty(&revoked))
+        abort_if_revoked(LIST_ENTRY(list_pop_front(&revoked), struct long_read, revoked_link));
 }
 
-/* ---- round-robin scheduling ---- */
+/* ---- scheduling ---- */
 
-/* Moves the principal's reads to the back of the queue, with those of the served account last. */
-static void waits_rotate(struct api *api, const struct budget_account *served)
+/* Dequeues reads that get a permit, until one starts a job. Returns whether it dequeued any. */
+static bool waits_advance(struct api *api)
 {
-    struct list of_principal, of_account;
-    list_init(&of_principal);
-    list_init(&of_account);
-    for (struct list *at = api->read_waits.next; at != &api->read_waits;) {
-        struct list *link = at;
-        at = at->next;
-        const struct budget_account *account = api_call_account(read_of(link)->call);
-        if (account->principal != served->principal)
-            continue;
-        list_move_back(account == served ? &of_account : &of_principal, link);
-    }
-    list_splice_back(&api->read_waits, &of_principal);
-    list_splice_back(&api->read_waits, &of_account);
-}
-
-/* A read that is rejected as it starts releases its permit and does not rotate the queue. */
-static void waits_advance(struct api *api)
-{
-    struct list *at = api->read_waits.next;
-    while (at != &api->read_waits && api->jobs_running < api->options.jobs_max) {
-        struct long_read *read = read_of(at);
-        at = at->next;
+    bool has_advanced = false;
+    for (struct fair_node *next = fair_first(&api->read_waits.root); next;) {
+        struct long_read *read = read_of(next);
+        next = fair_next(next);
         if (!permit_take(read))
             continue;
-        const struct budget_account *account = api_call_account(read->call);
+        has_advanced = true;
+        fair_rotate(&read->item);
         long_read_cancel(read);
-        if (start(read, true)) {
-            waits_rotate(api, account);
-            at = api->read_waits.next;
-        }
+        if (start(read, true))
+            break;
     }
+    return has_advanced;
 }
 
 void long_reads_turn_end(struct api *api, uint64_t decongestions)
@@ -151,6 +132,6 @@ void long_reads_turn_end(struct api *api, uint64_t decongestions)
     bool may_advance = decongestions != api->decongestions || api->has_job_ended;
     api->decongestions = decongestions;
     api->has_job_ended = false;
-    if (may_advance)
-        waits_advance(api);
+    while (may_advance && api->jobs_running < api->options.jobs_max)
+        may_advance = waits_advance(api);
 }

@@ -12,6 +12,7 @@
 #ifndef SERVER_API_LONG_READ_H
 #define SERVER_API_LONG_READ_H
 
+#include "base/fair_queue.h"
 #include "server/api/call.h"
 
 struct api_job;
@@ -24,8 +25,8 @@ struct long_read {
     bool is_applied;     /* completes the response to a write, which must not appear rejected */
     bool needs_oversize; /* also wait for the oversize permit (job.h) */
     /* Internal; initially zero. */
-    bool is_waiting;
-    struct list link; /* in api->read_waits */
+    struct fair_node item;    /* in api->read_waits */
+    struct list revoked_link; /* for long_reads_end_revoked */
 };
 
 /* Starts the read's job once a permit is free and the client has received its earlier responses.

@@ -18,24 +18,6 @@ struct verifier_tables {
     uint64_t new_sources_ms[USER_BUCKETS];  /* a leaky bucket per user, as its drain time */
 };
 
-/* The known sources of one user, or all unknown sources. Like a source, a group exists only while
- * it has waiting attempts. */
-struct verifier_group {
-    struct verifier_queue *queue;
-    uint64_t hash;
-    struct list link;    /* in queue->groups */
-    struct list sources; /* in round-robin order */
-    uint64_t attempt_count;
-};
-
-struct verifier_source {
-    struct verifier_group *group;
-    uint64_t hash;
-    struct list link;     /* in group->sources */
-    struct list attempts; /* oldest first */
-    uint64_t attempt_count;
-};
-
 static void dispatch(struct verifier *v);
 
 /* ---- rate limits ---- */
@@ -184,74 +166,15 @@ static bool attempt_admit(struct verifier *v, struct verifier_attempt *a,
 
 /* ---- queues ---- */
 
-/* Returns NULL if out of memory. */
-static struct verifier_group *group_get(struct verifier_queue *q, const struct verifier_attempt *a)
-{
-    uint64_t hash = a->is_known ? a->keys[LOGIN_SCOPE_USER].hash : 0;
-    struct verifier_group *group = map_get(&q->groups_by_hash, hash);
-    if (group)
-        return group;
-    group = malloc(sizeof *group);
-    if (!group || !map_put(&q->groups_by_hash, hash, group)) {
-        free(group);
-        return NULL;
-    }
-    *group = (struct verifier_group){ .queue = q, .hash = hash };
-    list_init(&group->sources);
-    list_push_back(&q->groups, &group->link);
-    return group;
-}
-
-static void group_free_if_empty(struct verifier_group *group)
-{
-    if (!list_is_empty(&group->sources))
-        return;
-    map_remove(&group->queue->groups_by_hash, group->hash);
-    list_remove(&group->link);
-    free(group);
-}
-
-/* Returns NULL if the queue cannot hold another source. */
-static struct verifier_source *source_get(struct verifier *v, struct verifier_group *group,
-                                          const struct verifier_attempt *a)
-{
-    struct map *sources = &group->queue->sources_by_hash;
-    uint64_t hash = a->keys[a->is_known ? LOGIN_SCOPE_PAIR : LOGIN_SCOPE_SOURCE].hash;
-    struct verifier_source *source = map_get(sources, hash);
-    if (source)
-        return source;
-    source = malloc(sizeof *source);
-    if (!source || !map_put(sources, hash, source)) {
-        free(source);
-        return NULL;
-    }
-    *source = (struct verifier_source){ .group = group, .hash = hash };
-    list_init(&source->attempts);
-    if (login_limit_charged_recently(&v->tables->limit, a->keys[LOGIN_SCOPE_SOURCE],
-                                     v->limit_clock_ms))
-        list_push_back(&group->sources, &source->link);
-    else
-        list_push_front(&group->sources, &source->link);
-    return source;
-}
-
-/* The caller must free the group if it becomes empty. */
-static void source_free_if_empty(struct verifier_source *source)
-{
-    if (source->attempt_count > 0)
-        return;
-    map_remove(&source->group->queue->sources_by_hash, source->hash);
-    list_remove(&source->link);
-    free(source);
-}
-
 /* Applies dynamic thresholds (rpc/wire/budget.h): a source must leave as many entries free as it
  * holds, plus, if it is known, as many as its user holds. A few dozen sources could still fill the
- * queue that way, so the last quarter is reserved for those that hold none. */
-static bool has_capacity(const struct verifier_source *source, bool is_known)
+ * queue that way, so the last quarter is reserved for those that hold none. The attempt is already
+ * queued, and does not count. */
+static bool has_capacity(const struct verifier_queue *q, const struct verifier_attempt *a)
 {
-    uint64_t held = source->attempt_count + (is_known ? source->group->attempt_count : 0);
-    uint64_t left = VERIFIER_WAITING_MAX - source->group->queue->waiting;
+    const struct fair_node *source = a->item.parent;
+    uint64_t held = source->item_count - 1 + (a->is_known ? source->parent->item_count - 1 : 0);
+    uint64_t left = VERIFIER_WAITING_MAX - (q->waiting.root.item_count - 1);
     return held == 0 ? left > 0 : left > held + 1 && left > VERIFIER_WAITING_MAX / 4;
 }
 
@@ -263,34 +186,19 @@ static bool attempt_enqueue(struct verifier *v, struct verifier_queue *q,
     uint64_t now_ms = io_now_ms(io);
     if (v->tick.heap_i == 0 && !io_timer_set(io, &v->tick, now_ms + VERIFIER_TICK_MS))
         return false;
-    struct verifier_group *group = group_get(q, a);
-    if (!group)
-        return false;
-    struct verifier_source *source = source_get(v, group, a);
-    if (!source || !has_capacity(source, a->is_known)) {
-        if (source)
-            source_free_if_empty(source);
-        group_free_if_empty(group);
+    struct login_key source = a->keys[LOGIN_SCOPE_SOURCE];
+    const uint64_t keys[] = { a->is_known ? a->keys[LOGIN_SCOPE_USER].hash : 0, source.hash };
+    if (!fair_queue_push(&q->waiting, &a->item, keys, 2) || !has_capacity(q, a)) {
+        fair_remove(&a->item);
         return false;
     }
-    source->attempt_count++;
-    group->attempt_count++;
-    q->waiting++;
+    if (a->item.parent->item_count == 1 &&
+        !login_limit_charged_recently(&v->tables->limit, source, v->limit_clock_ms))
+        fair_promote(a->item.parent);
     /* Time out shortly before the client does, so that it receives the reason. */
     uint64_t wait_ms = a->deadline_ms > now_ms ? (a->deadline_ms - now_ms) / 10 * 9 : 0;
     a->expiry_ms = now_ms + (wait_ms < VERIFIER_WAIT_MS ? wait_ms : VERIFIER_WAIT_MS);
-    a->waits_in = source;
-    list_push_back(&source->attempts, &a->link);
     return true;
-}
-
-static void attempt_dequeue(struct verifier_attempt *a)
-{
-    a->waits_in->attempt_count--;
-    a->waits_in->group->attempt_count--;
-    a->waits_in->group->queue->waiting--;
-    list_remove(&a->link);
-    a->waits_in = NULL;
 }
 
 static void attempt_refuse(struct verifier *v, struct verifier_attempt *a)
@@ -298,54 +206,22 @@ static void attempt_refuse(struct verifier *v, struct verifier_attempt *a)
     attempt_finish(v, a, limits_allow(v, a) ? VERIFIER_BUSY : VERIFIER_THROTTLED);
 }
 
-/* Admits a source's attempts until one of them takes the slot. Throttled attempts are skipped, so
- * that guesses against one user do not block the source's other users. */
-static bool source_serve(struct verifier *v, struct verifier_source *source,
-                         struct verifier_slot *slot)
-{
-    bool is_slot_taken = false;
-    struct list *next = source->attempts.next;
-    while (next != &source->attempts && !is_slot_taken) {
-        struct verifier_attempt *a = LIST_ENTRY(next, struct verifier_attempt, link);
-        next = next->next;
-        if (limits_allow(v, a)) {
-            attempt_dequeue(a);
-            is_slot_taken = attempt_admit(v, a, slot);
-        }
-    }
-    if (is_slot_taken) {
-        list_move_back(&source->group->sources, &source->link);
-    }
-    source_free_if_empty(source);
-    return is_slot_taken;
-}
-
-/* Offers the slot to each source in the group. Returns whether one took it. */
-static bool group_serve(struct verifier *v, struct verifier_group *group,
-                        struct verifier_slot *slot)
-{
-    bool is_slot_taken = false;
-    for (struct list *next = group->sources.next; next != &group->sources && !is_slot_taken;) {
-        struct verifier_source *source = LIST_ENTRY(next, struct verifier_source, link);
-        next = next->next;
-        is_slot_taken = source_serve(v, source, slot);
-    }
-    if (is_slot_taken) {
-        list_move_back(&group->queue->groups, &group->link);
-    }
-    group_free_if_empty(group);
-    return is_slot_taken;
-}
-
+/* Admits attempts until one of them takes the slot, and returns whether one did. Throttled attempts
+ * are skipped, so that guesses against one user do not block the source's other users. */
 static bool queue_offer(struct verifier *v, struct verifier_queue *q, struct verifier_slot *slot)
 {
-    for (struct list *next = q->groups.next; next != &q->groups;) {
-        struct verifier_group *group = LIST_ENTRY(next, struct verifier_group, link);
-        next = next->next;
-        if (group_serve(v, group, slot))
-            return true;
+    bool is_slot_taken = false;
+    for (struct fair_node *next = fair_first(&q->waiting.root); next && !is_slot_taken;) {
+        struct verifier_attempt *a = LIST_ENTRY(next, struct verifier_attempt, item);
+        next = fair_next(next);
+        if (!limits_allow(v, a))
+            continue;
+        is_slot_taken = attempt_admit(v, a, slot);
+        if (is_slot_taken)
+            fair_rotate(&a->item);
+        fair_remove(&a->item);
     }
-    return false;
+    return is_slot_taken;
 }
 
 static void queue_serve(struct verifier *v, struct verifier_queue *q)
@@ -355,35 +231,15 @@ static void queue_serve(struct verifier *v, struct verifier_queue *q)
         slot = slot_find_free(q);
 }
 
-static void source_expire(struct verifier *v, struct verifier_source *source, uint64_t now_ms)
-{
-    for (struct list *next = source->attempts.next; next != &source->attempts;) {
-        struct verifier_attempt *a = LIST_ENTRY(next, struct verifier_attempt, link);
-        next = next->next;
-        if (a->expiry_ms <= now_ms) {
-            attempt_dequeue(a);
-            attempt_refuse(v, a);
-        }
-    }
-    source_free_if_empty(source);
-}
-
-static void group_expire(struct verifier *v, struct verifier_group *group, uint64_t now_ms)
-{
-    for (struct list *next = group->sources.next; next != &group->sources;) {
-        struct verifier_source *source = LIST_ENTRY(next, struct verifier_source, link);
-        next = next->next;
-        source_expire(v, source, now_ms);
-    }
-    group_free_if_empty(group);
-}
-
 static void queue_expire(struct verifier *v, struct verifier_queue *q, uint64_t now_ms)
 {
-    for (struct list *next = q->groups.next; next != &q->groups;) {
-        struct verifier_group *group = LIST_ENTRY(next, struct verifier_group, link);
-        next = next->next;
-        group_expire(v, group, now_ms);
+    for (struct fair_node *next = fair_first(&q->waiting.root); next;) {
+        struct verifier_attempt *a = LIST_ENTRY(next, struct verifier_attempt, item);
+        next = fair_next(next);
+        if (a->expiry_ms <= now_ms) {
+            fair_remove(&a->item);
+            attempt_refuse(v, a);
+        }
     }
 }
 
@@ -462,13 +318,9 @@ static void abandoned_charge(struct verifier *v, const struct verifier_attempt *
 
 void verifier_cancel(struct verifier *v, struct verifier_attempt *a)
 {
-    struct verifier_source *source = a->waits_in;
-    if (source) {
-        struct verifier_group *group = source->group;
+    if (fair_is_queued(&a->item)) {
         abandoned_charge(v, a);
-        attempt_dequeue(a);
-        source_free_if_empty(source);
-        group_free_if_empty(group);
+        fair_remove(&a->item);
     } else if (a->runs_in) {
         a->runs_in->attempt = NULL;
         a->runs_in = NULL;
@@ -480,23 +332,10 @@ void verifier_cancel(struct verifier *v, struct verifier_attempt *a)
 
 uint64_t verifier_waiting(const struct verifier *v)
 {
-    return v->known.waiting + v->unknown.waiting;
+    return v->known.waiting.root.item_count + v->unknown.waiting.root.item_count;
 }
 
 /* ---- open, close ---- */
-
-static void queue_init(struct verifier_queue *q, struct io *io)
-{
-    list_init(&q->groups);
-    map_init(&q->groups_by_hash, hash_seed_random(io), VERIFIER_WAITING_MAX);
-    map_init(&q->sources_by_hash, hash_seed_random(io), VERIFIER_WAITING_MAX);
-}
-
-static void queue_done(struct verifier_queue *q)
-{
-    map_done(&q->groups_by_hash);
-    map_done(&q->sources_by_hash);
-}
 
 static struct fingerprint secret_make(struct io *io)
 {
@@ -511,8 +350,8 @@ bool verifier_open(struct verifier *v, const struct verifier_options *options)
     *v = (struct verifier){ .options = *options };
     v->user_secret = secret_make(options->io);
     v->source_secret = secret_make(options->io);
-    queue_init(&v->known, options->io);
-    queue_init(&v->unknown, options->io);
+    fair_queue_init(&v->known.waiting, hash_seed_random(options->io));
+    fair_queue_init(&v->unknown.waiting, hash_seed_random(options->io));
     list_init(&v->finished);
     timer_init(&v->tick, on_tick, v);
     v->tables = calloc(1, sizeof *v->tables);
@@ -524,7 +363,7 @@ void verifier_close(struct verifier *v)
     ASSERT(v->jobs_running == 0);
     ASSERT(verifier_waiting(v) == 0);
     io_timer_cancel(v->options.io, &v->tick);
-    queue_done(&v->known);
-    queue_done(&v->unknown);
+    fair_queue_done(&v->known.waiting);
+    fair_queue_done(&v->unknown.waiting);
     free(v->tables);
 }

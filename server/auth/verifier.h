@@ -25,8 +25,8 @@
 #ifndef SERVER_AUTH_VERIFIER_H
 #define SERVER_AUTH_VERIFIER_H
 
+#include "base/fair_queue.h"
 #include "base/io.h"
-#include "base/map.h"
 #include "server/auth/fingerprint.h"
 #include "server/auth/login_limit.h"
 #include "server/auth/password.h"
@@ -65,10 +65,10 @@ struct verifier_attempt {
     bool is_known;
     uint64_t expiry_ms;
     enum verifier_result result;
-    struct verifier_source *waits_in; /* or NULL */
-    struct verifier_slot *runs_in;    /* or NULL */
-    bool is_finished;                 /* `done` is about to run */
-    struct list link;                 /* in waits_in, or in verifier.finished */
+    struct fair_node item;         /* in verifier_queue.waiting */
+    struct verifier_slot *runs_in; /* or NULL */
+    bool is_finished;              /* `done` is about to run */
+    struct list link;              /* in verifier.finished */
 };
 
 /* One run of bcrypt. It has copies of what it needs, since it may outlive its attempt. */
@@ -86,10 +86,7 @@ struct verifier_slot {
 };
 
 struct verifier_queue {
-    struct list groups; /* struct verifier_group, in round-robin order */
-    struct map groups_by_hash;
-    struct map sources_by_hash;
-    uint64_t waiting;
+    struct fair_queue waiting; /* by user if known, and then by source */
     struct verifier_slot slots[VERIFIER_SLOTS];
 };
 

@@ -84,7 +84,7 @@ void metrics_values_read(const struct monitor *p, struct values *v)
         .jobs_running = p->api->jobs_running,
         .jobs_refused = p->api->jobs_refused,
         .slow_calls = p->api->slow_calls,
-        .read_waits = p->api->read_wait_count,
+        .read_waits = p->api->read_waits.root.item_count,
         .views_open = kv_reader_count(node_kv(node)),
         .views_refused = p->api->views_refused,
         .snapshots_refused = p->services->snapshots_refused,

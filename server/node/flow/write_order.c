@@ -12,14 +12,8 @@ struct write_item {
 void write_order_init(struct write_order *o)
 {
     *o = (struct write_order){ 0 };
-    for (size_t i = 0; i < sizeof o->queues / sizeof o->queues[0]; i++) {
-        list_init(&o->queues[i][0].link);
-        list_init(&o->queues[i][1].link);
-    }
-    for (int p = 0; p < WRITE_PRIORITIES; p++) {
-        list_init(&o->ready[p]);
-        list_init(&o->skipped[p]);
-    }
+    for (int p = 0; p < WRITE_PRIORITIES; p++)
+        fair_flow_init(&o->turns[p], NULL);
 }
 
 void write_order_done(struct write_order *o)
@@ -31,10 +25,8 @@ void write_order_begin(struct write_order *o)
 {
     o->count = 0;
     for (int p = 0; p < WRITE_PRIORITIES; p++) {
-        list_splice_back(&o->skipped[p], &o->ready[p]);
-        list_splice_back(&o->ready[p], &o->skipped[p]);
-        for (struct list *at = o->ready[p].next; at != &o->ready[p]; at = at->next)
-            LIST_ENTRY(at, struct write_queue, link)->first = 0;
+        for (struct fair_node *at = fair_first(&o->turns[p]); at; at = fair_next(at))
+            LIST_ENTRY(at, struct write_queue, turn)->first = 0;
     }
 }
 
@@ -60,8 +52,8 @@ bool write_order_add(struct write_order *o, struct waiting_write write, struct s
     else
         o->items[queue->last - 1].next = o->count;
     queue->last = o->count;
-    if (list_is_empty(&queue->link))
-        list_push_back(&o->ready[write.priority], &queue->link);
+    if (!fair_is_queued(&queue->turn))
+        fair_push(&o->turns[write.priority], &queue->turn);
     return true;
 }
 
@@ -69,18 +61,20 @@ void write_order_serve(struct write_order *o,
                        bool (*take)(void *owner, const struct waiting_write *write), void *owner)
 {
     for (int p = 0; p < WRITE_PRIORITIES; p++) {
-        struct list *link;
-        while ((link = list_pop_front(&o->ready[p]))) {
-            struct write_queue *queue = LIST_ENTRY(link, struct write_queue, link);
-            if (queue->first == 0)
+        for (struct fair_node *next = fair_first(&o->turns[p]); next;) {
+            struct write_queue *queue = LIST_ENTRY(next, struct write_queue, turn);
+            next = fair_next(next);
+            if (queue->first == 0) {
+                fair_remove(&queue->turn);
                 continue;
-            const struct write_item *item = &o->items[queue->first - 1];
-            if (take(owner, &item->write)) {
-                queue->first = item->next;
-                list_push_back(&o->ready[p], link);
-            } else {
-                list_push_back(&o->skipped[p], link);
             }
+            const struct write_item *item = &o->items[queue->first - 1];
+            if (!take(owner, &item->write))
+                continue;
+            queue->first = item->next;
+            fair_rotate(&queue->turn);
+            if (!next)
+                next = &queue->turn;
         }
     }
 }

@@ -13,7 +13,7 @@
 #define SERVER_NODE_FLOW_WRITE_ORDER_H
 
 #include "base/assert.h"
-#include "base/list.h"
+#include "base/fair_queue.h"
 #include "base/slice.h"
 
 enum write_priority {
@@ -33,12 +33,11 @@ struct waiting_write {
 
 struct write_order {
     struct write_queue {
-        struct list link; /* in `ready` or `skipped`; unlinked once found empty */
-        uint32_t first;   /* positions in `items` plus one; 0: none */
+        struct fair_node turn; /* in `turns`; removed once found empty */
+        uint32_t first;        /* positions in `items` plus one; 0: none */
         uint32_t last;
     } queues[WRITE_PRIORITY_USER + WRITE_ORDER_USER_QUEUES][2];
-    struct list ready[WRITE_PRIORITIES];
-    struct list skipped[WRITE_PRIORITIES];
+    struct fair_node turns[WRITE_PRIORITIES];
     struct write_item *items;
     uint32_t count;
     size_t capacity;
