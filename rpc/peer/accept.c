@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/rate_limit.h"
 #include "rpc/peer/internal.h"
 
 /* ---- known hosts ---- */
@@ -241,25 +242,29 @@ static void defer(struct peer_conn *c)
         list_push_back(&c->net->pool_time[c->pool].deferred, &c->deferred_link);
 }
 
-/* A token bucket: each chunk is charged four times its run time. The charge is capped in case the
- * machine was paused. */
+/* In microseconds: a quarter of the time. */
+static const struct rate_limit decrypt_rate = { .burst = PEER_DECRYPT_BURST_US,
+                                                .units = 1,
+                                                .period = 4 };
+
+/* The charge is capped in case the machine was paused. */
 static void decrypt_charged(struct peer_pool_time *t, struct peer_conn *c)
 {
-    enum { FACTOR = 4, SPENT_US_MAX = 10 * 1000 };
+    enum { SPENT_US_MAX = 10 * 1000 };
     struct io *io = t->net->options.io;
     uint64_t start_us = io->ops->now_us(io);
     wire_decrypt(&c->stream);
     uint64_t spent_us = io->ops->now_us(io) - start_us;
-    if (t->resume_us + FACTOR * PEER_DECRYPT_BURST_US < start_us)
-        t->resume_us = start_us - FACTOR * PEER_DECRYPT_BURST_US;
-    t->resume_us += FACTOR * (spent_us < SPENT_US_MAX ? spent_us : SPENT_US_MAX);
+    rate_limit_charge(&decrypt_rate, &t->decrypt_bucket, start_us,
+                      spent_us < SPENT_US_MAX ? spent_us : SPENT_US_MAX);
 }
 
 static void decrypt_deferred(struct peer_pool_time *t)
 {
     struct io *io = t->net->options.io;
     uint64_t now_us = io->ops->now_us(io);
-    while (!list_is_empty(&t->deferred) && t->resume_us <= now_us) {
+    while (!list_is_empty(&t->deferred) &&
+           rate_limit_available(&decrypt_rate, t->decrypt_bucket, now_us) > 0) {
         struct peer_conn *c =
             LIST_ENTRY(list_pop_front(&t->deferred), struct peer_conn, deferred_link);
         if (wire_has_ciphertext(&c->stream))

@@ -58,7 +58,7 @@ struct peer_pool_time {
     struct peer_net *net;
     struct handshake_queue handshakes;
     struct list deferred; /* connections with ciphertext, in round-robin order */
-    uint64_t resume_us;   /* decryption is throttled until this time */
+    uint64_t decrypt_bucket;
     struct timer timer;
 };
 

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/buffer.h"
 #include "base/log.h"
+#include "base/rate_limit.h"
 
 enum {
     BLOCK_BYTES = 64 << 10,
@@ -25,10 +26,12 @@ struct block {
     char storage[BLOCK_BYTES];
 };
 
-/* A leaky bucket. */
+static const struct rate_limit line_rate = { .burst = AUDIT_BURST_BYTES,
+                                             .units = AUDIT_RATE_BYTES_PER_MS,
+                                             .period = 1 };
+
 struct rate {
-    uint64_t used_bytes;
-    uint64_t drained_ms;
+    uint64_t bucket;
     uint64_t suppressed; /* since the last "suppressed" event */
 };
 
@@ -260,10 +263,7 @@ static void on_report_timer(void *owner)
 static bool rate_allows(struct audit *a, struct rate *rate)
 {
     uint64_t now_ms = io_now_ms(a->io);
-    uint64_t drained_bytes = (now_ms - rate->drained_ms) * AUDIT_RATE_BYTES_PER_MS;
-    rate->used_bytes -= drained_bytes < rate->used_bytes ? drained_bytes : rate->used_bytes;
-    rate->drained_ms = now_ms;
-    if (rate->used_bytes < AUDIT_BURST_BYTES)
+    if (rate_limit_available(&line_rate, rate->bucket, now_ms) > 0)
         return true;
     rate->suppressed++;
     a->counters.suppressed++;
@@ -298,7 +298,7 @@ bool audit_add(struct audit *a, const struct audit_call *call)
         appender.waiting_max = SIZE_MAX; /* audit_admits has bounded it */
     audit_lines_of_call(call, on_line, &appender);
     if (rate)
-        rate->used_bytes += appender.bytes;
+        rate_limit_charge(&line_rate, &rate->bucket, io_now_ms(a->io), appender.bytes);
     return true;
 }
 

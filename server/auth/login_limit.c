@@ -2,13 +2,13 @@
 
 #include <stddef.h>
 
-static const struct {
-    uint64_t burst;
-    uint64_t interval_ms;
-} rates[LOGIN_SCOPE_COUNT] = {
-    [LOGIN_SCOPE_PAIR] = { LOGIN_PAIR_BURST, LOGIN_PAIR_INTERVAL_MS },
-    [LOGIN_SCOPE_SOURCE] = { LOGIN_SOURCE_BURST, LOGIN_SOURCE_INTERVAL_MS },
-    [LOGIN_SCOPE_USER] = { LOGIN_USER_BURST, LOGIN_USER_INTERVAL_MS },
+#include "base/rate_limit.h"
+
+/* With one unit per period, a bucket is the time at which it will have drained. */
+static const struct rate_limit rates[LOGIN_SCOPE_COUNT] = {
+    [LOGIN_SCOPE_PAIR] = { LOGIN_PAIR_BURST, 1, LOGIN_PAIR_INTERVAL_MS },
+    [LOGIN_SCOPE_SOURCE] = { LOGIN_SOURCE_BURST, 1, LOGIN_SOURCE_INTERVAL_MS },
+    [LOGIN_SCOPE_USER] = { LOGIN_USER_BURST, 1, LOGIN_USER_INTERVAL_MS },
 };
 
 /* Finds the key's own bucket, or else the emptiest one in the set. */
@@ -30,25 +30,18 @@ static struct login_bucket bucket_of(const struct login_limit *limit, struct log
     return set[way_of(set, key)];
 }
 
-static uint64_t level_ms(struct login_bucket bucket, uint64_t now_ms)
-{
-    return bucket.drained_ms > now_ms ? bucket.drained_ms - now_ms : 0;
-}
-
 uint32_t login_limit_remaining(const struct login_limit *limit, struct login_key key,
                                uint64_t now_ms)
 {
-    uint64_t interval_ms = rates[key.scope].interval_ms;
-    uint64_t capacity_ms = rates[key.scope].burst * interval_ms;
-    uint64_t used_ms = level_ms(bucket_of(limit, key), now_ms);
-    return used_ms < capacity_ms ? (uint32_t)((capacity_ms - used_ms) / interval_ms) : 0;
+    return (uint32_t)rate_limit_available(&rates[key.scope], bucket_of(limit, key).drained_ms,
+                                          now_ms);
 }
 
 void login_limit_charge(struct login_limit *limit, struct login_key key, uint64_t now_ms)
 {
     struct login_bucket *set = limit->sets[key.hash % LOGIN_LIMIT_SETS];
     struct login_bucket *bucket = &set[way_of(set, key)];
-    bucket->drained_ms = now_ms + level_ms(*bucket, now_ms) + rates[key.scope].interval_ms;
+    rate_limit_charge(&rates[key.scope], &bucket->drained_ms, now_ms, 1);
     bucket->hash = key.hash;
 }
 

@@ -1,8 +1,7 @@
 /* login_limit.h: rate limits on wrong passwords.
  *
- * Each key has a leaky bucket, stored as the time at which it will have drained (the generic cell
- * rate algorithm). Keys must be unpredictable to clients (fingerprint.h). A zeroed struct is ready
- * for use.
+ * Each key has a leaky bucket (base/rate_limit.h). Keys must be unpredictable to clients
+ * (fingerprint.h). A zeroed struct is ready for use.
  *
  * Thread:   one at a time.
  * Bounds:   the table has a fixed size, but eviction never forgives a charge: a key without an

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/rate_limit.h"
 
 enum { USER_BUCKETS = 4096 };
 
@@ -15,7 +16,7 @@ struct verifier_tables {
     struct fingerprint_cache wrong;
     struct fingerprint_cache abandoned;     /* cancelled while queued; correct or not */
     struct fingerprint_cache known_sources; /* of successful logins */
-    uint64_t new_sources_ms[USER_BUCKETS];  /* a leaky bucket per user, as its drain time */
+    uint64_t new_sources[USER_BUCKETS];     /* a leaky bucket per user */
 };
 
 static void dispatch(struct verifier *v);
@@ -89,15 +90,16 @@ static void slot_run(struct io_job *job)
 
 static void known_source_add(struct verifier *v, struct login_key user, struct fingerprint origin)
 {
+    static const struct rate_limit rate = { .burst = VERIFIER_NEW_SOURCES_BURST,
+                                            .units = 1,
+                                            .period = VERIFIER_NEW_SOURCE_INTERVAL_MS };
     uint64_t now_ms = io_now_ms(v->options.io);
-    uint64_t *drained_ms = &v->tables->new_sources_ms[user.hash % USER_BUCKETS];
-    bool is_full = *drained_ms >=
-                   now_ms + (uint64_t)VERIFIER_NEW_SOURCES_BURST * VERIFIER_NEW_SOURCE_INTERVAL_MS;
+    uint64_t *bucket = &v->tables->new_sources[user.hash % USER_BUCKETS];
+    bool is_full = rate_limit_available(&rate, *bucket, now_ms) == 0;
     if (is_full && !fingerprint_cache_has(&v->tables->known_sources, origin))
         return;
     if (fingerprint_cache_add(&v->tables->known_sources, origin))
-        *drained_ms =
-            (*drained_ms > now_ms ? *drained_ms : now_ms) + VERIFIER_NEW_SOURCE_INTERVAL_MS;
+        rate_limit_charge(&rate, bucket, now_ms, 1);
 }
 
 static void slot_record(struct verifier *v, const struct verifier_slot *slot)

@@ -1,11 +1,13 @@
 #include "server/node/replica/write_policy.h"
 
+#include "base/rate_limit.h"
 #include "server/keyspace/users.h"
 #include "server/node/replica/flush.h"
 #include "server/node/replica/state.h"
 
 enum {
     THROTTLE_RETRY_MS = 5,
+    ENTRY_OVERHEAD_BYTES = 256, /* for an entry's header and rows */
     /* With one more batch, this is still less than the log retained on a full disk (flush.c). */
     VOTER_LAG_BYTES_MAX = 3 << 20,
     VOTER_STALL_MS = 3000, /* well below the request timeout */
@@ -49,7 +51,7 @@ static bool is_lagging(const struct node *node, uint64_t match)
         const struct raft_entry *entry = raft_entry_at(node->raft, index);
         if (!entry)
             return true;
-        bytes += entry->bytes.size + WRITE_PACE_ENTRY_BYTES;
+        bytes += entry->bytes.size + ENTRY_OVERHEAD_BYTES;
         if (bytes > VOTER_LAG_BYTES_MAX)
             return true;
     }
@@ -87,18 +89,27 @@ void node_throttle_update(struct node *node, struct write_throttle *t)
     }
 }
 
-/* Copied bytes are charged too, unless NOSPACE will reject them. */
-static bool pace_admits(struct node *node, struct write_pace *pace, const struct backlog_cost *cost)
+/* Bytes per millisecond. While space is low, members check their disks ten times a second. At this
+ * rate, no kind of request can use up a disk's margin before its member notices. */
+static const struct rate_limit pace = { .burst = 1600 << 10, .units = 16 << 10, .period = 1 };
+
+/* An entry may overdraw the bucket, so a large one never starves. Copied bytes are charged too,
+ * unless NOSPACE will reject them. */
+static bool pace_admits(struct node *node, uint64_t *bucket, const struct backlog_cost *cost)
 {
+    uint64_t now_ms = io_now_ms(node->io);
+    if (rate_limit_available(&pace, *bucket, now_ms) == 0)
+        return false;
     bool copies = !machine_alarm_is_on(node_alarms(node), 0, MACHINE_ALARM_NOSPACE);
-    return write_pace_take(pace, io_now_ms(node->io),
-                           cost->log_bytes + (copies ? cost->copied_bytes : 0));
+    rate_limit_charge(&pace, bucket, now_ms,
+                      cost->log_bytes + ENTRY_OVERHEAD_BYTES + (copies ? cost->copied_bytes : 0));
+    return true;
 }
 
 bool node_throttle_admits(struct node *node, struct write_throttle *t,
                           const struct backlog_cost *cost)
 {
-    if (!t->awaits_voter && (!t->is_paced || pace_admits(node, &t->pace, cost)))
+    if (!t->awaits_voter && (!t->is_paced || pace_admits(node, &t->pace_bucket, cost)))
         return true;
     node_want_turn_in(node, THROTTLE_RETRY_MS);
     return false;

@@ -4,7 +4,6 @@
 
 #include "server/node/flow/backlog.h"
 #include "server/node/flow/write_order.h"
-#include "server/node/flow/write_pace.h"
 #include "server/node/replica/module.h"
 
 /* Caches the last user looked up, since writes come in runs. Initially zeroed. */
@@ -19,7 +18,7 @@ enum write_priority node_write_priority(struct node *node, struct write_priority
 
 /* The leader's limits on writes with WRITE_PRIORITY_USER. Initially zeroed. */
 struct write_throttle {
-    struct write_pace pace;
+    uint64_t pace_bucket;
     bool is_paced;     /* NOSPACE is on, or the disk of this member or of any voter is low */
     bool awaits_voter; /* a voter risks falling behind the retained log */
     struct voter_progress {
