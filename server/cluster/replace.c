@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 #include "base/log.h"
 #include "base/log_limit.h"
+#include "base/rate_limit.h"
 #include "server/cluster/change.h"
 #include "server/node/replica/integrity.h"
 #include "server/node/replica/snapshot_send.h"
@@ -14,6 +15,10 @@ enum {
     REPORT_TTL_MS = 2000, /* several times the longest interval between connection attempts */
     REJOIN_MS = 10000,    /* for the blank member to come back under its new ID */
 };
+
+static const struct rate_limit rate = { .burst = REPLACE_BURST,
+                                        .units = 1,
+                                        .period = REPLACE_INTERVAL_MS };
 
 /* An entry of a small table, which is free once `until_ms` has passed. */
 struct slot {
@@ -84,14 +89,13 @@ static bool is_another_catching_up(const struct node *node, uint64_t except)
 /* Returns NULL if nothing prevents it. */
 static const char *obstacle_of(struct node *node, const struct membership_member *member)
 {
-    uint64_t limit_ms = io_now_ms(node->io) + (REPLACE_BURST - 1) * (uint64_t)REPLACE_INTERVAL_MS;
     if (!node->options.auto_replace)
         return "--auto-replace is off; run `holdfastctl member replace NAME`";
     if (member->is_in_maintenance)
         return "it is in maintenance; run `holdfastctl maintenance NAME off`";
     if (is_another_catching_up(node, member->id))
         return "another member is still catching up";
-    if (allowance_of(node, member)->until_ms > limit_ms)
+    if (rate_limit_available(&rate, allowance_of(node, member)->until_ms, io_now_ms(node->io)) == 0)
         return "it keeps losing its data; check that its data directory is on a persistent volume";
     return NULL;
 }
@@ -112,9 +116,7 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
     const struct membership_member *old = &r->old.members[0];
     uint64_t now_ms = io_now_ms(r->node->io);
     if (error == ETCD_OK) {
-        struct slot *allowance = allowance_of(r->node, old);
-        allowance->until_ms =
-            (allowance->until_ms > now_ms ? allowance->until_ms : now_ms) + REPLACE_INTERVAL_MS;
+        rate_limit_charge(&rate, &allowance_of(r->node, old)->until_ms, now_ms, 1);
         r->added = (struct slot){ r->changes[1].id, now_ms + REJOIN_MS };
         r->node->counters.members_replaced++;
         LOG_WARNF("replaced a member that has lost its data", log_text("name", old->name),
