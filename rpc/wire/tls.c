@@ -36,7 +36,6 @@ struct tls_state {
     bool is_established; /* the handshake is complete */
     size_t handshake_bytes;
     size_t handshake_records;
-    struct tls_framing framing;
     const char *refusal; /* the limit that the peer exceeded, or NULL */
     struct list link;    /* tls->watched */
     void (*on_revoked)(void *owner);
@@ -73,11 +72,6 @@ static int bio_read(BIO *bio, char *to, int size)
         return -1;
     size_t taken = in_read(s, to, (size_t)size);
     s->handshake_bytes += s->is_established ? 0 : taken;
-    if (!s->is_established && SSL_is_server(s->ssl))
-        s->refusal = tls_check_framing(&s->framing, slice_of(to, taken),
-                                       SSL_version(s->ssl) == TLS1_3_VERSION);
-    if (s->refusal)
-        return -1;
     if (taken > 0)
         return (int)taken;
     BIO_set_retry_read(bio);
@@ -156,6 +150,12 @@ static void on_tls_message(int is_sent, int version, int type, const void *bytes
         memset((void *)(uintptr_t)bytes, 0xff, size);
 }
 
+void tls_refuse(SSL *ssl, const char *why)
+{
+    struct tls_state *s = BIO_get_data(SSL_get_rbio(ssl));
+    s->refusal = why;
+}
+
 static void state_close(void *state)
 {
     struct tls_state *s = state;
@@ -230,6 +230,8 @@ static void unverified_drop(SSL *ssl)
     STACK_OF(X509_NAME) *names = (STACK_OF(X509_NAME) *)(uintptr_t)SSL_get0_peer_CA_list(ssl);
     while (sk_X509_NAME_num(names) > 0)
         X509_NAME_free(sk_X509_NAME_pop(names));
+    if (names)
+        IGNORE(sk_X509_NAME_reserve(names, 0), "this only shrinks the array");
     certs_drop(SSL_get_peer_cert_chain(ssl));
     if (SSL_get_verify_result(ssl) != X509_V_OK)
         certs_drop(SSL_get0_verified_chain(ssl));

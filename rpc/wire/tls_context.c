@@ -118,6 +118,12 @@ static bool is_any_revoked(const struct rules *rules, STACK_OF(X509) * chain)
 static int verify(X509_STORE_CTX *store, void *arg)
 {
     const struct rules *rules = arg;
+    const char *why = tls_check_certs(X509_STORE_CTX_get0_untrusted(store));
+    if (why) {
+        tls_refuse(X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()), why);
+        X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED);
+        return 0;
+    }
     if (!tls_chain_verify(store))
         return 0;
     X509 *cert = X509_STORE_CTX_get0_cert(store);
@@ -327,6 +333,17 @@ static SSL_CTX *context_new(const SSL_METHOD *method, const struct tls_settings 
 
 /* ---- the accepting side ---- */
 
+static int on_client_hello(SSL *ssl, int *ret_alert, void *arg)
+{
+    (void)arg;
+    const char *why = tls_check_hello(ssl);
+    if (!why)
+        return SSL_CLIENT_HELLO_SUCCESS;
+    tls_refuse(ssl, why);
+    *ret_alert = SSL_AD_ILLEGAL_PARAMETER;
+    return SSL_CLIENT_HELLO_ERROR;
+}
+
 /* A proxy may offer both protocols and then forward gRPC, so HTTP/2 is preferred. A client that
  * offers neither is rejected, as in Go. */
 static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_bytes,
@@ -399,6 +416,7 @@ static bool accepted_set(SSL_CTX *ctx, const struct tls_settings *s, struct erro
         return openssl_error(error, "cannot initialize", "TLS");
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_max_cert_list(ctx, TLS_CHAIN_BYTES_MAX);
+    SSL_CTX_set_client_hello_cb(ctx, on_client_hello, NULL);
     if (s->http_alpn)
         SSL_CTX_set_alpn_select_cb(ctx, choose_protocol, NULL);
     if (is_configured(s->ca_file) || s->requires_cert)

@@ -85,6 +85,9 @@ void tls_refresh_start(struct tls *t);
 
 void tls_free(struct tls *t);
 
+/* Fails the handshake from one of its callbacks. `why` must be a static string. */
+void tls_refuse(SSL *ssl, const char *why);
+
 /* Closes the connections whose certificates are revoked by the current CRLs. */
 void tls_close_revoked(struct tls *t);
 
