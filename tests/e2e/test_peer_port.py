@@ -15,6 +15,7 @@ from harness.auth import events
 from harness.certs import Authority
 from harness.cluster import (HOLDFASTCTL, WAIT_S, Cluster, Etcd, NewEtcd, Node, etcdctl, free_ports, leader_of, run,
                              wait_for_version, wait_until)
+from harness.tls import client_hello
 
 needs_new_etcd = pytest.mark.skipif(not os.path.exists(NewEtcd.program), reason="needs `make peers`")
 
@@ -79,14 +80,6 @@ def test_a_waiting_spare_reloads_its_certificate(tmp_path):
         for new, old in zip(authority.sign("renewed"), (own[1], own[3])):
             shutil.copy(new, old)
         wait_until(lambda: events(log, "peer/Spare")[-1]["user"] == "renewed")
-
-
-def client_hello():
-    sent = ssl.MemoryBIO()
-    client = ssl.create_default_context().wrap_bio(ssl.MemoryBIO(), sent, server_hostname="a")
-    with contextlib.suppress(ssl.SSLWantReadError):
-        client.do_handshake()
-    return sent.read()
 
 
 def flood(nodes, stop_flood):

@@ -1,5 +1,8 @@
 """Members that use TLS."""
 
+import contextlib
+import ssl
+
 from harness.cluster import Node
 
 
@@ -30,3 +33,11 @@ class MixedNode(TlsNode):
 def server_flags(authority, *more):
     cert, key = authority.sign("server")
     return ["--cert-file", cert, "--key-file", key, *more]
+
+
+def client_hello():
+    sent = ssl.MemoryBIO()
+    client = ssl.create_default_context().wrap_bio(ssl.MemoryBIO(), sent, server_hostname="a")
+    with contextlib.suppress(ssl.SSLWantReadError):
+        client.do_handshake()
+    return sent.read()
