@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "server/backup/archiver/archives.h"
 #include "server/cluster/admit.h"
 #include "server/cluster/forming.h"
 #include "tests/sim/fake_repository.h"
@@ -116,6 +117,33 @@ static void test_all_wiped(struct scenario_run *s)
     scenario_put(s, scenario_leader(s), "key", "new");
     uint64_t next = history_of(s, scenario_leader(s));
     scenario_expect(s, next != 0 && next != history, "the new cluster has no history of its own");
+}
+
+/* A cluster that has served without a repository is given that of an earlier one. */
+static void test_used_repository(struct scenario_run *s)
+{
+    uint32_t count = s->sim->options.node_count;
+    start_and_archive(s);
+    for (uint32_t i = 0; i < count; i++)
+        wipe(s, i);
+    uint64_t puts = fake_repository_puts(s->sim->fake_repository);
+    for (size_t repositories = 0; repositories < 2 && !scenario_has_failed(s); repositories++) {
+        for (uint32_t i = 0; i < count; i++) {
+            scenario_host(s, i)->flags.backup_repositories.count = repositories;
+            scenario_host(s, i)->flags.standby_of = "";
+        }
+        start_all(s, (struct start_over){ 0 });
+        scenario_advance(s, LONG_MS);
+        scenario_reconnect(s);
+        scenario_put(s, scenario_leader(s), "key", "unrelated");
+    }
+    const struct sim_host *leader = scenario_host(s, scenario_leader(s));
+    if (scenario_has_failed(s))
+        return;
+    const char *alarm = archives_status(daemon_monitor(leader->daemon)->archive).fence_error;
+    scenario_expect(s, strstr(alarm, "unrelated cluster"), "the leader reports: %s", alarm);
+    scenario_expect(s, fake_repository_puts(s->sim->fake_repository) == puts,
+                    "it wrote to the repository");
 }
 
 /* The others must not form without the member that cannot look, or it would later take the history
@@ -375,6 +403,8 @@ const struct scenario scenarios_of_blank_disks[] = {
     { "all-wiped", "blank members do not replace an archived history without --start-over",
       test_all_wiped, 3 },
     { "only-member-wiped", "neither does a single member", test_all_wiped, 1 },
+    { "used-repository", "the repository of an unrelated cluster stops only the archive",
+      test_used_repository, 3 },
     { "bootstrap-waits", "a bootstrap waits for an unreachable repository",
       test_repository_unreachable, 3 },
     { "bootstrap-interrupted", "a member that restarts during the bootstrap still joins",

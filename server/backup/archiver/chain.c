@@ -339,6 +339,7 @@ static void verdict_execute(struct archive *a, uint64_t now_ms)
     case CHAIN_CONFIRM: /* the record that was just appended has vanished */
     case CHAIN_CURRENT:
     case CHAIN_FENCED:
+    case CHAIN_UNRELATED:
     case CHAIN_UNKNOWN:
         break;
     }
@@ -369,6 +370,7 @@ static struct chain_view view_of(const struct archive *a)
                             .supersedes = decides(a) ? a->options.supersedes : 0,
                             .supersedes_name = a->options.supersedes_name,
                             .start_over = a->options.start_over };
+    v.has_writes = succession_has_writes(&v.own, node_machine_state(a->options.node)->revision);
     if (slot)
         memcpy(v.timeline.text, slot->timeline, sizeof v.timeline.text);
     if (first) /* only the first repository can lift the fence */
@@ -402,7 +404,7 @@ static void health_update(struct archive *a, bool ok, uint64_t now_ms)
     struct error why = ok ? c->check.heartbeat_error : c->job.error;
     if (ok && c->now.lacks_keys)
         why = c->check.keys_error;
-    if (ok && (c->check.verdict == CHAIN_UNKNOWN ||
+    if (ok && (c->check.verdict == CHAIN_UNKNOWN || c->check.verdict == CHAIN_UNRELATED ||
                (c->check.verdict == CHAIN_START_IF_DEAD && !decides(a))))
         chain_rule_explain(&c->check.view, &c->check.head, c->check.verdict, 0, &why);
     else if (ok)
@@ -440,7 +442,8 @@ static void on_checked(struct repository_job *job, bool ok)
     bool owes_heartbeat = t->is_current && !t->was_current;
     t->was_current |= t->is_current;
     t->check_ms = ok && !owes_heartbeat ? c->began_ms + heartbeat_interval_ms(a) : now_ms;
-    if (!ok || c->verdict == CHAIN_CURRENT || c->verdict == CHAIN_UNKNOWN)
+    if (!ok || c->verdict == CHAIN_CURRENT || c->verdict == CHAIN_UNKNOWN ||
+        c->verdict == CHAIN_UNRELATED)
         t->compared = 0; /* it may be long until that is needed again */
     else if (c->has_appended)
         t->compared = c->view.compared;

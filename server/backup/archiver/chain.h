@@ -50,6 +50,7 @@ struct chain_check {
     struct error keys_error; /* from timeline_keys_check; if set, nothing was appended */
     struct timeline_head head;
     uint32_t lost_number; /* see struct chain_evidence */
+    uint64_t lost_history;
     enum chain_verdict verdict;
     struct chain_sighting sighting; /* for CHAIN_START_IF_DEAD */
     struct timeline_end end; /* also for CHAIN_SUPERSEDED and _COMPARE: of the current timeline */

@@ -7,12 +7,15 @@
 static bool head_find(struct chain_check *c, struct repository *r, struct error *error)
 {
     uint64_t cluster_id = c->next.record.id.cluster_id;
-    c->lost_number = 0;
+    struct timeline_id later = { .name = "" };
     if (!timelines_head(r, cluster_id, &c->head, error))
         return false;
     uint32_t highest = (uint32_t)max_u64(c->head.number_max, c->view.own.lineage.timeline);
-    if ((c->seeks_lost && !timelines_later_find(r, cluster_id, highest, &c->lost_number, error)) ||
-        (c->lost_number > 0 && !timelines_head(r, cluster_id, &c->head, error)))
+    if (c->seeks_lost && !timelines_later_find(r, cluster_id, highest, &later, error))
+        return false;
+    c->lost_number = timeline_number(&later);
+    c->lost_history = timeline_history(&later);
+    if (c->lost_number > 0 && !timelines_head(r, cluster_id, &c->head, error))
         return false;
     if (c->lost_number <= c->head.number_max)
         c->lost_number = 0;
@@ -22,7 +25,16 @@ static bool head_find(struct chain_check *c, struct repository *r, struct error 
 static bool evidence_find(const struct chain_check *c, struct repository *r,
                           struct chain_evidence *ret_evidence, struct error *error)
 {
-    *ret_evidence = (struct chain_evidence){ .lost_number = c->lost_number };
+    *ret_evidence =
+        (struct chain_evidence){ .lost_number = c->lost_number, .lost_history = c->lost_history };
+    if (chain_rule_is_unrelated(&c->view, &c->head, ret_evidence)) {
+        struct timeline_id own;
+        if (!timelines_dir_find(r, c->next.record.id.cluster_id, c->view.own.lineage.history,
+                                (uint32_t)max_u64(c->lost_number, c->head.current.number), &own,
+                                error))
+            return false;
+        ret_evidence->was_here_first = own.name[0] != '\0';
+    }
     if (c->head.number_max == 0)
         return marker_find(r, &ret_evidence->has_marker, error);
     return !chain_rule_needs_heartbeat(&c->view, &c->head) ||
@@ -89,6 +101,8 @@ bool chain_check_run(struct chain_check *c, struct heartbeat *heartbeat, struct 
         c->beats = heartbeat_put(r, &own, heartbeat, &c->heartbeat_error);
     if (!verdict_find(c, r, error))
         return false;
+    if (c->verdict == CHAIN_UNRELATED)
+        return true;
     if (!timeline_keys_check(&c->head.current, &c->keys_error))
         return true; /* the verdict may still fence the cluster */
     if (c->saves_writes && (c->verdict == CHAIN_FENCED || c->verdict == CHAIN_SUPERSEDED)) {

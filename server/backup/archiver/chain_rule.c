@@ -219,8 +219,8 @@ static enum chain_verdict lost_rule(const struct chain_view *v, uint32_t number)
 
 /* An unreadable record may be a promotion, so nothing is appended after it, unless it is this
  * cluster's own. It may also be planted, so it raises no fence. */
-enum chain_verdict chain_rule(const struct chain_view *v, const struct timeline_head *head,
-                              const struct chain_evidence *evidence)
+static enum chain_verdict head_rule(const struct chain_view *v, const struct timeline_head *head,
+                                    const struct chain_evidence *evidence)
 {
     const struct timeline_record *current = &head->current;
     if (evidence->lost_number > 0)
@@ -238,6 +238,29 @@ enum chain_verdict chain_rule(const struct chain_view *v, const struct timeline_
     bool fences =
         verdict == CHAIN_SUPERSEDED || verdict == CHAIN_DIVERGED || verdict == CHAIN_FENCED;
     return is_uncertain && !fences ? CHAIN_UNKNOWN : verdict;
+}
+
+bool chain_rule_is_unrelated(const struct chain_view *v, const struct timeline_head *head,
+                             const struct chain_evidence *evidence)
+{
+    const struct lineage *own = &v->own.lineage;
+    const struct timeline_record *current = &head->current;
+    bool is_serving = v->own.fence.index == 0 && (is_recorded(v) || v->has_writes);
+    bool is_related = current->history == own->history ||
+                      epoch_set_has(&current->chain, own->history, own->epoch) ||
+                      (evidence->lost_number > 0 && evidence->lost_history == own->history) ||
+                      evidence->was_here_first;
+    return v->decides && is_serving && (current->number > 0 || evidence->lost_number > 0) &&
+           !is_related;
+}
+
+enum chain_verdict chain_rule(const struct chain_view *v, const struct timeline_head *head,
+                              const struct chain_evidence *evidence)
+{
+    enum chain_verdict verdict = head_rule(v, head, evidence);
+    return verdict == CHAIN_SUPERSEDED && chain_rule_is_unrelated(v, head, evidence)
+               ? CHAIN_UNRELATED
+               : verdict;
 }
 
 static const char *conflict_text(const struct chain_view *v, const struct timeline_record *current,
@@ -267,7 +290,11 @@ void chain_rule_explain(const struct chain_view *v, const struct timeline_head *
                         enum chain_verdict verdict, int64_t revision, struct error *text)
 {
     const struct timeline_record *current = &head->current;
-    if (verdict == CHAIN_UNKNOWN && error_is_set(&head->unreadable))
+    if (verdict == CHAIN_UNRELATED)
+        error_set(text, "archiving has stopped, because the repository belongs to an unrelated "
+                        "cluster with the same ID: give --backup-repository a directory or prefix "
+                        "of its own, and run `holdfastctl backup init` on it");
+    else if (verdict == CHAIN_UNKNOWN && error_is_set(&head->unreadable))
         error_set(text, "%s", head->unreadable.message);
     else if (verdict == CHAIN_UNKNOWN && current->number == 0)
         error_set(text,

@@ -9,6 +9,10 @@
  *   of the epoch that it forked from   appends        appends if that is not live
  *   any other                          is fenced, unless the operator has named what to supersede
  *
+ * A cluster that is already serving is fenced only on proof of succession. A timeline of another
+ * history is such proof only if it came after this cluster's in the same repository, which takes
+ * an operator's command. Otherwise it is unrelated, and stops only the archive.
+ *
  * An automatic restore also supersedes an earlier restore of the same state, if that is not live
  * and has archived nothing.
  *
@@ -47,6 +51,7 @@ struct chain_view {
     uint64_t last_index;           /* of the log */
     struct timeline_text timeline; /* the slot's; "": there is no slot */
     bool has_timeline;             /* that timeline belongs to this epoch */
+    bool has_writes;               /* succession_has_writes */
     bool needs_timeline;           /* it cannot be continued */
     bool was_restored_to_latest;   /* the leader's data directory */
     bool restores_itself;          /* node_restores_itself */
@@ -71,6 +76,7 @@ enum chain_verdict {
     CHAIN_DIVERGED,      /* likewise, and leave the epoch to the copy that wrote the record */
     CHAIN_REFUSED,       /* refuse the request to lift the fence, for the reason that raised it */
     CHAIN_FENCED,        /* leave the fence as it is */
+    CHAIN_UNRELATED,     /* the repository is another cluster's: leave it alone */
     CHAIN_UNKNOWN,       /* the repository needs the operator's attention */
 };
 
@@ -79,12 +85,19 @@ struct chain_evidence {
     bool has_marker;            /* needed if there is no record */
     struct heartbeat heartbeat; /* of the current timeline; see chain_rule_needs_heartbeat */
     uint32_t lost_number;       /* of a later timeline without a record; 0: none, or not sought */
+    uint64_t lost_history;
+    bool was_here_first; /* this history has an earlier directory; see chain_rule_is_unrelated */
 };
 
 enum chain_verdict chain_rule(const struct chain_view *view, const struct timeline_head *head,
                               const struct chain_evidence *evidence);
 
 bool chain_rule_needs_heartbeat(const struct chain_view *view, const struct timeline_head *head);
+
+/* Whether the cluster is serving, and the evidence so far does not relate the newest timeline to
+ * it. */
+bool chain_rule_is_unrelated(const struct chain_view *view, const struct timeline_head *head,
+                             const struct chain_evidence *evidence);
 
 /* Replaces CHAIN_START_IF_DEAD, once the current timeline is known not to be live. */
 enum chain_verdict chain_rule_if_dead(const struct chain_view *view,
@@ -94,7 +107,7 @@ enum chain_verdict chain_rule_if_dead(const struct chain_view *view,
 /* Explains CHAIN_SUPERSEDED for a timeline whose record is lost. */
 void chain_rule_explain_lost(uint32_t number, struct error *text);
 
-/* Explains CHAIN_SUPERSEDED, CHAIN_UNKNOWN, or CHAIN_START_IF_DEAD for a timeline that is live, and
+/* Explains CHAIN_SUPERSEDED, _UNRELATED, _UNKNOWN, or _START_IF_DEAD for a live timeline, and
  * says what the operator can do. `revision` is the newest that the current timeline has used. */
 void chain_rule_explain(const struct chain_view *view, const struct timeline_head *head,
                         enum chain_verdict verdict, int64_t revision, struct error *text);

@@ -16,6 +16,12 @@ void timeline_name(struct timeline_record *timeline, uint32_t number, uint32_t r
              number, timeline->history, random);
 }
 
+uint64_t timeline_history(const struct timeline_id *timeline)
+{
+    const char *dash = strchr(timeline->name, '-');
+    return dash ? strtoull(dash + 1, NULL, 16) : 0;
+}
+
 struct timeline_summary timeline_summarize(const struct timeline_record *timeline)
 {
     struct timeline_summary summary;

@@ -58,6 +58,9 @@ static inline struct lineage timeline_lineage(const struct timeline_record *time
  * that name. The suffix separates timelines that competed for a number. */
 void timeline_name(struct timeline_record *timeline, uint32_t number, uint32_t random);
 
+/* Returns the history ID in a timeline's name, or 0. */
+uint64_t timeline_history(const struct timeline_id *timeline);
+
 /* For messages: "timeline 3 (promotion by s1, http://s1:2380, at 2026-12-21T04:01:02.345Z)". */
 struct timeline_summary {
     char text[TIMELINE_WRITER_BYTES + TIMELINE_WRITER_URL_BYTES + 96];

@@ -8,6 +8,8 @@
 
 enum { HEAD_TRIED_MAX = 64 }; /* files; an attacker who plants more could also delete the record */
 
+enum { DIRS_TRIED_MAX = 1024 };
+
 /* ---- the head ---- */
 
 /* A ring buffer of the highest numbers. */
@@ -63,15 +65,41 @@ static bool on_later_name(void *owner, const struct repository_entry *entry)
     return false;
 }
 
+/* Finds the first directory above `number` that has a file. Its name is "" if there is none. */
+static bool next_find(struct repository *r, uint64_t cluster_id, uint32_t number,
+                      struct timeline_id *ret_next, struct error *error)
+{
+    *ret_next = (struct timeline_id){ .name = "" };
+    return repository_list(r, path_cluster(cluster_id).text,
+                           path_after_timelines(cluster_id, number).text, on_later_name,
+                           ret_next) == REPOSITORY_OK ||
+           error_set(error, "%s", repository_error(r));
+}
+
+bool timelines_dir_find(struct repository *r, uint64_t cluster_id, uint64_t history, uint32_t below,
+                        struct timeline_id *ret_timeline, struct error *error)
+{
+    struct timeline_id next = { .name = "" };
+    *ret_timeline = next;
+    for (uint32_t i = 0; i < DIRS_TRIED_MAX; i++) {
+        uint32_t number = timeline_number(&next);
+        if (!next_find(r, cluster_id, number, &next, error))
+            return false;
+        if (timeline_number(&next) <= number || timeline_number(&next) >= below)
+            break;
+        if (history == 0 || timeline_history(&next) == history)
+            *ret_timeline = next;
+    }
+    return true;
+}
+
 /* A directory with a higher number shows that the repository has lost the newest record. */
 static bool later_check(struct repository *r, uint64_t cluster_id, uint32_t number,
                         struct error *error)
 {
-    struct timeline_id later = { .name = "" };
-    if (repository_list(r, path_cluster(cluster_id).text,
-                        path_after_timelines(cluster_id, number).text, on_later_name,
-                        &later) != REPOSITORY_OK)
-        return error_set(error, "%s", repository_error(r));
+    struct timeline_id later;
+    if (!next_find(r, cluster_id, number, &later, error))
+        return false;
     return timeline_number(&later) <= number ||
            error_set(error,
                      "the current timeline is unknown: %.100s is missing. Restore that file, or "
@@ -195,13 +223,13 @@ static bool on_later_dir(void *owner, const struct repository_entry *entry)
 
 /* Anyone can plant a directory, so one that cannot be read counts as empty. */
 bool timelines_later_find(struct repository *r, uint64_t cluster_id, uint32_t number,
-                          uint32_t *ret_number, struct error *error)
+                          struct timeline_id *ret_later, struct error *error)
 {
     struct timeline_record later = { .number = 0 };
     struct timeline_end end;
     struct heartbeat heartbeat;
     struct error ignored;
-    *ret_number = 0;
+    *ret_later = later.id;
     if (repository_list_dirs(r, path_cluster(cluster_id).text,
                              path_after_timelines(cluster_id, number).text, on_later_dir,
                              &later.id) != REPOSITORY_OK)
@@ -209,6 +237,6 @@ bool timelines_later_find(struct repository *r, uint64_t cluster_id, uint32_t nu
     if (timeline_number(&later.id) > number &&
         ((timelines_end_find(r, &later, &end, &ignored) && !end.is_empty) ||
          (heartbeat_find(r, &later.id, &heartbeat, &ignored) && heartbeat.number > 0)))
-        *ret_number = timeline_number(&later.id);
+        *ret_later = later.id;
     return true;
 }

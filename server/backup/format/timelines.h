@@ -69,8 +69,14 @@ bool timelines_end_find(struct repository *r, const struct timeline_record *time
 
 /* Finds the highest-numbered directory above `number` in which a cluster has stored a valid log,
  * base backup or heartbeat. A cluster does that only after its record has become current, so above
- * the head, this shows that the record has been lost. *ret_number is 0 if there is none. */
+ * the head, this shows that the record has been lost. Its name is "" if there is none. */
 bool timelines_later_find(struct repository *r, uint64_t cluster_id, uint32_t number,
-                          uint32_t *ret_number, struct error *error) MUST_USE;
+                          struct timeline_id *ret_later, struct error *error) MUST_USE;
+
+/* Finds the highest-numbered directory below `below` that has any file, and is of this history,
+ * unless that is 0. Its name is "" if there is none. Nothing is verified, and each directory costs
+ * a request. */
+bool timelines_dir_find(struct repository *r, uint64_t cluster_id, uint64_t history, uint32_t below,
+                        struct timeline_id *ret_timeline, struct error *error) MUST_USE;
 
 #endif

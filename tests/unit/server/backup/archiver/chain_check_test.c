@@ -1,4 +1,5 @@
-/* Tests that a member without keys adds nothing to an encrypted archive. */
+/* Tests checks against a repository that is encrypted, belongs to another cluster, or has lost
+ * records. */
 #include <criterion/criterion.h>
 
 #include "server/backup/archiver/internal.h"
@@ -64,4 +65,44 @@ Test(chain_check, only_an_unsigned_timeline_is_continued_without_keys)
     cr_assert(scan_timeline(&job, &unsigned_timeline, &target, &found) && found.has_timeline);
     cr_assert_not(scan_timeline(&job, &rig.timeline, &target, &found));
     cr_assert(strstr(job.error.message, "--backup-keys"), "%s", job.error.message);
+}
+
+static enum chain_verdict check(struct chain_check *c)
+{
+    struct error error;
+    c->view.decides = c->seeks_lost = true;
+    c->next.record.id.cluster_id = ARCHIVE_RIG_CLUSTER;
+    cr_assert(chain_check_run(c, &(struct heartbeat){ 0 }, rig.repository, &error), "%s",
+              error.message);
+    return c->verdict;
+}
+
+static void records_expire(void)
+{
+    for (uint32_t number = 1; number <= 2; number++)
+        cr_assert_eq(
+            repository_remove(rig.repository, path_record(ARCHIVE_RIG_CLUSTER, number).text),
+            REPOSITORY_OK);
+}
+
+Test(chain_check, an_unrelated_archive_needs_no_keys)
+{
+    struct chain_check c = { .view = { .own.lineage = { 7, 0, 0, 1 }, .has_writes = true } };
+    cr_assert_eq(check(&c), CHAIN_UNRELATED);
+    cr_assert_not(error_is_set(&c.keys_error), "that would suspend the cluster");
+}
+
+Test(chain_check, a_timeline_without_records_fences_only_its_predecessors)
+{
+    struct chain_check parent = { .view.own.lineage = { ARCHIVE_RIG_HISTORY, 0, 1, 0 } };
+    struct chain_check other = { .view.own.lineage = { 7, 0, 1, 0 } };
+    struct timeline_record first = { .id.cluster_id = ARCHIVE_RIG_CLUSTER, .history = 7 };
+    struct error error;
+    archive_rig_log(&rig, 3, 1);
+    records_expire();
+    cr_assert_eq(check(&parent), CHAIN_SUPERSEDED);
+    cr_assert_eq(check(&other), CHAIN_UNRELATED);
+    timeline_name(&first, 1, 0);
+    cr_assert(heartbeat_put(rig.repository, &first.id, &(struct heartbeat){ 0 }, &error));
+    cr_assert_eq(check(&other), CHAIN_SUPERSEDED);
 }

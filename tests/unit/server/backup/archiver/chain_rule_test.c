@@ -58,17 +58,31 @@ static enum chain_verdict judge_below_junk(struct chain_view v, struct timeline_
     return chain_rule(&v, &head, &all);
 }
 
-Test(chain_rule, a_running_cluster_is_fenced_by_any_later_record)
+Test(chain_rule, a_running_cluster_is_fenced_by_any_later_record_of_its_history)
 {
     cr_assert_eq(judge(running(), record(HISTORY, OWN, 5)), CHAIN_CURRENT);
     cr_assert_eq(judge(running(), record(HISTORY, RIVAL, 6)), CHAIN_SUPERSEDED);
     cr_assert_eq(judge(running(), record(HISTORY, PARENT, 6)), CHAIN_SUPERSEDED);
-    cr_assert_eq(judge(running(), record(OTHER_HISTORY, OWN, 6)), CHAIN_SUPERSEDED);
     struct chain_view v = running();
     v.needs_timeline = true;
     v.supersedes = 6;
     cr_assert_eq(judge(v, record(HISTORY, RIVAL, 6)), CHAIN_SUPERSEDED, "a stale flag is harmless");
     cr_assert_eq(judge(v, record(HISTORY, OWN, 5)), CHAIN_START);
+}
+
+Test(chain_rule, another_history_fences_a_serving_cluster_only_as_its_successor)
+{
+    struct timeline_record other = record(OTHER_HISTORY, OWN, 6);
+    struct chain_view fresh = { .own.lineage = { HISTORY, 0, 0, 1 }, .decides = true };
+    cr_assert_eq(judge(fresh, other), CHAIN_SUPERSEDED, "it has not served yet");
+    cr_assert_eq(judge(forked(EPOCH_FORCE), other), CHAIN_SUPERSEDED);
+    fresh.has_writes = true;
+    cr_assert_eq(judge(fresh, other), CHAIN_UNRELATED);
+    fresh.supersedes = 6;
+    cr_assert_eq(judge(fresh, other), CHAIN_START);
+    cr_assert_eq(judge(running(), other), CHAIN_UNRELATED);
+    epoch_set_add(&other.chain, HISTORY, OWN);
+    cr_assert_eq(judge(running(), other), CHAIN_SUPERSEDED, "the operator has named this cluster");
 }
 
 Test(chain_rule, a_record_from_beyond_the_log_is_that_of_another_copy)
@@ -154,7 +168,7 @@ Test(chain_rule, a_rollback_alone_fences_no_cluster)
 Test(chain_rule, a_cluster_that_started_after_a_rollback_is_not_superseded)
 {
     cr_assert_eq(judge(running(), record(HISTORY, RIVAL, 4)), CHAIN_SUPERSEDED);
-    cr_assert_eq(judge(running(), record(OTHER_HISTORY, PARENT, 1)), CHAIN_SUPERSEDED);
+    cr_assert_eq(judge(running(), record(OTHER_HISTORY, PARENT, 1)), CHAIN_UNRELATED);
 }
 
 Test(chain_rule, a_clone_does_not_take_a_live_original_for_a_rollback)

@@ -75,15 +75,14 @@ Test(timelines, an_entry_is_held_by_the_newest_ancestor_that_forked_before_it)
 
 Test(timelines, only_valid_files_show_that_there_was_a_later_timeline)
 {
-    uint32_t number;
+    struct timeline_id later;
     plant(path_segment(&second, 21), slice_of_text("junk"));
-    cr_assert(timelines_later_find(rig.repository, ARCHIVE_RIG_CLUSTER, 1, &number, &error));
-    cr_assert_eq(number, 0);
+    cr_assert(timelines_later_find(rig.repository, ARCHIVE_RIG_CLUSTER, 1, &later, &error));
+    cr_assert_eq(timeline_number(&later), 0);
     archive_rig_base(&rig, 1);
     for (uint32_t known = 0; known < 3; known++) {
-        cr_assert(
-            timelines_later_find(rig.repository, ARCHIVE_RIG_CLUSTER, known, &number, &error));
-        cr_assert_eq(number, known < 2 ? 2 : 0);
+        cr_assert(timelines_later_find(rig.repository, ARCHIVE_RIG_CLUSTER, known, &later, &error));
+        cr_assert_eq(timeline_number(&later), known < 2 ? 2 : 0);
     }
 }
 
