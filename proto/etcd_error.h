@@ -71,8 +71,7 @@
       "holdfast: this standby or fork serves no clients, because authentication is disabled in "  \
       "its data and the backup may have been rolled back: enable authentication on the cluster, " \
       "restart with --standby-allow-no-auth, or use the control socket")                          \
-    X(ETCD_E_MOVED, GRPC_UNAVAILABLE,                                                             \
-      "holdfast: this cluster has been superseded and is fenced: use its successor")              \
+    X(ETCD_E_MOVED, GRPC_UNAVAILABLE, "holdfast: this cluster is fenced")                         \
     X(ETCD_E_DISARM_FENCE, GRPC_FAILED_PRECONDITION,                                              \
       "holdfast: the MOVED alarm cannot be disarmed; run `holdfastctl unfence`")                  \
     X(ETCD_E_FORK, GRPC_FAILED_PRECONDITION,                                                      \

@@ -246,6 +246,15 @@ void api_call_reply_block(struct api_call *call, uint8_t *block, size_t size)
     api_call_finish(call, is_sent ? ETCD_OK : ETCD_E_RESPONSE_TOO_LARGE);
 }
 
+static void finish_fenced(struct api_call *call)
+{
+    const char *reason = node_succession(call->api->options.node)->fence.reason;
+    struct error text;
+    error_set(&text, "%s%s%s", etcd_error_text(ETCD_E_MOVED), reason[0] != '\0' ? ": " : "",
+              reason);
+    grpc_call_finish(call->grpc, etcd_error_status(ETCD_E_MOVED), text.message);
+}
+
 void api_call_finish(struct api_call *call, enum etcd_error error)
 {
     /* Handlers report any failed allocation as an oversized request, but one that hit the budget
@@ -256,6 +265,8 @@ void api_call_finish(struct api_call *call, enum etcd_error error)
     call->audit.error = error;
     if (error == ETCD_E_TOO_MANY_REQUESTS)
         grpc_call_finish_busy(call->grpc, etcd_error_text(error));
+    else if (error == ETCD_E_MOVED)
+        finish_fenced(call);
     else
         grpc_call_finish(call->grpc, etcd_error_status(error), etcd_error_text(error));
 }

@@ -15,6 +15,9 @@ struct node_publish {
     bool is_published;
     struct request request;
     struct arena arena;
+    struct read read;
+    bool is_reading;
+    bool has_read;
 };
 
 static bool attributes_are_current(const struct node *node)
@@ -33,10 +36,36 @@ static bool attributes_are_current(const struct node *node)
     return true;
 }
 
+/* Only a linearizable read shows a follower that its leader has not suspended the cluster. */
+static bool needs_read(const struct node *node)
+{
+    return node->suspension.fn && node->status.role != RAFT_LEADER && !node->publish->has_read;
+}
+
+static void on_read(struct read *read, enum etcd_error error)
+{
+    struct node_publish *p = LIST_ENTRY(read, struct node_publish, read);
+    p->is_reading = false;
+    p->has_read = error == ETCD_OK;
+}
+
+static void read_if_due(struct node *node)
+{
+    struct node_publish *p = node->publish;
+    if (node->is_announced || node->is_closing || !p->is_published || p->is_reading ||
+        !needs_read(node))
+        return;
+    p->is_reading = true;
+    p->read = (struct read){ .done = on_read, .may_overtake = read_needs_no_keys };
+    node_read(node, &p->read);
+    if (p->is_reading)
+        node_want_turn(node);
+}
+
 /* Whether the name and URLs have been published at least once, or cannot be published. */
 static bool publish_is_ready(const struct node *node)
 {
-    return node_is_read_only(node) || node->publish->is_published;
+    return node_is_read_only(node) || (node->publish->is_published && !needs_read(node));
 }
 
 static void on_published(struct request *request)
@@ -48,7 +77,7 @@ static void on_published(struct request *request)
     p->is_published |= request->reply.error == ETCD_OK;
 }
 
-static void publish_on_turn(struct node *node)
+static void publish_if_due(struct node *node)
 {
     struct node_publish *p = node->publish;
     if (!p->is_due || node_is_read_only(node) || !node->is_serving || node->is_draining ||
@@ -76,6 +105,12 @@ static void publish_on_turn(struct node *node)
         return;
     }
     node_submit(node, &p->request);
+}
+
+static void publish_on_turn(struct node *node)
+{
+    publish_if_due(node);
+    read_if_due(node);
 }
 
 /* The new membership may lack our name and URLs. */

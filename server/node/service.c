@@ -157,7 +157,7 @@ struct node_status node_status(const struct node *node)
         .db_in_use_bytes = node_used_bytes(node),
         .db_log_bytes = usage.log_bytes,
         .quota_bytes = node->options.quota_bytes,
-        .is_serving = node->is_serving && node_auth_refusal(node) == ETCD_OK,
+        .is_serving = node->is_announced && node_auth_refusal(node) == ETCD_OK,
         .is_read_only = node_is_read_only(node),
         .new_cluster_due = node->new_cluster_due,
     };

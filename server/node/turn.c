@@ -39,7 +39,7 @@ static void serve_when_ready(struct node *node)
 static void announce_when_ready(struct node *node)
 {
     if (!node->is_serving || node->is_announced || !node_modules_are_ready(node) ||
-        node_is_suspended(node))
+        node_is_suspended(node) || node_is_fenced(node))
         return;
     node->is_announced = true;
     node->options.on_serving(node->options.owner);

@@ -28,7 +28,7 @@ static void fail(struct nested_call *nested, struct slice text)
     char message[ERROR_TEXT_BYTES_MAX];
     snprintf(message, sizeof message, "%.*s", (int)text.size, (const char *)text.data);
     nested->outer->audit.error = etcd_error_of_text(text);
-    if (nested->outer->audit.error == ETCD_E_MOVED)
+    if (text_has_prefix(message, etcd_error_text(ETCD_E_MOVED)))
         api_call_abort(nested->outer, ETCD_E_MOVED);
     else
         api_call_abort_unknown(nested->outer, message);

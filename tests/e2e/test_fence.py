@@ -29,17 +29,17 @@ def test_a_fenced_cluster_serves_only_its_operator(archived, standby, tmp_path):
         assert post(node, "/v3/maintenance/alarm", {"action": "ACTIVATE", "alarm": "MOVED"})[0] == 200
         with pytest.raises(grpc.RpcError) as ended:
             next(watch)
-        assert ended.value.code() == grpc.StatusCode.UNAVAILABLE and "superseded" in ended.value.details()
+        assert ended.value.code() == grpc.StatusCode.UNAVAILABLE and "fenced: a switchover" in ended.value.details()
         assert client.channel.unary_unary("/grpc.health.v1.Health/Check")(b"", timeout=WAIT_S) == NOT_SERVING
 
     for member in archived.nodes:
         for path in ("/readyz", "/health"):
             code, _, body = fetch(member.client_port, path)
-            assert code == 503 and "superseded" in str(body)
+            assert code == 503 and "is fenced" in str(body)
         for path in ("/livez", "/health?serializable=true"):
             assert fetch(member.client_port, path)[0] == 200
     health = holdfastctl(node.endpoint, "--command-timeout=3s", "endpoint", "health", check=False)
-    assert health.returncode == 1 and b"superseded" in health.stderr
+    assert health.returncode == 1 and b"is fenced" in health.stderr
 
     assert has_value(node, "key019", "text 19")
     holdfastctl(node.endpoint, "snapshot", "save", str(tmp_path / "fenced.db"))

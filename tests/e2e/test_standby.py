@@ -130,7 +130,7 @@ def test_a_planned_switch_loses_nothing(archived, standby):
         writers.verify(standby)
     for late in [["put", "key001", "late"], ["del", "key001"], ["lease", "grant", "60"]]:
         refused = holdfastctl(archived.endpoints, *late, check=False)
-        assert b"this cluster has been superseded" in refused.stderr
+        assert b"this cluster is fenced" in refused.stderr
     with Rpc(archived.nodes[0]) as old:
         error_of(old.get, b"key001")  # makes sure that it has applied the alarm
         index = old.status().raftIndex
@@ -334,7 +334,7 @@ def test_a_promotion_without_the_archive_yields_to_a_rival(archived, standby, ot
     follows = standby.flags[:2]
     standby.flags = standby.flags[2:]
     standby.start().wait_for("this cluster is fenced")
-    wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
+    wait_until(lambda: b"this cluster is fenced" in holdfastctl(
         standby.endpoint, "put", "key001", "late", check=False).stderr, "the superseded cluster still accepts writes")
 
     standby.stop()
@@ -469,7 +469,7 @@ def test_a_returning_old_cluster_is_fenced_and_its_lost_writes_are_reported(arch
     archived.start()
     holdfastctl(archived.endpoints, "put", "key001", "unheard")
     away.rename(root)
-    wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
+    wait_until(lambda: b"this cluster is fenced" in holdfastctl(
         archived.endpoints, "del", "key002", check=False).stderr, "the superseded cluster still accepts writes")
     assert b"alarm:MOVED" in holdfastctl(archived.endpoints, "alarm", "list").stdout
     wait_archived(archived)
@@ -513,8 +513,9 @@ def test_a_restart_before_the_first_base_backup(archived, standby, repository):
     holdfastctl(standby.endpoint, "put", "key001", "here")
     wait_until(lambda: metric(standby, "holdfast_archive_behind_seconds") == 0, "the archive did not catch up")
     assert "Passed" in ctl("backup", "drill", "--repository", repository)
-    archived.start()
-    wait_until(lambda: b"this cluster has been superseded" in holdfastctl(
+    for node in archived.nodes:
+        node.start()
+    wait_until(lambda: b"this cluster is fenced" in holdfastctl(
         archived.endpoints, "put", "key001", "there", check=False).stderr,
         "the superseded cluster still accepts writes")
 

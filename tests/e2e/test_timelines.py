@@ -6,7 +6,7 @@ from datetime import datetime, timezone
 import pytest
 
 from harness.backup import BUMP, records, restore_member, supersede, wait_archived
-from harness.cluster import Cluster, Node, control, ctl, free_ports, holdfastctl, revision_of, wait_until
+from harness.cluster import READY, Cluster, Node, control, ctl, free_ports, holdfastctl, revision_of, wait_until
 from harness.standby import accepts_writes, has_value, standby_of, unreachable
 
 FENCED = "this cluster is fenced"
@@ -33,6 +33,15 @@ def value(node):
 
 def latest(root):
     return ctl("history", "key", "--values", "--repository", f"file://{root}")
+
+
+def wait_fenced(node):
+    """Returns the error that a client gets."""
+    def refusal():
+        return holdfastctl(node.endpoint, "put", "key", "refused", check=False).stderr.decode()
+    wait_until(lambda: FENCED in refusal(), "the node is not fenced")
+    assert READY not in node.log and "SERVING" not in node.log
+    return refusal()
 
 
 def twin_of(node, tmp_path):
@@ -95,7 +104,8 @@ def test_a_copy_never_supersedes_the_live_cluster(root, tmp_path, origin):
             assert accepts_writes(node.endpoint)
             node.kill()
             twin.kill()
-            twin.start().wait_ready()
+            twin.start()
+            wait_fenced(twin)
             assert not accepts_writes(twin.endpoint) and len(records(root)) == 1
         finally:
             twin.kill()

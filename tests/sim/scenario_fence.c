@@ -211,7 +211,7 @@ static void fence(struct scenario_run *s, uint32_t node)
 static bool is_fenced(const struct scenario_response *response)
 {
     return response->status == GRPC_UNAVAILABLE &&
-           strcmp(response->text, etcd_error_text(ETCD_E_MOVED)) == 0;
+           strstr(response->text, "this cluster is fenced: a switchover or promotion");
 }
 
 static void expect_fenced(struct scenario_run *s, struct scenario_op *op)
