@@ -77,6 +77,22 @@ static void match_record(struct blank_check *c, uint64_t cluster_id,
                   cluster_id, count, c->initial->listed.member_count);
 }
 
+/* If the records have expired, the name of the newest directory stands in for the current one. */
+static bool head_find(struct repository_job *job, uint64_t cluster_id,
+                      struct timeline_head *ret_head)
+{
+    struct timeline_record *current = &ret_head->current;
+    if (!timelines_head(job->repository, cluster_id, ret_head, &job->error))
+        return false;
+    if (ret_head->number_max > 0)
+        return true;
+    if (!timelines_dir_find(job->repository, cluster_id, 0, UINT32_MAX, &current->id, &job->error))
+        return false;
+    current->number = timeline_number(&current->id);
+    current->history = timeline_history(&current->id);
+    return true;
+}
+
 struct cluster_dir {
     char name[REPOSITORY_NAME_BYTES_MAX]; /* "": none */
     uint64_t id;
@@ -92,7 +108,7 @@ static bool on_dir_name(void *owner, const struct repository_entry *entry)
     return false;
 }
 
-/* Ignores unreadable records, because other clusters may sign theirs with other keys. */
+/* Ignores unreadable files, because other clusters may sign theirs with other keys. */
 static bool other_clusters_search(struct blank_check *c)
 {
     struct repository *r = c->job.repository;
@@ -106,11 +122,12 @@ static bool other_clusters_search(struct blank_check *c)
         if (strcmp(next.name, dir.name) <= 0)
             break;
         dir = next;
-        if (!timelines_head(r, dir.id, &head, &c->job.error))
+        if (!head_find(&c->job, dir.id, &head))
             return false;
         if (head.current.number == 0 || (c->current.id != 0 && dir.id == c->current_cluster_id))
             continue;
-        if (!heartbeat_find(r, &head.current.id, &heartbeat, &c->job.error))
+        if (!heartbeat_find(r, &head.current.id, &heartbeat, &c->job.error) &&
+            (head.number_max > 0 || repository_had_outage(r)))
             return false;
         uint32_t count = known_count(c->initial, &head.current, &heartbeat);
         if (count > 0)
@@ -125,7 +142,7 @@ static bool cluster_look(struct blank_check *c, uint64_t cluster_id)
 {
     struct repository_job *job = &c->job;
     struct timeline_head head;
-    if (!timelines_head(job->repository, cluster_id, &head, &job->error))
+    if (!head_find(job, cluster_id, &head))
         return false;
     if (error_is_set(&head.unreadable)) /* it may be the record of any history */
         return error_set(&job->error, "%s", head.unreadable.message);

@@ -456,6 +456,13 @@ void fake_repository_lose(struct fake_repository *v, uint64_t kept)
     v->repaired_us = v->sim->now_us + 1000 * (ARCHIVE_SCAN_MS + REPAIR_MS);
 }
 
+void fake_repository_expire(struct fake_repository *v)
+{
+    for (size_t i = v->count; i-- > 0;)
+        if (strstr(v->objects[i].name, "/timelines/") || !strchr(v->objects[i].name, '/'))
+            free(object_take(v, i).bytes);
+}
+
 bool fake_repository_has_lost_record(const struct fake_repository *v)
 {
     return v->has_lost_record;

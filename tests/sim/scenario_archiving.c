@@ -405,7 +405,32 @@ static void test_stop_in_time(struct scenario_run *s)
     reconnect_all(s);
 }
 
+/* ---- expiry rules ---- */
+
+/* The second time, the next leader has never read the record. */
+static void test_records_expire(struct scenario_run *s)
+{
+    static const char *const records[] = { "/timelines/00000001", "/timelines/00000002" };
+    struct fake_repository *v = s->sim->fake_repository;
+    uint32_t leader = begin(s);
+    write_for(s, SETTLE_MS);
+    for (int round = 0; round < 2 && !scenario_has_failed(s); round++) {
+        if (round == 1)
+            sim_host_kill(scenario_host(s, leader));
+        fake_repository_expire(v);
+        scenario_advance(s, SETTLE_MS);
+        int64_t revision = scenario_put(s, scenario_leader(s), "key", "after");
+        wait_archived(s, TIMEOUT_MS);
+        scenario_expect(s, fake_repository_name(v, records[round], 0).text[0] != '\0',
+                        "%s is missing", records[round]);
+        expect_restorable(s, revision);
+    }
+    scenario_heal(s);
+}
+
 const struct scenario scenarios_of_archiving[] = {
+    { "records-expire", "archiving continues after the timeline records have expired",
+      test_records_expire, 3 },
     { "leader-cut-off", "archiving moves to a member that can reach the repository",
       test_leader_cut_off, 0 },
     { "outage-for-all", "an outage for every member causes no election", test_outage, 0 },

@@ -95,7 +95,7 @@ static void start_all(struct scenario_run *s, struct start_over start_over)
     }
 }
 
-static void test_all_wiped(struct scenario_run *s)
+static void wipe_and_start_over(struct scenario_run *s, bool records_expire)
 {
     uint32_t count = s->sim->options.node_count;
     uint64_t history = start_and_archive(s);
@@ -104,6 +104,8 @@ static void test_all_wiped(struct scenario_run *s)
     uint32_t timeline = node_history(sim_host_node(scenario_host(s, scenario_leader(s)))).timeline;
     for (uint32_t i = 0; i < count; i++)
         wipe(s, i);
+    if (records_expire)
+        fake_repository_expire(s->sim->fake_repository);
     const struct start_over useless_flags[] = { { 0, 0 },
                                                 { history ^ 2, timeline },
                                                 { history, timeline - 1 } };
@@ -117,6 +119,16 @@ static void test_all_wiped(struct scenario_run *s)
     scenario_put(s, scenario_leader(s), "key", "new");
     uint64_t next = history_of(s, scenario_leader(s));
     scenario_expect(s, next != 0 && next != history, "the new cluster has no history of its own");
+}
+
+static void test_all_wiped(struct scenario_run *s)
+{
+    wipe_and_start_over(s, false);
+}
+
+static void test_wiped_and_expired(struct scenario_run *s)
+{
+    wipe_and_start_over(s, true);
 }
 
 /* A cluster that has served without a repository is given that of an earlier one. */
@@ -403,6 +415,8 @@ const struct scenario scenarios_of_blank_disks[] = {
     { "all-wiped", "blank members do not replace an archived history without --start-over",
       test_all_wiped, 3 },
     { "only-member-wiped", "neither does a single member", test_all_wiped, 1 },
+    { "wiped-and-expired", "an archive whose records have expired is not empty",
+      test_wiped_and_expired, 3 },
     { "used-repository", "the repository of an unrelated cluster stops only the archive",
       test_used_repository, 3 },
     { "bootstrap-waits", "a bootstrap waits for an unreachable repository",

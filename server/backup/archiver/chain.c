@@ -433,6 +433,8 @@ static void on_checked(struct repository_job *job, bool ok)
     /* While the repository is down or slow, the observed cluster cannot write heartbeats either. */
     t->observed_ms = ok ? t->observed_ms + (now_ms - c->began_ms) : now_ms;
     t->is_current = ok && c->verdict == CHAIN_CURRENT;
+    if (t->is_current)
+        a->chain.kept = c->head.current;
     if (c->seeks_lost && t->is_current)
         t->seek_ms = now_ms + ARCHIVE_SCAN_MS;
     if (c->beats && ok)
@@ -492,6 +494,7 @@ static void check_begin(struct archive *a, uint64_t now_ms)
         t->heartbeat_ms = a->chain.heartbeat.number = 0;
     *c = (struct chain_check){ .view = view_of(a), .term = t->term, .began_ms = now_ms };
     const struct succession *own = &c->view.own;
+    c->kept = a->chain.kept;
     successor_describe(a, &c->next, &c->view);
     c->beats = t->was_current && !t->lacks_keys && (own->lineage.unrecorded == 0 || !decides(a)) &&
                c->view.has_timeline && own->fence.index == 0 && now_ms >= t->heartbeat_ms;

@@ -11,6 +11,10 @@
  * A new epoch serves no clients until step 4. After a promotion or forced restart, that is waived
  * if the repository is unreachable; the cluster then appends its record later, or is fenced.
  *
+ * A bucket's expiry rule removes the marker and the records first, since they are the oldest
+ * objects. Overwrites may be forbidden, so the leader stores them again once they are gone. One
+ * that has never read its record starts a new timeline instead.
+ *
  * A fenced cluster appends nothing. If it needs a timeline in order to save its writes, it starts
  * one with the number 0, which is outside the chain.
  *
@@ -38,11 +42,12 @@ struct chain_sighting {
 /* One check. The job owns it while it runs. */
 struct chain_check {
     struct chain_view view;
-    struct successor next;      /* to append if the verdict says so */
-    bool beats;                 /* it writes a heartbeat first */
-    bool saves_writes;          /* while fenced, it needs a timeline outside the chain */
-    bool seeks_lost;            /* it looks for a later timeline without a record */
-    struct chain_sighting dead; /* this has not changed for its timeout */
+    struct successor next;       /* to append if the verdict says so */
+    struct timeline_record kept; /* see struct chain */
+    bool beats;                  /* it writes a heartbeat first */
+    bool saves_writes;           /* while fenced, it needs a timeline outside the chain */
+    bool seeks_lost;             /* it looks for a later timeline without a record */
+    struct chain_sighting dead;  /* this has not changed for its timeout */
     uint64_t term;
     uint64_t began_ms;
     /* Results. */
@@ -89,7 +94,8 @@ struct chain {
     struct repository_job job;
     struct chain_term now;
     struct chain_check check;
-    struct heartbeat heartbeat; /* the last one written; the job owns it while it runs */
+    struct heartbeat heartbeat;  /* the last one written; the job owns it while it runs */
+    struct timeline_record kept; /* the last that made this cluster current; number 0: none */
     struct fence_check health;
     struct raft_pos opened; /* the end of the log when this member started */
     uint64_t led_ms;        /* when this member last knew of a leader */

@@ -3,12 +3,34 @@
 #include "server/backup/archiver/chain.h"
 #include "server/backup/format/marker.h"
 
+/* Stores the marker and the cluster's record again if all records have expired. An unmounted
+ * directory may have received heartbeats and an upload, but not both a log and a base backup. */
+static bool expired_renew(struct chain_check *c, struct repository *r, struct error *error)
+{
+    const struct chain_view *v = &c->view;
+    struct timeline_record own = { .number = 0 };
+    struct timeline_end end;
+    if (c->head.number_max > 0 || !v->has_timeline || !timeline_id_parse(v->timeline.text, &own.id))
+        return true;
+    c->seeks_lost = v->decides; /* a successor's record may have expired too */
+    if (!timelines_end_find(r, &own, &end, error))
+        return false;
+    if (!end.has_both)
+        return true;
+    if (!marker_put(r, error))
+        return false;
+    if (strcmp(c->kept.id.name, own.id.name) != 0)
+        return true;
+    return timeline_keys_check(&c->kept, error) && timelines_append(r, &c->kept, error) &&
+           timelines_head(r, own.id.cluster_id, &c->head, error);
+}
+
 /* A timeline may begin between the two listings, so a record counts as lost only after a third. */
 static bool head_find(struct chain_check *c, struct repository *r, struct error *error)
 {
     uint64_t cluster_id = c->next.record.id.cluster_id;
     struct timeline_id later = { .name = "" };
-    if (!timelines_head(r, cluster_id, &c->head, error))
+    if (!timelines_head(r, cluster_id, &c->head, error) || !expired_renew(c, r, error))
         return false;
     uint32_t highest = (uint32_t)max_u64(c->head.number_max, c->view.own.lineage.timeline);
     if (c->seeks_lost && !timelines_later_find(r, cluster_id, highest, &later, error))

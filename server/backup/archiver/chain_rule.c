@@ -54,6 +54,11 @@ static bool is_named(const struct chain_view *v, const struct timeline_record *r
                               : v->supersedes == record->number;
 }
 
+static bool starts_over(const struct chain_view *v, uint64_t history, uint32_t number)
+{
+    return start_over_covers(v->start_over, history, number) && history != v->own.lineage.history;
+}
+
 /* Both flags name what they give up, and apply only to a new epoch, so one that is left in a
  * service file does no harm later. */
 static bool is_authorised(const struct chain_view *v, const struct timeline_record *current)
@@ -61,9 +66,7 @@ static bool is_authorised(const struct chain_view *v, const struct timeline_reco
     if (v->own.fence.supersedes == current->number)
         return true;
     return !is_recorded(v) &&
-           (is_named(v, current) ||
-            (start_over_covers(v->start_over, current->history, current->number) &&
-             current->history != v->own.lineage.history));
+           (is_named(v, current) || starts_over(v, current->history, current->number));
 }
 
 /* A leader may crash between appending a record and replicating it, and a promoted standby appends
@@ -210,9 +213,10 @@ static enum chain_verdict lift_rule(const struct chain_view *v,
     return v->has_timeline ? CHAIN_NEW_EPOCH : verdict;
 }
 
-static enum chain_verdict lost_rule(const struct chain_view *v, uint32_t number)
+static enum chain_verdict lost_rule(const struct chain_view *v, uint32_t number, uint64_t history)
 {
-    if (v->own.fence.supersedes != number && (is_recorded(v) || v->supersedes != number))
+    bool is_given_up = v->supersedes == number || starts_over(v, history, number);
+    if (v->own.fence.supersedes != number && (is_recorded(v) || !is_given_up))
         return CHAIN_SUPERSEDED;
     return v->has_timeline ? CHAIN_NEW_EPOCH : CHAIN_START;
 }
@@ -224,7 +228,7 @@ static enum chain_verdict head_rule(const struct chain_view *v, const struct tim
 {
     const struct timeline_record *current = &head->current;
     if (evidence->lost_number > 0)
-        return lost_rule(v, evidence->lost_number);
+        return lost_rule(v, evidence->lost_number, evidence->lost_history);
     enum chain_verdict verdict = empty_rule(v, evidence->has_marker || head->number_max > 0);
     if (current->number > 0)
         verdict = is_own(v, current) ? own_rule(v, current)

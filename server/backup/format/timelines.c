@@ -203,7 +203,8 @@ bool timelines_end_find(struct repository *r, const struct timeline_record *time
                              : FETCH_FAILED;
     *ret_end = (struct timeline_end){ .pos = { timeline->parent_term, timeline->parent_index },
                                       .revision = timeline->first_revision,
-                                      .is_empty = err != FETCH_OK && c.last.last.index == 0 };
+                                      .is_empty = err != FETCH_OK && c.last.last.index == 0,
+                                      .has_both = err == FETCH_OK && c.last.last.index > 0 };
     end_extend(ret_end, c.last.last, c.last.revision);
     if (err == FETCH_OK)
         end_extend(ret_end, base.pos, base.revision);

@@ -62,6 +62,7 @@ struct timeline_end {
     int64_t pos_revision; /* after that entry; 0: unknown */
     int64_t revision;     /* the highest that it is known to have used */
     bool is_empty;        /* it has neither a log nor a base backup */
+    bool has_both;        /* a log and a base backup */
 };
 
 bool timelines_end_find(struct repository *r, const struct timeline_record *timeline,

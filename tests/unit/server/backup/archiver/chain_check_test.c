@@ -106,3 +106,20 @@ Test(chain_check, a_timeline_without_records_fences_only_its_predecessors)
     cr_assert(heartbeat_put(rig.repository, &first.id, &(struct heartbeat){ 0 }, &error));
     cr_assert_eq(check(&other), CHAIN_SUPERSEDED);
 }
+
+Test(chain_check, a_mount_point_that_has_received_an_upload_gets_no_record)
+{
+    struct chain_check c = {
+        .view = { .own.lineage = { ARCHIVE_RIG_HISTORY, 1, 2, 0 },
+                  .timeline = timeline_id_text(&rig.timeline),
+                  .has_timeline = true },
+        .kept = { .id = rig.timeline, .number = 2, .history = ARCHIVE_RIG_HISTORY, .epoch = 1 },
+        .beats = true
+    };
+    records_expire();
+    rig.index = 3;
+    archive_rig_base(&rig, 1);
+    cr_assert_eq(check(&c), CHAIN_UNKNOWN);
+    archive_rig_log(&rig, 3, 1);
+    cr_assert_eq(check(&c), CHAIN_CURRENT);
+}
