@@ -1,6 +1,7 @@
 """Two members and a witness in a directory (docs/topologies.md)."""
 
 import shutil
+import signal
 
 import pytest
 
@@ -106,18 +107,29 @@ def test_a_site_that_runs_alone_keeps_its_leader(tmp_path):
         assert "running alone" in output(leader, "move-leader", f"{listed[other.name]['ID']:x}")
 
 
+def damage(directory):
+    """Plants an unreadable record, which the leader does not repair."""
+    first, = directory.glob("witness/*/" + 20 * "0")
+    first.with_name(f"{99:020}").write_text("junk")
+
+
 def test_doctor_probes_the_witness(pair, tmp_path):
     def findings():
         return holdfastctl(pair.nodes[0].endpoint, "doctor", check=False).stdout.decode()
     wait_until(lambda: "3 of 3 voters are healthy" in findings())
-    shutil.rmtree(tmp_path / "witness" / "witness")
+    damage(tmp_path / "witness")
     wait_until(lambda: findings().count("cannot use the witness") == 2)
 
 
+def outlast_probe(node):
+    """Waits until the result of the last probe is no longer reused."""
+    lease = output(node, "lease", "grant", "2").split()[1]
+    wait_until(lambda: lease not in output(node, "lease", "list"))
+
+
 def test_status_probes_the_witness(pair, tmp_path):
-    shutil.rmtree(tmp_path / "witness" / "witness")
-    lease = output(pair.nodes[0], "lease", "grant", "2").split()[1]  # outlasts the reuse of the last probe
-    wait_until(lambda: lease not in output(pair.nodes[0], "lease", "list"))
+    damage(tmp_path / "witness")
+    outlast_probe(pair.nodes[0])
     assert output(pair.nodes[0], "witness", "status").count("UNUSABLE") == 2
 
 
@@ -126,12 +138,12 @@ def test_a_site_is_not_healthy_while_a_member_has_yet_to_catch_up(pair):
     assert "Degraded" in output(pair.nodes[0], "witness", "status")
 
 
-def test_a_witness_that_lost_its_records_can_be_replaced(pair, tmp_path):
+def test_a_damaged_witness_can_be_replaced(pair, tmp_path):
     leader = leader_of(pair)
     follower, = [n for n in pair.nodes if n is not leader]
-    shutil.rmtree(tmp_path / "witness" / "witness")
+    damage(tmp_path / "witness")
     follower.kill()
-    leader.wait_for("has lost records")
+    leader.wait_for("cannot use the witness")
     follower.start().wait_ready()
     put(leader, "both")
     assert "UNUSABLE" in output(leader, "witness", "status")
@@ -141,6 +153,28 @@ def test_a_witness_that_lost_its_records_can_be_replaced(pair, tmp_path):
     put(leader, "alone")
 
 
+@pytest.mark.parametrize("fault", ["expiry", "copy"])
+def test_survive_fails_until_a_spoiled_witness_is_replaced(pair, tmp_path, fault):
+    a, b = pair.nodes
+    if fault == "expiry":
+        shutil.rmtree(tmp_path / "witness" / "witness")
+    else:
+        for node in pair.nodes:
+            node.process.send_signal(signal.SIGSTOP)
+        for node in pair.nodes:
+            node.kill()
+        original = shutil.copytree(a.data_dir, tmp_path / "original", ignore=shutil.ignore_patterns("*.sock"))
+        for _ in range(3):  # more terms than the original will need for its election
+            a.start().wait_for("won the witness's vote").kill()
+        shutil.rmtree(a.data_dir)
+        shutil.move(original, a.data_dir)
+        pair.start()
+    outlast_probe(a)
+    wait_until(lambda: holdfastctl(a.endpoint, "survive", check=False).returncode == 0)
+    a.kill()
+    put(b, "alone")
+
+
 def test_the_leader_replaces_a_witness_whose_next_record_is_obstructed(pair, tmp_path):
     for node in pair.nodes:
         node.kill()
@@ -148,7 +182,7 @@ def test_the_leader_replaces_a_witness_whose_next_record_is_obstructed(pair, tmp
     newest = max(int(f.name) for f in records.iterdir() if f.name.isdigit())
     (records / f"{newest + 1:020}").mkdir()
     leader = leader_of(pair.start())
-    leader.wait_for("removed an obstructed witness")
+    leader.wait_for("removed an unusable witness")
     follower, = [n for n in pair.nodes if n is not leader]
     wait_healthy(follower)
     leader.kill()

@@ -121,6 +121,9 @@ static void record_check(struct fake_witness *w, const struct object *object)
         sim_fail(w->sim, "witness: %s: %s", object->name, error.message);
         return;
     }
+    for (size_t i = 0; i < w->record_count; i++)
+        if (w->records[i].witness == record.witness && w->records[i].number == record.number)
+            sim_fail(w->sim, "witness: %s was lost, and has been stored again", object->name);
     bool is_vote = !record.is_closing && record.number > 0;
     for (size_t i = 0; i < w->record_count; i++)
         is_vote &= !repeats(&record, &w->records[i]);

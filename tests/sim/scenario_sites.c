@@ -331,6 +331,53 @@ static void test_records_lost(struct scenario_run *s)
     scenario_heal(s);
 }
 
+/* Afterwards, the site that did not lead continues alone. */
+static void expect_replaced(struct scenario_run *s, uint32_t leader)
+{
+    uint64_t old_id = status_of(s, leader).id;
+    for (uint32_t ms = 0; !scenario_has_failed(s) && status_of(s, leader).id == old_id;
+         ms += STEP_MS) {
+        scenario_expect(s, ms < TIMEOUT_MS, "the witness was not replaced");
+        scenario_advance(s, STEP_MS);
+    }
+    wait_tolerant(s);
+    site_power_off(s, leader);
+    expect_value(s, expect_continues(s, leader + 1, SITE_LOST_MS), "before");
+}
+
+static void test_records_expired(struct scenario_run *s)
+{
+    uint32_t leader = begin(s);
+    fake_witness_wipe(s->sim->fake_witness);
+    expect_replaced(s, leader);
+}
+
+static void test_vote_taken(struct scenario_run *s)
+{
+    struct sim_host *h = scenario_host(s, begin(s));
+    if (scenario_has_failed(s))
+        return;
+    struct witness_record copy = { .witness = status_of(s, h->index).id };
+    const struct raft_witness_ask ask = { .witness = copy.witness,
+                                          .last_term = scenario_term(s),
+                                          .vote = { scenario_term(s) + 1,
+                                                    { 1, { h->member_id } } } };
+    struct repository *r;
+    struct error error;
+    bool is_granted;
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    ASSERT(fake_witness_open_any(&r, FAKE_WITNESS_URL, &error) == REPOSITORY_OK);
+    sim_proc_enter(before);
+    ASSERT(witness_records_vote(r, &copy, &ask, &is_granted, &error) && is_granted);
+    repository_close(r);
+    expect_replaced(s, h->index);
+    const struct witness_record *record;
+    bool is_closed = false;
+    for (size_t i = 0; (record = fake_witness_record(s->sim->fake_witness, i)); i++)
+        is_closed |= record->witness == copy.witness && record->is_closing;
+    scenario_expect(s, is_closed, "the copy can still use the old witness");
+}
+
 /* The survivor cannot be alone with the witness, so the witness is replaced as well. */
 static void test_disk_lost(struct scenario_run *s)
 {
@@ -563,5 +610,10 @@ const struct scenario scenarios_of_sites[] = {
     { "witness-late", "a put that times out and lands later is harmless", test_late_put, 2 },
     { "witness-late-4", "the same with two members per site", test_late_put, 4 },
     { "witness-blank", "a witness that has lost its records does not vote", test_records_lost, 2 },
+    { "witness-expired", "the leader replaces it while both sites are up", test_records_expired,
+      2 },
+    { "witness-taken", "a witness that has voted for a copy is replaced and closed",
+      test_vote_taken, 2 },
+    { "witness-taken-4", "the same with two members per site", test_vote_taken, 4 },
     { 0 },
 };

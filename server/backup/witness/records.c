@@ -152,16 +152,37 @@ static bool records_list(struct repository *r, const struct witness_record *cach
            repository_failed(r, error);
 }
 
+static bool missing_report(uint64_t witness, uint64_t number, struct error *error)
+{
+    return error_set(error,
+                     "%s is missing: --witness names another repository, or the witness has "
+                     "lost records, and the leader will replace it once both sites are up",
+                     name_of(witness, number).text);
+}
+
+/* Unlike a listing, a read is never out of date. */
+static bool presence_check(struct repository *r, struct witness_record *newest, uint64_t number,
+                           struct error *error)
+{
+    uint8_t byte;
+    struct repository_got got;
+    enum repository_err err =
+        repository_get(r, name_of(newest->witness, number).text, 0, &byte, sizeof byte, &got);
+    newest->is_lost = err == REPOSITORY_E_ABSENT;
+    if (newest->is_lost)
+        return missing_report(newest->witness, number, error);
+    return err == REPOSITORY_OK || repository_failed(r, error);
+}
+
 static bool newest_load(struct repository *r, struct witness_record *newest, struct error *error)
 {
     struct listing l;
+    newest->is_lost = false;
     if (!records_list(r, newest, &l, error))
         return false;
     if (!l.has_known)
-        return error_set(error,
-                         "%s is missing: --witness names another repository, or the witness has "
-                         "lost records and must be removed and added again",
-                         name_of(newest->witness, newest->number).text);
+        return presence_check(r, newest, newest->number, error) &&
+               missing_report(newest->witness, newest->number, error);
     bool is_cached = newest->is_loaded && l.newest == newest->number;
     if (!is_cached && !record_get(r, l.newest, newest, error))
         return false;
@@ -170,8 +191,9 @@ static bool newest_load(struct repository *r, struct witness_record *newest, str
         return error_set(error, "the witness's records are signed, but this member has no "
                                 "--backup-keys: restart it with its key file");
     return !newest->is_closing ||
-           error_set(error, "the witness was closed by a restore, a promotion or "
-                            "--force-new-cluster: this cluster has a successor");
+           error_set(error, "the witness was closed: the leader has replaced it, or this cluster "
+                            "has a successor "
+                            "after a restore, a promotion or --force-new-cluster");
 }
 
 /* ---- operations ---- */
@@ -199,7 +221,7 @@ bool witness_records_create(struct repository *r, struct witness_record *newest,
 
 bool witness_records_probe(struct repository *r, struct witness_record *newest, struct error *error)
 {
-    if (!newest_load(r, newest, error))
+    if (!newest_load(r, newest, error) || !presence_check(r, newest, 0, error))
         return false;
     /* Skipping the number would let two candidates win. */
     if (newest->is_obstructed)

@@ -21,6 +21,7 @@ struct witness_record {
     struct raft_witness_vote vote;
     bool is_closing;
     bool is_obstructed; /* the next record could be neither stored nor read */
+    bool is_lost;       /* the repository has confirmed that a record is missing */
     bool is_loaded;     /* false: nothing has been read yet */
     bool needs_keys;    /* it is signed, and was read without keys */
 };
@@ -33,7 +34,8 @@ bool witness_record_unpack(const struct backup_keys *keys, struct slice bytes,
 bool witness_records_create(struct repository *r, struct witness_record *newest,
                             struct error *error) MUST_USE;
 
-/* Updates *newest, and checks that a vote could be stored. Fails if the witness is closed. */
+/* Updates *newest, and checks that a vote could be stored. Fails if the witness is closed, or lacks
+ * record 0, which expires first and which a member needs after a restart. */
 bool witness_records_probe(struct repository *r, struct witness_record *newest, struct error *error)
     MUST_USE;
 

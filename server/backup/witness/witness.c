@@ -9,6 +9,7 @@
 #include "server/cluster/blank.h"
 #include "server/cluster/change.h"
 #include "server/cluster/forming.h"
+#include "server/node/suspend.h"
 #include "server/node/witness.h"
 
 enum {
@@ -33,11 +34,14 @@ struct witness {
     uint64_t register_ms;           /* the earliest time to read or write the registration */
     uint64_t refresh_ms;            /* when to write it again, since the repository may lose it */
     uint64_t repeated_term;         /* in which this leader has stored a record */
+    uint64_t spoiled_id; /* a witness that has to be replaced, according to the last job */
+    uint64_t retire_ms;  /* the earliest time to close `retired` */
     bool is_changing;
     struct member_change changes[2];
     struct member_change_request request;
     /* Owned by the job while it runs. */
     struct witness_record newest;
+    struct witness_record retired; /* to be closed once it has been removed; witness 0: none */
     struct raft_witness_ask ask;
     bool is_granted;
     struct peer_history registration;
@@ -78,9 +82,25 @@ static void job_finish(struct witness *w, bool ok)
     }
 }
 
+/* Either a copy of a member has won that vote, or this leader has been deposed, in which case it
+ * can no longer change the membership. */
+static bool has_foreign_vote(const struct witness *w)
+{
+    struct node_witness_status status = node_witness_status(w->node);
+    return node_leads(w->node) && status.id == w->newest.witness && !status.is_in_use &&
+           w->newest.vote.term >= node_status(w->node).raft.term;
+}
+
 /* For a job on the witness's records. */
 static void job_end(struct witness *w, bool ok)
 {
+    bool is_taken = ok && has_foreign_vote(w);
+    bool is_spoiled = is_taken || w->newest.is_lost || w->newest.is_obstructed;
+    w->spoiled_id = is_spoiled && !w->newest.is_closing ? w->newest.witness : 0;
+    if (is_taken)
+        ok = error_set(&w->job.error,
+                       "the witness has voted for another leader, which may be a "
+                       "copy of a member; it will be replaced once both sites are up");
     job_finish(w, ok);
     w->ended_ms = io_now_ms(w->job.options.io);
     node_witness_report(w->node, w->newest.witness, w->job.began_ms, &w->newest.vote,
@@ -242,7 +262,7 @@ static void on_changed(struct member_change_request *request, enum etcd_error er
     if (w->changes[0].type == MEMBER_ADD_WITNESS)
         LOG_INFOF("added the witness", log_id("witness", w->changes[0].id));
     else if (node_membership(w->node)->wants_witness)
-        LOG_WARNF("removed an obstructed witness in order to replace it",
+        LOG_WARNF("removed an unusable witness in order to replace it",
                   log_id("witness", w->changes[0].id));
     else
         LOG_WARNF("this restored cluster has not superseded the original in its backup repository, "
@@ -265,16 +285,47 @@ static void change_begin(struct witness *w, enum member_change_type type, uint64
     changes_submit(w, 1);
 }
 
-/* The witness is still wanted afterwards, so replace_if_due adds another. */
-static void remove_if_obstructed(struct witness *w, uint64_t id, uint64_t now_ms)
+/* The witness is still wanted afterwards, so replace_if_due adds another. The removal needs a
+ * majority of the members, so no vote of the old one matters afterwards. A cluster that is fenced
+ * or suspended may itself be the copy. */
+static void remove_if_spoiled(struct witness *w, uint64_t id, uint64_t now_ms)
 {
-    if (w->newest.witness != id || !w->newest.is_obstructed || w->is_changing ||
-        !node_leads(w->node) || now_ms < w->replace_ms)
+    if (w->spoiled_id != id || w->is_changing || !node_leads(w->node) || now_ms < w->replace_ms ||
+        node_witness_status(w->node).half || node_is_fenced(w->node) || node_suspension(w->node))
         return;
+    w->retired = w->newest;
     w->replace_ms = now_ms + RETRY_MS;
     w->changes[0] = (struct member_change){ .type = MEMBER_REMOVE_WITNESS, .id = id };
     w->changes[1] = (struct member_change){ .type = MEMBER_WANT_WITNESS, .id = id };
     changes_submit(w, 2);
+}
+
+static bool retire_run(struct repository_job *job)
+{
+    struct witness_record *retired = &witness_of(job)->retired;
+    return witness_records_close(job->repository, retired, &job->error) || retired->is_obstructed;
+}
+
+static void retire_done(struct repository_job *job, bool ok)
+{
+    struct witness *w = witness_of(job);
+    job_finish(w, ok);
+    if (ok)
+        w->retired.witness = 0;
+    else
+        w->retire_ms = io_now_ms(job->options.io) + RETRY_MS;
+}
+
+/* This stops a copy that leads with the old witness's vote. The cluster's own safety does not
+ * depend on it, so it is not replicated. */
+static void retire_if_due(struct witness *w, const struct membership *m, uint64_t now_ms)
+{
+    if (w->retired.witness == 0 || w->retired.witness == m->witness.id)
+        return;
+    if (now_ms >= w->retire_ms)
+        repository_job_begin(&w->job, retire_run, retire_done);
+    else
+        io_wake_at(w->job.options.io, w->retire_ms);
 }
 
 static void create_done(struct repository_job *job, bool ok)
@@ -386,9 +437,11 @@ static void job_choose(struct witness *w, uint64_t now_ms)
         w->is_voting = true;
         job_begin(w, w->ask.witness, vote_run, vote_done);
     } else if (m->witness.id != 0) {
-        remove_if_obstructed(w, m->witness.id, now_ms);
+        remove_if_spoiled(w, m->witness.id, now_ms);
         probe_if_due(w, now_ms);
     }
+    if (!w->job.is_running)
+        retire_if_due(w, m, now_ms);
     if (!w->job.is_running && m->wants_witness)
         replace_if_due(w, m, now_ms);
     if (!w->job.is_running)

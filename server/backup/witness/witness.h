@@ -2,8 +2,9 @@
  *
  * It registers the cluster (registration.h), carries out the node's requests for a vote, and probes
  * the repository so that a problem shows before the witness is needed. On the leader, it also
- * closes the witness of the cluster's predecessor, replaces one that is obstructed, and adds a new
- * one if the membership wants one. Client requests never involve it.
+ * closes the witness of the cluster's predecessor, replaces one that is obstructed, has lost
+ * records or has voted for a copy of a member, and adds a new one if the membership wants one.
+ * Client requests never involve it.
  *
  * Owner:    the daemon, which registers it as a component that closes after the node.
  * Thread:   the event loop. The repository is used on a thread of its own, because the archive's

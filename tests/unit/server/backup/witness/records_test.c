@@ -69,6 +69,15 @@ Test(witness_records, a_witness_that_lacks_records_does_not_vote)
     cr_assert(strstr(error.message, "is missing"), "%s", error.message);
 }
 
+Test(witness_records, the_probe_notices_that_the_oldest_record_has_expired)
+{
+    create();
+    cr_assert(witness_records_repeat(rig.repository, &a, &error));
+    cr_assert_eq(repository_remove(rig.repository, DIR "00000000000000000000"), REPOSITORY_OK);
+    cr_assert(!witness_records_probe(rig.repository, &a, &error) && a.is_lost);
+    cr_assert(!witness_records_probe(rig.repository, &b, &error) && b.is_lost);
+}
+
 Test(witness_records, the_probe_fails_once_a_vote_was_obstructed)
 {
     create();
