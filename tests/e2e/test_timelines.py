@@ -74,6 +74,27 @@ def test_a_restore_at_other_peer_urls_fences_the_old_cluster(root):
         assert accepts_writes(node.endpoint) and not accepts_writes(old.endpoint)
 
 
+def test_a_snapshot_restore_says_what_makes_the_cluster_serve(root, tmp_path):
+    with Cluster(3, flags=["--backup-repository", f"file://{root}"]) as cluster:
+        holdfastctl(cluster.start().endpoints, "put", "key", "first")
+        wait_archived(cluster)
+        holdfastctl(cluster.nodes[0].endpoint, "snapshot", "save", tmp_path / "saved")
+        for node in cluster.nodes:
+            node.kill()
+            shutil.rmtree(node.data_dir)
+            assert "unfence --supersede-timeline" in ctl(
+                "snapshot", "restore", tmp_path / "saved", "--data-dir", node.data_dir, "--name", node.name,
+                "--initial-advertise-peer-urls", node.peer_url, *node.flags[:4])
+        with unreachable(root):
+            for node in cluster.nodes:
+                node.start()
+            assert not accepts_writes(cluster.endpoints)
+        assert all("belongs to another history" in wait_fenced(node) for node in cluster.nodes)
+        assert b"unfence --supersede-timeline 1" in holdfastctl(cluster.endpoints, "alarm", "list").stderr
+        holdfastctl(cluster.endpoints, "unfence", "--supersede-timeline=1")
+        assert [value(node.wait_ready()) for node in cluster.nodes] == 3 * ["first"]
+
+
 def test_a_restored_member_keeps_the_members_of_its_restore(root):
     with archived_cluster(root, "20s"), Cluster(2, token="new") as new:
         node = new.nodes[0]

@@ -122,6 +122,13 @@ static enum ctl_exit snapshot_restore_run(struct ctl *ctl)
     fprintf(ctl->out,
             "Restored %s as member %" PRIx64 " of cluster %" PRIx64 ", at revision %" PRId64 "\n",
             data_dir, result.member_id, result.cluster_id, result.revision);
+    fputs("If the members have the --backup-repository of the old cluster, the new one starts "
+          "fenced.\n"
+          "To make it serve, and give up the archived writes that the snapshot lacks, run\n"
+          "`holdfastctl unfence --supersede-timeline NUMBER`; `holdfastctl alarm list` shows the "
+          "number.\n"
+          "To keep those writes, use `holdfastctl restore --repository URL` instead.\n",
+          ctl->out);
     new_member_output(ctl->result, data_dir, result.member_id, result.cluster_id);
     output_int(ctl->result, "start_revision", result.revision);
     return CTL_EXIT_SUCCESS;
