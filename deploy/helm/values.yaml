@@ -63,7 +63,6 @@ backup:
     check: "17 * * * *"
     verify: "23 1 * * *"
     drill: ""
-    roll: ""
     prune: ""
     # For jobs that should have the recovery key or the right to delete, which the members must not.
     # Each defaults to what the members use.

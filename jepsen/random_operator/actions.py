@@ -434,8 +434,6 @@ class Operator:
     def prune(self):
         site, number = self.rng.choice(self.world.sites), self.world.timeline_number()
         before = self.audit()
-        if self.chance(0.8):
-            self.ctl(site, "backup", "roll", *self.source)
         self.ctl(site, "backup", "prune", *self.source, *self.rng.choice(
             [[], ["--window=1s", "--force"], ["--window=1s", "--days=0", "--weeks=0", "--months=0", "--force"]]))
         if before:

@@ -285,7 +285,8 @@ class World:
         self.nodes = [node for site in self.sites for node in site.nodes]
         self.auditor = Node(self, "auditor", OPERATOR_HOST, 1, OPERATOR_HOST)  # no fault affects it
         self.node_flags = ["--backup-repository", self.url, f"--backup-heartbeat-timeout={HEARTBEAT_TIMEOUT_S}s",
-                           "--election-timeout=500", *(["--backup-lease"] if has_lease else [])]
+                           "--backup-base-interval=15s", "--election-timeout=500",
+                           *(["--backup-lease"] if has_lease else [])]
 
     def path(self, name):
         return os.path.join(self.directory, name)

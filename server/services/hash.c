@@ -17,7 +17,8 @@ static enum range_outcome hash_of(const struct range_context *c, struct span spa
         *ret_kv_err = err;
         return RANGE_FAILED;
     }
-    *ret_hash = hash_fold(hash);
+    uint32_t half = (uint32_t)(hash ^ (hash >> 32));
+    *ret_hash = half == 0 ? 1 : half; /* JSON omits a 0, but clients expect the field */
     return RANGE_DONE;
 }
 

@@ -14,11 +14,4 @@ enum range_outcome hash_execute(struct range_context *context, const ProtobufCMe
                                 Etcdserverpb__ResponseHeader **ret_header,
                                 enum etcd_error *ret_error, enum kv_err *ret_kv_err) MUST_USE;
 
-/* Folds a kv_view_hash into the 32 bits that a response carries. */
-static inline uint32_t hash_fold(uint64_t hash)
-{
-    uint32_t half = (uint32_t)(hash ^ (hash >> 32));
-    return half == 0 ? 1 : half; /* JSON omits a 0, but clients expect the field */
-}
-
 #endif

@@ -236,7 +236,7 @@ def restore():
         node.stop()
         took = restore_once(node, repository)
         print(f"1 GB is restored from the log alone in {took}: {GIGABYTE[1] / took.seconds:.0f} changes/s")
-        ctl("backup", "roll", "--repository", repository)
+        node.start().wait_for("base backup complete", timeout_s=600).stop()  # of its new timeline
         print(f"1 GB is restored from a base backup in {restore_once(node, repository)}; a fork "
               f"responds after {fork_once(cluster.directory, repository)}")
 

@@ -10,7 +10,7 @@ import urllib.request
 
 import pytest
 
-from harness.backup import Backup, copy_archive, fill, wait_archived
+from harness.backup import Backup, add_base_backup, copy_archive, fill, wait_archived
 from harness.cluster import HOLDFASTCTL, STOPPED, Cluster, Node, free_ports, holdfastctl, run, wait_until
 from harness.faults import Rpc
 from harness.metrics import metric
@@ -200,17 +200,12 @@ def test_restore_points_and_pruning(saved, backup):
     assert lasting_files(backup) == sorted([*before, note.parent, note])
 
 
-def test_a_synthetic_backup_needs_all_keys(saved, backup, tmp_path):
-    assert "the recovery key and the members' keys" in backup.ctl("backup", "roll", check=False)
-    both = tmp_path / "both.keys"
-    both.touch(0o600)
-    both.write_text(backup.recovery.read_text() + backup.members.read_text())
-    assert "revision 2: " in backup.ctl("backup", "roll", keys=both)
-    assert "No changes since" in backup.ctl("backup", "roll", keys=both)
+def test_a_later_base_backup_is_verified_against_the_log(saved, backup):
+    add_base_backup(saved, backup.url)
     assert all(b"a secret" not in path.read_bytes() for path in backup.root.glob("*/*/base/*/*"))
     assert "Replayed  2 base backups; 1 matched the replay of the previous one" in backup.ctl(
         "backup", "verify", "--replay")
-    assert "replaying 0 log entries; a server responded after" in backup.ctl("backup", "drill")
+    assert "a server responded after" in backup.ctl("backup", "drill")
     backup.ctl("backup", "verify")
     assert "a server responded after" in backup.ctl("backup", "status")
 
@@ -297,17 +292,16 @@ def test_restore_honors_dry_run_and_rejects_an_ambiguous_name(saved, backup, tmp
 def test_a_mass_deletion_raises_an_alarm(saved, backup):
     node = saved.nodes[0]
     fill(node, "board/", 12)
-    wait_archived(saved)
-    backup.ctl("backup", "roll", keys=backup.all_keys())
+    add_base_backup(saved, backup.url)
     holdfastctl(saved.endpoints, "del", "board/", "--prefix")
-    wait_archived(saved)
+    node.stop()
+    node.flags.append("--backup-base-interval=1s")
+    node.start().wait_for("base backup complete").stop()
+    node.flags.pop()
     what = '100% of the keys with the prefix "board/" were deleted'
-    for command in ("roll", "prune"):
-        output = backup.ctl("backup", command, keys=backup.all_keys(), check=False)
-        assert re.search(f"Error: .*{what}", output)
+    assert re.search(f"Error: .*{what}", backup.ctl("backup", "prune", keys=backup.all_keys(), check=False))
     assert re.search(f"Alarm .*{what}", backup.ctl("backup", "status"))
-    node.stop()  # a new leader checks immediately
-    node.start().wait_ready()
+    node.start().wait_ready()  # a new leader checks immediately
     wait_until(lambda: metric(node, "holdfast_archive_alarm") == 1)
     assert metric(node, "holdfast_archive_seen_timestamp_seconds") > 0
     with urllib.request.urlopen(node.client_url + "/readyz?verbose") as page:
@@ -316,23 +310,6 @@ def test_a_mass_deletion_raises_an_alarm(saved, backup):
     assert re.search("Alarm .*need the recovery key", backup.ctl("backup", "status", keys=backup.members))
     backup.ctl("backup", "prune", "--force")
     assert "Alarm" not in backup.ctl("backup", "status")
-
-
-def test_a_synthetic_backup_counts_only_if_it_verifies(saved, backup):
-    roll = ["backup", "roll", "--endpoints", saved.endpoints]
-    lossy = f'exec:f() {{ case "$1 $2" in create*/rows-*) cat >/dev/null;; *) examples/backup/store {backup.root} "$@";; esac; }}; f'
-    lost = run([HOLDFASTCTL, *roll, "--repository", lossy, "--keys", backup.all_keys()], check=False)
-    assert b"a member has the same keys at revision 2" in lost.stdout
-    assert lost.returncode == 1 and b"/rows-" in lost.stderr
-    node = saved.nodes[0]
-    node.kill()  # recreate the same cluster with a different history
-    shutil.rmtree(node.data_dir)
-    at = node.flags.index("--backup-repository")
-    del node.flags[at:at + 4]
-    node.start().wait_ready()
-    holdfastctl(saved.endpoints, "put", "app/name", "another")
-    assert "different keys at revision 2" in backup.ctl(*roll, keys=backup.all_keys(), check=False)
-    assert len(list(backup.root.glob("*/*/base/*/manifest"))) == 1
 
 
 def test_large_values_are_restored_from_before_a_gap(saved, backup):

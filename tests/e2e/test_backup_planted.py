@@ -45,16 +45,6 @@ def test_a_damaged_bundle_does_not_silently_truncate_a_restore(saved, backup, tm
     assert "were archived, but are missing or damaged" in output
 
 
-def test_a_synthetic_backup_fails_if_its_manifest_is_taken(saved, backup):
-    last = stop_with_segments(saved, backup)[-1]
-    last.unlink()
-    directory = last.parent.parent / "base" / f"{first_index(last) - 1:020}"
-    directory.mkdir()
-    (directory / "manifest").write_text("junk")
-    output = backup.ctl("backup", "roll", keys=backup.all_keys(), check=False)
-    assert "manifest: it already exists with different content" in output
-
-
 def test_changes_at_the_start_of_a_provoked_timeline_are_not_skipped_silently(saved, backup):
     for words in ["put", "k", "old"], ["del", "k"], ["put", "k", "current"]:
         holdfastctl(saved.endpoints, *words)

@@ -107,7 +107,9 @@ def test_the_inventory_has_the_recovery_window_and_the_restore_points(tmp_path):
         wait_archived(cluster)
         holdfastctl(node.endpoint, "backup", "mark", "old", "--repository", backup.url, keys)
         for _ in range(4):
-            add_base_backup(cluster, backup.url, keys)
+            add_base_backup(cluster, backup.url)
+            holdfastctl(node.endpoint, "put", "key", "value")
+            wait_archived(cluster)
         inventory = fresh_inventory(node)
         assert len(inventory["bases"]) == 5 and inventory["since_ms"] == inventory["bases"][-1]["unix_ms"]
         assert [(point["name"], point["is_authentic"]) for point in inventory["restore_points"]] == [("old", True)]

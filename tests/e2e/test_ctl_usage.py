@@ -155,8 +155,6 @@ def test_reports_of_a_backup(saved, backup):
     found = report("backup", "status", *source)
     assert found["recoverable_from"] <= found["latest_restore_point"] and found["recovery_ms"] > 0
     assert [point["name"] for point in found["restore_points"]] == ["kept"] and found["alarm"] is None
-    rolled = report("backup", "roll", "--repository", backup.url, "--keys", backup.all_keys())
-    assert (rolled["revision"], rolled["findings"]) == (2, [])
     for rows in backup.root.glob("*/*/base/*/rows-*"):
         rows.unlink()
     for command in ("status", "check"):

@@ -98,7 +98,7 @@ def test_a_namespace_is_restored_in_order_and_nothing_else(registry):
     registry.put("namespaces/shop", **TERMINATING)
     began = revision_of(registry.cluster.endpoints)
     registry.delete(*everything)
-    registry.ctl("backup", "roll")  # the deletion began before the newest base backup
+    add_base_backup(registry.cluster, registry.repository)  # the deletion began before the newest base backup
     registry.put("namespaces/shop", spec={"finalizers": []}, **TERMINATING)
     assert "namespaces/shop is still being deleted" in registry.undelete(check=False)
     registry.delete("namespaces/shop")
@@ -194,11 +194,11 @@ def test_an_earlier_deletion_is_pointed_out(registry, bases):
     intact = registry.delete_namespace("configmaps/shop/a")
     assert "deleted earlier" not in registry.undelete("--dry-run")
     if bases:
-        registry.ctl("backup", "roll")
+        add_base_backup(registry.cluster, registry.repository)
     registry.put("namespaces/shop", uid="another", creationTimestamp="2026-02-03T04:05:06Z")
     for i in range(bases):
         registry.put(f"configmaps/other/{i}")
-        registry.ctl("backup", "roll")
+        add_base_backup(registry.cluster, registry.repository)
     registry.delete_namespace(uid="another")
     output = registry.undelete("--dry-run")
     assert "Created   2026-02-03T04:05:06Z\n" in output and f"deletion instead, pass --revision {intact}\n" in output
@@ -215,6 +215,7 @@ def test_a_gap_that_may_hide_a_later_deletion_needs_an_explicit_target(registry,
     intact = registry.delete_namespace(uid="another")
     wait_archived(registry.cluster)
     lost = set(root.glob("*/*/log/*.seg")) - kept
+    holdfastctl(registry.cluster.endpoints, "put", "key", "value")
     add_base_backup(registry.cluster, registry.repository)
     for segment in lost if log_resumes else set(root.glob("*/*/log/*.seg")) - kept:
         segment.unlink()

@@ -10,7 +10,7 @@ import urllib.request
 
 import pytest
 
-from harness.backup import BUMP, fill, obstruct_log, restore_member, supersede, wait_archived
+from harness.backup import BUMP, add_base_backup, fill, obstruct_log, restore_member, supersede, wait_archived
 from harness.bench import Bench
 from harness.cluster import HOLDFASTCTL, Cluster, ctl, holdfastctl, revision_of, run, status, wait_until
 from harness.faults import Rpc, Writers, error_of
@@ -225,10 +225,9 @@ def test_a_base_backup_beyond_the_end_of_the_log_is_not_ignored(archived, standb
     standby.stop()
     kept = set(root.glob("*/*/log/*.seg"))
     holdfastctl(archived.endpoints, "put", "key001", "only in the base backup")
-    wait_archived(archived)
+    add_base_backup(archived, repository)
     for node in archived.nodes:
         node.kill()
-    ctl("backup", "roll", "--repository", repository)
     for segment in set(root.glob("*/*/log/*.seg")) - kept:
         segment.unlink()
     standby.start().wait_for("restarting with a new copy")
@@ -549,7 +548,7 @@ def test_a_standby_creates_a_new_copy_if_the_log_is_gone(archived, standby, repo
     for value in ["new", "newer"]:  # one segment each
         holdfastctl(archived.endpoints, "put", "key001", value)
         wait_archived(archived)
-    ctl("backup", "roll", "--repository", repository)
+    add_base_backup(archived, repository)
     for segment in sorted(pathlib.Path(repository[7:]).glob("*/*/log/*.seg"))[:-1]:
         segment.unlink()
     standby.start()
@@ -572,8 +571,7 @@ def test_a_standby_replaces_its_damaged_data(archived, standby):
 def test_a_damaged_base_backup_falls_back_to_the_previous_one(archived, standby, repository):
     """Everything that starts from a base backup falls back to the previous one, and names the damaged
     file."""
-    wait_archived(archived)
-    ctl("backup", "roll", "--repository", repository)
+    add_base_backup(archived, repository)
     rows = max(pathlib.Path(repository[7:]).glob("*/*/base/*/rows-*"))
     rows.write_bytes(rows.read_bytes()[:-1])
     holdfastctl(archived.endpoints, "del", "key001")
@@ -584,8 +582,7 @@ def test_a_damaged_base_backup_falls_back_to_the_previous_one(archived, standby,
             (["backup", "drill"], "Error: a base backup is damaged"),
             (["backup", "verify"], "Error: "),
             (["restore", "--data-dir", f"{standby.data_dir}.restored"], "Restored  revision 22"),
-            (["restore", "--revision=21", "--prefix=key001", "--into", archived.endpoints], "1 of 1"),
-            (["backup", "roll"], "Created   base backup")]:
+            (["restore", "--revision=21", "--prefix=key001", "--into", archived.endpoints], "1 of 1")]:
         output = ctl(*words, "--repository", repository, check="Error" not in result)
         assert rows.name in output and result in output
 

@@ -3,7 +3,7 @@
 import pathlib
 import shutil
 
-from harness.backup import restore_member, wait_archived
+from harness.backup import add_base_backup, restore_member, wait_archived
 from harness.cluster import Cluster, ctl, holdfastctl, status, wait_until
 from harness.http1 import post
 from harness.standby import accepts_writes, gate, has_value, mirror_of, standbys_of
@@ -39,10 +39,9 @@ def test_a_switch_checks_for_lost_changes_that_have_no_revision(archived, standb
     root = pathlib.Path(repository[7:])
     before = set(root.glob("*/*/log/*.seg"))
     holdfastctl(archived.endpoints, "user", "add", "late:secret")
-    wait_archived(archived)
+    add_base_backup(archived, repository)
     for node in archived.nodes:
         node.kill()
-    ctl("backup", "roll", "--repository", repository)
     for path in set(root.glob("*/*/log/*.seg")) - before:
         path.unlink()
     standby.start().wait_for("listening for clients")

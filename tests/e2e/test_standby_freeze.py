@@ -9,7 +9,7 @@ import urllib.request
 
 import pytest
 
-from harness.backup import copy_archive, record_of, wait_archived
+from harness.backup import add_base_backup, copy_archive, record_of, wait_archived
 from harness.cluster import HOLDFASTCTL, WAIT_S, Node, control, ctl, free_ports, wait_until
 from harness.metrics import metric
 from harness.standby import restore, timelines
@@ -236,8 +236,7 @@ def test_a_base_backup_does_not_replace_a_longer_log(site):
     standby.flags += ["--initial-cluster", f"standby={standby.peer_url}"]
     standby.start().wait_ready()
     site.put("in the base backup")
-    wait_archived(site.cluster)
-    ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
+    add_base_backup(site.cluster, site.url)
     site.put("kept")
     wait_until(lambda: site.read() == "kept", "the write was not replicated")
     standby.kill()

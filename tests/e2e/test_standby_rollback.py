@@ -11,7 +11,7 @@ import pytest
 from etcd3 import etcdrpc as pb
 
 from harness.auth import User
-from harness.backup import copy_archive, next_record, record_of, wait_archived
+from harness.backup import add_base_backup, copy_archive, next_record, record_of, wait_archived
 from harness.cluster import (HOLDFASTCTL, WAIT_S, Cluster, Node, control, ctl, free_ports, holdfastctl,
                              leader_of, wait_until)
 from harness.metrics import metric
@@ -45,7 +45,7 @@ def test_a_member_is_preferred_to_a_new_copy(site):
     site.standby.flags[1] = site.cluster.nodes[0].peer_url
     site.standby.start()
     gap = site.fall_behind_a_gap()
-    ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
+    add_base_backup(site.cluster, site.url)
     gap.unlink()
     site.standby.start()
     wait_until(lambda: site.read() == "new", "the write was not replicated")
@@ -91,8 +91,8 @@ def need_a_new_copy(site):
     site.standby.start()
     wait_until(lambda: site.read() == "old", "the write was not replicated")
     gap = site.fall_behind_a_gap()
+    add_base_backup(site.cluster, site.url)
     site.cluster.nodes[0].stop()
-    ctl("backup", "roll", "--repository", site.url, "--keys", site.keys)
     gap.unlink()
 
 

@@ -1,6 +1,7 @@
 """Backup repositories: creating one, waiting for the archiver, and restoring from it."""
 
 import contextlib
+import pathlib
 import shutil
 import subprocess
 import time
@@ -122,8 +123,15 @@ def obstruct_log(timeline, node):
             pass
 
 
-def add_base_backup(cluster, url, *flags):
-    """Writes a key, and builds a synthetic backup that includes it."""
-    holdfastctl(cluster.endpoints, "put", "key", "value")
+def add_base_backup(cluster, url):
+    """Makes the leader upload a base backup, by hiding the existing ones while the cluster restarts."""
+    root = pathlib.Path(url.removeprefix("file://"))
     wait_archived(cluster)
-    ctl("backup", "roll", "--repository", url, *flags)
+    for node in cluster.nodes:
+        node.stop()
+    hidden = [path.rename(path.with_name("hidden")) for path in list(root.glob("*/*/base/*/manifest"))]
+    cluster.start()
+    wait_until(lambda: list(root.glob("*/*/base/*/manifest")), "no base backup")
+    wait_archived(cluster)
+    for path in hidden:
+        path.rename(path.with_name("manifest"))

@@ -258,7 +258,7 @@ def test_all_volumes_are_restored_from_the_backup(release, namespace, repository
     put_secret(namespace, "keys", {"backup.keys": (tmp_path / "backup.keys").read_bytes()})
     release.password = "from a Secret"
     put_secret(namespace, "root", {"password": release.password})
-    jobs = ("check", "verify", "drill", "roll", "prune")
+    jobs = ("check", "verify", "drill", "prune")
     release.apply(credentialsSecret="s3", auth={"enabled": True, "existingSecret": "root", "passwordKey": "password"},
                   backup={"repository": repository("backup"), "keysSecret": "keys",
                           "jobs": dict.fromkeys(jobs, "0 0 29 2 *")})

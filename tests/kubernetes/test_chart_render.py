@@ -46,7 +46,7 @@ GENERATED = {
     "auth": {"enabled": True},
     "serviceAccount": {"annotations": {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/holdfast"}},
     "backup": {"repository": "s3://bucket/backup?lock=14&region=eu-west-1", "keysSecret": "keys", "jobs": {
-        **dict.fromkeys(("check", "verify", "drill", "roll", "prune"), "@daily"), "resources": {"requests": {"cpu": 1}}}},
+        **dict.fromkeys(("check", "verify", "drill", "prune"), "@daily"), "resources": {"requests": {"cpu": 1}}}},
 }
 EXISTING = {
     **COMMON,

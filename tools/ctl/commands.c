@@ -72,7 +72,6 @@ const struct ctl_command *const ctl_commands[] = {
     &ctl_backup_drill_command,
     &ctl_backup_restore_point_command,
     &ctl_backup_prune_command,
-    &ctl_backup_synthetic_command,
     &ctl_backup_rotate_keys_command,
     &ctl_snapshot_save_command,
     &ctl_snapshot_export_command,

@@ -1,6 +1,6 @@
 {{- $jobs := .Values.backup.jobs }}
 {{- $keys := $jobs.keysSecret | default .Values.backup.keysSecret }}
-{{- range $command := list "check" "verify" "drill" "roll" "prune" }}
+{{- range $command := list "check" "verify" "drill" "prune" }}
 {{- if and $.Values.backup.repository (get $jobs $command) }}
 {{- if and (ne $command "check") $keys (not $jobs.keysSecret) (not $.Values.backup.restoreIfEmpty) }}
 {{- fail (printf "backup.jobs.%s must decrypt the backup, which the members' keys cannot without restoreIfEmpty: set backup.jobs.keysSecret, or disable the job" $command) }}
@@ -19,7 +19,7 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
-      backoffLimit: 0 # a retry could hide a finding, such as an anomaly that `roll` reports once
+      backoffLimit: 0 # a retry could hide a finding
       template:
         metadata:
           labels:

@@ -83,9 +83,6 @@ spec:
             {{- if $.Values.backup.restoreIfEmpty }}
             - --restore-if-empty
             {{- end }}
-            {{- if $.Values.backup.jobs.roll }}
-            - --backup-base-interval=48h
-            {{- end }}
             {{- end }}
             {{- if .Values.backup.keysSecret }}
             - --backup-keys=/etc/holdfast/keys/backup.keys

@@ -115,7 +115,7 @@ static void losses_report(struct archive *a)
     a->wanted.base_ms = 0;
 }
 
-/* Adopts a newer synthetic backup (synthetic.h), which saves the leader an upload. */
+/* Adopts a base backup that an earlier leader completed, but did not record in the slot. */
 static void base_adopt(struct archive *a)
 {
     const struct scan_result *found = &a->ship.found;

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/block.h"
 #include "base/file_system.h"
 #include "rpc/loop/loop.h"
 #include "server/backup/restore/build.h"
@@ -351,44 +350,6 @@ struct kv_view *replay_view(struct replay *r)
 bool replay_save(struct replay *r)
 {
     return flush_begin(r, &r->membership) && flush_await(r);
-}
-
-static void on_chunk_read(struct snapshot_read *read)
-{
-    wait_end(read->owner);
-}
-
-bool replay_export(struct replay *r, uint64_t id,
-                   bool (*take)(void *owner, struct slice chunk, bool is_last), void *owner,
-                   struct snapshot_progress *ret_progress)
-{
-    struct snapshot_source *source = NULL;
-    const struct snapshot_source_options options = { .id = id,
-                                                     .row_bytes_max = CHUNK_BYTES,
-                                                     .pin_until_ms = UINT64_MAX };
-    *ret_progress = (struct snapshot_progress){ .rows = 0 };
-    if (!replay_save(r))
-        return false;
-    enum snapshot_err err = snapshot_source_open(&source, r->store, &options);
-    bool ok = err == SNAPSHOT_OK;
-    struct snapshot_read read = { .last = false };
-    for (uint64_t seq = 0; ok && !read.last; seq++) {
-        struct wait wait = { .loop = r->options.loop };
-        read = (struct snapshot_read){ .seq = seq, .done = on_chunk_read, .owner = &wait };
-        snapshot_source_read(source, &read);
-        if (!wait_for(&wait))
-            return error_set(r->error, "the event loop failed");
-        err = read.err;
-        if (err != SNAPSHOT_OK)
-            break;
-        ok = take(owner, read.chunk, read.last) && snapshot_source_ack(source, seq + 1);
-        block_unref(read.block);
-    }
-    if (err == SNAPSHOT_OK)
-        *ret_progress = snapshot_source_progress(source);
-    snapshot_source_close(source);
-    return ok && (err == SNAPSHOT_OK ||
-                  error_set(r->error, "cannot read the state: %s", snapshot_strerror(err)));
 }
 
 bool replay_create_cluster(struct replay *r, struct membership *members, uint64_t bump_revisions)

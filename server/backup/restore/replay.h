@@ -16,7 +16,6 @@
 #include "base/error.h"
 #include "server/backup/format/fetch.h"
 #include "server/machine/machine.h"
-#include "storage/snapshot/source.h"
 
 struct loop;
 struct replay;
@@ -62,12 +61,6 @@ struct kv_view *replay_view(struct replay *replay);
 
 /* Flushes everything applied so far. */
 bool replay_save(struct replay *replay) MUST_USE;
-
-/* Flushes, and passes the state to `take` as snapshot chunks (storage/snapshot/format.h). To abort,
- * `take` sets the error and returns false. */
-bool replay_export(struct replay *replay, uint64_t id,
-                   bool (*take)(void *owner, struct slice chunk, bool is_last), void *owner,
-                   struct snapshot_progress *ret_progress) MUST_USE;
 
 /* Converts the store to that of a new cluster (machine_reset), and flushes it. Nothing can be
  * applied afterwards. `members` inherits the witness (membership_inherit_witness). */

@@ -83,7 +83,7 @@ static bool drill(struct source *s, struct output *o, struct ctl_error *ret_erro
     if (error_is_set(&s->catalog.fallback))
         return ctl_fail(
             ret_error, CTL_EXIT_ERROR,
-            "a base backup is damaged: run `holdfastctl backup roll` to create a new one");
+            "a base backup is damaged: remove its manifest, and the leader will upload a new one");
     source_record_verification(s, took.responded_ms);
     return true;
 }

@@ -221,7 +221,7 @@ bool source_scratch_make(struct source *s, struct ctl_error *ret_error)
     return false;
 }
 
-void source_on_base_progress(void *owner, uint64_t bytes, uint64_t total)
+static void on_base_progress(void *owner, uint64_t bytes, uint64_t total)
 {
     struct source *s = owner;
     ctl_progress_show(&s->progress, "base backup", bytes, total);
@@ -279,7 +279,7 @@ bool source_replay(struct source *s, const struct plan *plan, redo_change_fn *li
         .dir = s->scratch,
         .base = plan->base,
         .reserves_space = true,
-        .progress = source_on_base_progress,
+        .progress = on_base_progress,
         .owner = s,
     };
     const struct redo_options redo = { .catalog = &s->catalog,

@@ -96,7 +96,4 @@ bool source_replay_continue(struct source *s, struct replay *replay,
                             redo_change_fn *on_change, void *owner, struct ctl_error *ret_error)
     MUST_USE;
 
-/* Progress callback for reading a base backup. `owner` is the source. */
-void source_on_base_progress(void *owner, uint64_t bytes, uint64_t total);
-
 #endif
