@@ -1,6 +1,7 @@
 #include "tests/sim/timing.h"
 
 #include "base/number.h"
+#include "server/node/replica/snapshot_receive.h"
 #include "server/node/replica/state.h"
 #include "storage/store/write.h"
 #include "tests/sim/host.h"
@@ -70,6 +71,17 @@ void timing_raise_chunks(struct sim_host *h)
         sim_host_node(h)->options.snapshot_chunk_bytes = h->snapshot_chunk_bytes;
 }
 
+/* An incoming snapshot keeps the limits that it began with, and would take a hundred fsyncs. */
+static void snapshot_restart(struct sim_host *h)
+{
+    struct node *node = sim_host_node(h);
+    struct sim_proc *before = sim_proc_enter(h->proc);
+    if (node->options.memtable_bytes_max != MEMTABLE_BYTES &&
+        node_snapshot_receive_chunks(node) > 0)
+        node_snapshot_receive_end(node, false);
+    sim_proc_enter(before);
+}
+
 void timing_raise_limits(struct sim_host *h)
 {
     const struct daemon_sizes real = daemon_sizes_default();
@@ -80,6 +92,7 @@ void timing_raise_limits(struct sim_host *h)
     h->dirty_bytes_max = real.store_dirty_bytes_max;
     if (!sim_host_inspect(h))
         return;
+    snapshot_restart(h);
     sim_host_node(h)->options.memtable_bytes_max = MEMTABLE_BYTES;
     sim_host_node(h)->options.snapshot_bytes_per_s = real.snapshot_bytes_per_s;
     sim_host_node(h)->options.store_dirty_bytes_max = h->dirty_bytes_max;
